@@ -7,14 +7,14 @@ import { document, HOSTILE, runResult } from '../test/support/fixtures/bench-doc
 import { readBaseline } from './baseline.ts';
 import { compare } from './report/comparison.ts';
 import { renderBenchmark } from './report/page.ts';
-import { documentText } from './report/table.ts';
+import { formatDocument } from './report/table.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 
 const PATH = join(folder, 'before.json');
-const MADE = document([{ rate: 50, runs: [runResult(50), runResult(50)] }]);
-const LINE = `${JSON.stringify(MADE)}\n`;
+const DOCUMENT = document([{ rate: 50, runs: [runResult(50), runResult(50)] }]);
+const LINE = `${JSON.stringify(DOCUMENT)}\n`;
 const BANNER = '\n> ringkeep@0.1.0 bench\n> npm run --silent build && node bin/ringkeep.js bench --json\n\n';
 
 function read(content: string | Uint8Array): ReturnType<typeof readBaseline> {
@@ -23,7 +23,7 @@ function read(content: string | Uint8Array): ReturnType<typeof readBaseline> {
 }
 
 function changed(more: object): string {
-  return JSON.stringify({ ...MADE, ...more });
+  return JSON.stringify({ ...DOCUMENT, ...more });
 }
 
 describe('readBaseline', () => {
@@ -31,23 +31,23 @@ describe('readBaseline', () => {
     ['a byte order mark', `\ufeff${LINE}`],
     ['UTF-16 and a banner', Buffer.from(`\ufeff${BANNER}${LINE}`.replaceAll('\n', '\r\n'), 'utf16le')],
     ['UTF-16, big end first', Buffer.from(`\ufeff${LINE}`, 'utf16le').swap16()],
-    ['indentation and CRLF', JSON.stringify(MADE, null, 2).replaceAll('\n', '\r\n')],
+    ['indentation and CRLF', JSON.stringify(DOCUMENT, null, 2).replaceAll('\n', '\r\n')],
     ['lines around it', `${BANNER}run 1 of 2\n${LINE}npm notice New version\n`],
     ['no field for a comparison, as older versions wrote it', changed({ comparison: undefined })],
     ['fields of a newer version', changed({ more: { text: '"}\\' } })],
   ])('reads the same from a file with %s', (_, content) => {
     expect(read(content)).toEqual(read(LINE));
-    expect(MADE).toMatchObject(read(content).measured);
+    expect(DOCUMENT).toMatchObject(read(content).measured);
   });
 
   it.each<[string, string | Uint8Array]>([
     ['is empty', '\ufeff\r\n'],
     ['has no JSON document', BANNER],
-    ['has no JSON document', documentText(MADE)],
+    ['has no JSON document', formatDocument(DOCUMENT)],
     ['is cut off', LINE.slice(0, 900)],
     ['is cut off', Buffer.from(`\ufeff${LINE}`, 'utf16le').subarray(0, 901)],
-    ['is a page of HTML', renderBenchmark(MADE)],
-    ['is the result of a study', JSON.stringify({ format: 1, machine: MADE.machine, rows: [] })],
+    ['is a page of HTML', renderBenchmark(DOCUMENT)],
+    ['is the result of a study', JSON.stringify({ format: 1, machine: DOCUMENT.machine, rows: [] })],
     ['is some other JSON', '{"name":"ringkeep"}'],
     ['is a list', `[\n${LINE}]`],
     ['has format 2', changed({ format: 2 })],
@@ -75,15 +75,15 @@ describe('readBaseline', () => {
     const baseline = read(
       changed({
         ...{ version: text, startedAt: text, commit: { hash: text, changed: false } },
-        machine: { ...MADE.machine, node: text },
-        options: { ...MADE.options, ack: text, mode: [text], kill: { who: text }, [text]: 1 },
+        machine: { ...DOCUMENT.machine, node: text },
+        options: { ...DOCUMENT.options, ack: text, mode: [text], kill: { who: text }, [text]: 1 },
       }),
     );
-    const now = { ...MADE, comparison: compare(baseline, MADE) };
+    const now = { ...DOCUMENT, comparison: compare(baseline, DOCUMENT) };
     const page = renderBenchmark(now, baseline);
     expect(page).not.toContain('<script');
-    expect(documentText(now)).toContain(`--ack was ${HOSTILE}`);
-    for (const shown of [page, documentText(now)]) {
+    expect(formatDocument(now)).toContain(`--ack was ${HOSTILE}`);
+    for (const shown of [page, formatDocument(now)]) {
       expect(shown.replaceAll('\n', '')).not.toMatch(/[\p{Cc}\p{Bidi_Control}]/u);
     }
   });

@@ -7,7 +7,7 @@ import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { requireFile } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { type Fields, isFields, parseFields } from '#src/common/json-shape.ts';
-import { encodingOf } from '#src/common/saved-text.ts';
+import { detectEncoding } from '#src/common/saved-text.ts';
 import { FORMAT } from './report/document.ts';
 import { type Baseline, type Measured, type MeasuredStep, printable } from './report/measured.ts';
 
@@ -15,31 +15,32 @@ import { type Baseline, type Measured, type MeasuredStep, printable } from './re
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
 const CHUNK_BYTES = 64 * 1024;
 const NUMBER_MAX = 1e15;
-const HOW = 'save one with: ringkeep bench --json > FILE';
+const SAVE_HINT = 'save one with: ringkeep bench --json > FILE';
 
 /** Why a file is of no use, as the end of a sentence that begins with its name. */
-class Unusable extends Error {}
+class BaselineError extends Error {}
 
 /** Returns a checked copy of the value at `path`. */
 type Reader<T> = (value: unknown, path: string) => T;
 
-function wrong(value: unknown, path: string, wanted: string): never {
-  throw new Unusable(`is damaged: ${path} ${value === undefined ? 'is missing' : `must be ${wanted}`}`);
+function throwInvalid(value: unknown, path: string, wanted: string): never {
+  throw new BaselineError(`is damaged: ${path} ${value === undefined ? 'is missing' : `must be ${wanted}`}`);
 }
 
 function between(min: number, max: number): Reader<number> {
   return (value, path) =>
     typeof value === 'number' && value >= min && value <= max
       ? value
-      : wrong(value, path, `a number from ${min} to ${max}`);
+      : throwInvalid(value, path, `a number from ${min} to ${max}`);
 }
 
-const amount = between(0, NUMBER_MAX);
-const text: Reader<string> = (value, path) =>
-  typeof value === 'string' ? printable(value) : wrong(value, path, 'a string');
-const flag: Reader<boolean> = (value, path) =>
-  typeof value === 'boolean' ? value : wrong(value, path, 'true or false');
-const fields: Reader<Fields> = (value, path) => (isFields(value) ? value : wrong(value, path, 'an object'));
+const readAmount = between(0, NUMBER_MAX);
+const readText: Reader<string> = (value, path) =>
+  typeof value === 'string' ? printable(value) : throwInvalid(value, path, 'a string');
+const readFlag: Reader<boolean> = (value, path) =>
+  typeof value === 'boolean' ? value : throwInvalid(value, path, 'true or false');
+const readFields: Reader<Fields> = (value, path) =>
+  isFields(value) ? value : throwInvalid(value, path, 'an object');
 
 function orNull<T>(read: Reader<T>): Reader<T | null> {
   return (value, path) => (value === null ? null : read(value, path));
@@ -49,61 +50,61 @@ function list<T>(read: Reader<T>, lengthMin: 0 | 1 = 0): Reader<T[]> {
   return (value, path) =>
     Array.isArray(value) && value.length >= lengthMin
       ? value.map((item, at) => read(item, `${path}[${at}]`))
-      : wrong(value, path, lengthMin === 0 ? 'a list' : 'a list that is not empty');
+      : throwInvalid(value, path, lengthMin === 0 ? 'a list' : 'a list that is not empty');
 }
 
 function record<T>(readers: { readonly [Name in keyof T]: Reader<T[Name]> }): Reader<T> {
   const entries = Object.entries<Reader<unknown>>(readers);
   return (value, path) => {
-    const found = fields(value, path);
+    const found = readFields(value, path);
     const within = path === '' ? '' : `${path}.`;
     return Object.fromEntries(entries.map(([name, read]) => [name, read(found[name], within + name)])) as T;
   };
 }
 
-const curvePoint: Reader<readonly [number, number]> = (value, path) => {
-  const [percentile, ms] = Array.isArray(value) ? value : wrong(value, path, '[percentile, ms]');
-  return [between(0, 100)(percentile, `${path}[0]`), amount(ms, `${path}[1]`)];
+const readCurvePoint: Reader<readonly [number, number]> = (value, path) => {
+  const [percentile, ms] = Array.isArray(value) ? value : throwInvalid(value, path, '[percentile, ms]');
+  return [between(0, 100)(percentile, `${path}[0]`), readAmount(ms, `${path}[1]`)];
 };
 
 function percentiles<T>(read: T): Record<'p50' | 'p90' | 'p99' | 'p999' | 'max', T> {
   return { p50: read, p90: read, p99: read, p999: read, max: read };
 }
 
-const spread = record({ median: amount, min: amount, max: amount });
+const readSpread = record({ median: readAmount, min: readAmount, max: readAmount });
 
-const step: Reader<MeasuredStep> = record({
-  rate: orNull(amount),
+const readStep: Reader<MeasuredStep> = record({
+  rate: orNull(readAmount),
   merged: record({
-    throughput: amount,
-    counts: record({ started: amount, failed: amount }),
-    latency: record({ count: amount, ...percentiles(amount), curve: list(curvePoint) }),
+    throughput: readAmount,
+    counts: record({ started: readAmount, failed: readAmount }),
+    latency: record({ count: readAmount, ...percentiles(readAmount), curve: list(readCurvePoint) }),
   }),
-  spread: record({ throughput: spread, ...percentiles(spread) }),
+  spread: record({ throughput: readSpread, ...percentiles(readSpread) }),
   runs: list(
     record({
-      elapsedSeconds: amount,
-      series: list(record({ second: amount, succeeded: amount, p99: amount })),
+      elapsedSeconds: readAmount,
+      series: list(record({ second: readAmount, succeeded: readAmount, p99: readAmount })),
       // A node may end during the warm-up.
-      events: list(record({ event: text, second: between(-NUMBER_MAX, NUMBER_MAX) })),
-      failover: orNull(record({ longestGapMs: amount })),
+      events: list(record({ event: readText, second: between(-NUMBER_MAX, NUMBER_MAX) })),
+      failover: orNull(record({ longestGapMs: readAmount })),
     }),
     1,
   ),
 });
 
-const measured: Reader<Measured> = record({
-  version: text,
-  startedAt: text,
-  commit: orNull(record({ hash: text, changed: flag })),
-  machine: record({ cpu: text, cores: amount, node: text }),
+const readMeasured: Reader<Measured> = record({
+  version: readText,
+  startedAt: readText,
+  commit: orNull(record({ hash: readText, changed: readFlag })),
+  machine: record({ cpu: readText, cores: readAmount, node: readText }),
   cluster: record({
-    ...{ nodes: amount, partitions: amount, replicationFactor: amount },
-    ...{ spawned: flag, fileSystem: orNull(text) },
+    ...{ nodes: readAmount, partitions: readAmount, replicationFactor: readAmount },
+    ...{ spawned: readFlag, fileSystem: orNull(readText) },
   }),
-  options: fields,
-  steps: list(step, 1),
-  sweep: orNull(record({ knee: orNull(record({ rate: amount })) })),
+  options: readFields,
+  steps: list(readStep, 1),
+  sweep: orNull(record({ knee: orNull(record({ rate: readAmount })) })),
 });
 
 /** In pieces, because a pipe does not tell its size. */
@@ -119,7 +120,7 @@ function readBytes(path: string): Buffer {
       chunks.push(Buffer.from(chunk.subarray(0, length)));
       total += length;
     }
-    throw new Unusable(
+    throw new BaselineError(
       `is larger than ${FILE_BYTES_MAX / 1024 / 1024} MiB, too large for a benchmark's result`,
     );
   } finally {
@@ -129,56 +130,59 @@ function readBytes(path: string): Buffer {
 
 /** A broken character is let through: it is where the file was cut off, or in a name, and never in a figure. */
 function decode(bytes: Buffer): string {
-  if (bytes[0] === 0x1f && bytes[1] === 0x8b) throw new Unusable('is compressed with gzip; unpack it first');
-  const encoding = encodingOf(bytes) ?? 'utf-8';
-  const saved = encoding.startsWith('utf-32') ? null : new TextDecoder(encoding).decode(bytes);
-  if (saved === null || saved.includes('\0')) throw new Unusable(`is not text in UTF-8 or UTF-16; ${HOW}`);
-  return saved;
+  if (bytes[0] === 0x1f && bytes[1] === 0x8b)
+    throw new BaselineError('is compressed with gzip; unpack it first');
+  const encoding = detectEncoding(bytes) ?? 'utf-8';
+  const content = encoding.startsWith('utf-32') ? null : new TextDecoder(encoding).decode(bytes);
+  if (content === null || content.includes('\0'))
+    throw new BaselineError(`is not text in UTF-8 or UTF-16; ${SAVE_HINT}`);
+  return content;
 }
 
 /** Returns the place after the brace that closes the one at `from`; null if the text ends first. */
-function endOfObject(saved: string, from: number): number | null {
+function endOfObject(content: string, from: number): number | null {
   let depth = 0;
   let quoted = false;
-  for (let at = from; at < saved.length; at += 1) {
-    const sign = saved[at];
-    if (sign === '"') quoted = !quoted;
-    else if (quoted) at += sign === '\\' ? 1 : 0;
-    else if (sign === '{') depth += 1;
-    else if (sign === '}' && --depth === 0) return at + 1;
+  for (let at = from; at < content.length; at += 1) {
+    const char = content[at];
+    if (char === '"') quoted = !quoted;
+    else if (quoted) at += char === '\\' ? 1 : 0;
+    else if (char === '{') depth += 1;
+    else if (char === '}' && --depth === 0) return at + 1;
   }
   return null;
 }
 
 /** The document is the object that begins a line. */
-function findDocument(saved: string): Fields {
+function findDocument(content: string): Fields {
   const begin = /^[ \t\ufeff]*\{/m;
-  if (saved.trim() === '') {
-    throw new Unusable('is empty: its run failed, or the output of this one is sent to the same file');
+  if (content.trim() === '') {
+    throw new BaselineError('is empty: its run failed, or the output of this one is sent to the same file');
   }
-  if (/^\s*<(!doctype|html)/i.test(saved))
-    throw new Unusable(`is a page of HTML, not the JSON of a run; ${HOW}`);
-  if (/^\s*\[\s*[{\]]/.test(saved)) throw new Unusable(`is a list, not the JSON of one run; ${HOW}`);
-  const line = saved.search(begin);
-  if (line < 0) throw new Unusable(`has no JSON document in it; ${HOW}`);
-  const from = saved.indexOf('{', line);
-  const to = endOfObject(saved, from);
-  if (to === null) throw new Unusable('is cut off: its JSON does not end');
-  const document = parseFields(saved.slice(from, to));
-  if (document === null) throw new Unusable('is damaged: it is not valid JSON');
-  if (begin.test(saved.slice(to))) throw new Unusable('has several JSON documents in it; keep one');
+  if (/^\s*<(!doctype|html)/i.test(content))
+    throw new BaselineError(`is a page of HTML, not the JSON of a run; ${SAVE_HINT}`);
+  if (/^\s*\[\s*[{\]]/.test(content))
+    throw new BaselineError(`is a list, not the JSON of one run; ${SAVE_HINT}`);
+  const line = content.search(begin);
+  if (line < 0) throw new BaselineError(`has no JSON document in it; ${SAVE_HINT}`);
+  const from = content.indexOf('{', line);
+  const to = endOfObject(content, from);
+  if (to === null) throw new BaselineError('is cut off: its JSON does not end');
+  const document = parseFields(content.slice(from, to));
+  if (document === null) throw new BaselineError('is damaged: it is not valid JSON');
+  if (begin.test(content.slice(to))) throw new BaselineError('has several JSON documents in it; keep one');
   return document;
 }
 
 function checkKind(document: Fields): void {
   const { format } = document;
   if (typeof format === 'number' && format !== FORMAT) {
-    throw new Unusable(`has format ${format}, and this version of Ringkeep reads format ${FORMAT}`);
+    throw new BaselineError(`has format ${format}, and this version of Ringkeep reads format ${FORMAT}`);
   }
   if (format === FORMAT && ('steps' in document || 'durability' in document)) return;
   const isStudy = format === FORMAT && 'machine' in document;
-  const what = isStudy ? 'the result of a study such as bench:compare' : 'some other JSON';
-  throw new Unusable(`is ${what}, not the result of ringkeep bench; ${HOW}`);
+  const description = isStudy ? 'the result of a study such as bench:compare' : 'some other JSON';
+  throw new BaselineError(`is ${description}, not the result of ringkeep bench; ${SAVE_HINT}`);
 }
 
 /**
@@ -191,10 +195,11 @@ export function readBaseline(path: string): Baseline {
     requireFile(path);
     const document = findDocument(decode(readBytes(path)));
     checkKind(document);
-    return { file, measured: measured(document, '') };
+    return { file, measured: readMeasured(document, '') };
   } catch (error) {
-    if (!(error instanceof Error && (error instanceof Unusable || 'code' in (error as object)))) throw error;
-    const cause = `${error instanceof Unusable ? `${file} ` : ''}${error.message}`;
+    if (!(error instanceof Error && (error instanceof BaselineError || 'code' in (error as object))))
+      throw error;
+    const cause = `${error instanceof BaselineError ? `${file} ` : ''}${error.message}`;
     throw new RingkeepError('INVALID_ARGUMENT', `--compare-with: ${cause}`);
   }
 }

@@ -3,7 +3,7 @@
  * rising rates up to the knee. Decides nothing about figures; that is report/.
  * INVARIANT: whatever happens, no process that was started here is left.
  */
-import { openReach } from '#src/cli/shared/index.ts';
+import { plainEndpoint } from '#src/cli/shared/index.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import { Clients } from './load/clients.ts';
 import { percentileMs } from './load/histogram.ts';
@@ -15,14 +15,14 @@ import { nextRate, type SweepPoint } from './report/knee.ts';
 import { mergeRuns, type Step } from './report/merge.ts';
 import { RunCollector, type RunResult } from './report/run-result.ts';
 import { attachCluster, type ClusterUnderTest, spawnCluster } from './servers/cluster.ts';
-import { judgeFailover, type Kill, killDuring } from './servers/failover.ts';
+import { analyzeFailover, type Kill, killDuring } from './servers/failover.ts';
 import { fileSystemOf } from './servers/machine.ts';
 import { ServerSampler } from './servers/sampler.ts';
 import type { Settings } from './settings.ts';
 import { Records } from './workload/records.ts';
 
 /** What is known of the cluster. */
-export interface ClusterFacts {
+export interface ClusterInfo {
   readonly clusterId: string;
   readonly nodes: number;
   readonly partitions: number;
@@ -34,7 +34,7 @@ export interface ClusterFacts {
   readonly sampled: readonly string[];
 }
 
-export interface LoadFacts {
+export interface LoadResult {
   readonly records: number;
   readonly elapsedMs: number;
 }
@@ -42,14 +42,14 @@ export interface LoadFacts {
 /** Everything that was measured. */
 export interface Experiment {
   readonly startedAt: Date;
-  readonly cluster: ClusterFacts;
-  readonly load: LoadFacts | null;
+  readonly cluster: ClusterInfo;
+  readonly load: LoadResult | null;
   /** One per rate, in the order in which they were run. */
   readonly steps: readonly Step[];
 }
 
 /** Something that goes on while a run is measured, from its start on; times are monotonic, in ms. */
-export type During = (run: { readonly measureFrom: number; readonly endAt: number }) => Promise<void>;
+export type BackgroundTask = (run: { readonly measureFrom: number; readonly endAt: number }) => Promise<void>;
 
 /** Time for the client processes to get ready for a run. */
 const LEAD_MS = 200;
@@ -62,7 +62,7 @@ class Benchmark {
   readonly #cluster: ClusterUnderTest;
   readonly #clients: Clients;
   readonly #progress: Progress;
-  readonly #during: During | null;
+  readonly #background: BackgroundTask | null;
   #runs = 0;
 
   constructor(
@@ -70,21 +70,21 @@ class Benchmark {
     cluster: ClusterUnderTest,
     clients: Clients,
     progress: Progress,
-    during: During | null,
+    background: BackgroundTask | null,
   ) {
     this.#settings = settings;
     this.#cluster = cluster;
     this.#clients = clients;
     this.#progress = progress;
-    this.#during = during;
+    this.#background = background;
   }
 
-  async load(): Promise<LoadFacts> {
+  async load(): Promise<LoadResult> {
     const { workload, inFlightMax } = this.#settings;
     const from = monotonicMs();
-    this.#progress.say(`loading ${workload.recordCount} records`);
+    this.#progress.log(`loading ${workload.recordCount} records`);
     const records = await this.#clients.load(Math.min(inFlightMax, LOAD_IN_FLIGHT), (loaded) =>
-      this.#progress.say(`loaded ${loaded} of ${workload.recordCount} records`),
+      this.#progress.log(`loaded ${loaded} of ${workload.recordCount} records`),
     );
     return { records, elapsedMs: monotonicMs() - from };
   }
@@ -110,7 +110,7 @@ class Benchmark {
     for (let run = 1; run <= runs; run += 1) {
       this.#progress.runStarts(run, runs, rate);
       results.push(await this.#run(rate));
-      if (kill !== null && run < runs) await this.#cluster.whole();
+      if (kill !== null && run < runs) await this.#cluster.waitUntilHealthy();
     }
     return { rate, runs: results };
   }
@@ -121,7 +121,7 @@ class Benchmark {
     this.#runs += 1;
     return {
       startAt: monotonicMs() + LEAD_MS,
-      noteGaps: kill !== null || this.#during !== null,
+      noteGaps: kill !== null || this.#background !== null,
       // Every run has arrivals of its own, in a way that can be repeated.
       seed: seed + this.#runs * 1_000_000,
       ...{ warmUpMs, durationMs, operations, rate, arrival, inFlightMax, drainMs, spin },
@@ -135,25 +135,25 @@ class Benchmark {
     const sampler = new ServerSampler(() => this.#cluster.servers(), measureFrom);
     const waiting = new Map<number, number>();
     const rows = this.#progress.rows(measureFrom, collector, () =>
-      [...waiting.values()].reduce((sum, one) => sum + one, 0),
+      [...waiting.values()].reduce((sum, count) => sum + count, 0),
     );
     const seenEvents = this.#cluster.events.length;
     const endAt = measureFrom + (plan.durationMs ?? 0);
     const killing = this.#kill(measureFrom);
-    const during = this.#during?.({ measureFrom, endAt });
+    const background = this.#background?.({ measureFrom, endAt });
     // They are waited for after the clients, which may fail first.
-    for (const beside of [killing, during]) beside?.catch(() => {});
+    for (const task of [killing, background]) task?.catch(() => {});
     try {
-      const reports = await this.#clients.run(plan, (told) => {
-        waiting.set(told.process, told.waiting);
-        collector.add(told.interval);
+      const reports = await this.#clients.run(plan, (update) => {
+        waiting.set(update.process, update.waiting);
+        collector.add(update.interval);
       });
       const kill = await killing;
-      await during;
-      const judged =
+      await background;
+      const analysis =
         kill === null
           ? null
-          : judgeFailover(
+          : analyzeFailover(
               kill,
               reports.map(({ gaps }) => gaps),
               { measureFrom, endAt },
@@ -162,16 +162,16 @@ class Benchmark {
       return collector.finish({ rate, measureFrom, durationMs, operations }, reports, {
         servers: sampler.stop(),
         events: [
-          ...(judged?.events ?? []),
+          ...(analysis?.events ?? []),
           ...this.#processEvents(seenEvents, measureFrom, kill?.node ?? null),
         ].sort((a, b) => a.second - b.second),
-        failover: judged?.failover ?? null,
+        failover: analysis?.failover ?? null,
       });
     } finally {
       sampler.stop();
       rows();
       // What it does to the cluster, it also ends.
-      await during?.catch(() => {});
+      await background?.catch(() => {});
     }
   }
 
@@ -184,7 +184,7 @@ class Benchmark {
     const hotPartition = isHot ? partitionOf(Buffer.from(hotKey), partitions.length) : null;
     const until = measureFrom + (durationMs ?? 0) + drainMs;
     const killing = await killDuring(this.#cluster, kill, { measureFrom, until, hotPartition });
-    this.#progress.say(`killed ${killing.node}`);
+    this.#progress.log(`killed ${killing.node}`);
     return killing;
   }
 
@@ -198,7 +198,7 @@ class Benchmark {
   }
 }
 
-async function factsOf(cluster: ClusterUnderTest): Promise<ClusterFacts> {
+async function readClusterInfo(cluster: ClusterUnderTest): Promise<ClusterInfo> {
   const { clusterId, nodes, partitions, replicationFactor } = await cluster.status();
   const { spawned, dataDirectory } = cluster;
   return {
@@ -209,7 +209,7 @@ async function factsOf(cluster: ClusterUnderTest): Promise<ClusterFacts> {
 }
 
 /** Returns what client processes are told of the settings. */
-export function jobOf(
+export function createJob(
   settings: Settings,
   url: string,
   access = settings.access ?? {},
@@ -244,19 +244,19 @@ export async function runExperiment(
   progress: Progress,
   stopped: AbortSignal,
   warmClients: Clients | null = null,
-  during: During | null = null,
+  background: BackgroundTask | null = null,
 ): Promise<Experiment> {
   const startedAt = new Date();
-  if (settings.url === null) progress.say('starting a cluster');
+  if (settings.url === null) progress.log('starting a cluster');
   const cluster = await (settings.url === null
     ? spawnCluster(settings.spawn, stopped)
-    : attachCluster(settings.reach ?? openReach(settings.url), settings.servers, settings.access));
+    : attachCluster(settings.reach ?? plainEndpoint(settings.url), settings.servers, settings.access));
   const clients = warmClients ?? new Clients(settings.processes);
-  const benchmark = new Benchmark(settings, cluster, clients, progress, during);
+  const benchmark = new Benchmark(settings, cluster, clients, progress, background);
   const work = async (): Promise<Experiment> => {
-    await clients.connect(jobOf(settings, cluster.url, await cluster.accessFor(settings.workload)));
+    await clients.connect(createJob(settings, cluster.url, await cluster.accessFor(settings.workload)));
     const load = settings.load ? await benchmark.load() : null;
-    return { startedAt, cluster: await factsOf(cluster), load, steps: await benchmark.steps() };
+    return { startedAt, cluster: await readClusterInfo(cluster), load, steps: await benchmark.steps() };
   };
   try {
     return await unlessStopped(work(), stopped);

@@ -5,20 +5,20 @@
 import { mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
-import { EXIT, note, print, printJson } from '#src/cli/shared/index.ts';
+import { EXIT, print, printJson, printNote } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { describe } from '#src/wire/protocol/index.ts';
+import { messageWithoutCode } from '#src/wire/protocol/index.ts';
 import { readBaseline } from './baseline.ts';
 import { type Experiment, runExperiment } from './experiment.ts';
 import { type Histogram, percentileFile } from './load/histogram.ts';
 import { addOptions, type BenchFlags, readSettings } from './options.ts';
 import { Progress } from './progress.ts';
 import { loadDifferences, settingDifferences } from './report/differences.ts';
-import { createDocument, showOptions } from './report/document.ts';
+import { createDocument, toOptionsJson } from './report/document.ts';
 import type { Baseline } from './report/measured.ts';
 import { mergeRuns } from './report/merge.ts';
 import { renderBenchmark } from './report/page.ts';
-import { documentText } from './report/table.ts';
+import { formatDocument } from './report/table.ts';
 import { describeMachine, readCommit, readVersion } from './servers/machine.ts';
 import type { Settings } from './settings.ts';
 
@@ -75,12 +75,12 @@ interface Plan {
 }
 
 function isSameFile(a: string, b: string): boolean {
-  const [one, other] = [a, b].map((path) => statSync(path, { bigint: true, throwIfNoEntry: false }));
-  return one !== undefined && one.dev === other?.dev && one.ino === other.ino;
+  const [first, second] = [a, b].map((path) => statSync(path, { bigint: true, throwIfNoEntry: false }));
+  return first !== undefined && first.dev === second?.dev && first.ino === second.ino;
 }
 
 /** Tells at once what differs, while it costs nothing to stop and mend the command line. */
-function baselineOf({ compareWith, html }: BenchFlags, settings: Settings): Baseline | null {
+function loadBaseline({ compareWith, html }: BenchFlags, settings: Settings): Baseline | null {
   if (compareWith === undefined) return null;
   const baseline = readBaseline(compareWith);
   if (html !== undefined && isSameFile(html, compareWith)) {
@@ -89,8 +89,8 @@ function baselineOf({ compareWith, html }: BenchFlags, settings: Settings): Base
   const { options, sweep, steps } = baseline.measured;
   const load =
     sweep === null && settings.sweep === null ? loadDifferences(steps[0]!.rate, settings.rate) : [];
-  for (const text of [...load, ...settingDifferences(options, showOptions(settings))]) {
-    note(`warning: compared with ${baseline.file}, ${text}`);
+  for (const text of [...load, ...settingDifferences(options, toOptionsJson(settings))]) {
+    printNote(`warning: compared with ${baseline.file}, ${text}`);
   }
   return baseline;
 }
@@ -99,7 +99,7 @@ async function run(flags: BenchFlags, { settings, baseline }: Plan): Promise<num
   const stop = new AbortController();
   const onSignal = () => stop.abort(new Interrupted());
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, onSignal);
-  const circumstances = { machine: describeMachine(), version: readVersion(), commit: readCommit() };
+  const environment = { machine: describeMachine(), version: readVersion(), commit: readCommit() };
   let experiment: Experiment;
   try {
     experiment = await runExperiment(settings, new Progress(), stop.signal);
@@ -108,25 +108,25 @@ async function run(flags: BenchFlags, { settings, baseline }: Plan): Promise<num
     if (stop.signal.aborted) return EXIT.INTERRUPTED;
     throw error;
   }
-  const document = createDocument(experiment, settings, circumstances, baseline);
+  const document = createDocument(experiment, settings, environment, baseline);
   if (flags.hgrm !== undefined) writeHistograms(flags.hgrm, experiment);
   if (flags.html !== undefined) writeFileSync(flags.html, renderBenchmark(document, baseline));
   if (flags.json) await printJson(document);
-  else await print(documentText(document));
+  else await print(formatDocument(document));
   return EXIT.OK;
 }
 
 /** Returns the plan; ends the command as a wrong command line if there is none. */
-function planOf(flags: BenchFlags, command: Command): Plan {
+function createPlan(flags: BenchFlags, command: Command): Plan {
   try {
     const urlGiven = command.getOptionValueSource('url') === 'cli';
     const { settings, ignored } = readSettings(flags, urlGiven);
-    if (ignored.length > 0) note(`without effect here: ${ignored.join(', ')}`);
-    const baseline = baselineOf(flags, settings);
+    if (ignored.length > 0) printNote(`without effect here: ${ignored.join(', ')}`);
+    const baseline = loadBaseline(flags, settings);
     prepareFiles(flags);
     return { settings, baseline };
   } catch (error) {
-    if (error instanceof RingkeepError) command.error(`error: ${describe(error)}`);
+    if (error instanceof RingkeepError) command.error(`error: ${messageWithoutCode(error)}`);
     if (error instanceof Error && 'syscall' in error) command.error(`error: ${error.message}`);
     throw error;
   }
@@ -138,6 +138,6 @@ export function addBenchCommand(program: Command, done: (status: number) => void
   addOptions(command)
     .addHelpText('after', HELP)
     .action(async (flags: BenchFlags) => {
-      done(await run(flags, planOf(flags, command)));
+      done(await run(flags, createPlan(flags, command)));
     });
 }

@@ -4,7 +4,13 @@
  */
 import { readFileSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { type ClusterOptions, collect, count, resolveCluster, withCluster } from '#src/cli/shared/index.ts';
+import {
+  type ClusterOptions,
+  collect,
+  integerParser,
+  resolveCluster,
+  withCluster,
+} from '#src/cli/shared/index.ts';
 import type { Ack, ReadLevel } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from '#src/common/limits.ts';
@@ -23,7 +29,7 @@ import {
   parseProperty,
   presetName,
   readParameters,
-  sortNames,
+  splitKnown,
 } from './workload/parameters.ts';
 
 export interface BenchFlags extends ClusterOptions {
@@ -76,14 +82,14 @@ function number(min: number, max: number): (text: string) => number {
   };
 }
 
-function rates(text: string): number[] {
+function parseRates(text: string): number[] {
   const list = text.split(',').map(Number);
   const rising = list.every((rate, at) => rate > (list[at - 1] ?? 0));
   if (rising && list.every(Number.isFinite)) return list;
   throw new InvalidArgumentError('It must be rising rates such as 1000,2000,4000.');
 }
 
-function killPlan(text: string): KillPlan {
+function parseKillPlan(text: string): KillPlan {
   const found = /^([^@\s]+)@(\d+(?:\.\d+)?)s?$/.exec(text);
   if (found === null) throw new InvalidArgumentError('It must be NODE@SECONDS such as leader@10s or n2@10s.');
   return { who: found[1]!, second: Number(found[2]) };
@@ -99,7 +105,7 @@ export function decimal(max: number): (text: string) => number {
 }
 
 /** Parses names with commas between them; returns them in the order of `all`. */
-export function someOf<Name extends string>(all: readonly Name[]): (text: string) => Name[] {
+export function subsetParser<Name extends string>(all: readonly Name[]): (text: string) => Name[] {
   return (text) => {
     const wanted = text.split(',');
     const unknown = wanted.find((name) => !all.some((known) => known === name));
@@ -120,7 +126,7 @@ export function addOptions(command: Command): Command {
     .option('--threadcount <n>', 'operations in flight (default: 64; 4096 per process in an open loop)')
     .option('--target <n>', 'operations per second: an open loop; without it, a closed loop')
     .option('--requestdistribution <name>', `choice of the records: ${DISTRIBUTIONS.join(', ')}`)
-    .option('--value-size <bytes>', 'bytes of a value (default: 1000)', count(0, VALUE_BYTES_MAX))
+    .option('--value-size <bytes>', 'bytes of a value (default: 1000)', integerParser(0, VALUE_BYTES_MAX))
     .option('-p, --property <name=value>', 'any parameter of YCSB; repeatable', collect, [])
     .option('-P, --properties <file>', 'parameters from a file, as YCSB has them; repeatable', collect, [])
     .addOption(
@@ -138,8 +144,8 @@ export function addOptions(command: Command): Command {
     .addOption(
       choice('--arrival <kind>', 'how operations are spaced in time, with --target', ARRIVALS, 'poisson'),
     )
-    .option('--processes <n>', 'client processes', count(1, 256), 1)
-    .option('--runs <n>', 'repeated runs', count(1, 1_000), 1)
+    .option('--processes <n>', 'client processes', integerParser(1, 256), 1)
+    .option('--runs <n>', 'repeated runs', integerParser(1, 1_000), 1)
     .option('--warmup <s>', 'seconds before the measured part', number(0, 86_400), 3)
     .option(
       '--drain <s>',
@@ -148,19 +154,32 @@ export function addOptions(command: Command): Command {
     )
     .option('--no-load', 'do not write the records first')
     .option('--spin', 'start operations to the microsecond; costs a core per process', false)
-    .option('--seed <n>', 'seed of all random choices', count(0, 2 ** 31), 1)
-    .option('--spawn [nodes]', 'start a throw-away cluster for it (default: 3 nodes)', count(1, NODES_MAX))
+    .option('--seed <n>', 'seed of all random choices', integerParser(0, 2 ** 31), 1)
+    .option(
+      '--spawn [nodes]',
+      'start a throw-away cluster for it (default: 3 nodes)',
+      integerParser(1, NODES_MAX),
+    )
     .option('--secure', 'a spawned cluster has TLS, and the load a token with rights to its records')
-    .option('--partitions <n>', 'partitions of a spawned cluster', count(1, PARTITIONS_MAX))
-    .option('--replication-factor <n>', 'copies in a spawned cluster', count(1, REPLICATION_FACTOR_MAX))
-    .option('--kill <node@s>', 'kill a node of a spawned cluster then, such as leader@10s', killPlan)
+    .option('--partitions <n>', 'partitions of a spawned cluster', integerParser(1, PARTITIONS_MAX))
+    .option(
+      '--replication-factor <n>',
+      'copies in a spawned cluster',
+      integerParser(1, REPLICATION_FACTOR_MAX),
+    )
+    .option('--kill <node@s>', 'kill a node of a spawned cluster then, such as leader@10s', parseKillPlan)
     .option(
       '--sweep [rates]',
       'raise the rate until it is not kept up (the knee), or try these: 1000,2000,4000',
-      rates,
+      parseRates,
     )
     .option('--sweep-factor <n>', 'ratio of each rate to the one before', number(1.01, 100), 1.5)
-    .option('--sweep-refine <n>', 'rates between the last good one and the first bad one', count(0, 20), 2)
+    .option(
+      '--sweep-refine <n>',
+      'rates between the last good one and the first bad one',
+      integerParser(0, 20),
+      2,
+    )
     .option('--p99-limit <ms>', 'the knee is also where p99 is above this', number(0, 3_600_000))
     .option('--prometheus <name=url>', 'sample this server over HTTP; repeatable', collect, [])
     .option('--html <file>', 'write a page with charts')
@@ -174,17 +193,20 @@ const BY_FLAG = [
 ] as const;
 
 /** Returns the parameters that were given, and the names of those in files that mean nothing here. */
-function gather(flags: BenchFlags): { readonly properties: Properties; readonly ignored: string[] } {
+function collectProperties(flags: BenchFlags): {
+  readonly properties: Properties;
+  readonly ignored: string[];
+} {
   const properties: Record<string, string> = {};
   const ignored: string[] = [];
   for (const file of flags.properties) {
-    const { known, other } = sortNames(parseProperties(readFileSync(file, 'utf8')));
+    const { known, other } = splitKnown(parseProperties(readFileSync(file, 'utf8')));
     Object.assign(properties, known);
     ignored.push(...other);
   }
   for (const text of flags.property) {
     const property = parseProperty(text);
-    checkNames(sortNames(property).other);
+    checkNames(splitKnown(property).other);
     Object.assign(properties, property);
   }
   for (const name of BY_FLAG) if (flags[name] !== undefined) properties[name] = flags[name];
@@ -201,7 +223,7 @@ function chosenPreset(flags: BenchFlags, properties: Properties): string | null 
   return flags.properties.length === 0 ? 'a' : null;
 }
 
-function serverOf(text: string): Server {
+function parseServer(text: string): Server {
   const at = text.indexOf('=');
   const metricsUrl = text.slice(at + 1);
   if (at < 1 || !URL.canParse(metricsUrl)) {
@@ -248,7 +270,7 @@ export function readSettings(
   flags: BenchFlags,
   urlGiven: boolean,
 ): { readonly settings: Settings; readonly ignored: readonly string[] } {
-  const { properties, ignored } = gather(flags);
+  const { properties, ignored } = collectProperties(flags);
   const preset = chosenPreset(flags, properties);
   const parameters = readParameters({ ...(preset === null ? {} : PRESETS[preset]), ...properties });
   if (flags.spawn !== undefined && urlGiven) {
@@ -272,7 +294,7 @@ export function readSettings(
     drainMs: flags.drain === undefined ? timeout : flags.drain * 1_000,
     sweep: sweepOf(flags, parameters.target),
     kill: kill ?? null,
-    servers: flags.prometheus.map(serverOf),
+    servers: flags.prometheus.map(parseServer),
   });
   return { settings, ignored };
 }

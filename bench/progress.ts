@@ -1,7 +1,7 @@
 /**
  * What is told while a benchmark runs, on stderr: one row per second, with what the clients have told of the second before.
  */
-import { note } from '#src/cli/shared/index.ts';
+import { printNote } from '#src/cli/shared/index.ts';
 import { monotonicMs } from './load/monotonic.ts';
 import type { RunCollector } from './report/run-result.ts';
 
@@ -17,38 +17,40 @@ function row(cells: readonly string[]): string {
 }
 
 export class Progress {
-  say(text: string): void {
-    note(text);
+  log(text: string): void {
+    printNote(text);
   }
 
   runStarts(run: number, runs: number, rate: number | null): void {
     const pace = rate === null ? 'closed loop' : `${rate} operations per second`;
-    note(`${runs === 1 ? 'run' : `run ${run} of ${runs}`}: ${pace}`);
-    note(row(COLUMNS));
+    printNote(`${runs === 1 ? 'run' : `run ${run} of ${runs}`}: ${pace}`);
+    printNote(row(COLUMNS));
   }
 
   /** Begins to print the seconds since `from` as they end, until the function that it returns is called. */
   rows(from: number, collector: RunCollector, waiting: () => number): () => void {
     let next = 0;
-    const tellBefore = (end: number) => {
+    const printUntil = (end: number) => {
       for (; next < end; next += 1) {
         const { succeeded, failed, p50, p99, max } = collector.point(next);
         const latencies = [p50, p99, max].map((ms) => ms.toFixed(2));
-        note(row([`${next + 1}`, `${succeeded}`, ...latencies, `${failed}`, `${Math.round(waiting())}`]));
+        printNote(
+          row([`${next + 1}`, `${succeeded}`, ...latencies, `${failed}`, `${Math.round(waiting())}`]),
+        );
       }
     };
-    const over = () => Math.floor((monotonicMs() - DELAY_MS - from) / PERIOD_MS);
-    const timer = setInterval(() => tellBefore(over()), PERIOD_MS / 4);
+    const completedSeconds = () => Math.floor((monotonicMs() - DELAY_MS - from) / PERIOD_MS);
+    const timer = setInterval(() => printUntil(completedSeconds()), PERIOD_MS / 4);
     return () => {
       clearInterval(timer);
-      tellBefore(collector.seconds);
+      printUntil(collector.seconds);
     };
   }
 }
 
 /** Tells nothing: rows of single seconds are for single benchmarks. */
 export const SILENT: Progress = {
-  say: () => {},
+  log: () => {},
   runStarts: () => {},
   rows: () => () => {},
 };

@@ -2,8 +2,8 @@
  * What one call of the benchmark is to do: YCSB's parameters with the options of this one, all defaults filled in.
  */
 
-import type { Reach } from '#src/cli/shared/index.ts';
-import type { WantedShape } from '#src/cli/up/layout.ts';
+import type { ClusterEndpoint } from '#src/cli/shared/index.ts';
+import type { RequestedShape } from '#src/cli/up/layout.ts';
 import type { AccessOptions, Ack, ReadLevel } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { ArrivalKind } from './load/arrivals.ts';
@@ -18,9 +18,9 @@ export interface Settings {
   /** Null: one is started, of the shape `spawn`. It has no credentials. */
   readonly url: string | null;
   /** The way into the cluster at `url`, and what its clients connect with if that is something else. Default: it is open. Never shown. */
-  readonly reach?: Reach;
+  readonly reach?: ClusterEndpoint;
   readonly access?: AccessOptions;
-  readonly spawn: WantedShape;
+  readonly spawn: RequestedShape;
   readonly workload: Workload;
   /** `a` to `f`; null: made up of parameters. */
   readonly workloadName: string | null;

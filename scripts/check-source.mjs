@@ -19,7 +19,7 @@ const BANNED_IN_PURE = new Set([
   'queueMicrotask',
 ]);
 
-const FAKES_TIMERS = /\b(useFakeTimers|useVirtualTime|useSteadyTime)$/;
+const FAKES_TIMERS = /\b(useFakeTimers|useVirtualTime|useAutoAdvancingTime)$/;
 
 const problems = [];
 const say = (file, line, text) => problems.push(`${file}:${line}: ${text}`);

@@ -1,7 +1,7 @@
 /** Writes the tables of docs/SECURITY.md from those that the guard goes by; with --check it only fails if they are out of date, which a test does. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ORDER_NAMES } from '../src/common/access/index.ts';
+import { POLICY_REQUEST_NAMES } from '../src/common/access/index.ts';
 import { REQUESTS } from '../src/wire/guard/request-rights.ts';
 import { CALLS, ORDERS } from '../src/wire/guard/table.ts';
 
@@ -36,7 +36,7 @@ const tables = [
   table(['Request', 'Needs'], Object.entries(REQUESTS)),
   table(
     ['Order of `Admin/Access`', 'A user needs'],
-    ORDER_NAMES.map((order) => [order, NEEDS[ORDERS[order] ?? 'administer']]),
+    POLICY_REQUEST_NAMES.map((order) => [order, NEEDS[ORDERS[order] ?? 'administer']]),
   ),
 ];
 const page = readFileSync(PAGE, 'utf8');

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { type Circumstances, createDocument, documentText } from './document.ts';
+import { type CompareEnvironment, createDocument, formatDocument } from './document.ts';
 import { MEASUREMENTS, type Measured, SYSTEMS } from './measurements.ts';
 
-const CIRCUMSTANCES: Circumstances = {
+const ENVIRONMENT: CompareEnvironment = {
   ...{
     version: '0.1.0',
     commit: null,
@@ -33,7 +33,7 @@ function measureAll(errors: number | null = 0): Measured[] {
 
 describe('createDocument', () => {
   it('has the ratios as numbers by their names, with their spread, and all figures beside them', () => {
-    const document = createDocument({ measured: measureAll(), idle: [], failures: [] }, PACE, CIRCUMSTANCES);
+    const document = createDocument({ measured: measureAll(), idle: [], failures: [] }, PACE, ENVIRONMENT);
     expect(document.rounds).toBe(3);
     expect(Object.keys(document.ratios)).toEqual([
       ...['put_quorum_256_vs_etcd', 'put_quorum_1024_vs_etcd', 'get_linearizable_256_vs_etcd'],
@@ -58,12 +58,12 @@ describe('createDocument', () => {
     const measured = measureAll().filter(({ system }) => system !== 'redis');
     const skipped = [{ system: 'redis', missing: ['redis-server'], install: 'apt-get install it' }] as const;
     const document = createDocument({ measured, idle: [], failures: [] }, PACE, {
-      ...CIRCUMSTANCES,
+      ...ENVIRONMENT,
       skipped,
     });
     expect(document.ratios.put_quorum_256_vs_redis_wait).toBeNull();
     expect(document.ratios.routed_vs_direct).toBe(1);
-    const text = documentText(document);
+    const text = formatDocument(document);
     expect(text).toContain('redis is skipped: redis-server not found; install: apt-get install it');
     expect(text).toMatch(/put_quorum_256_vs_redis_wait +– +not measured/);
     expect(text).toMatch(/put_quorum_256_vs_etcd +3\.00 +>= 2 +>= 4 +met/);
@@ -74,15 +74,15 @@ describe('createDocument', () => {
   it('judges the idle cluster by the median of the rounds that have it', () => {
     const of = (...percents: number[]) => {
       const idle = percents.map((cpuPercent, at) => ({ round: at + 2, cpuPercent }));
-      return createDocument({ measured: [], idle, failures: [] }, PACE, CIRCUMSTANCES);
+      return createDocument({ measured: [], idle, failures: [] }, PACE, ENVIRONMENT);
     };
     expect(of(2, 4).idleCpuPercent).toMatchObject({ median: 3, byRound: [null, 2, 4], met: true });
-    expect(documentText(of(3.1))).toMatch(/idle CPU, % of a core +3\.10 +<= 3 +<= 1 +not met/);
+    expect(formatDocument(of(3.1))).toMatch(/idle CPU, % of a core +3\.10 +<= 3 +<= 1 +not met/);
   });
 
   it('warns of errors, rates that were not reached, data in memory and a machine that was busy', () => {
     const slow = measureAll(2).map((one) => ({ ...one, figures: { ...one.figures, throughput: 1_000 } }));
-    const facts = { ...CIRCUMSTANCES, fileSystem: 'tmpfs', loadAverage: 1.5 };
+    const facts = { ...ENVIRONMENT, fileSystem: 'tmpfs', loadAverage: 1.5 };
     const failures = [{ round: 2, system: 'etcd', measurement: null, message: 'no disk' }];
     const document = createDocument({ measured: slow, idle: [], failures }, PACE, facts);
     const warnings = document.warnings.join('\n');
@@ -90,9 +90,9 @@ describe('createDocument', () => {
     expect(warnings).toContain('ringkeep put_at_2000 in round 3 has achieved 1000 of 2000');
     expect(warnings).toContain('tmpfs');
     expect(warnings).toContain('load average was 1.5');
-    expect(documentText(document)).toContain('failed: etcd start in round 2: no disk');
-    expect(
-      createDocument({ measured: [], idle: [], failures: [] }, PACE, CIRCUMSTANCES).warnings,
-    ).toHaveLength(1);
+    expect(formatDocument(document)).toContain('failed: etcd start in round 2: no disk');
+    expect(createDocument({ measured: [], idle: [], failures: [] }, PACE, ENVIRONMENT).warnings).toHaveLength(
+      1,
+    );
   });
 });

@@ -3,21 +3,21 @@
  * the types below: fields are added, never renamed or removed while `format` stays the same. Latencies are in ms.
  */
 
-import { type Spread, spreadOf, spreadText } from '../report/spread.ts';
+import { formatSpread, type Spread, spreadOf } from '../report/spread.ts';
 import { textTable } from '../report/table.ts';
 import { machineWarnings } from '../report/warnings.ts';
-import type { Machine, Circumstances as Made } from '../servers/machine.ts';
+import type { Machine, Environment as Made } from '../servers/machine.ts';
 import type { Comparison, RoundFailure } from './measure.ts';
 import {
-  type Figures,
+  computeRatio,
   IDLE,
   MEASUREMENTS,
   type Measured,
+  type MeasurementResult,
   OPEN_RATE,
   type Pace,
   RATIOS,
   type RatioResult,
-  ratioOver,
   SYSTEMS,
   type SystemName,
   VALUE_BYTES,
@@ -35,20 +35,20 @@ export interface ComparedSystem {
 export type Bound = { readonly atLeast: number } | { readonly atMost: number };
 
 /** A ratio over the rounds, and what it has to be. */
-export interface ShownRatio extends RatioResult {
+export interface RatioSummary extends RatioResult {
   readonly figure: 'throughput' | 'p50' | 'p99';
   readonly required: Bound;
   readonly goal: Bound | null;
 }
 
 /** The CPU of Ringkeep's idle cluster over the rounds, in percent of one core, and what it has to be. */
-export interface ShownIdle extends RatioResult {
+export interface IdleSummary extends RatioResult {
   readonly required: Bound;
   readonly goal: Bound;
 }
 
 /** The figures of one measurement over the rounds. */
-export interface ShownMedian {
+export interface MedianSummary {
   readonly system: SystemName;
   readonly name: string;
   readonly throughput: Spread;
@@ -60,23 +60,23 @@ export interface ShownMedian {
 }
 
 /** What a document says besides what was measured. */
-export interface Circumstances extends Made {
+export interface CompareEnvironment extends Made {
   readonly machine: Machine;
   readonly systems: readonly ComparedSystem[];
   readonly skipped: readonly SkippedSystem[];
 }
 
-export interface CompareDocument extends Circumstances {
+export interface CompareDocument extends CompareEnvironment {
   readonly format: typeof FORMAT;
   readonly options: Pace & { readonly valueBytes: number; readonly openRate: number };
   readonly rounds: number;
   /** Medians of the rounds; null: not measured. */
   readonly ratios: Readonly<Record<string, number | null>>;
-  readonly spread: Readonly<Record<string, ShownRatio>>;
+  readonly spread: Readonly<Record<string, RatioSummary>>;
   /** Null: not measured. */
-  readonly idleCpuPercent: ShownIdle | null;
-  readonly medians: readonly ShownMedian[];
-  readonly measurements: readonly (Omit<Measured, 'figures'> & Figures)[];
+  readonly idleCpuPercent: IdleSummary | null;
+  readonly medians: readonly MedianSummary[];
+  readonly measurements: readonly (Omit<Measured, 'figures'> & MeasurementResult)[];
   readonly failures: readonly RoundFailure[];
   readonly warnings: readonly string[];
 }
@@ -84,41 +84,42 @@ export interface CompareDocument extends Circumstances {
 /** Part of a rate below which an open loop is none of that rate any more. */
 const ACHIEVED_MIN = 0.95;
 
-function mediansOf(measured: readonly Measured[]): ShownMedian[] {
+function mediansOf(measured: readonly Measured[]): MedianSummary[] {
   return SYSTEMS.flatMap((system) =>
     MEASUREMENTS[system].flatMap(({ name }) => {
-      const figures = measured.filter((one) => one.system === system && one.name === name);
-      if (figures.length === 0) return [];
-      const of = (pick: (one: Figures) => number) => spreadOf(figures.map((one) => pick(one.figures)));
-      const errors = figures.map((one) => one.figures.errors);
+      const results = measured.filter((item) => item.system === system && item.name === name);
+      if (results.length === 0) return [];
+      const spreadBy = (pick: (item: MeasurementResult) => number) =>
+        spreadOf(results.map((item) => pick(item.figures)));
+      const errors = results.map((item) => item.figures.errors);
       return {
         ...{ system, name },
-        throughput: of(({ throughput }) => throughput),
-        mean: of(({ mean }) => mean),
-        p50: of(({ p50 }) => p50),
-        p99: of(({ p99 }) => p99),
-        errors: errors.every((one) => one !== null) ? errors.reduce((sum, one) => sum + one, 0) : null,
+        throughput: spreadBy(({ throughput }) => throughput),
+        mean: spreadBy(({ mean }) => mean),
+        p50: spreadBy(({ p50 }) => p50),
+        p99: spreadBy(({ p99 }) => p99),
+        errors: errors.every((item) => item !== null) ? errors.reduce((sum, item) => sum + item, 0) : null,
       };
     }),
   );
 }
 
-function warningsOf(measured: readonly Measured[], circumstances: Circumstances): string[] {
+function warningsOf(measured: readonly Measured[], environment: CompareEnvironment): string[] {
   const warnings = measured.flatMap(({ round, system, name, figures }) => {
-    const what = `${system} ${name} in round ${round}`;
+    const label = `${system} ${name} in round ${round}`;
     const failed = figures.errors ?? 0;
-    const rate = MEASUREMENTS[system].find((one) => one.name === name)?.rate ?? null;
+    const rate = MEASUREMENTS[system].find((item) => item.name === name)?.rate ?? null;
     return [
-      ...(failed > 0 ? [`${what} had ${failed} errors, which are in no throughput`] : []),
+      ...(failed > 0 ? [`${label} had ${failed} errors, which are in no throughput`] : []),
       ...(rate !== null && figures.throughput < ACHIEVED_MIN * rate
-        ? [`${what} has achieved ${figures.throughput.toFixed(0)} of ${rate} operations per second`]
+        ? [`${label} has achieved ${figures.throughput.toFixed(0)} of ${rate} operations per second`]
         : []),
     ];
   });
-  return [...warnings, ...machineWarnings(circumstances)];
+  return [...warnings, ...machineWarnings(environment)];
 }
 
-function idleOf(idle: Comparison['idle'], rounds: number): ShownIdle | null {
+function idleOf(idle: Comparison['idle'], rounds: number): IdleSummary | null {
   if (idle.length === 0) return null;
   const spread = spreadOf(idle.map(({ cpuPercent }) => cpuPercent));
   const inRound = (at: number) => idle.find(({ round }) => round === at + 1)?.cpuPercent ?? null;
@@ -137,10 +138,10 @@ function idleOf(idle: Comparison['idle'], rounds: number): ShownIdle | null {
 export function createDocument(
   { measured, idle, failures }: Comparison,
   pace: Pace,
-  circumstances: Circumstances,
+  environment: CompareEnvironment,
 ): CompareDocument {
-  const results = RATIOS.map((plan) => ({ plan, result: ratioOver(plan, measured, pace.rounds) }));
-  const spread = results.flatMap(({ plan, result }): [string, ShownRatio][] => {
+  const results = RATIOS.map((plan) => ({ plan, result: computeRatio(plan, measured, pace.rounds) }));
+  const spread = results.flatMap(({ plan, result }): [string, RatioSummary][] => {
     if (result === null) return [];
     const { name, figure, required, goal } = plan;
     const bound = (value: number) => (figure === 'throughput' ? { atLeast: value } : { atMost: value });
@@ -150,62 +151,68 @@ export function createDocument(
   });
   return {
     format: FORMAT,
-    ...circumstances,
+    ...environment,
     options: { ...pace, valueBytes: VALUE_BYTES, openRate: OPEN_RATE },
     rounds: pace.rounds,
     ratios: Object.fromEntries(results.map(({ plan, result }) => [plan.name, result?.median ?? null])),
     spread: Object.fromEntries(spread),
     idleCpuPercent: idleOf(idle, pace.rounds),
     medians: mediansOf(measured),
-    measurements: measured.map(({ figures, ...what }) => ({ ...what, ...figures })),
+    measurements: measured.map(({ figures, ...rest }) => ({ ...rest, ...figures })),
     failures,
-    warnings: warningsOf(measured, circumstances),
+    warnings: warningsOf(measured, environment),
   };
 }
 
-const whole = (value: number) => Math.round(value).toLocaleString('en');
-const fine = (value: number) => value.toFixed(2);
+const formatInteger = (value: number) => Math.round(value).toLocaleString('en');
+const formatDecimal = (value: number) => value.toFixed(2);
 
-function medianRows(medians: readonly ShownMedian[]): string[][] {
+function medianRows(medians: readonly MedianSummary[]): string[][] {
   return medians.map(({ system, name, throughput, mean, p50, p99, errors }) => [
     `${system} ${name}`,
-    spreadText(throughput, whole),
-    ...[mean, p50, p99].map((latency) => spreadText(latency, fine)),
-    errors === null ? '–' : whole(errors),
+    formatSpread(throughput, formatInteger),
+    ...[mean, p50, p99].map((latency) => formatSpread(latency, formatDecimal)),
+    errors === null ? '–' : formatInteger(errors),
   ]);
 }
 
-function boundText(bound: Bound | null): string {
+function formatBound(bound: Bound | null): string {
   if (bound === null) return '–';
   return 'atLeast' in bound ? `>= ${bound.atLeast}` : `<= ${bound.atMost}`;
 }
 
-function judgedRow(name: string, shown: ShownRatio | ShownIdle | null): string[] {
-  if (shown === null) return [name, '–', '', '', 'not measured'];
-  const { required, goal, met } = shown;
-  return [name, spreadText(shown, fine), boundText(required), boundText(goal), met ? 'met' : 'not met'];
+function verdictRow(name: string, summary: RatioSummary | IdleSummary | null): string[] {
+  if (summary === null) return [name, '–', '', '', 'not measured'];
+  const { required, goal, met } = summary;
+  return [
+    name,
+    formatSpread(summary, formatDecimal),
+    formatBound(required),
+    formatBound(goal),
+    met ? 'met' : 'not met',
+  ];
 }
 
 function ratioRows({ spread, idleCpuPercent }: CompareDocument): string[][] {
   return [
-    ...RATIOS.map(({ name }) => judgedRow(name, spread[name] ?? null)),
-    judgedRow('idle CPU, % of a core', idleCpuPercent),
+    ...RATIOS.map(({ name }) => verdictRow(name, spread[name] ?? null)),
+    verdictRow('idle CPU, % of a core', idleCpuPercent),
   ];
 }
 
 /** Returns how to install what is missing for a system, as a line. */
-export function skippedText({ system, missing, install }: SkippedSystem): string {
+export function formatSkipped({ system, missing, install }: SkippedSystem): string {
   return `${system} is skipped: ${missing.join(' and ')} not found; install: ${install}`;
 }
 
 /** Returns a document as lines for people. */
-export function documentText(document: CompareDocument): string {
+export function formatDocument(document: CompareDocument): string {
   const { machine, fileSystem, options, systems, skipped, failures, warnings } = document;
   return [
     `${machine.cpu}, ${machine.cores} cores; data on ${fileSystem}; ${options.rounds} rounds, ${options.seconds} s each, values of ${options.valueBytes} bytes`,
     ...systems.map(({ name, versions, setting }) => {
-      const told = Object.entries(versions).map(([program, version]) => `${program} ${version}`);
-      return `${name} (${told.join(', ')}): ${setting}`;
+      const versionList = Object.entries(versions).map(([program, version]) => `${program} ${version}`);
+      return `${name} (${versionList.join(', ')}): ${setting}`;
     }),
     '',
     textTable([
@@ -215,7 +222,7 @@ export function documentText(document: CompareDocument): string {
     '',
     textTable([['ratio', 'median (lowest–highest)', 'required', 'goal', ''], ...ratioRows(document)]),
     '',
-    ...skipped.map(skippedText),
+    ...skipped.map(formatSkipped),
     ...failures.map(
       ({ round, system, measurement, message }) =>
         `failed: ${system} ${measurement ?? 'start'} in round ${round}: ${message}`,

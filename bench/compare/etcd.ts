@@ -7,8 +7,8 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
 import { PUT_PATH, putBody, RANGE_PATH, rangeBody } from './etcd-requests.ts';
-import { figuresOfLog, parseLog } from './h2load-log.ts';
-import { type Figures, type Measurement, VALUE_BYTES } from './measurements.ts';
+import { parseLog, summarizeLog } from './h2load-log.ts';
+import { type Measurement, type MeasurementResult, VALUE_BYTES } from './measurements.ts';
 import { freePorts } from './processes.ts';
 import { type Host, type RunningSystem, type SystemUnderTest, versionOf, waitFor } from './system.ts';
 
@@ -78,14 +78,14 @@ class Etcd implements RunningSystem {
     }
   }
 
-  async measure(measurement: Measurement): Promise<Figures> {
+  async measure(measurement: Measurement): Promise<MeasurementResult> {
     const { directory, pace, processes, stopped } = this.#host;
     const isPut = measurement.operation === 'put';
     const file = (name: string) => join(directory, `${measurement.name}.${name}`);
     writeFileSync(file('body'), isPut ? putBody(KEY, VALUE) : rangeBody(KEY));
     const { connections, streams, rate } = h2loadShape(measurement);
     const [warmUpMs, durationMs] = [pace.warmUpSeconds * 1_000, pace.seconds * 1_000];
-    const before = await this.#done(isPut);
+    const before = await this.#completedCount(isPut);
     await processes.runTool(
       'h2load',
       [
@@ -98,10 +98,10 @@ class Etcd implements RunningSystem {
       stopped,
     );
     processes.checkServers();
-    const confirmed = (await this.#done(isPut)) - before;
+    const confirmed = (await this.#completedCount(isPut)) - before;
     const requests = parseLog(readFileSync(file('log'), 'utf8'));
     for (const name of ['log', 'body']) rmSync(file(name));
-    return figuresOfLog(requests, { warmUpMs, durationMs, confirmed });
+    return summarizeLog(requests, { warmUpMs, durationMs, confirmed });
   }
 
   stop(): Promise<void> {
@@ -109,16 +109,16 @@ class Etcd implements RunningSystem {
   }
 
   /** Resolves with the number of writes that the cluster has done, or of reads that its leader has answered. */
-  async #done(isPut: boolean): Promise<number> {
+  async #completedCount(isPut: boolean): Promise<number> {
     if (isPut) return Number((await statusOf(this.#leader)).header.revision);
     const signal = AbortSignal.timeout(REQUEST_MS);
     const metrics = await (await fetch(`${this.#leader}/metrics`, { signal })).text();
-    return answeredReads(metrics);
+    return parseReadCount(metrics);
   }
 }
 
 /** Returns how many reads a member has answered without an error, from its metrics. @throws RingkeepError INTERNAL */
-export function answeredReads(metrics: string): number {
+export function parseReadCount(metrics: string): number {
   const line = /^grpc_server_handled_total\{grpc_code="OK",grpc_method="Range",[^}]*\} (\S+)$/m.exec(metrics);
   if (line === null) throw new RingkeepError('INTERNAL', 'etcd has no metric of answered reads');
   return Number(line[1]);

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { countOk, figuresOfLog, parseLog, percentileOf } from './h2load-log.ts';
+import { countOk, parseLog, percentileOf, summarizeLog } from './h2load-log.ts';
 
 const START = 1_795_282_670_635_046;
 const MS = 1_000;
@@ -50,7 +50,7 @@ describe('figuresOfLog', () => {
 
   it('leaves out what started in the warm-up, and counts in the throughput what ended in time', () => {
     const log = [line(0, 90), line(99, 50), line(100, 10), line(600, 20), line(1_090, 30)];
-    const figures = figuresOfLog(parseLog(log.join('\n')), run);
+    const figures = summarizeLog(parseLog(log.join('\n')), run);
     expect(figures).toEqual({
       ...{ count: 2, errors: 0, seconds: 1, throughput: 2 },
       ...{ mean: 20, p50: 20, p99: 30 },
@@ -59,17 +59,17 @@ describe('figuresOfLog', () => {
 
   it('takes no failed request for a quick one', () => {
     const log = [line(0, 1), line(200, 10), line(300, 1, -1), line(400, 1, 503)];
-    expect(figuresOfLog(parseLog(log.join('\n')), run)).toMatchObject({ count: 1, errors: 2, p50: 10 });
+    expect(summarizeLog(parseLog(log.join('\n')), run)).toMatchObject({ count: 1, errors: 2, p50: 10 });
   });
 
   it('takes what the server does not confirm for failed, whatever HTTP says', () => {
     const log = [line(0, 1), line(200, 10), line(300, 10), line(400, 10)];
-    const figures = figuresOfLog(parseLog(log.join('\n')), { ...run, confirmed: 2 });
+    const figures = summarizeLog(parseLog(log.join('\n')), { ...run, confirmed: 2 });
     expect(figures).toMatchObject({ count: 1, errors: 2, throughput: 1 });
   });
 
   it('refuses a log without a success', () => {
-    expect(() => figuresOfLog(parseLog(line(200, 1, 500)), run)).toThrow(/no success/);
-    expect(() => figuresOfLog([], run)).toThrow(/no success/);
+    expect(() => summarizeLog(parseLog(line(200, 1, 500)), run)).toThrow(/no success/);
+    expect(() => summarizeLog([], run)).toThrow(/no success/);
   });
 });

@@ -4,7 +4,7 @@
  * Measured is what the benchmark's own loop measures: what started after the warm-up; throughput is what of it has
  * ended in time. What was in flight at the end is in no line, since h2load breaks it off.
  */
-import type { Figures } from './measurements.ts';
+import type { MeasurementResult } from './measurements.ts';
 
 /** One request. */
 export interface LoggedRequest {
@@ -46,10 +46,10 @@ export function percentileOf(sorted: ArrayLike<number>, percentile: number): num
  * Returns the figures of a run of `warmUpMs + durationMs`. `confirmed` is how many requests of the log the server says it
  * has done: what is missing has failed, whatever HTTP has said. @throws Error if the measured part is empty
  */
-export function figuresOfLog(
+export function summarizeLog(
   requests: readonly LoggedRequest[],
   run: { readonly warmUpMs: number; readonly durationMs: number; readonly confirmed: number },
-): Figures {
+): MeasurementResult {
   // Not Math.min(...): a log has more lines than a call may have arguments.
   const first = requests.reduce((least, { startMicros }) => Math.min(least, startMicros), Infinity);
   const from = first + run.warmUpMs * 1_000;

@@ -4,17 +4,17 @@
  * method. Exit status: 0 when all was measured, whatever the ratios are; 1 when something failed to run.
  */
 import { Command } from 'commander';
-import { count, note } from '#src/cli/shared/index.ts';
+import { integerParser, printNote } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { someOf } from '../options.ts';
+import { subsetParser } from '../options.ts';
 import { runStudy } from '../study/index.ts';
-import { type CompareDocument, createDocument, documentText, skippedText } from './document.ts';
+import { type CompareDocument, createDocument, formatDocument, formatSkipped } from './document.ts';
 import { etcdSystem } from './etcd.ts';
 import { runComparison } from './measure.ts';
 import { estimateSeconds, NAMES, type Pace, SYSTEMS, type SystemName, systemsFor } from './measurements.ts';
 import { redisSystem } from './redis.ts';
 import { ringkeepSystem } from './ringkeep.ts';
-import { type SkippedSystem, type SystemUnderTest, sortSystems } from './system.ts';
+import { partitionByInstalled, type SkippedSystem, type SystemUnderTest } from './system.ts';
 
 interface Flags {
   readonly rounds: number;
@@ -33,29 +33,30 @@ const MINUTES_MAX = 20;
 
 const command = new Command()
   .description('compare with etcd and Redis on this machine')
-  .option('--rounds <n>', 'rounds; each measures every system', count(1, 100), 3)
-  .option('--seconds <s>', 'of each measurement', count(1, 3_600), 8)
-  .option('--warmup <s>', 'before each measurement', count(0, 600), 5)
-  .option('--records <n>', 'records of Ringkeep and Redis', count(1_000, 1e7), 100_000)
-  .option('--only <names>', `these systems only: ${SYSTEMS.join(',')}`, someOf(SYSTEMS), [...SYSTEMS])
-  .option('--measure <names>', `these measurements only: ${NAMES.join(', ')}`, someOf(NAMES))
+  .option('--rounds <n>', 'rounds; each measures every system', integerParser(1, 100), 3)
+  .option('--seconds <s>', 'of each measurement', integerParser(1, 3_600), 8)
+  .option('--warmup <s>', 'before each measurement', integerParser(0, 600), 5)
+  .option('--records <n>', 'records of Ringkeep and Redis', integerParser(1_000, 1e7), 100_000)
+  .option('--only <names>', `these systems only: ${SYSTEMS.join(',')}`, subsetParser(SYSTEMS), [...SYSTEMS])
+  .option('--measure <names>', `these measurements only: ${NAMES.join(', ')}`, subsetParser(NAMES))
   .option('--smoke', 'a try: one short round with few records', false);
 
-function tellPlan(
+function logPlan(
   systems: readonly SystemUnderTest[],
   skipped: readonly SkippedSystem[],
   names: readonly string[],
   pace: Pace,
 ): void {
-  for (const one of skipped) note(skippedText(one));
+  for (const system of skipped) printNote(formatSkipped(system));
   const minutes =
     estimateSeconds(
       systems.map(({ name }) => name),
       pace,
       names,
     ) / 60;
-  note(`${systems.map(({ name }) => name).join(', ')}: about ${minutes.toFixed(1)} minutes`);
-  if (minutes > MINUTES_MAX) note(`that is more than ${MINUTES_MAX} minutes: fewer --rounds or --seconds`);
+  printNote(`${systems.map(({ name }) => name).join(', ')}: about ${minutes.toFixed(1)} minutes`);
+  if (minutes > MINUTES_MAX)
+    printNote(`that is more than ${MINUTES_MAX} minutes: fewer --rounds or --seconds`);
 }
 
 await runStudy<Flags, CompareDocument>({
@@ -67,16 +68,16 @@ await runStudy<Flags, CompareDocument>({
     if (wanted.length === 0) {
       throw new RingkeepError('INVALID_ARGUMENT', 'no system of --only has a measurement of --measure');
     }
-    const { systems, skipped } = sortSystems(ALL.filter(({ name }) => wanted.includes(name)));
+    const { systems, skipped } = partitionByInstalled(ALL.filter(({ name }) => wanted.includes(name)));
     const pace = smoke ? SMOKE : { rounds, seconds, warmUpSeconds: warmup, records };
     const compared = systems.map(({ name, setting, versions }) => ({ name, versions: versions(), setting }));
-    tellPlan(systems, skipped, measure, pace);
+    logPlan(systems, skipped, measure, pace);
     const comparison = await runComparison(systems, measure, pace, context);
     const document = createDocument(comparison, pace, {
-      ...output.circumstances(),
+      ...output.environment(),
       skipped,
       systems: compared,
     });
-    await output.publish(document, documentText(document));
+    await output.publish(document, formatDocument(document));
   },
 });

@@ -5,8 +5,14 @@
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Context, orderOf } from '../study/index.ts';
-import { chosenOf, type Figures, IDLE, type Measured, type Pace } from './measurements.ts';
+import { type Context, rotateForRound } from '../study/index.ts';
+import {
+  IDLE,
+  type Measured,
+  type MeasurementResult,
+  type Pace,
+  selectMeasurements,
+} from './measurements.ts';
 import { Processes } from './processes.ts';
 import type { RunningSystem, SystemUnderTest } from './system.ts';
 
@@ -27,7 +33,7 @@ export interface Comparison {
 }
 
 /** Returns figures as a line of progress. */
-function summaryOf({ throughput, p50, p99, errors }: Figures): string {
+function formatResult({ throughput, p50, p99, errors }: MeasurementResult): string {
   const failed = errors === null || errors === 0 ? '' : `, ${errors} errors`;
   const latency = `p50 ${p50.toFixed(2)} ms, p99 ${p99.toFixed(2)} ms`;
   return `${Math.round(throughput)} operations per second, ${latency}${failed}`;
@@ -40,30 +46,30 @@ export async function runComparison(
   pace: Pace,
   context: Context,
 ): Promise<Comparison> {
-  const { stopped, say, failed } = context;
+  const { stopped, log, failed } = context;
   const processes = new Processes();
   const measured: Measured[] = [];
   const idle: Comparison['idle'][number][] = [];
   const failures: RoundFailure[] = [];
 
-  async function runTurn(system: SystemUnderTest, round: number, directory: string): Promise<void> {
-    const chosen = chosenOf(system.name, names);
+  async function measureSystem(system: SystemUnderTest, round: number, directory: string): Promise<void> {
+    const chosen = selectMeasurements(system.name, names);
     let running: RunningSystem | null = null;
     let measurement: string | null = null;
     try {
-      running = await system.start({ directory, processes, pace, seed: round, stopped, say });
+      running = await system.start({ directory, processes, pace, seed: round, stopped, log });
       for (const next of chosen.measurements) {
         stopped.throwIfAborted();
         measurement = next.name;
         const figures = await running.measure(next);
         measured.push({ round, system: system.name, name: next.name, figures });
-        say(`  ${system.name} ${next.name}: ${summaryOf(figures)}`);
+        log(`  ${system.name} ${next.name}: ${formatResult(figures)}`);
       }
       measurement = IDLE.name;
       const cpuPercent = chosen.idle ? ((await running.idle?.()) ?? null) : null;
       if (cpuPercent !== null) {
         idle.push({ round, cpuPercent });
-        say(`  ${system.name} ${IDLE.name}: ${cpuPercent.toFixed(2)} % of a core`);
+        log(`  ${system.name} ${IDLE.name}: ${cpuPercent.toFixed(2)} % of a core`);
       }
     } catch (error) {
       const message = failed(`  ${system.name} ${measurement ?? 'start'}`, error);
@@ -75,13 +81,13 @@ export async function runComparison(
   }
 
   for (let round = 1; round <= pace.rounds; round += 1) {
-    for (const system of orderOf(systems, round)) {
+    for (const system of rotateForRound(systems, round)) {
       stopped.throwIfAborted();
-      say(`round ${round} of ${pace.rounds}: ${system.name}`);
+      log(`round ${round} of ${pace.rounds}: ${system.name}`);
       const directory = join(context.directory, `${system.name}-${round}`);
       mkdirSync(directory);
       try {
-        await runTurn(system, round, directory);
+        await measureSystem(system, round, directory);
       } finally {
         rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
       }

@@ -1,20 +1,25 @@
 import { describe, expect, it } from 'vitest';
-import { orderOf } from '../study/cases.ts';
+import { rotateForRound } from '../study/cases.ts';
 import {
-  chosenOf,
+  computeRatio,
   estimateSeconds,
-  type Figures,
   isMet,
   MEASUREMENTS,
   type Measured,
+  type MeasurementResult,
   RATIOS,
-  ratioOver,
   SYSTEMS,
   type SystemName,
+  selectMeasurements,
   systemsFor,
 } from './measurements.ts';
 
-function measured(round: number, system: SystemName, name: string, figures: Partial<Figures>): Measured {
+function measured(
+  round: number,
+  system: SystemName,
+  name: string,
+  figures: Partial<MeasurementResult>,
+): Measured {
   const none = { count: 0, errors: 0, seconds: 1, throughput: 0, mean: 0, p50: 0, p99: 0 };
   return { round, system, name, figures: { ...none, ...figures } };
 }
@@ -32,15 +37,15 @@ function puts(...rounds: readonly (readonly [number, number])[]): Measured[] {
 describe('ratioOver', () => {
   it('is the median of the ratios of single rounds, not the ratio of medians', () => {
     // Medians: 300 and 100. Ratios: 0.3, 3, 4.
-    const result = ratioOver(PUT, puts([300, 1_000], [300, 100], [40, 10]), 3);
+    const result = computeRatio(PUT, puts([300, 1_000], [300, 100], [40, 10]), 3);
     expect(result).toEqual({ median: 3, min: 0.3, max: 4, byRound: [0.3, 3, 4], met: true });
-    expect(ratioOver(PUT, puts([10, 10], [30, 10]), 2)).toMatchObject({ median: 2, met: true });
+    expect(computeRatio(PUT, puts([10, 10], [30, 10]), 2)).toMatchObject({ median: 2, met: true });
   });
 
   it('leaves out rounds that lack a figure, and is none without any', () => {
     const all = puts([100, 100], [500, 100], [900, 0]);
-    expect(ratioOver(PUT, all.slice(1), 3)).toMatchObject({ median: 5, byRound: [null, 5, null] });
-    expect(ratioOver(PUT, [], 3)).toBeNull();
+    expect(computeRatio(PUT, all.slice(1), 3)).toMatchObject({ median: 5, byRound: [null, 5, null] });
+    expect(computeRatio(PUT, [], 3)).toBeNull();
   });
 
   it('takes the percentile that it names', () => {
@@ -48,7 +53,7 @@ describe('ratioOver', () => {
       measured(1, 'ringkeep', 'put_1', { p50: 3, p99: 70 }),
       measured(1, 'etcd', 'put_1', { p50: 2, p99: 10 }),
     ];
-    expect(ratioOver(plan('put_1_p50_vs_etcd'), figures, 1)).toMatchObject({ median: 1.5, met: false });
+    expect(computeRatio(plan('put_1_p50_vs_etcd'), figures, 1)).toMatchObject({ median: 1.5, met: false });
   });
 });
 
@@ -62,7 +67,7 @@ describe('isMet', () => {
 
 describe('the plan', () => {
   it('measures whatever a ratio is made of', () => {
-    for (const { ours, theirs } of RATIOS) {
+    for (const { numerator: ours, denominator: theirs } of RATIOS) {
       for (const { system, name } of [ours, theirs]) {
         expect(MEASUREMENTS[system].map((one) => one.name)).toContain(name);
       }
@@ -70,17 +75,17 @@ describe('the plan', () => {
   });
 
   it('measures what is chosen, in its own order, and starts no system for nothing', () => {
-    const { measurements, idle } = chosenOf('ringkeep', ['put_1', 'set_256', 'get_256']);
+    const { measurements, idle } = selectMeasurements('ringkeep', ['put_1', 'set_256', 'get_256']);
     expect([measurements.map(({ name }) => name), idle]).toEqual([['get_256', 'put_1'], false]);
     expect(systemsFor(SYSTEMS, ['put_256'])).toEqual(['etcd', 'ringkeep']);
     expect(systemsFor(SYSTEMS, ['idle'])).toEqual(['ringkeep']);
   });
 
   it('lets each round begin with another system, and all of them take part', () => {
-    const orders = [1, 2, 3, 4].map((round) => orderOf(SYSTEMS, round));
+    const orders = [1, 2, 3, 4].map((round) => rotateForRound(SYSTEMS, round));
     expect(orders.map(([first]) => first)).toEqual(['etcd', 'redis', 'ringkeep', 'etcd']);
     for (const order of orders) expect([...order].sort()).toEqual([...SYSTEMS]);
-    expect(orderOf([], 1)).toEqual([]);
+    expect(rotateForRound([], 1)).toEqual([]);
   });
 
   it('stays below twenty minutes as it is by default', () => {

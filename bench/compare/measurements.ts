@@ -30,7 +30,7 @@ export interface Measurement {
 }
 
 /** What a measurement has found. Latencies in ms, of successes. */
-export interface Figures {
+export interface MeasurementResult {
   /** Successes in the measured part. */
   readonly count: number;
   /** Null: the tool does not tell. */
@@ -48,7 +48,7 @@ export interface Measured {
   readonly round: number;
   readonly system: SystemName;
   readonly name: string;
-  readonly figures: Figures;
+  readonly figures: MeasurementResult;
 }
 
 const closed = (name: string, operation: Measurement['operation'], inFlight: number): Measurement => ({
@@ -100,7 +100,7 @@ export const NAMES: readonly string[] = [
 ];
 
 /** Returns what is measured of a system if `names` are chosen. */
-export function chosenOf(
+export function selectMeasurements(
   system: SystemName,
   names: readonly string[],
 ): { readonly measurements: readonly Measurement[]; readonly idle: boolean } {
@@ -113,12 +113,12 @@ export function chosenOf(
 /** Returns those of `systems` of which something is measured if `names` are chosen. */
 export function systemsFor(systems: readonly SystemName[], names: readonly string[]): SystemName[] {
   return systems.filter((system) => {
-    const { measurements, idle } = chosenOf(system, names);
+    const { measurements, idle } = selectMeasurements(system, names);
     return idle || measurements.length > 0;
   });
 }
 
-interface Term {
+interface Operand {
   readonly system: SystemName;
   readonly name: string;
 }
@@ -127,25 +127,25 @@ interface Term {
 export interface RatioPlan {
   readonly name: string;
   readonly figure: 'throughput' | 'p50' | 'p99';
-  readonly ours: Term;
-  readonly theirs: Term;
+  readonly numerator: Operand;
+  readonly denominator: Operand;
   /** A throughput is at least that many times the other one; a latency at most. */
   readonly required: number;
   /** What is hoped for beyond that; null: nothing. */
   readonly goal: number | null;
 }
 
-const ringkeep = (name: string): Term => ({ system: 'ringkeep', name });
-const etcd = (name: string): Term => ({ system: 'etcd', name });
-const redis = (name: string): Term => ({ system: 'redis', name });
+const ringkeep = (name: string): Operand => ({ system: 'ringkeep', name });
+const etcd = (name: string): Operand => ({ system: 'etcd', name });
+const redis = (name: string): Operand => ({ system: 'redis', name });
 
 const ratio = (
   name: string,
   figure: RatioPlan['figure'],
-  ours: Term,
-  theirs: Term,
+  numerator: Operand,
+  denominator: Operand,
   [required, goal]: readonly [required: number, goal: number | null],
-): RatioPlan => ({ name, figure, ours, theirs, required, goal });
+): RatioPlan => ({ name, figure, numerator, denominator, required, goal });
 
 /** The ratios, by the names that they have in the document. */
 export const RATIOS: readonly RatioPlan[] = [
@@ -176,18 +176,18 @@ export function isMet({ figure, required }: RatioPlan, value: number): boolean {
 }
 
 /** Returns the ratio over `rounds` rounds; null if no round has both figures. */
-export function ratioOver(
+export function computeRatio(
   plan: RatioPlan,
   measured: readonly Measured[],
   rounds: number,
 ): RatioResult | null {
-  const find = ({ system, name }: Term, round: number) =>
-    measured.find((one) => one.system === system && one.name === name && one.round === round)?.figures[
+  const find = ({ system, name }: Operand, round: number) =>
+    measured.find((item) => item.system === system && item.name === name && item.round === round)?.figures[
       plan.figure
     ] ?? 0;
   const byRound = Array.from({ length: rounds }, (_, at) => {
-    const [ours, theirs] = [find(plan.ours, at + 1), find(plan.theirs, at + 1)];
-    return ours > 0 && theirs > 0 ? ours / theirs : null;
+    const [numerator, denominator] = [find(plan.numerator, at + 1), find(plan.denominator, at + 1)];
+    return numerator > 0 && denominator > 0 ? numerator / denominator : null;
   });
   const known = byRound.filter((value) => value !== null);
   if (known.length === 0) return null;
@@ -226,12 +226,12 @@ export function estimateSeconds(
   names: readonly string[] = NAMES,
 ): number {
   const each = pace.warmUpSeconds + pace.seconds + MEASUREMENT_SECONDS;
-  const ofRound = systems.map((system) => {
-    const { measurements, idle } = chosenOf(system, names);
+  const secondsPerSystem = systems.map((system) => {
+    const { measurements, idle } = selectMeasurements(system, names);
     const idleSeconds = idle ? settleSecondsOf(pace) + pace.seconds : 0;
     return (
       START_SECONDS[system] + pace.records / LOAD_RATE[system] + measurements.length * each + idleSeconds
     );
   });
-  return pace.rounds * ofRound.reduce((sum, seconds) => sum + seconds, 0);
+  return pace.rounds * secondsPerSystem.reduce((sum, seconds) => sum + seconds, 0);
 }

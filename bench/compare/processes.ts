@@ -19,17 +19,17 @@ interface Server {
 
 const TAIL_LINES = 5;
 
-function isOver({ exitCode, signalCode }: ChildProcess): boolean {
+function hasExited({ exitCode, signalCode }: ChildProcess): boolean {
   return exitCode !== null || signalCode !== null;
 }
 
-function tailOf(text: string): string {
+function lastLines(text: string): string {
   return text.trim().split('\n').slice(-TAIL_LINES).join('\n');
 }
 
 /** At once: what a server would still write is removed anyway. */
-async function endOf(child: ChildProcess): Promise<void> {
-  if (isOver(child) || child.pid === undefined) return;
+async function killAndWait(child: ChildProcess): Promise<void> {
+  if (hasExited(child) || child.pid === undefined) return;
   const exit = once(child, 'exit');
   child.kill('SIGKILL');
   await exit;
@@ -68,7 +68,7 @@ export class Processes {
       if (end === null) continue;
       throw new RingkeepError(
         'UNAVAILABLE',
-        `${name} has ended (${end}):\n${tailOf(readFileSync(log, 'utf8'))}`,
+        `${name} has ended (${end}):\n${lastLines(readFileSync(log, 'utf8'))}`,
       );
     }
   }
@@ -92,8 +92,8 @@ export class Processes {
       const [status, signal] = (await once(child, 'close')) as [number | null, string | null];
       stopped.throwIfAborted();
       if (status === 0) return stdout;
-      const how = signal ?? `status ${status}`;
-      throw new RingkeepError('INTERNAL', `${program} ended with ${how}:\n${tailOf(stderr || stdout)}`);
+      const reason = signal ?? `status ${status}`;
+      throw new RingkeepError('INTERNAL', `${program} ended with ${reason}:\n${lastLines(stderr || stdout)}`);
     } finally {
       stopped.removeEventListener('abort', kill);
     }
@@ -102,7 +102,7 @@ export class Processes {
   /** Ends all servers. Never rejects. */
   async stopServers(): Promise<void> {
     const servers = this.#servers.splice(0);
-    await Promise.all(servers.map(({ child }) => endOf(child)));
+    await Promise.all(servers.map(({ child }) => killAndWait(child)));
   }
 
   #track(child: ChildProcess): void {

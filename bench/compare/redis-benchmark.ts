@@ -2,14 +2,14 @@
  * The CSV of redis-benchmark 7: a line of names, then one per test, all cells in quotes. It has no errors in it, nor the
  * number of operations: they are those that were asked for, and any error reply ends it with an exit status.
  */
-import type { Figures } from './measurements.ts';
+import type { MeasurementResult } from './measurements.ts';
 
 function cellsOf(line: string): string[] {
   return [...line.matchAll(/"((?:[^"]|"")*)"/g)].map(([, cell]) => cell!.replaceAll('""', '"'));
 }
 
 /** Returns the figures of a test of so many operations. @throws Error if the CSV has no such test, or lacks a figure */
-export function parseBenchmarkCsv(csv: string, test: string, operations: number): Figures {
+export function parseBenchmarkCsv(csv: string, test: string, operations: number): MeasurementResult {
   const [head = [], ...rows] = csv
     .split(/\r?\n/)
     .filter((line) => line.startsWith('"'))

@@ -9,7 +9,7 @@ import { assert } from '#src/common/errors.ts';
 import { createRandom } from '#src/common/random.ts';
 import { createHistogram, latencyOf, recordMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
-import { type Figures, VALUE_BYTES } from './measurements.ts';
+import { type MeasurementResult, VALUE_BYTES } from './measurements.ts';
 import { encodeCommand, isWritten, type Reply, RespParser } from './resp.ts';
 
 interface Call {
@@ -29,7 +29,7 @@ export class RedisConnection {
 
   private constructor(socket: Socket) {
     this.#socket = socket;
-    socket.on('data', (chunk) => this.#take(chunk));
+    socket.on('data', (chunk) => this.#onData(chunk));
     socket.on('error', (error) => this.#fail(error));
     socket.on('close', () => this.#fail(new Error('Redis has closed a connection')));
   }
@@ -61,7 +61,7 @@ export class RedisConnection {
     this.#socket.destroy();
   }
 
-  #take(chunk: Buffer): void {
+  #onData(chunk: Buffer): void {
     try {
       for (const reply of this.#parser.push(chunk)) {
         const [call] = this.#calls;
@@ -113,7 +113,7 @@ export async function measureSetWait(
     readonly seed: number;
     readonly stopped: AbortSignal;
   },
-): Promise<Figures> {
+): Promise<MeasurementResult> {
   const { records, warmUpMs, durationMs, seed, stopped } = run;
   const wait = encodeCommand('WAIT', 1, WAIT_MS);
   const random = createRandom(seed);

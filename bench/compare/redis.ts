@@ -6,7 +6,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
-import { type Figures, type Measurement, VALUE_BYTES } from './measurements.ts';
+import { type Measurement, type MeasurementResult, VALUE_BYTES } from './measurements.ts';
 import { freePorts } from './processes.ts';
 import { parseBenchmarkCsv } from './redis-benchmark.ts';
 import { loadRecords, measureSetWait, RedisConnection } from './redis-client.ts';
@@ -27,7 +27,7 @@ class Redis implements RunningSystem {
     this.#port = port;
   }
 
-  async measure(measurement: Measurement): Promise<Figures> {
+  async measure(measurement: Measurement): Promise<MeasurementResult> {
     const { pace, seed, stopped, processes } = this.#host;
     processes.checkServers();
     if (measurement.name.startsWith('set_wait')) {
@@ -50,7 +50,7 @@ class Redis implements RunningSystem {
     return this.#host.processes.stopServers();
   }
 
-  async #benchmark(test: 'SET' | 'GET', inFlight: number, wanted: number): Promise<Figures> {
+  async #benchmark(test: 'SET' | 'GET', inFlight: number, wanted: number): Promise<MeasurementResult> {
     const { pace, processes, stopped } = this.#host;
     const operations = Math.max(OPERATIONS_MIN, Math.round(wanted));
     const args = [

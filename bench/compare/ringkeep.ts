@@ -3,7 +3,7 @@
  * which lives as long as the cluster: its code is compiled as it runs, as that of any program of Node.js.
  * Values are functions of their keys, and every read is checked.
  */
-import { jobOf, runExperiment, unlessStopped } from '../experiment.ts';
+import { createJob, runExperiment, unlessStopped } from '../experiment.ts';
 import { Clients } from '../load/clients.ts';
 import { latencyOf } from '../load/histogram.ts';
 import { SILENT } from '../progress.ts';
@@ -12,7 +12,7 @@ import { measureIdle } from '../servers/idle.ts';
 import { readVersion } from '../servers/machine.ts';
 import type { Settings } from '../settings.ts';
 import { PRESETS, type Properties, readParameters } from '../workload/parameters.ts';
-import { type Figures, type Measurement, settleSecondsOf, VALUE_BYTES } from './measurements.ts';
+import { type Measurement, type MeasurementResult, settleSecondsOf, VALUE_BYTES } from './measurements.ts';
 import type { Host, RunningSystem, SystemUnderTest } from './system.ts';
 
 const REQUEST_MS = 10_000;
@@ -63,7 +63,7 @@ class Ringkeep implements RunningSystem {
     this.#cluster = cluster;
   }
 
-  async measure(measurement: Measurement): Promise<Figures> {
+  async measure(measurement: Measurement): Promise<MeasurementResult> {
     await this.#load();
     const settings = settingsOf(measurement, this.#host, this.#cluster.url);
     const { stopped } = this.#host;
@@ -89,7 +89,7 @@ class Ringkeep implements RunningSystem {
   async #load(): Promise<void> {
     if (this.#loaded) return;
     const { url } = this.#cluster;
-    const connected = this.#clients.connect(jobOf(settingsOf(LOAD, this.#host, url), url));
+    const connected = this.#clients.connect(createJob(settingsOf(LOAD, this.#host, url), url));
     const loaded = connected.then(() => this.#clients.load(LOAD.inFlight, () => {}));
     await unlessStopped(loaded, this.#host.stopped);
     this.#loaded = true;

@@ -2,12 +2,12 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { skippedText } from './document.ts';
-import { answeredReads, etcdSystem, h2loadShape } from './etcd.ts';
+import { formatSkipped } from './document.ts';
+import { etcdSystem, h2loadShape, parseReadCount } from './etcd.ts';
 import { MEASUREMENTS } from './measurements.ts';
 import { redisSystem } from './redis.ts';
 import { ringkeepSystem, settingsOf } from './ringkeep.ts';
-import { missingPrograms, sortSystems } from './system.ts';
+import { missingPrograms, partitionByInstalled } from './system.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -37,9 +37,9 @@ describe('sortSystems', () => {
 
   it('skips a peer that is not installed, saying what is missing and how to install it', () => {
     const path = folder('partly', ['etcd', 'redis-server', 'redis-benchmark']);
-    const { systems, skipped } = sortSystems(all, path);
+    const { systems, skipped } = partitionByInstalled(all, path);
     expect(systems.map(({ name }) => name)).toEqual(['redis', 'ringkeep']);
-    expect(skipped.map(skippedText)).toEqual([
+    expect(skipped.map(formatSkipped)).toEqual([
       expect.stringMatching(
         /^etcd is skipped: h2load not found; install: apt-get install etcd-server nghttp2/,
       ),
@@ -47,7 +47,7 @@ describe('sortSystems', () => {
   });
 
   it('runs Ringkeep alone where no peer is', () => {
-    const { systems, skipped } = sortSystems(all, '');
+    const { systems, skipped } = partitionByInstalled(all, '');
     expect(systems).toEqual([ringkeepSystem]);
     expect(skipped.map(({ missing }) => missing)).toEqual([
       ['etcd', 'h2load'],
@@ -75,8 +75,8 @@ describe('answeredReads', () => {
       metric('OK', 'Put', '5'),
       metric('OK', 'Range', '1.5e+06'),
     ];
-    expect(answeredReads(lines.join('\n'))).toBe(1_500_000);
-    expect(() => answeredReads(lines[0]!)).toThrow(/no metric/);
+    expect(parseReadCount(lines.join('\n'))).toBe(1_500_000);
+    expect(() => parseReadCount(lines[0]!)).toThrow(/no metric/);
   });
 });
 

@@ -8,7 +8,7 @@ import { delimiter, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import { monotonicMs } from '../load/monotonic.ts';
-import type { Figures, Measurement, Pace, SystemName } from './measurements.ts';
+import type { Measurement, MeasurementResult, Pace, SystemName } from './measurements.ts';
 import type { Processes } from './processes.ts';
 
 /** A system that could not take part. */
@@ -28,13 +28,13 @@ export interface Host {
   readonly seed: number;
   /** Aborted when the comparison is to end; everything that waits rejects then. */
   readonly stopped: AbortSignal;
-  say(text: string): void;
+  log(text: string): void;
 }
 
 /** A system that is loaded with its records and takes operations. */
 export interface RunningSystem {
   /** Measures once; rejects if it could not. */
-  measure(measurement: Measurement): Promise<Figures>;
+  measure(measurement: Measurement): Promise<MeasurementResult>;
   /** Ends its clients for good, and resolves with the CPU of its servers then, in percent of one core; null: not to be seen. */
   idle?(): Promise<number | null>;
   /** Ends its processes. Never rejects, and may be called again. */
@@ -61,7 +61,7 @@ export function missingPrograms(
   path: string = process.env.PATH ?? '',
 ): string[] {
   const folders = path.split(delimiter).filter((folder) => folder !== '');
-  const isThere = (program: string) =>
+  const isInstalled = (program: string) =>
     folders.some((folder) => {
       try {
         accessSync(join(folder, program), constants.X_OK);
@@ -70,11 +70,11 @@ export function missingPrograms(
         return false;
       }
     });
-  return programs.filter((program) => !isThere(program));
+  return programs.filter((program) => !isInstalled(program));
 }
 
 /** Returns the systems that can run here, and those that lack a program. */
-export function sortSystems(
+export function partitionByInstalled(
   wanted: readonly SystemUnderTest[],
   path?: string,
 ): { readonly systems: readonly SystemUnderTest[]; readonly skipped: readonly SkippedSystem[] } {
@@ -87,8 +87,11 @@ export function sortSystems(
 
 /** Returns the version that a program tells of itself, by the first group of `pattern`. */
 export function versionOf(program: string, pattern: RegExp): string {
-  const told = execFileSync(program, ['--version'], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] });
-  return pattern.exec(told)?.[1] ?? told.trim().split('\n')[0] ?? 'unknown';
+  const output = execFileSync(program, ['--version'], {
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
+  return pattern.exec(output)?.[1] ?? output.trim().split('\n')[0] ?? 'unknown';
 }
 
 const WAIT_MS = 60_000;
@@ -96,18 +99,18 @@ const POLL_MS = 50;
 
 /** Resolves with what `look` finds, when it finds something. Rejects with NOT_READY in time, or when stopped. */
 export async function waitFor<T>(
-  what: string,
+  description: string,
   { processes, stopped }: Pick<Host, 'processes' | 'stopped'>,
-  look: () => Promise<T | null>,
+  poll: () => Promise<T | null>,
 ): Promise<T> {
   const until = monotonicMs() + WAIT_MS;
   for (;;) {
     stopped.throwIfAborted();
     processes.checkServers();
     // Not yet listening, most likely; if not, time will tell.
-    const found = await look().catch(() => null);
+    const found = await poll().catch(() => null);
     if (found !== null) return found;
-    if (monotonicMs() > until) throw new RingkeepError('NOT_READY', `${what} did not come about`);
+    if (monotonicMs() > until) throw new RingkeepError('NOT_READY', `${description} did not come about`);
     await delay(POLL_MS);
   }
 }

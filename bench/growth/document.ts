@@ -5,7 +5,7 @@
  */
 import { formatNumber } from '#lab/report/index.ts';
 import { textTable } from '../report/table.ts';
-import type { Machine, Circumstances as Made } from '../servers/machine.ts';
+import type { Machine, Environment as Made } from '../servers/machine.ts';
 import type { Pace, Size } from '../study/index.ts';
 import { CHECKS, type Check, judgeCheck, type MeasuredEnd, type Verdict } from './checks.ts';
 import { DIMENSIONS, type Dimension } from './dimensions.ts';

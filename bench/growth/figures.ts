@@ -5,7 +5,7 @@
 import { latencyOf } from '../load/histogram.ts';
 import type { RunResult } from '../report/run-result.ts';
 import type { ServerSample } from '../servers/sample.ts';
-import type { Loaded } from '../study/index.ts';
+import type { LoadStats } from '../study/index.ts';
 import type { Point } from './dimensions.ts';
 
 /** One run of puts, or of gets. Null: the servers could not be looked at (not on Linux), or nothing succeeded. */
@@ -25,7 +25,7 @@ export interface Figures {
 /** A point with what was measured there. */
 export interface MeasuredPoint extends Omit<Point, 'dimension' | 'goesOn'> {
   /** What the load of what was missing took; null: everything was there. */
-  readonly load: Loaded | null;
+  readonly load: LoadStats | null;
   readonly puts: Figures;
   readonly gets: Figures;
   /** After both; on a cluster that goes on, with all that was before. Null: no node has told. */

@@ -4,9 +4,9 @@
  */
 import { readFileSync } from 'node:fs';
 import { Command } from 'commander';
-import { count } from '#src/cli/shared/index.ts';
+import { integerParser } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { decimal, someOf } from '../options.ts';
+import { decimal, subsetParser } from '../options.ts';
 import { describeMachine } from '../servers/machine.ts';
 import { type Output, runStudy } from '../study/index.ts';
 import { CHECKS, type Check } from './checks.ts';
@@ -35,16 +35,21 @@ interface Flags {
 
 const command = new Command()
   .description('measure how figures grow with one dimension at a time')
-  .option('--only <names>', `these only: ${PARTS.join(',')} (default: all but memory)`, someOf(PARTS))
+  .option('--only <names>', `these only: ${PARTS.join(',')} (default: all but memory)`, subsetParser(PARTS))
   .option(
     '--checks <names>',
     `these checks only, and nothing else without --only: ${CHECKS.join(',')}`,
-    someOf(CHECKS),
+    subsetParser(CHECKS),
   )
-  .option('--seconds <s>', 'of each run of puts, and of gets', count(1, 3_600), 5)
-  .option('--warmup <s>', 'before each run', count(0, 600), 2)
-  .option('--processes <n>', 'client processes', count(1, 64), 1)
-  .option('--keys <n>', 'most keys: of the dimension, its check, and memory', count(1_000, 1e8), 5_000_000)
+  .option('--seconds <s>', 'of each run of puts, and of gets', integerParser(1, 3_600), 5)
+  .option('--warmup <s>', 'before each run', integerParser(0, 600), 2)
+  .option('--processes <n>', 'client processes', integerParser(1, 64), 1)
+  .option(
+    '--keys <n>',
+    'most keys: of the dimension, its check, and memory',
+    integerParser(1_000, 1e8),
+    5_000_000,
+  )
   .option('--minutes <m>', 'of the run for memory', decimal(1_440), 10)
   .option('--quick', 'a try: two small sizes each, short runs', false);
 

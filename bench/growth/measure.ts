@@ -2,7 +2,7 @@
  * How growth is measured. The cases of a dimension are its points (dimensions.ts), each a run of puts and a run of gets; what fails is
  * noted. Those of a check are its two ends (checks.ts), each on a new cluster. Memory is one case with one long run.
  */
-import { noteCircumstances } from '../servers/machine.ts';
+import { captureEnvironment } from '../servers/machine.ts';
 import { type Host, runCases, type Testbed } from '../study/index.ts';
 import { type Check, type End, endsOf, LOADS, type Load, type MeasuredEnd, PLANS } from './checks.ts';
 import { BASE, type Dimension, type Point, pointsOf } from './dimensions.ts';
@@ -25,7 +25,7 @@ const HALF = 0.5;
 /** A new cluster takes this many warm-ups to compile its code, and one that is left alone as many to come to rest. */
 const SETTLE_WARM_UPS = 5;
 
-async function measurePoint(testbed: Testbed, point: Point, { say }: Host): Promise<MeasuredPoint> {
+async function measurePoint(testbed: Testbed, point: Point, { log: say }: Host): Promise<MeasuredPoint> {
   const load = await testbed.load(point);
   const puts = figuresOf(await testbed.run(point, 1));
   const gets = figuresOf(await testbed.run(point, 0));
@@ -42,9 +42,9 @@ export async function measureDimension(
   keysMax: number,
   host: GrowthHost,
 ): Promise<DimensionResult> {
-  const told = noteCircumstances(host.directory);
-  host.say(`growth by ${dimension}`);
-  host.say(progressText(null));
+  const told = captureEnvironment(host.directory);
+  host.log(`growth by ${dimension}`);
+  host.log(progressText(null));
   const failures: PointFailure[] = [];
   const points = await runCases(
     pointsOf(dimension, keysMax, host.pace.quick),
@@ -58,7 +58,7 @@ export async function measureDimension(
 async function measureEnd(testbed: Testbed, check: Check, end: End, host: Host): Promise<MeasuredEnd> {
   const { loads, atRest } = PLANS[check];
   const settleSeconds = SETTLE_WARM_UPS * host.pace.warmUpSeconds;
-  host.say(`check of ${check}: ${end.x}`);
+  host.log(`check of ${check}: ${end.x}`);
   await testbed.load(end);
   const runs: Partial<Record<Load, Figures>> = {};
   for (const load of loads) {
@@ -74,7 +74,7 @@ async function measureEnd(testbed: Testbed, check: Check, end: End, host: Host):
 /** Measures both ends of a check, with one client process, and judges them. Rejects only when stopped. */
 export async function measureCheck(check: Check, keysMax: number, study: GrowthHost): Promise<CheckResult> {
   const host = { ...study, pace: { ...study.pace, processes: 1 } };
-  const told = noteCircumstances(host.directory);
+  const told = captureEnvironment(host.directory);
   const failures: PointFailure[] = [];
   const ends = await runCases(
     endsOf(check, keysMax, host.pace.quick),
@@ -91,11 +91,11 @@ export async function measureMemory(
   minutes: number,
   host: GrowthHost,
 ): Promise<MemoryResult> {
-  const told = noteCircumstances(host.directory);
-  host.say(`memory: loading ${records} records`);
+  const told = captureEnvironment(host.directory);
+  host.log(`memory: loading ${records} records`);
   const [result] = await runCases([{ ...BASE, records }], host, async (testbed, size) => {
     const loadSeconds = (await testbed.load(size))?.seconds ?? 0;
-    host.say(`memory: loaded in ${loadSeconds.toFixed(0)} s; ${minutes} minutes of load`);
+    host.log(`memory: loaded in ${loadSeconds.toFixed(0)} s; ${minutes} minutes of load`);
     const run = await testbed.run(size, HALF, { durationMs: minutes * 60_000 });
     const storage = worstOf([...(await testbed.storage()).values()]);
     const measured = { loadSeconds, figures: figuresOf(run), storage, byNode: memoryOf(run.servers) };

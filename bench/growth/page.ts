@@ -3,7 +3,7 @@
  * memory of the long run over time.
  */
 import { type Chart, escapeHtml, formatNumber, type Line, renderPage } from '#lab/report/index.ts';
-import { htmlFigure, htmlTable, machineHtml, madeHtml, paragraph } from '../report/html.ts';
+import { environmentHtml, htmlFigure, htmlTable, machineHtml, paragraph } from '../report/html.ts';
 import {
   type CheckResult,
   type Circumstances,
@@ -65,7 +65,7 @@ export function chartsOf({ dimension, points }: DimensionResult): Chart[] {
 
 function madeWith(part: Circumstances): string {
   const { seconds, processes, quick } = part.options;
-  return madeHtml(part, `${seconds} s each, ${processes} client processes`, quick);
+  return environmentHtml(part, `${seconds} s each, ${processes} client processes`, quick);
 }
 
 function dimensionHtml(result: DimensionResult): string {

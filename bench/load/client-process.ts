@@ -6,8 +6,8 @@ import { type EventLoopUtilization, performance } from 'node:perf_hooks';
 import { connect, type Keyspace, type RingkeepClient } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { createRandom } from '#src/common/random.ts';
-import { describe } from '#src/wire/protocol/index.ts';
-import { expectedRecords, Sequence, valueBytesMax } from '../workload/workload.ts';
+import { messageWithoutCode } from '#src/wire/protocol/index.ts';
+import { expectedRecords, OperationGenerator, valueBytesMax } from '../workload/workload.ts';
 import { createArrivals } from './arrivals.ts';
 import { GapRecorder } from './gaps.ts';
 import { encodeHistogram } from './histogram.ts';
@@ -29,7 +29,7 @@ const CLIENT_OPERATIONS_MAX = 1e6;
 const CLIENT_BYTES_MAX = 2 ** 32;
 const LOAD_ATTEMPTS = 5;
 
-function say(message: FromClient): void {
+function send(message: FromClient): void {
   process.send?.(message);
 }
 
@@ -78,7 +78,7 @@ class ClientProcess {
   readonly #job: Job;
   /** At least one; the first loads the records. */
   readonly #connections: readonly Connection[];
-  readonly #sequence: Sequence;
+  readonly #sequence: OperationGenerator;
   #partitions = 0;
 
   constructor(job: Job) {
@@ -90,12 +90,12 @@ class ClientProcess {
       return { client, space: client.keyspace<Uint8Array>(workload.table, { codec: 'bytes', ack }) };
     });
     const expected = expectedRecords(workload, job.expectedOperations);
-    this.#sequence = new Sequence(workload, { part, parts, seed: job.seed, expected });
+    this.#sequence = new OperationGenerator(workload, { part, parts, seed: job.seed, expected });
   }
 
   async open(): Promise<number> {
-    const told = await Promise.all(this.#connections.map(({ client }) => client.partitions()));
-    this.#partitions = told[0]!;
+    const partitionCounts = await Promise.all(this.#connections.map(({ client }) => client.partitions()));
+    this.#partitions = partitionCounts[0]!;
     return this.#partitions;
   }
 
@@ -116,7 +116,7 @@ class ClientProcess {
         loaded += 1;
       }
     };
-    const progress = setInterval(() => say({ type: 'loading', records: loaded }), 1_000);
+    const progress = setInterval(() => send({ type: 'loading', records: loaded }), 1_000);
     try {
       await Promise.all(Array.from({ length: inFlightMax }, worker));
     } finally {
@@ -142,7 +142,7 @@ class ClientProcess {
     const endAt = plan.durationMs === null ? Number.POSITIVE_INFINITY : measureFrom + plan.durationMs;
     let loop: Loop | null = null;
     const recorder = new Recorder(measureFrom, (interval) => {
-      say({ type: 'interval', interval, inFlight: loop?.inFlight ?? 0, waiting: loop?.waiting ?? 0 });
+      send({ type: 'interval', interval, inFlight: loop?.inFlight ?? 0, waiting: loop?.waiting ?? 0 });
     });
     const gaps = plan.noteGaps ? new GapRecorder(this.#partitions, measureFrom) : null;
     loop = new Loop(this.#loopOptions(plan, measureFrom, endAt), this.#host(plan, gaps), recorder);
@@ -173,12 +173,12 @@ class ClientProcess {
     };
   }
 
-  #target(tellPartition: boolean): Target {
+  #target(trackPartition: boolean): Target {
     const { workload, read, part, variant } = this.#job;
     const { dependent } = variant;
     const optionsOf = (slot: number) => ({
       ...this.#connections[slot % this.#connections.length]!,
-      ...{ table: workload.table, valueBytes: valueBytesMax(workload), read, tellPartition },
+      ...{ table: workload.table, valueBytes: valueBytesMax(workload), read, trackPartition },
       ...{ sequence: this.#sequence, partitions: this.#partitions },
     });
     if (dependent !== undefined) {
@@ -224,30 +224,34 @@ class ClientProcess {
   }
 }
 
-let opened: ClientProcess | null = null;
+let current: ClientProcess | null = null;
 
-async function answer(message: ToClient): Promise<void> {
+async function handleMessage(message: ToClient): Promise<void> {
   if (message.type === 'connect') {
-    await opened?.close();
-    opened = new ClientProcess(message.job);
-    say({ type: 'connected', partitions: await opened.open() });
+    await current?.close();
+    current = new ClientProcess(message.job);
+    send({ type: 'connected', partitions: await current.open() });
     return;
   }
   if (message.type === 'load') {
-    say({ type: 'loaded', records: (await opened?.load(message.inFlightMax, message.from)) ?? 0 });
-  } else if (message.type === 'run' && opened !== null) {
-    say({ type: 'done', report: await opened.run(message.plan) });
+    send({ type: 'loaded', records: (await current?.load(message.inFlightMax, message.from)) ?? 0 });
+  } else if (message.type === 'run' && current !== null) {
+    send({ type: 'done', report: await current.run(message.plan) });
   } else if (message.type === 'close') {
-    await opened?.close();
+    await current?.close();
     process.disconnect();
   }
 }
 
 process.on('message', (message: ToClient) => {
-  answer(message).catch((error: unknown) => {
+  handleMessage(message).catch((error: unknown) => {
     const known = error instanceof RingkeepError;
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    say({ type: 'error', code: known ? error.code : 'INTERNAL', message: known ? describe(error) : text });
+    send({
+      type: 'error',
+      code: known ? error.code : 'INTERNAL',
+      message: known ? messageWithoutCode(error) : text,
+    });
   });
 });
 // Whatever ends the command ends this too. Interrupts of a terminal go to both; the command says when to end.

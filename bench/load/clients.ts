@@ -21,12 +21,12 @@ export interface ClientProgress {
   readonly waiting: number;
 }
 
-type Answer = Exclude<FromClient, { readonly type: 'interval' | 'loading' | 'error' }>;
+type ClientReply = Exclude<FromClient, { readonly type: 'interval' | 'loading' | 'error' }>;
 
 class Client {
   readonly #child: ChildProcess;
   readonly #number: number;
-  #resolve: (answer: Answer) => void = () => {};
+  #resolve: (reply: ClientReply) => void = () => {};
   #reject: (error: unknown) => void = () => {};
   #failure: unknown = null;
   onProgress: (progress: ClientProgress) => void = () => {};
@@ -35,7 +35,7 @@ class Client {
   constructor(number: number) {
     this.#number = number;
     this.#child = fork(PROGRAM, [], { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
-    this.#child.on('message', (message: FromClient) => this.#take(message));
+    this.#child.on('message', (message: FromClient) => this.#onMessage(message));
     const ended = (reason: string) =>
       this.#fail(new RingkeepError('INTERNAL', `client process ${number} ended ${reason}`));
     this.#child.on('error', (error) => ended(error.message));
@@ -44,27 +44,27 @@ class Client {
     );
   }
 
-  ask(message: ToClient): Promise<Answer> {
+  request(message: ToClient): Promise<ClientReply> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
-    const answer = new Promise<Answer>((resolve, reject) => {
+    const reply = new Promise<ClientReply>((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
     });
     this.#child.send(message);
-    return answer;
+    return reply;
   }
 
   async close(): Promise<void> {
     if (this.#child.exitCode !== null || this.#child.signalCode !== null) return;
     const exit = once(this.#child, 'exit');
-    const late = setTimeout(() => this.#child.kill('SIGKILL'), CLOSE_MS);
+    const killTimer = setTimeout(() => this.#child.kill('SIGKILL'), CLOSE_MS);
     this.#reject = () => {};
     if (this.#child.connected) this.#child.send({ type: 'close' } satisfies ToClient);
     await exit;
-    clearTimeout(late);
+    clearTimeout(killTimer);
   }
 
-  #take(message: FromClient): void {
+  #onMessage(message: FromClient): void {
     if (message.type === 'interval') {
       const { interval, inFlight, waiting } = message;
       this.onProgress({ process: this.#number, interval, inFlight, waiting });
@@ -85,8 +85,8 @@ class Client {
 }
 
 /** Returns `whole` in parts that differ by one at most. */
-export function divide(whole: number, parts: number): number[] {
-  return Array.from({ length: parts }, (_, part) => Math.floor((whole + part) / parts));
+export function divide(total: number, parts: number): number[] {
+  return Array.from({ length: parts }, (_, part) => Math.floor((total + part) / parts));
 }
 
 export class Clients {
@@ -99,15 +99,15 @@ export class Clients {
   /** Connects all of them; resolves with the number of partitions of the cluster. */
   async connect(job: Omit<Job, 'part' | 'parts'>): Promise<number> {
     const parts = this.#clients.length;
-    const answers = await Promise.all(
+    const replies = await Promise.all(
       this.#clients.map((client, part) =>
-        client.ask({
+        client.request({
           type: 'connect',
           job: { ...job, part, parts, seed: job.seed + part },
         }),
       ),
     );
-    const [first] = answers;
+    const [first] = replies;
     assert(first?.type === 'connected', 'a client process answers that it is connected');
     return first.partitions;
   }
@@ -120,7 +120,7 @@ export class Clients {
     try {
       await Promise.all(
         this.#clients.map((client, at) =>
-          client.ask({ type: 'load', inFlightMax: Math.max(1, shares[at]!), from }),
+          client.request({ type: 'load', inFlightMax: Math.max(1, shares[at]!), from }),
         ),
       );
     } finally {
@@ -137,7 +137,7 @@ export class Clients {
     return Promise.all(
       this.#clients.map(async (client, at) => {
         client.onProgress = onProgress;
-        const answer = await client.ask({
+        const reply = await client.request({
           type: 'run',
           plan: {
             ...plan,
@@ -146,8 +146,8 @@ export class Clients {
             seed: plan.seed + at,
           },
         });
-        assert(answer.type === 'done', 'a client process answers a run with its report');
-        return answer.report;
+        assert(reply.type === 'done', 'a client process answers a run with its report');
+        return reply.report;
       }),
     );
   }

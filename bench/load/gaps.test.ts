@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { commonGaps, GAP_MS_MIN, type Gap, GapRecorder, longestGapMs, outageOf } from './gaps.ts';
+import { commonGaps, computeOutage, GAP_MS_MIN, type Gap, GapRecorder, longestGapMs } from './gaps.ts';
 
 const END = 10_000;
 
@@ -41,7 +41,7 @@ describe('outageOf', () => {
 
   it('finds when the first and the last partition had a success again, and the longest gap', () => {
     const gaps = commonGaps([[...gapsOf(without(3_000, 3_400), 0), ...gapsOf(without(3_000, 4_000), 1)]]);
-    const outage = outageOf(gaps, [0, 1], 3_005, run);
+    const outage = computeOutage(gaps, [0, 1], 3_005, run);
     expect(outage).toEqual({
       ...{ partitions: 2, firstSuccess: 3_400, allServed: 4_000, longestGapMs: 1_000 },
       longestGapPartition: 1,
@@ -50,7 +50,7 @@ describe('outageOf', () => {
 
   it('says so if a partition had none to the end, and leaves out what nobody used', () => {
     const gaps = commonGaps([[...gapsOf(without(3_000, END + 1), 0), ...gapsOf([], 1)]]);
-    const outage = outageOf(gaps, [0, 1], 3_005, run);
+    const outage = computeOutage(gaps, [0, 1], 3_005, run);
     expect(outage).toMatchObject({
       partitions: 1,
       firstSuccess: null,
@@ -61,7 +61,7 @@ describe('outageOf', () => {
 
   it('is nothing where no gap is longer than what counts', () => {
     const gaps = commonGaps([gapsOf(without(3_000, 3_000 + GAP_MS_MIN - 10))]);
-    expect(outageOf(gaps, [0], 3_000, run)).toMatchObject({
+    expect(computeOutage(gaps, [0], 3_000, run)).toMatchObject({
       firstSuccess: null,
       longestGapMs: 0,
       partitions: 1,

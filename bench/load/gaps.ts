@@ -25,23 +25,23 @@ export class GapRecorder {
   }
 
   success(partition: number, now: number): void {
-    this.#note(partition, now);
+    this.#recordGap(partition, now);
     this.#last[partition] = now;
   }
 
   /** Returns all gaps up to the end. */
   end(now: number): readonly Gap[] {
-    for (let partition = 0; partition < this.#last.length; partition += 1) this.#note(partition, now);
+    for (let partition = 0; partition < this.#last.length; partition += 1) this.#recordGap(partition, now);
     return this.#gaps;
   }
 
-  #note(partition: number, to: number): void {
+  #recordGap(partition: number, to: number): void {
     const from = this.#last[partition]!;
     if (to - from >= GAP_MS_MIN) this.#gaps.push({ partition, from, to });
   }
 }
 
-function overlap(left: readonly Gap[], right: readonly Gap[]): Gap[] {
+function intersect(left: readonly Gap[], right: readonly Gap[]): Gap[] {
   const result: Gap[] = [];
   let l = 0;
   let r = 0;
@@ -73,7 +73,8 @@ export function commonGaps(processes: readonly (readonly Gap[])[]): Map<number, 
   const [first = [], ...others] = processes.map(byPartition);
   const result = new Map<number, Gap[]>(first);
   for (const other of others) {
-    for (const [partition, gaps] of result) result.set(partition, overlap(gaps, other.get(partition) ?? []));
+    for (const [partition, gaps] of result)
+      result.set(partition, intersect(gaps, other.get(partition) ?? []));
   }
   return result;
 }
@@ -106,7 +107,7 @@ export interface Outage {
  * Returns what happened to `partitions` after `killedAt`. The gap of a partition is the longest that ends after the kill; gaps
  * from `from` to `to`, the whole run, are of partitions that nobody used.
  */
-export function outageOf(
+export function computeOutage(
   gaps: ReadonlyMap<number, readonly Gap[]>,
   partitions: readonly number[],
   killedAt: number,

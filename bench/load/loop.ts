@@ -7,14 +7,14 @@
  * had; what has not started by the end of the drain is counted as abandoned.
  * INVARIANT: started = succeeded + failed + abandoned, of the operations that are measured.
  */
-import type { Kind, Planned } from '../workload/workload.ts';
+import type { Kind, PlannedOperation } from '../workload/workload.ts';
 import type { Arrivals } from './arrivals.ts';
 import { createHistogram, type Histogram, recordMs } from './histogram.ts';
 import type { Failure, Recorder } from './recorder.ts';
 
 /** An operation in flight. Used again for later ones: no closures are made per operation. */
 export interface Slot {
-  readonly planned: Planned;
+  readonly planned: PlannedOperation;
   /** Partition of its key, where it is told; -1 otherwise. */
   partition: number;
   readonly succeed: () => void;
@@ -41,7 +41,7 @@ export interface LoopOptions {
 export interface LoopHost {
   now(): number;
   /** Fills in the next operation. */
-  plan(planned: Planned): void;
+  plan(planned: PlannedOperation): void;
   /** Starts an operation; one function of the slot is called later, once. */
   issue(slot: Slot): void;
   /** Returns what is known of an error; throws it if it is a bug. */
@@ -160,7 +160,7 @@ export class Loop {
     const now = this.#host.now();
     while (
       this.#inFlight < inFlightMax &&
-      this.#isMore(arrivals) &&
+      this.#hasMore(arrivals) &&
       arrivals.next <= now &&
       now < drainUntil
     ) {
@@ -170,18 +170,18 @@ export class Loop {
       this.#start(intended);
     }
     if (now >= drainUntil) {
-      while (this.#isMore(arrivals)) {
+      while (this.#hasMore(arrivals)) {
         if (arrivals.take() < this.#options.measureFrom) continue;
         this.#started += 1;
         this.#abandoned += 1;
         this.#backlog += 1;
       }
     }
-    const over = !this.#isMore(arrivals) && (now >= endAt || this.#started >= operationsMax);
+    const over = !this.#hasMore(arrivals) && (now >= endAt || this.#started >= operationsMax);
     if (over && this.#inFlight === 0) this.#finish();
   }
 
-  #isMore(arrivals: Arrivals): boolean {
+  #hasMore(arrivals: Arrivals): boolean {
     return arrivals.next < this.#options.endAt && this.#started < this.#options.operationsMax;
   }
 
@@ -196,11 +196,11 @@ export class Loop {
   }
 
   #createSlot(): LoopSlot {
-    return new LoopSlot(this.#ended);
+    return new LoopSlot(this.#onEnd);
   }
 
   /** Called by a slot. `error` is undefined after a success. */
-  readonly #ended = (slot: LoopSlot, error: unknown, absent: boolean): void => {
+  readonly #onEnd = (slot: LoopSlot, error: unknown, absent: boolean): void => {
     const now = this.#host.now();
     this.#inFlight -= 1;
     try {
@@ -228,7 +228,7 @@ export class Loop {
 }
 
 class LoopSlot implements Slot {
-  readonly planned: Planned = { kind: 'READ', record: 0, scanLength: 0 };
+  readonly planned: PlannedOperation = { kind: 'READ', record: 0, scanLength: 0 };
   partition = -1;
   intended = 0;
   measured = false;

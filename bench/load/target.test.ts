@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Keyspace, RingkeepClient } from '#src/client/index.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import { readParameters } from '../workload/parameters.ts';
-import { type Kind, Sequence } from '../workload/workload.ts';
+import { type Kind, OperationGenerator } from '../workload/workload.ts';
 import type { Slot } from './loop.ts';
 import {
   createDependentTarget,
@@ -19,7 +19,7 @@ async function operate(
   change: (stored: Map<string, Uint8Array>, key: string) => void,
 ): Promise<unknown> {
   const { workload } = readParameters({ recordcount: '10', fieldlength: '10', ...properties });
-  const sequence = new Sequence(workload, { part: 0, parts: 1, seed: 1, expected: 10 });
+  const sequence = new OperationGenerator(workload, { part: 0, parts: 1, seed: 1, expected: 10 });
   const key = sequence.records.key(3);
   const stored = new Map([[key, sequence.value(key)]]);
   change(stored, key);
@@ -33,7 +33,7 @@ async function operate(
     partitions: 4,
     valueBytes: 100,
     read: 'linearizable',
-    tellPartition: false,
+    trackPartition: false,
   } as const;
   return outcomeOf(createTarget({ client, space, sequence, ...shape }), kind);
 }
@@ -70,7 +70,7 @@ describe('createTarget', () => {
 });
 
 describe('createDependentTarget', () => {
-  const sequence = { value: () => new Uint8Array(1) } as unknown as Sequence;
+  const sequence = { value: () => new Uint8Array(1) } as unknown as OperationGenerator;
 
   it('puts on the version that it wrote last, fails if that is gone, and goes on afterwards', async () => {
     let version = 7;

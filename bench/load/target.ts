@@ -5,7 +5,7 @@
 import type { Keyspace, ReadLevel, RingkeepClient } from '#src/client/index.ts';
 import { type Outcome, RingkeepError } from '#src/common/errors.ts';
 import { partitionOf } from '#src/common/hash.ts';
-import type { Sequence } from '../workload/workload.ts';
+import type { OperationGenerator } from '../workload/workload.ts';
 import type { Slot } from './loop.ts';
 import type { DependentWrite } from './messages.ts';
 import type { Failure } from './recorder.ts';
@@ -18,13 +18,13 @@ export interface TargetOptions {
   readonly client: RingkeepClient;
   readonly table: string;
   readonly space: Keyspace<Uint8Array>;
-  readonly sequence: Sequence;
+  readonly sequence: OperationGenerator;
   readonly partitions: number;
   /** Bytes of a value, about. */
   readonly valueBytes: number;
   readonly read: ReadLevel;
   /** Whether slots are told their partition. */
-  readonly tellPartition: boolean;
+  readonly trackPartition: boolean;
 }
 
 /** Pages of a scan hold at most this. */
@@ -77,7 +77,7 @@ export type Target = (slot: Slot) => void;
 
 /** Returns the function that starts the operations of a workload. */
 export function createTarget(options: TargetOptions): Target {
-  const { space, sequence, partitions, tellPartition } = options;
+  const { space, sequence, partitions, trackPartition } = options;
   const { records, dataIntegrity } = sequence;
   // Without options, the client takes its shortest way.
   const level = options.read === 'linearizable' ? undefined : { read: options.read };
@@ -114,7 +114,7 @@ export function createTarget(options: TargetOptions): Target {
   };
   return (slot) => {
     const key = records.key(slot.planned.record);
-    if (tellPartition) slot.partition = partitionOf(Buffer.from(key), partitions);
+    if (trackPartition) slot.partition = partitionOf(Buffer.from(key), partitions);
     start(slot, key);
   };
 }

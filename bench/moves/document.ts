@@ -8,7 +8,7 @@ import { curveOf, latencyOf } from '../load/histogram.ts';
 import { errorsOf, mergeRuns } from '../report/merge.ts';
 import { textTable } from '../report/table.ts';
 import { machineWarnings } from '../report/warnings.ts';
-import type { Circumstances, Machine } from '../servers/machine.ts';
+import type { Environment, Machine } from '../servers/machine.ts';
 import type { Change, MeasuredPhase, MovesPace, MovesResults, Phase } from './measure.ts';
 
 export const FORMAT = 1;
@@ -44,7 +44,7 @@ export interface Verdict {
   readonly met: boolean;
 }
 
-export interface MovesDocument extends Circumstances {
+export interface MovesDocument extends Environment {
   readonly format: typeof FORMAT;
   readonly machine: Machine;
   readonly options: MovesPace;
@@ -86,7 +86,7 @@ export function judge(phases: readonly ShownPhase[], changes: readonly Change[])
 export function createDocument(
   { knees, rate, phases, changes }: MovesResults,
   pace: MovesPace,
-  circumstances: Circumstances & { readonly machine: Machine },
+  circumstances: Environment & { readonly machine: Machine },
 ): MovesDocument {
   const shown = phases.map(showPhase);
   return {

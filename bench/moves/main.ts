@@ -4,7 +4,7 @@
  * all was measured, whatever the figures are; 1 when something failed to run.
  */
 import { Command } from 'commander';
-import { count } from '#src/cli/shared/index.ts';
+import { integerParser } from '#src/cli/shared/index.ts';
 import { decimal } from '../options.ts';
 import { runStudy } from '../study/index.ts';
 import { createDocument, documentText, type MovesDocument } from './document.ts';
@@ -26,15 +26,15 @@ interface Flags {
 
 const command = new Command()
   .description('measure what clients see while replicas move')
-  .option('--records <n>', 'records', count(1, 1e8), 1_000_000)
-  .option('--value-size <bytes>', 'bytes of a value', count(1, 1e6), 100)
-  .option('--partitions <n>', 'of the cluster', count(1, 4_096), 12)
+  .option('--records <n>', 'records', integerParser(1, 1e8), 1_000_000)
+  .option('--value-size <bytes>', 'bytes of a value', integerParser(1, 1e6), 100)
+  .option('--partitions <n>', 'of the cluster', integerParser(1, 4_096), 12)
   .option('--puts <share>', 'part of the operations that are puts', decimal(1), 0.5)
-  .option('--rate <n>', 'operations per second (default: half of the lower knee)', count(1, 1e6))
+  .option('--rate <n>', 'operations per second (default: half of the lower knee)', integerParser(1, 1e6))
   .option('--window <s>', 'seconds that are measured at a time', decimal(600), 5)
   .option('--warmup <s>', 'before the first window of a phase', decimal(60), 2)
-  .option('--quiet-windows <n>', 'windows on the quiet cluster at each size', count(1, 1_000), 6)
-  .option('--processes <n>', 'client processes', count(1, 64), 1)
+  .option('--quiet-windows <n>', 'windows on the quiet cluster at each size', integerParser(1, 1_000), 6)
+  .option('--processes <n>', 'client processes', integerParser(1, 64), 1)
   .option('--quick', 'a try: few records, short windows', false);
 
 await runStudy<Flags, MovesDocument>({
@@ -49,7 +49,7 @@ await runStudy<Flags, MovesDocument>({
       ...{ records, valueBytes: valueSize, partitions, putShare: puts, quietWindows, processes, quick },
       ...{ rate: flags.rate ?? null, seconds: flags.window, warmUpSeconds: flags.warmup },
     };
-    const document = createDocument(await measureMoves({ ...context, pace }), pace, output.circumstances());
+    const document = createDocument(await measureMoves({ ...context, pace }), pace, output.environment());
     await output.publish(document, documentText(document));
   },
 });

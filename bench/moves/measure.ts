@@ -5,7 +5,7 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ShownMoves } from '#src/cli/admin/shown-moves.ts';
+import type { MovesSummary } from '#src/cli/admin/shown-moves.ts';
 import { statusAt } from '#src/cli/shared/index.ts';
 import { scaleTo } from '#src/cli/up/scale.ts';
 import { connect } from '#src/client/index.ts';
@@ -95,9 +95,9 @@ class Resizing {
   }
 
   async run(): Promise<MovesResults> {
-    const { pace, say } = this.#host;
+    const { pace, log: say } = this.#host;
     await this.#testbed.load(sizeOf(pace));
-    await this.#testbed.cluster.whole();
+    await this.#testbed.cluster.waitUntilHealthy();
     const knees: Knee[] = [];
     if (pace.rate === null) {
       knees.push(await this.#knee(SMALL));
@@ -143,14 +143,14 @@ class Resizing {
     for (let tries = 1; ; tries += 1) {
       const { offered, throughput: achieved, all } = mergeRuns([await this.#window(rate, true)]);
       const p99Ms = percentileMs(all, 99);
-      this.#host.say(`  ${nodes} nodes, ${rate}/s: ${Math.round(achieved)}/s, p99 ${p99Ms.toFixed(1)} ms`);
+      this.#host.log(`  ${nodes} nodes, ${rate}/s: ${Math.round(achieved)}/s, p99 ${p99Ms.toFixed(1)} ms`);
       const isMet = achieved >= rate * achievedMin && p99Ms <= p99MsMax;
       if (isMet || tries === KNEE_TRIES) return { rate, offered, achieved, p99Ms };
     }
   }
 
   async #quiet(phase: Phase, rate: number): Promise<void> {
-    const { pace, say } = this.#host;
+    const { pace, log: say } = this.#host;
     say(`${phase}, ${rate}/s`);
     const windows: RunResult[] = [];
     for (let at = 0; at < pace.quietWindows; at += 1) windows.push(await this.#window(rate, at === 0));
@@ -158,7 +158,7 @@ class Resizing {
   }
 
   async #change(phase: Phase, nodes: number, rate: number): Promise<void> {
-    const { say } = this.#host;
+    const { log: say } = this.#host;
     const windows: RunResult[] = [];
     say(`${phase}, ${rate}/s`);
     // The clients are warm and at their rate when it begins.
@@ -186,7 +186,7 @@ class Resizing {
     });
   }
 
-  #scale(nodes: number): Promise<ShownMoves> {
+  #scale(nodes: number): Promise<MovesSummary> {
     return scaleTo(this.#testbed.cluster.dataDirectory!, nodes);
   }
 

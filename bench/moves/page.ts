@@ -1,6 +1,13 @@
 /** The measurement of moves as a page: the load before, while and after replicas move, and what was copied. */
 import { type Chart, escapeHtml, renderPage } from '#lab/report/index.ts';
-import { htmlFigure, htmlTable, machineHtml, madeHtml, paragraph, percentileChart } from '../report/html.ts';
+import {
+  environmentHtml,
+  htmlFigure,
+  htmlTable,
+  machineHtml,
+  paragraph,
+  percentileChart,
+} from '../report/html.ts';
 import { COLUMNS, changeText, type MovesDocument, paceText, rowOf, verdictText } from './document.ts';
 
 /** Returns the chart: a curve per phase. */
@@ -14,7 +21,7 @@ export function renderMoves(document: MovesDocument): string {
   const body = [
     '<h1>While replicas move</h1>',
     machineHtml(machine),
-    madeHtml(document, paceText(document), options.quick),
+    environmentHtml(document, paceText(document), options.quick),
     ...verdicts.map((verdict) => paragraph(verdict.met ? 'ok' : 'illegal', verdictText(verdict))),
     ...warnings.map((text) => paragraph('unknown', text)),
     htmlTable(COLUMNS, phases.map(rowOf)),

@@ -1,7 +1,7 @@
 /** What a modest user meets beside others: the neighbours, and the figures of their rounds. Nothing here runs. */
-import { aligned } from '#lab/report/index.ts';
-import { type Spread, spreadOf, spreadText } from '../report/spread.ts';
-import type { Circumstances } from '../servers/machine.ts';
+import { alignColumns } from '#lab/report/index.ts';
+import { formatSpread, type Spread, spreadOf } from '../report/spread.ts';
+import type { Environment } from '../servers/machine.ts';
 
 /** Operations a second: of the modest user, and what a neighbour asks for or is held to. */
 export const MODEST_RATE = 200;
@@ -28,7 +28,7 @@ export interface Figures<T = number> {
   readonly p99: T;
 }
 
-export interface NeighboursDocument extends Circumstances {
+export interface NeighboursDocument extends Environment {
   readonly seconds: number;
   readonly results: readonly Figures<Spread>[];
   readonly runs: readonly Figures[];
@@ -47,8 +47,8 @@ export function resultsOf(runs: readonly Figures[]): Figures<Spread>[] {
 export function resultsText(results: readonly Figures<Spread>[]): string {
   const rows = results.map(({ neighbour, throughput, p50, p99 }) => [
     NEIGHBOURS[neighbour],
-    spreadText(throughput, (value) => value.toFixed(0)),
-    ...[p50, p99].map((times) => spreadText(times, (value) => value.toFixed(1))),
+    formatSpread(throughput, (value) => value.toFixed(0)),
+    ...[p50, p99].map((times) => formatSpread(times, (value) => value.toFixed(1))),
   ]);
-  return aligned([['beside', 'its answers/s', 'p50 of the modest user, ms', 'p99'], ...rows]).join('\n');
+  return alignColumns([['beside', 'its answers/s', 'p50 of the modest user, ms', 'p99'], ...rows]).join('\n');
 }

@@ -7,17 +7,17 @@ import { randomUUID } from 'node:crypto';
 import { constants, setPriority } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Command } from 'commander';
-import { count } from '#src/cli/shared/index.ts';
+import { integerParser } from '#src/cli/shared/index.ts';
 import { credentialsOf } from '#src/client/api/index.ts';
 import type { AccessOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { connectorWith } from '#src/wire/dial/index.ts';
+import { createConnector } from '#src/wire/dial/index.ts';
 import { Clients } from '../load/clients.ts';
 import { percentileMs } from '../load/histogram.ts';
 import { decimal } from '../options.ts';
 import type { RunResult } from '../report/run-result.ts';
-import { enrol, giveOrder } from '../servers/user.ts';
-import { orderOf, runStudy, type Size, Testbed } from '../study/index.ts';
+import { changeAccess, createUser } from '../servers/user.ts';
+import { rotateForRound, runStudy, type Size, Testbed } from '../study/index.ts';
 import {
   type Figures,
   GUESS_RATE,
@@ -61,9 +61,9 @@ function whole(run: RunResult): RunResult {
 async function guess({ testbed, access, seconds }: Street): Promise<number> {
   const { reach } = testbed.cluster;
   const authorization = async () => `Basic ${btoa(`${NAME}:${randomUUID()}`)}`;
-  const connector = connectorWith({ ...credentialsOf(undefined, access)!, authorization });
+  const connector = createConnector({ ...credentialsOf(undefined, access)!, authorization });
   const once = (): Promise<string> =>
-    giveOrder({ ...reach, connector }, { order: 'whoami' }).then(
+    changeAccess({ ...reach, connector }, { order: 'whoami' }).then(
       () => 'was let in',
       ({ code }: RingkeepError) => code,
     );
@@ -93,7 +93,7 @@ async function act(street: Street, neighbour: Neighbour): Promise<number> {
 async function measure(street: Street, neighbour: Neighbour): Promise<Figures> {
   const { testbed } = street;
   const requests = neighbour === 'held' ? NEIGHBOUR_RATE : 0;
-  await giveOrder(testbed.cluster.reach, { order: 'setRate', of: 'user', name: NAME, requests, bytes: 0 });
+  await changeAccess(testbed.cluster.reach, { order: 'setRate', of: 'user', name: NAME, requests, bytes: 0 });
   const [{ all }, throughput] = await Promise.all([
     testbed.run(SIZE, PUT_SHARE, { mode: 'routed', rate: MODEST_RATE }).then(whole),
     act(street, neighbour),
@@ -103,7 +103,7 @@ async function measure(street: Street, neighbour: Neighbour): Promise<Figures> {
 
 const command = new Command()
   .description('measure a modest user beside a greedy one, and beside wrong passwords')
-  .option('--rounds <n>', 'runs beside each neighbour', count(1, 100), 5)
+  .option('--rounds <n>', 'runs beside each neighbour', integerParser(1, 100), 5)
   .option('--seconds <n>', 'of each run', decimal(600), 4)
   .option('--quick', 'a try: one short round', false);
 
@@ -121,18 +121,18 @@ await runStudy<Flags, NeighboursDocument>({
     const clients = new Clients(1);
     try {
       await testbed.load(SIZE);
-      const access = await enrol(testbed.cluster.reach, testbed.workloadOf(SIZE), NAME);
+      const access = await createUser(testbed.cluster.reach, testbed.workloadOf(SIZE), NAME);
       const street = { testbed, clients, access, seconds };
-      context.say('warming up');
+      context.log('warming up');
       await measure(street, 'greedy');
       const runs: Figures[] = [];
       for (let round = 1; round <= rounds; round += 1) {
-        context.say(`round ${round} of ${rounds}`);
-        for (const neighbour of orderOf(Object.keys(NEIGHBOURS) as Neighbour[], round))
+        context.log(`round ${round} of ${rounds}`);
+        for (const neighbour of rotateForRound(Object.keys(NEIGHBOURS) as Neighbour[], round))
           runs.push(await measure(street, neighbour));
       }
       const results = resultsOf(runs);
-      await output.publish({ ...output.circumstances(), seconds, results, runs }, resultsText(results));
+      await output.publish({ ...output.environment(), seconds, results, runs }, resultsText(results));
     } finally {
       await Promise.all([clients.close(), testbed.close()]);
     }

@@ -5,16 +5,16 @@
  */
 import { Command } from 'commander';
 import { LONG_KEY, startAbusiveClient } from '#lab/chaos/faults/index.ts';
-import { aligned } from '#lab/report/index.ts';
-import { count } from '#src/cli/shared/index.ts';
+import { alignColumns } from '#lab/report/index.ts';
+import { integerParser } from '#src/cli/shared/index.ts';
 import { connect } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { VALUE_BYTES_MAX } from '#src/common/limits.ts';
 import { formatAddress, parseClusterUrl } from '#src/wire/dial/index.ts';
 import { decimal } from '../options.ts';
-import { type Spread, spreadOf, spreadText } from '../report/spread.ts';
-import type { Circumstances } from '../servers/machine.ts';
-import { orderOf, runStudy, type Size, Testbed } from '../study/index.ts';
+import { formatSpread, type Spread, spreadOf } from '../report/spread.ts';
+import type { Environment } from '../servers/machine.ts';
+import { rotateForRound, runStudy, type Size, Testbed } from '../study/index.ts';
 
 const NEIGHBOURS = ['nobody', 'flood', 'slow-reader'] as const;
 type Neighbour = (typeof NEIGHBOURS)[number];
@@ -31,7 +31,7 @@ interface Result {
   readonly throughput: Spread;
 }
 
-interface OverloadDocument extends Circumstances {
+interface OverloadDocument extends Environment {
   readonly seconds: number;
   readonly results: readonly Result[];
 }
@@ -67,19 +67,19 @@ async function measure(testbed: Testbed, neighbour: Neighbour): Promise<number> 
   }
 }
 
-function resultsText(results: readonly Result[]): string {
+function formatResults(results: readonly Result[]): string {
   const alone = results[0]!.throughput.median;
   const rows = results.map(({ neighbour, throughput }) => [
     neighbour,
-    spreadText(throughput, (value) => value.toFixed(0)),
+    formatSpread(throughput, (value) => value.toFixed(0)),
     `${((100 * throughput.median) / alone).toFixed(0)} %`,
   ]);
-  return aligned([['beside', 'operations/s', 'of the throughput alone'], ...rows]).join('\n');
+  return alignColumns([['beside', 'operations/s', 'of the throughput alone'], ...rows]).join('\n');
 }
 
 const command = new Command()
   .description('measure ordinary clients beside one that floods, and one that reads no replies')
-  .option('--rounds <n>', 'runs beside each neighbour', count(1, 100), 5)
+  .option('--rounds <n>', 'runs beside each neighbour', integerParser(1, 100), 5)
   .option('--seconds <n>', 'of each run', decimal(600), 8)
   .option('--quick', 'a try: one short round', false);
 
@@ -96,12 +96,12 @@ await runStudy<Flags, OverloadDocument>({
       await writeLongValue(testbed.cluster.url);
       const runs = new Map<Neighbour, number[]>(NEIGHBOURS.map((neighbour) => [neighbour, []]));
       for (let round = 1; round <= rounds; round += 1) {
-        context.say(`round ${round} of ${rounds}`);
-        for (const neighbour of orderOf(NEIGHBOURS, round))
+        context.log(`round ${round} of ${rounds}`);
+        for (const neighbour of rotateForRound(NEIGHBOURS, round))
           runs.get(neighbour)!.push(await measure(testbed, neighbour));
       }
       const results = [...runs].map(([neighbour, all]) => ({ neighbour, throughput: spreadOf(all) }));
-      await output.publish({ ...output.circumstances(), seconds, results }, resultsText(results));
+      await output.publish({ ...output.environment(), seconds, results }, formatResults(results));
     } finally {
       await testbed.close();
     }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type CpuProfile, kindOf, sharesOf } from './budget.ts';
+import { type CpuProfile, computeShares, detectProcessKind } from './budget.ts';
 
 const FRAMES = [
   ['(idle)', ''],
@@ -20,12 +20,12 @@ function profile(samples: readonly number[], startTime = 0): CpuProfile {
 
 describe('a profile', () => {
   it('tells the kind of its process', () => {
-    expect(kindOf(profile([]))).toBe('node');
-    expect(kindOf({ ...profile([]), nodes: [] })).toBe('other');
+    expect(detectProcessKind(profile([]))).toBe('node');
+    expect(detectProcessKind({ ...profile([]), nodes: [] })).toBe('other');
   });
 
   it('is added up over its busy time, by parts and by functions', () => {
-    const { busy, parts, functions } = sharesOf(
+    const { busy, parts, functions } = computeShares(
       [profile([0, 0, 0, 0, 1, 2, 2, 3]), profile([2, 0, 4, 5])],
       0,
       100,
@@ -43,12 +43,12 @@ describe('a profile', () => {
   });
 
   it('counts what is in the window, on the clock of the machine', () => {
-    const { busy, parts } = sharesOf([profile([2, 2, 3, 0, 2], 1_000)], 1_003, 1_005);
+    const { busy, parts } = computeShares([profile([2, 2, 3, 0, 2], 1_000)], 1_003, 1_005);
     expect(busy).toBeCloseTo(1 / 2);
     expect([...parts]).toEqual([['checksums and hashes', 1]]);
   });
 
   it('of nothing is nothing', () => {
-    expect(sharesOf([], 0, 1)).toEqual({ busy: 0, parts: new Map(), functions: new Map() });
+    expect(computeShares([], 0, 1)).toEqual({ busy: 0, parts: new Map(), functions: new Map() });
   });
 });

@@ -40,10 +40,10 @@ const PARTS: readonly (readonly [string, RegExp])[] = [
   ['garbage collection', /^\(garbage collector\)$/],
   ['V8 and libuv', /^\(program\)$/],
 ];
-const REST = 'Node.js and the rest';
+const OTHER_PART = 'Node.js and the rest';
 
 /** Returns what kind of process it was. */
-export function kindOf({ nodes }: CpuProfile): ProcessKind {
+export function detectProcessKind({ nodes }: CpuProfile): ProcessKind {
   for (const [kind, mark] of MARKS) if (nodes.some(({ callFrame }) => mark.test(callFrame.url))) return kind;
   return 'other';
 }
@@ -62,7 +62,7 @@ function add(sums: Map<string, number>, name: string, value: number): void {
 }
 
 /** Adds up the samples in [from, to), µs on the monotonic clock. */
-export function sharesOf(profiles: readonly CpuProfile[], from: number, to: number): Shares {
+export function computeShares(profiles: readonly CpuProfile[], from: number, to: number): Shares {
   const parts = new Map<string, number>();
   const functions = new Map<string, number>();
   let busy = 0;
@@ -78,8 +78,8 @@ export function sharesOf(profiles: readonly CpuProfile[], from: number, to: numb
       all += delta;
       if (functionName === '(idle)') continue;
       busy += delta;
-      const place = url || functionName;
-      add(parts, PARTS.find(([, pattern]) => pattern.test(place))?.[0] ?? REST, delta);
+      const location = url || functionName;
+      add(parts, PARTS.find(([, pattern]) => pattern.test(location))?.[0] ?? OTHER_PART, delta);
       const file = url.replace(/^.*\/(node_modules|dist)\//, '').replace(/^file:\/\//, '');
       add(
         functions,

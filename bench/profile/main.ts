@@ -7,10 +7,10 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { EXIT, note, print } from '#src/cli/shared/index.ts';
-import type { BenchmarkDocument, ShownRun } from '../report/document.ts';
+import { EXIT, print, printNote } from '#src/cli/shared/index.ts';
+import type { BenchmarkDocument, RunJson } from '../report/document.ts';
 import { findRoot } from '../servers/machine.ts';
-import { type CpuProfile, kindOf, type ProcessKind, sharesOf } from './budget.ts';
+import { type CpuProfile, computeShares, detectProcessKind, type ProcessKind } from './budget.ts';
 
 /** What is measured without options: quorum puts of 100 bytes, 256 in flight. */
 const DEFAULTS = [
@@ -49,7 +49,7 @@ function mean(values: readonly number[]): number {
 }
 
 /** µs of CPU per operation: each server's, and all clients' together. */
-function costs({ throughput, servers, clients }: ShownRun): Map<string, number> {
+function cpuPerOperation({ throughput, servers, clients }: RunJson): Map<string, number> {
   const perOperation = (percent: number): number => (percent * 10_000) / throughput;
   const result = new Map<string, number>();
   for (const server of new Set(servers.map((sample) => sample.server))) {
@@ -61,8 +61,8 @@ function costs({ throughput, servers, clients }: ShownRun): Map<string, number> 
 }
 
 function table(title: string, rows: readonly (readonly [string, string])[]): string {
-  const width = Math.max(...rows.map(([, figure]) => figure.length));
-  return [title, ...rows.map(([name, figure]) => `  ${figure.padStart(width)}  ${name}`), ''].join('\n');
+  const width = Math.max(...rows.map(([, value]) => value.length));
+  return [title, ...rows.map(([name, value]) => `  ${value.padStart(width)}  ${name}`), ''].join('\n');
 }
 
 async function main(): Promise<number> {
@@ -74,14 +74,15 @@ async function main(): Promise<number> {
   const profiles = readdirSync(folder).map(
     (name) => JSON.parse(readFileSync(join(folder, name), 'utf8')) as CpuProfile,
   );
-  const byKind = (kind: ProcessKind): CpuProfile[] => profiles.filter((profile) => kindOf(profile) === kind);
+  const byKind = (kind: ProcessKind): CpuProfile[] =>
+    profiles.filter((profile) => detectProcessKind(profile) === kind);
   const to = Math.max(...byKind('client').map(({ endTime }) => endTime)) - AFTER_RUN_US;
   const from = to - run.elapsedSeconds * 1e6 + AFTER_RUN_US;
-  const cpu = [...costs(run)].map(([name, us]) => [name, us.toFixed(1)] as const);
+  const cpu = [...cpuPerOperation(run)].map(([name, us]) => [name, us.toFixed(1)] as const);
   await print(table(`${Math.round(run.throughput)} operations/s; µs of CPU per operation:`, cpu));
   const percent = (share: number): string => `${(share * 100).toFixed(1)} %`;
   for (const kind of ['node', 'router', 'client'] as const) {
-    const { busy, parts, functions } = sharesOf(byKind(kind), from, to);
+    const { busy, parts, functions } = computeShares(byKind(kind), from, to);
     const title = `${kind}: main thread busy for ${percent(busy)} of the time, of which`;
     await print(
       table(
@@ -97,7 +98,7 @@ async function main(): Promise<number> {
       ),
     );
   }
-  note(`profiles: ${folder}`);
+  printNote(`profiles: ${folder}`);
   return EXIT.OK;
 }
 

@@ -7,10 +7,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { assert } from '#src/common/errors.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import type { ClusterUnderTest } from '../servers/cluster.ts';
-import { nextLeadersOf } from '../servers/failover.ts';
+import { waitForNewLeaders } from '../servers/failover.ts';
 import type { DutyCycle } from './conditions.ts';
 
-type Paused = Pick<ClusterUnderTest, 'signal' | 'status'>;
+type SignalTarget = Pick<ClusterUnderTest, 'signal' | 'status'>;
 
 interface Run {
   readonly measureFrom: number;
@@ -25,7 +25,7 @@ function waitUntil(time: number, stopped: AbortSignal): Promise<void> {
 }
 
 /** A node that has ended meanwhile needs no signal. */
-function resume(cluster: Paused, node: string): void {
+function resume(cluster: SignalTarget, node: string): void {
   try {
     cluster.signal(node, 'SIGCONT');
   } catch (error) {
@@ -34,7 +34,7 @@ function resume(cluster: Paused, node: string): void {
 }
 
 /** Returns the leader of the one partition, and a follower of it. */
-async function rolesIn(cluster: Paused) {
+async function findRoles(cluster: SignalTarget) {
   const { partitions } = await cluster.status();
   const leader = partitions[0]?.leader ?? null;
   const follower = partitions[0]?.voters.find((voter) => voter !== leader);
@@ -47,17 +47,17 @@ async function rolesIn(cluster: Paused) {
  * with the time from there to an established leader of a later epoch, in ms; null: there was none yet. Rejects when stopped.
  */
 export async function pauseLeader(
-  cluster: Paused,
+  cluster: SignalTarget,
   { measureFrom, endAt }: Run,
   stopped: AbortSignal,
-  paused: () => void = () => {},
+  onPaused: () => void = () => {},
 ): Promise<number | null> {
-  const { partitions, leader } = await rolesIn(cluster);
+  const { partitions, leader } = await findRoles(cluster);
   await waitUntil(measureFrom + STOP_AFTER_MS, stopped);
   const stoppedAt = cluster.signal(leader, 'SIGSTOP');
   try {
-    paused();
-    const back = nextLeadersOf(cluster, partitions, endAt);
+    onPaused();
+    const back = waitForNewLeaders(cluster, partitions, endAt);
     await waitUntil(endAt, stopped);
     const backAt = await back;
     return backAt === null ? null : backAt - stoppedAt;
@@ -71,12 +71,12 @@ export async function pauseLeader(
  * which it was really stopped. Rejects when stopped.
  */
 export async function slowFollower(
-  cluster: Paused,
+  cluster: SignalTarget,
   { endAt }: Run,
   stopped: AbortSignal,
   { stoppedMs, periodMs }: DutyCycle,
 ): Promise<number> {
-  const { follower } = await rolesIn(cluster);
+  const { follower } = await findRoles(cluster);
   const from = monotonicMs();
   let sum = 0;
   for (let period = from; period < endAt; period = Math.max(period + periodMs, monotonicMs())) {

@@ -1,34 +1,34 @@
 import { describe, expect, it } from 'vitest';
 import { createHistogram, recordMs } from '../load/histogram.ts';
 import type { ReadPace } from './conditions.ts';
-import { createDocument, documentText, progressText } from './document.ts';
-import type { Measured, PendingReads, ReadFigures } from './figures.ts';
+import { createDocument, formatDocument, formatProgress } from './document.ts';
+import type { Measured, PendingReads, ReadStats } from './figures.ts';
 import { chartOf, renderReads } from './page.ts';
 
 const PACE: ReadPace = {
   ...{ levels: ['linearizable', 'quorum'], rounds: 2, seconds: 3, warmUpSeconds: 1, rate: 1_000 },
   ...{ records: 10_000, processes: 1, mode: 'direct', quick: false },
 };
-const MADE = {
+const ENVIRONMENT = {
   ...{ version: '0.1.0', commit: null, startedAt: '2026-01-01T00:00:00.000Z', elapsedSeconds: 9 },
   ...{ fileSystem: 'ext4', loadAverage: 7.25 },
   machine: { cpu: 'A <CPU>', cores: 2, memoryBytes: 4e9, kernel: 'Linux', node: 'v20' },
 };
-const FIGURES: ReadFigures = {
+const STATS: ReadStats = {
   ...{ throughput: 1_000, p50Ms: 1, p99Ms: 5, p999Ms: 9, maxMs: 12, gapMs: 0, errors: 0 },
 };
 
-function measured(what: Partial<Measured>, figures: Partial<ReadFigures> = {}): Measured {
+function measured(what: Partial<Measured>, figures: Partial<ReadStats> = {}): Measured {
   const latencies = createHistogram();
   for (const ms of [1, 2, 3]) recordMs(latencies, ms);
   return {
-    ...{ round: 1, level: 'quorum', condition: 'healthy', figures: { ...FIGURES, ...figures }, latencies },
+    ...{ round: 1, level: 'quorum', condition: 'healthy', figures: { ...STATS, ...figures }, latencies },
     ...{ leaderBackMs: null, stoppedShare: null, ...what },
   };
 }
 
 const PENDING: PendingReads = {
-  ...{ round: 1, latenciesMs: [4, 900, 1_000, 1_100], errors: 0, leaderBackMs: 950, others: FIGURES },
+  ...{ round: 1, latenciesMs: [4, 900, 1_000, 1_100], errors: 0, leaderBackMs: 950, others: STATS },
 };
 const RESULTS = {
   measured: [
@@ -46,7 +46,7 @@ const RESULTS = {
 };
 
 describe('the document of reads', () => {
-  const document = createDocument(RESULTS, PACE, MADE);
+  const document = createDocument(RESULTS, PACE, ENVIRONMENT);
 
   it('has every measurement, and what is of all rounds', () => {
     expect(document).toMatchObject({
@@ -65,7 +65,7 @@ describe('the document of reads', () => {
   });
 
   it('is told as a table per condition, with what is required and what failed', () => {
-    const text = documentText(document);
+    const text = formatDocument(document);
     expect(text).toMatch(/^quorum +1,000 +1 +6 \(5–7\) +9 +<50 +0$/m);
     expect(text).toMatch(/^linearizable +1,000 +1 +5 +9 +1,250 +3\nquorum /m);
     expect(text).toContain('a next leader was established after 1,200 to 1,300 ms');
@@ -78,21 +78,21 @@ describe('the document of reads', () => {
   });
 
   it('is told in rows of one width while it is made', () => {
-    const rows = [null, RESULTS.measured[0]!, PENDING].map(progressText);
+    const rows = [null, RESULTS.measured[0]!, PENDING].map(formatProgress);
     expect(new Set(rows.map(({ length }) => length)).size).toBe(1);
     expect(rows[2]).toMatch(/^ +pending +quorum /);
   });
 
   it('says nothing of what was not measured', () => {
-    const none = createDocument({ measured: [], pending: [], failures: [] }, PACE, MADE);
+    const none = createDocument({ measured: [], pending: [], failures: [] }, PACE, ENVIRONMENT);
     expect(none).toMatchObject({ cells: [], pending: null, verdicts: [] });
-    expect(documentText(none)).not.toMatch(/undefined|NaN|pending/);
+    expect(formatDocument(none)).not.toMatch(/undefined|NaN|pending/);
   });
 });
 
 describe('the page of reads', () => {
   it('has a table and a chart per condition, a curve per level', () => {
-    const document = createDocument(RESULTS, PACE, MADE);
+    const document = createDocument(RESULTS, PACE, ENVIRONMENT);
     const page = renderReads(document);
     expect(page.match(/<svg /g)).toHaveLength(3);
     expect(chartOf(document, 'paused').lines.map(({ name }) => name)).toEqual(['linearizable', 'quorum']);

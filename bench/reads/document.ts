@@ -5,10 +5,10 @@
 import { formatNumber } from '#lab/report/index.ts';
 import type { ReadLevel } from '#src/client/index.ts';
 import { GAP_MS_MIN } from '../load/gaps.ts';
-import { type Spread, spreadText } from '../report/spread.ts';
+import { formatSpread, type Spread } from '../report/spread.ts';
 import { textTable } from '../report/table.ts';
 import { machineWarnings } from '../report/warnings.ts';
-import type { Circumstances, Machine } from '../servers/machine.ts';
+import type { Environment, Machine } from '../servers/machine.ts';
 import {
   CONDITIONS,
   type Condition,
@@ -23,12 +23,12 @@ import {
 import {
   type Cell,
   cellsOf,
-  judge,
+  checkRequirements,
   type Measured,
   type PendingReads,
   type PendingSummary,
-  pendingOf,
-  type ReadFigures,
+  type ReadStats,
+  summarizePending,
   type Verdict,
 } from './figures.ts';
 
@@ -49,9 +49,9 @@ export interface ReadResults {
 }
 
 /** One level in one condition in one round. */
-export interface ShownMeasurement extends ReadFigures, Omit<Measured, 'figures' | 'latencies'> {}
+export interface MeasurementJson extends ReadStats, Omit<Measured, 'figures' | 'latencies'> {}
 
-export interface ReadDocument extends Circumstances {
+export interface ReadDocument extends Environment {
   readonly format: typeof FORMAT;
   readonly machine: Machine;
   readonly options: ReadPace & { readonly slow: DutyCycle; readonly pendingKeys: number };
@@ -61,7 +61,7 @@ export interface ReadDocument extends Circumstances {
   readonly pending: PendingSummary | null;
   readonly required: typeof REQUIRED;
   readonly verdicts: readonly Verdict[];
-  readonly measurements: readonly ShownMeasurement[];
+  readonly measurements: readonly MeasurementJson[];
   readonly failures: readonly Failure[];
   /** Reasons to doubt the figures. */
   readonly warnings: readonly string[];
@@ -71,24 +71,24 @@ export interface ReadDocument extends Circumstances {
 export function createDocument(
   { measured, pending: rounds, failures }: ReadResults,
   pace: ReadPace,
-  circumstances: Circumstances & { readonly machine: Machine },
+  environment: Environment & { readonly machine: Machine },
 ): ReadDocument {
   const cells = cellsOf(measured, pace.levels);
-  const pending = pendingOf(rounds);
+  const pending = summarizePending(rounds);
   return {
     format: FORMAT,
-    ...circumstances,
+    ...environment,
     options: { ...pace, slow: SLOW, pendingKeys: PENDING_KEYS },
-    ...{ cells, pending, required: REQUIRED, verdicts: judge(cells, pending) },
-    measurements: measured.map(({ figures, latencies, ...what }) => ({ ...what, ...figures })),
+    ...{ cells, pending, required: REQUIRED, verdicts: checkRequirements(cells, pending) },
+    measurements: measured.map(({ figures, latencies, ...rest }) => ({ ...rest, ...figures })),
     failures,
-    warnings: machineWarnings(circumstances),
+    warnings: machineWarnings(environment),
   };
 }
 
 const percent = (share: number) => `${(100 * share).toFixed(0)} %`;
 
-function showGap(ms: number): string {
+function formatGap(ms: number): string {
   return ms < GAP_MS_MIN ? `<${GAP_MS_MIN}` : formatNumber(ms);
 }
 
@@ -103,8 +103,12 @@ export function rowOf(
   { throughput, p50Ms, p99Ms, p999Ms, gapMs, errors }: PendingSummary['others'],
 ) {
   return [
-    ...[name, spreadText(throughput, formatNumber), spreadText(p50Ms, formatNumber)],
-    ...[spreadText(p99Ms, formatNumber), spreadText(p999Ms, formatNumber), spreadText(gapMs, showGap)],
+    ...[name, formatSpread(throughput, formatNumber), formatSpread(p50Ms, formatNumber)],
+    ...[
+      formatSpread(p99Ms, formatNumber),
+      formatSpread(p999Ms, formatNumber),
+      formatSpread(gapMs, formatGap),
+    ],
     `${errors}`,
   ];
 }
@@ -119,7 +123,7 @@ export function conditionsOf({ cells }: Pick<ReadDocument, 'cells'>): Condition[
   return CONDITIONS.filter((condition) => cells.some((cell) => cell.condition === condition));
 }
 
-function together(spreads: readonly (Spread | null)[]): string | null {
+function formatMedianRange(spreads: readonly (Spread | null)[]): string | null {
   const medians = spreads.flatMap((spread) => spread?.median ?? []);
   return medians.length === 0
     ? null
@@ -129,7 +133,7 @@ function together(spreads: readonly (Spread | null)[]): string | null {
 /** Returns what else is known of a condition: how the disturbance really was. */
 export function noteOf({ cells }: Pick<ReadDocument, 'cells'>, condition: Condition): string | null {
   const own = cells.filter((cell) => cell.condition === condition);
-  const back = together(own.map(({ leaderBackMs }) => leaderBackMs));
+  const back = formatMedianRange(own.map(({ leaderBackMs }) => leaderBackMs));
   if (back !== null) return `a next leader was established after ${back} ms (medians of the levels)`;
   const stopped = own.flatMap(({ stoppedShare }) => stoppedShare?.median ?? []);
   if (stopped.length === 0) return null;
@@ -147,7 +151,7 @@ export function pendingLines({
   leaderBackMs,
 }: PendingSummary): string[] {
   const times = (spread: Spread | null) =>
-    spread === null ? 'none' : `median ${spreadText(spread, formatNumber)} ms`;
+    spread === null ? 'none' : `median ${formatSpread(spread, formatNumber)} ms`;
   return [
     `${waited} of ${reads} reads (${percent(share)}) took more than ${WAITED_MS_MIN} ms: they waited for the next leader; ${errors} errors`,
     `those that waited: ${times(waitedMs)}`,
@@ -157,15 +161,15 @@ export function pendingLines({
 }
 
 /** Returns a verdict in words. */
-export function verdictText({ of, p99Ms, gapMs, met }: Verdict): string {
-  const what = of === 'paused' ? 'no writes before the pause' : 'other keys written until the pause';
-  const figures = `p99 ${formatNumber(p99Ms)} ms, longest gap ${showGap(gapMs)} ms`;
+export function formatVerdict({ of, p99Ms, gapMs, met }: Verdict): string {
+  const rest = of === 'paused' ? 'no writes before the pause' : 'other keys written until the pause';
+  const figures = `p99 ${formatNumber(p99Ms)} ms, longest gap ${formatGap(gapMs)} ms`;
   const bounds = `at most ${REQUIRED.p99MsMax} and ${REQUIRED.gapMsMax} are required`;
-  return `quorum reads of keys without a pending write, leader paused, ${what}: ${figures}; ${bounds}: ${met ? 'met' : 'not met'}`;
+  return `quorum reads of keys without a pending write, leader paused, ${rest}: ${figures}; ${bounds}: ${met ? 'met' : 'not met'}`;
 }
 
 /** Returns what could not be measured, in words. */
-export function failureText({ round, level, condition, message }: Failure): string {
+export function formatFailure({ round, level, condition, message }: Failure): string {
   return `failed: ${level} ${condition} in round ${round}: ${message}`;
 }
 
@@ -173,18 +177,18 @@ export function failureText({ round, level, condition, message }: Failure): stri
 const WIDTH = 16;
 
 /** Returns a row as it is told while reads are measured, `null` for the head. */
-export function progressText(one: Measured | PendingReads | null): string {
+export function formatProgress(item: Measured | PendingReads | null): string {
   const row = (cells: readonly string[]) => cells.map((cell) => cell.padStart(WIDTH)).join('');
-  if (one === null) return row(['condition', ...COLUMNS]);
-  const isPending = 'others' in one;
-  const { throughput, p50Ms, p99Ms, p999Ms, gapMs, errors } = isPending ? one.others : one.figures;
+  if (item === null) return row(['condition', ...COLUMNS]);
+  const isPending = 'others' in item;
+  const { throughput, p50Ms, p99Ms, p999Ms, gapMs, errors } = isPending ? item.others : item.figures;
   const figures = [throughput, p50Ms, p99Ms, p999Ms].map(formatNumber);
-  const [condition, level] = isPending ? ['pending', 'quorum'] : [one.condition, one.level];
-  return row([condition, level, ...figures, showGap(gapMs), `${errors}`]);
+  const [condition, level] = isPending ? ['pending', 'quorum'] : [item.condition, item.level];
+  return row([condition, level, ...figures, formatGap(gapMs), `${errors}`]);
 }
 
 /** Returns a document as lines for people. */
-export function documentText(document: ReadDocument): string {
+export function formatDocument(document: ReadDocument): string {
   const { machine, fileSystem, options, pending, verdicts, failures, warnings } = document;
   const { rounds, seconds, records, mode } = options;
   return [
@@ -206,8 +210,8 @@ export function documentText(document: ReadDocument): string {
           textTable([COLUMNS, rowOf('quorum, other keys', pending.others)]),
         ]),
     '',
-    ...verdicts.map(verdictText),
-    ...failures.map(failureText),
+    ...verdicts.map(formatVerdict),
+    ...failures.map(formatFailure),
     ...warnings.map((text) => `note: ${text}`),
   ].join('\n');
 }

@@ -1,44 +1,44 @@
 import { describe, expect, it } from 'vitest';
 import { createHistogram, recordMs } from '../load/histogram.ts';
-import { orderOf } from '../study/cases.ts';
+import { rotateForRound } from '../study/cases.ts';
 import { describeCondition, type ReadPace, sizeOf } from './conditions.ts';
 import {
   cellsOf,
-  judge,
+  checkRequirements,
+  computeReadStats,
   type Measured,
   type PendingReads,
-  pendingOf,
-  type ReadFigures,
-  readFiguresOf,
+  type ReadStats,
+  summarizePending,
 } from './figures.ts';
 
-const FIGURES: ReadFigures = {
+const STATS: ReadStats = {
   ...{ throughput: 1_000, p50Ms: 1, p99Ms: 5, p999Ms: 9, maxMs: 12, gapMs: 0, errors: 0 },
 };
 
 function measured(
   round: number,
   changes: Partial<Measured> = {},
-  figures: Partial<ReadFigures> = {},
+  figures: Partial<ReadStats> = {},
 ): Measured {
   const latencies = createHistogram();
   recordMs(latencies, round);
   return {
-    ...{ round, level: 'quorum', condition: 'paused', figures: { ...FIGURES, ...figures }, latencies },
+    ...{ round, level: 'quorum', condition: 'paused', figures: { ...STATS, ...figures }, latencies },
     ...{ leaderBackMs: null, stoppedShare: null, ...changes },
   };
 }
 
-function pending(latenciesMs: readonly number[], others: Partial<ReadFigures> = {}): PendingReads {
-  return { round: 1, latenciesMs, errors: 1, leaderBackMs: 1_000, others: { ...FIGURES, ...others } };
+function pending(latenciesMs: readonly number[], others: Partial<ReadStats> = {}): PendingReads {
+  return { round: 1, latenciesMs, errors: 1, leaderBackMs: 1_000, others: { ...STATS, ...others } };
 }
 
 describe('orderOf', () => {
   it('begins each round with another level', () => {
     const levels = ['linearizable', 'quorum', 'stale'] as const;
-    const firsts = [1, 2, 3, 4].map((round) => orderOf(levels, round)[0]);
+    const firsts = [1, 2, 3, 4].map((round) => rotateForRound(levels, round)[0]);
     expect(firsts).toEqual(['linearizable', 'quorum', 'stale', 'linearizable']);
-    expect(orderOf(levels, 3).sort()).toEqual([...levels].sort());
+    expect(rotateForRound(levels, 3).sort()).toEqual([...levels].sort());
   });
 });
 
@@ -56,7 +56,7 @@ describe('readFiguresOf', () => {
         ],
       ],
     ]);
-    const figures = readFiguresOf({ throughput: 50, all, counts, gaps }, { from: 1_000, to: 2_000 });
+    const figures = computeReadStats({ throughput: 50, all, counts, gaps }, { from: 1_000, to: 2_000 });
     expect(figures).toMatchObject({ throughput: 50, gapMs: 100, errors: 10 });
     expect(figures.p50Ms).toBeCloseTo(50, 0);
     expect(figures.maxMs).toBeCloseTo(100, 0);
@@ -94,28 +94,30 @@ describe('cellsOf', () => {
 
 describe('pendingOf', () => {
   it('tells the reads that waited from those that did not, over all rounds', () => {
-    const summary = pendingOf([pending([5, 900, 1_000]), pending([10, 200, 1_100], { p99Ms: 15 })]);
+    const summary = summarizePending([pending([5, 900, 1_000]), pending([10, 200, 1_100], { p99Ms: 15 })]);
     expect(summary).toMatchObject({ reads: 6, waited: 3, share: 0.5, errors: 2 });
     expect(summary!.waitedMs).toEqual({ median: 1_000, min: 900, max: 1_100 });
     expect(summary!.quickMs).toEqual({ median: 10, min: 5, max: 200 });
     expect(summary!.others.p99Ms).toEqual({ median: 10, min: 5, max: 15 });
-    expect(pendingOf([])).toBeNull();
-    expect(pendingOf([pending([])])).toMatchObject({ share: 0, waitedMs: null });
+    expect(summarizePending([])).toBeNull();
+    expect(summarizePending([pending([])])).toMatchObject({ share: 0, waitedMs: null });
   });
 });
 
 describe('judge', () => {
-  const cells = (figures: Partial<ReadFigures>) => cellsOf([measured(1, {}, figures)], ['quorum']);
+  const cells = (figures: Partial<ReadStats>) => cellsOf([measured(1, {}, figures)], ['quorum']);
 
   it('holds p99, gaps and errors of quorum reads against the bounds', () => {
-    expect(judge(cells({ p99Ms: 50, gapMs: 200 }), null)).toMatchObject([{ of: 'paused', met: true }]);
-    expect(judge(cells({ p99Ms: 51 }), null)).toMatchObject([{ met: false }]);
-    expect(judge(cells({ gapMs: 201 }), null)).toMatchObject([{ met: false }]);
-    expect(judge(cells({ errors: 1 }), null)).toMatchObject([{ met: false }]);
-    expect(judge([], pendingOf([pending([1], { gapMs: 300 })]))).toEqual([
+    expect(checkRequirements(cells({ p99Ms: 50, gapMs: 200 }), null)).toMatchObject([
+      { of: 'paused', met: true },
+    ]);
+    expect(checkRequirements(cells({ p99Ms: 51 }), null)).toMatchObject([{ met: false }]);
+    expect(checkRequirements(cells({ gapMs: 201 }), null)).toMatchObject([{ met: false }]);
+    expect(checkRequirements(cells({ errors: 1 }), null)).toMatchObject([{ met: false }]);
+    expect(checkRequirements([], summarizePending([pending([1], { gapMs: 300 })]))).toEqual([
       { of: 'pending', p99Ms: 5, gapMs: 300, met: false },
     ]);
-    expect(judge([], null)).toEqual([]);
+    expect(checkRequirements([], null)).toEqual([]);
   });
 });
 

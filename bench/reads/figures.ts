@@ -11,7 +11,7 @@ import { type Spread, spreadOf } from '../report/spread.ts';
 import { CONDITIONS, type Condition, REQUIRED, WAITED_MS_MIN } from './conditions.ts';
 
 /** Reads of one run. Latencies of successes, from the time at which a read was meant to start (of a closed loop: started). */
-export interface ReadFigures {
+export interface ReadStats {
   /** Successes per second. */
   readonly throughput: number;
   readonly p50Ms: number;
@@ -28,7 +28,7 @@ export interface Measured {
   readonly round: number;
   readonly level: ReadLevel;
   readonly condition: Condition;
-  readonly figures: ReadFigures;
+  readonly figures: ReadStats;
   readonly latencies: Histogram;
   /** From the stop of the leader to an established one of a later epoch; null: not stopped, or not before it went on. */
   readonly leaderBackMs: number | null;
@@ -44,7 +44,7 @@ export interface PendingReads {
   readonly errors: number;
   readonly leaderBackMs: number | null;
   /** Reads of other keys meanwhile. */
-  readonly others: ReadFigures;
+  readonly others: ReadStats;
 }
 
 /** One level in one condition over the rounds. */
@@ -89,7 +89,7 @@ export interface Verdict {
 }
 
 /** Returns the figures of a run whose measured part is `[from, to)`. */
-export function readFiguresOf(
+export function computeReadStats(
   {
     throughput,
     all,
@@ -99,7 +99,7 @@ export function readFiguresOf(
     readonly gaps: ReadonlyMap<number, readonly Gap[]>;
   },
   run: { readonly from: number; readonly to: number },
-): ReadFigures {
+): ReadStats {
   const { p50: p50Ms, p99: p99Ms, p999: p999Ms, max: maxMs } = latencyOf(all);
   const gapMs = longestGapMs(gaps, run);
   return { throughput, p50Ms, p99Ms, p999Ms, maxMs, gapMs, errors: counts.failed + counts.abandoned };
@@ -110,8 +110,8 @@ function spreadIfAny(values: readonly (number | null)[]): Spread | null {
   return known.length === 0 ? null : spreadOf(known);
 }
 
-function overRounds(rounds: readonly ReadFigures[]): PendingSummary['others'] {
-  const of = (name: keyof ReadFigures) => spreadOf(rounds.map((figures) => figures[name]));
+function summarizeRounds(rounds: readonly ReadStats[]): PendingSummary['others'] {
+  const of = (name: keyof ReadStats) => spreadOf(rounds.map((figures) => figures[name]));
   return {
     ...{ throughput: of('throughput'), p50Ms: of('p50Ms'), p99Ms: of('p99Ms'), p999Ms: of('p999Ms') },
     ...{ maxMs: of('maxMs'), gapMs: of('gapMs') },
@@ -123,11 +123,11 @@ function overRounds(rounds: readonly ReadFigures[]): PendingSummary['others'] {
 export function cellsOf(measured: readonly Measured[], levels: readonly ReadLevel[]): Cell[] {
   return CONDITIONS.flatMap((condition) =>
     levels.flatMap((level): Cell[] => {
-      const own = measured.filter((one) => one.condition === condition && one.level === level);
+      const own = measured.filter((item) => item.condition === condition && item.level === level);
       if (own.length === 0) return [];
       return [
         {
-          ...{ level, condition, ...overRounds(own.map(({ figures }) => figures)) },
+          ...{ level, condition, ...summarizeRounds(own.map(({ figures }) => figures)) },
           leaderBackMs: spreadIfAny(own.map(({ leaderBackMs }) => leaderBackMs)),
           stoppedShare: spreadIfAny(own.map(({ stoppedShare }) => stoppedShare)),
           curve: curveOf(mergeHistograms(own.map(({ latencies }) => latencies))),
@@ -138,7 +138,7 @@ export function cellsOf(measured: readonly Measured[], levels: readonly ReadLeve
 }
 
 /** Returns the reads of keys with a pending write over the rounds; null without any. */
-export function pendingOf(rounds: readonly PendingReads[]): PendingSummary | null {
+export function summarizePending(rounds: readonly PendingReads[]): PendingSummary | null {
   if (rounds.length === 0) return null;
   const latencies = rounds.flatMap(({ latenciesMs }) => latenciesMs);
   const waited = latencies.filter((ms) => ms > WAITED_MS_MIN);
@@ -150,12 +150,12 @@ export function pendingOf(rounds: readonly PendingReads[]): PendingSummary | nul
     waitedMs: spreadIfAny(waited),
     quickMs: spreadIfAny(latencies.filter((ms) => ms <= WAITED_MS_MIN)),
     leaderBackMs: spreadIfAny(rounds.map(({ leaderBackMs }) => leaderBackMs)),
-    others: overRounds(rounds.map(({ others }) => others)),
+    others: summarizeRounds(rounds.map(({ others }) => others)),
   };
 }
 
 /** Holds the medians of quorum reads while the leader is paused against what is required. */
-export function judge(cells: readonly Cell[], pending: PendingSummary | null): Verdict[] {
+export function checkRequirements(cells: readonly Cell[], pending: PendingSummary | null): Verdict[] {
   const paused = cells.find(({ level, condition }) => level === 'quorum' && condition === 'paused');
   const verdict = (of: Verdict['of'], figures: PendingSummary['others'] | undefined): Verdict[] => {
     if (figures === undefined) return [];

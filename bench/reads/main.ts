@@ -5,13 +5,13 @@
  * failed to run.
  */
 import { Command, Option } from 'commander';
-import { count } from '#src/cli/shared/index.ts';
+import { integerParser } from '#src/cli/shared/index.ts';
 import type { ReadLevel } from '#src/client/index.ts';
 import { READ_LEVELS } from '../load/target.ts';
-import { decimal, someOf } from '../options.ts';
+import { decimal, subsetParser } from '../options.ts';
 import { runStudy } from '../study/index.ts';
 import type { ReadPace } from './conditions.ts';
-import { createDocument, documentText, type ReadDocument } from './document.ts';
+import { createDocument, formatDocument, type ReadDocument } from './document.ts';
 import { measureReads } from './measure.ts';
 import { renderReads } from './page.ts';
 
@@ -29,13 +29,13 @@ interface Flags {
 
 const command = new Command()
   .description('measure the read levels')
-  .option('--only <levels>', `these only: ${READ_LEVELS.join(',')}`, someOf(READ_LEVELS), READ_LEVELS)
-  .option('--rounds <n>', 'rounds; each measures everything', count(1, 100), 3)
+  .option('--only <levels>', `these only: ${READ_LEVELS.join(',')}`, subsetParser(READ_LEVELS), READ_LEVELS)
+  .option('--rounds <n>', 'rounds; each measures everything', integerParser(1, 100), 3)
   .option('--seconds <s>', 'of each measurement, and of a pause', decimal(60), 3)
   .option('--warmup <s>', 'before each measurement', decimal(60), 0.7)
-  .option('--rate <n>', 'reads per second of the open loops', count(1, 1e6), 1_000)
-  .option('--records <n>', 'records', count(1, 1e7), 10_000)
-  .option('--processes <n>', 'client processes', count(1, 64), 1)
+  .option('--rate <n>', 'reads per second of the open loops', integerParser(1, 1e6), 1_000)
+  .option('--records <n>', 'records', integerParser(1, 1e7), 10_000)
+  .option('--processes <n>', 'client processes', integerParser(1, 64), 1)
   .addOption(
     new Option('--mode <mode>', 'way of the clients').choices(['direct', 'routed']).default('direct'),
   )
@@ -51,7 +51,7 @@ await runStudy<Flags, ReadDocument>({
     const { rounds, seconds, rate, records, processes, mode, quick } = flags;
     const { only: levels, warmup: warmUpSeconds } = flags;
     const pace: ReadPace = { levels, rounds, seconds, warmUpSeconds, rate, records, processes, mode, quick };
-    const document = createDocument(await measureReads({ ...context, pace }), pace, output.circumstances());
-    await output.publish(document, documentText(document));
+    const document = createDocument(await measureReads({ ...context, pace }), pace, output.environment());
+    await output.publish(document, formatDocument(document));
   },
 });

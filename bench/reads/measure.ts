@@ -3,11 +3,11 @@
  * write, all on one cluster of three nodes with one partition. What fails is noted, and the next one starts on a new cluster.
  * INVARIANT: one cluster runs at a time.
  */
-import { type Case, type Host, orderOf, runCases, type Testbed } from '../study/index.ts';
+import { type Case, type Host, rotateForRound, runCases, type Testbed } from '../study/index.ts';
 import { CONDITIONS, type ReadPace, SLOW, sizeOf } from './conditions.ts';
 import { pauseLeader, slowFollower } from './disturbances.ts';
-import { type Failure, progressText, type ReadResults } from './document.ts';
-import { type Measured, type PendingReads, readFiguresOf } from './figures.ts';
+import { type Failure, formatProgress, type ReadResults } from './document.ts';
+import { computeReadStats, type Measured, type PendingReads } from './figures.ts';
 import { PendingKeys } from './pending.ts';
 
 type ReadHost = Host<ReadPace>;
@@ -17,40 +17,40 @@ type ReadCase = Case & Omit<Failure, 'message'>;
 const OPEN_IN_FLIGHT = 16_384;
 
 /** Yields the cases, and tells when a round begins. */
-function* casesOf({ pace, say }: ReadHost): Generator<ReadCase> {
+function* casesOf({ pace, log }: ReadHost): Generator<ReadCase> {
   const { rounds, levels } = pace;
   for (let round = 1; round <= rounds; round += 1) {
-    say(`round ${round} of ${rounds}`);
+    log(`round ${round} of ${rounds}`);
     const shared = { ...sizeOf(pace), goesOn: true, round };
     for (const condition of CONDITIONS)
-      for (const level of orderOf(levels, round)) yield { ...shared, level, condition };
+      for (const level of rotateForRound(levels, round)) yield { ...shared, level, condition };
     if (levels.includes('quorum')) yield { ...shared, level: 'quorum', condition: 'pending' };
   }
 }
 
 async function measureCase(
   testbed: Testbed,
-  one: ReadCase,
+  readCase: ReadCase,
   { pace, stopped }: ReadHost,
 ): Promise<Measured | PendingReads> {
-  const { round, level, condition } = one;
+  const { round, level, condition } = readCase;
   const { mode, rate, processes } = pace;
   const { cluster } = testbed;
-  await testbed.load(one);
-  await cluster.whole();
+  await testbed.load(readCase);
+  await cluster.waitUntilHealthy();
   const open = condition === 'full' ? {} : { rate, inFlightMax: OPEN_IN_FLIGHT * processes };
   const keys = condition === 'pending' ? new PendingKeys(cluster.url, mode) : null;
   let window = { from: 0, to: 0 };
   let leaderBackMs: number | null = null;
   let stoppedShare: number | null = null;
   try {
-    const result = await testbed.run(one, 0, { read: level, mode, ...open }, async (run) => {
+    const result = await testbed.run(readCase, 0, { read: level, mode, ...open }, async (run) => {
       window = { from: run.measureFrom, to: run.endAt };
       if (condition === 'slow') stoppedShare = await slowFollower(cluster, run, stopped, SLOW);
       if (condition === 'paused' || condition === 'pending')
-        leaderBackMs = await pauseLeader(cluster, run, stopped, () => keys?.paused());
+        leaderBackMs = await pauseLeader(cluster, run, stopped, () => keys?.onLeaderPaused());
     });
-    const figures = readFiguresOf(result, window);
+    const figures = computeReadStats(result, window);
     if (condition === 'pending') return { round, ...(await keys!.end()), leaderBackMs, others: figures };
     return { round, level, condition, figures, latencies: result.all, leaderBackMs, stoppedShare };
   } finally {
@@ -60,14 +60,14 @@ async function measureCase(
 
 /** Measures all rounds. Rejects only when stopped. */
 export async function measureReads(host: ReadHost): Promise<ReadResults> {
-  host.say(progressText(null));
+  host.log(formatProgress(null));
   const failures: Failure[] = [];
   const results = await runCases(
     casesOf(host),
     host,
-    async (testbed, one) => {
-      const result = await measureCase(testbed, one, host);
-      host.say(progressText(result));
+    async (testbed, readCase) => {
+      const result = await measureCase(testbed, readCase, host);
+      host.log(formatProgress(result));
       return result;
     },
     ({ round, level, condition }, error) =>

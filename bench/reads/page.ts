@@ -3,18 +3,25 @@
  * with a pending write.
  */
 import { type Chart, escapeHtml, renderPage } from '#lab/report/index.ts';
-import { htmlFigure, htmlTable, machineHtml, madeHtml, paragraph, percentileChart } from '../report/html.ts';
+import {
+  environmentHtml,
+  htmlFigure,
+  htmlTable,
+  machineHtml,
+  paragraph,
+  percentileChart,
+} from '../report/html.ts';
 import { type Condition, describeCondition, PENDING_KEYS } from './conditions.ts';
 import {
   COLUMNS,
   conditionsOf,
-  failureText,
+  formatFailure,
+  formatVerdict,
   noteOf,
   pendingLines,
   type ReadDocument,
   rowOf,
   rowsOf,
-  verdictText,
 } from './document.ts';
 
 /** Returns the chart of a condition: a curve per level. */
@@ -58,9 +65,9 @@ export function renderReads(document: ReadDocument): string {
   const body = [
     '<h1>Read levels</h1>',
     machineHtml(machine),
-    madeHtml(document, pace, quick),
-    ...verdicts.map((verdict) => paragraph(verdict.met ? 'ok' : 'illegal', verdictText(verdict))),
-    ...failures.map((failure) => paragraph('illegal', failureText(failure))),
+    environmentHtml(document, pace, quick),
+    ...verdicts.map((verdict) => paragraph(verdict.met ? 'ok' : 'illegal', formatVerdict(verdict))),
+    ...failures.map((failure) => paragraph('illegal', formatFailure(failure))),
     ...warnings.map((text) => paragraph('unknown', text)),
     ...conditionsOf(document).map((condition) => conditionHtml(document, condition)),
     ...pendingHtml(document),

@@ -25,7 +25,7 @@ export interface PendingLatencies {
 export class PendingKeys {
   readonly #writer: RingkeepClient;
   readonly #reader: RingkeepClient;
-  readonly #lanes: readonly Promise<void>[];
+  readonly #writeLoops: readonly Promise<void>[];
   #writing = true;
   #reading: Promise<PendingLatencies> = Promise.resolve({ latenciesMs: [], errors: 0 });
 
@@ -34,12 +34,12 @@ export class PendingKeys {
     const options = { mode, requestTimeoutMs: REQUEST_MS };
     this.#writer = connect(url, options);
     this.#reader = connect(url, options);
-    this.#lanes = KEYS.map((key) => this.#write(key));
-    for (const lane of this.#lanes) lane.catch(() => {});
+    this.#writeLoops = KEYS.map((key) => this.#write(key));
+    for (const writeLoop of this.#writeLoops) writeLoop.catch(() => {});
   }
 
   /** Ends the writes, but for those that are under way, and begins to read. To be called at the pause. */
-  paused(): void {
+  onLeaderPaused(): void {
     this.#writing = false;
     this.#reading = this.#readAll(monotonicMs());
     this.#reading.catch(() => {});
@@ -48,7 +48,7 @@ export class PendingKeys {
   /** Resolves with the reads, when all that is under way has ended. Rejects with a bug. */
   async end(): Promise<PendingLatencies> {
     const read = await this.#reading;
-    await Promise.all(this.#lanes);
+    await Promise.all(this.#writeLoops);
     return read;
   }
 

@@ -4,13 +4,13 @@
  */
 import { formatNumber } from '#lab/report/index.ts';
 import type { Change, Comparison } from './comparison.ts';
-import type { BenchmarkDocument, ShownStep } from './document.ts';
+import type { BenchmarkDocument, StepJson } from './document.ts';
 import { spreadOf } from './spread.ts';
 
 /** Two runs of the same code differ by this much on any machine. */
 const CHANGE_MIN = 0.05;
 
-const FIGURES: Readonly<Record<Change['name'], readonly [label: string, unit: string]>> = {
+const METRICS: Readonly<Record<Change['name'], readonly [label: string, unit: string]>> = {
   knee: ['knee', 'ops/s'],
   throughput: ['throughput', 'ops/s'],
   p50: ['p50', 'ms'],
@@ -23,12 +23,12 @@ const FIGURES: Readonly<Record<Change['name'], readonly [label: string, unit: st
 };
 
 /** Returns the lowest and the highest of at least one number, or one of them if they read the same. */
-export function rangeText(values: readonly number[], show = formatNumber): string {
+export function formatRange(values: readonly number[], format = formatNumber): string {
   const { min, max } = spreadOf(values);
-  return show(min) === show(max) ? show(min) : `${show(min)} to ${show(max)}`;
+  return format(min) === format(max) ? format(min) : `${format(min)} to ${format(max)}`;
 }
 
-function stepWords({ rate, merged, runs }: ShownStep): string {
+function describeStep({ rate, merged, runs }: StepJson): string {
   const { throughput, latency, counts } = merged;
   const started = formatNumber(counts.started);
   if (latency.count === 0) return `none of ${started} operations succeeded`;
@@ -40,34 +40,34 @@ function stepWords({ rate, merged, runs }: ShownStep): string {
   return `${formatNumber(throughput)} operations a second ${load}, with ${times}${over}; ${failed} failed${lost}`;
 }
 
-function killWords({ runs }: ShownStep): string[] {
+function describeKill({ runs }: StepJson): string[] {
   const failovers = runs.flatMap(({ failover }) => failover ?? []);
   if (failovers.length === 0) return [];
   const nodes = [...new Set(failovers.map(({ node }) => node))];
   const kill = `the kill of ${nodes.length === 1 ? nodes[0] : 'a node'}`;
-  const felt = failovers.filter(({ used }) => used > 0);
-  if (felt.length === 0) return [`No partition in use lost its leader by ${kill}.`];
-  const served = felt.flatMap(({ allServedMs }) => allServedMs ?? []);
+  const affected = failovers.filter(({ used }) => used > 0);
+  if (affected.length === 0) return [`No partition in use lost its leader by ${kill}.`];
+  const served = affected.flatMap(({ allServedMs }) => allServedMs ?? []);
   if (served.length === 0) return [`After ${kill}, not all its partitions were served again before the end.`];
-  const open = felt.length - served.length;
-  const but = open === 0 ? '' : `, but in ${open} of ${runs.length} runs not before the end`;
-  return [`After ${kill}, all its partitions were served again in ${rangeText(served)} ms${but}.`];
+  const open = affected.length - served.length;
+  const exception = open === 0 ? '' : `, but in ${open} of ${runs.length} runs not before the end`;
+  return [`After ${kill}, all its partitions were served again in ${formatRange(served)} ms${exception}.`];
 }
 
 /** Returns the result of a benchmark in a sentence or two. */
-export function answerText({ steps, sweep }: BenchmarkDocument): string {
+export function formatSummary({ steps, sweep }: BenchmarkDocument): string {
   const knee = steps.find(({ rate }) => rate === sweep?.knee?.rate);
   const step = knee ?? steps[0]!;
   const ofSweep =
     knee === undefined ? 'Even the first rate was beyond the limits' : 'Best rate within the limits';
-  return [`${sweep === null ? 'Result' : ofSweep}: ${stepWords(step)}.`, ...killWords(step)].join(' ');
+  return [`${sweep === null ? 'Result' : ofSweep}: ${describeStep(step)}.`, ...describeKill(step)].join(' ');
 }
 
-function figureText(name: Change['name'], value: number | null): string {
-  return value === null ? 'none' : `${formatNumber(value)} ${FIGURES[name][1]}`;
+function formatMetric(name: Change['name'], value: number | null): string {
+  return value === null ? 'none' : `${formatNumber(value)} ${METRICS[name][1]}`;
 }
 
-function ratioText({ before, now, ratio }: Change): string {
+function formatRatio({ before, now, ratio }: Change): string {
   if (before !== null && before === now) return 'same';
   if (ratio === null) return '–';
   if (ratio >= 2) return `${formatNumber(Math.round(ratio * 10) / 10)} times`;
@@ -88,18 +88,24 @@ export function changeRow(change: Change): string[] {
   const { name, before, now, withinSpread } = change;
   const better = isBetter(change);
   const verdict = better === null ? (withinSpread ? 'runs overlap' : '') : better ? 'better' : 'worse';
-  return [FIGURES[name][0], figureText(name, before), figureText(name, now), ratioText(change), verdict];
+  return [
+    METRICS[name][0],
+    formatMetric(name, before),
+    formatMetric(name, now),
+    formatRatio(change),
+    verdict,
+  ];
 }
 
 /** Returns the main changes as one line. */
-export function changeText({ file, rates, changes }: Comparison): string {
+export function formatChanges({ file, rates, changes }: Comparison): string {
   const areSweeps = changes.some(({ name }) => name === 'knee');
-  const told = changes.filter(({ name, before, now }) => {
+  const reported = changes.filter(({ name, before, now }) => {
     if (name === 'failedPercent') return Boolean(before || now);
     return [areSweeps ? 'knee' : 'throughput', 'p50', 'p99', 'longestGap'].includes(name);
   });
   const at = areSweeps && rates.before === rates.now ? ` at ${formatNumber(rates.now ?? 0)} ops/s` : '';
-  const parts = told.map((change) => {
+  const parts = reported.map((change) => {
     const [label, before, now, ratio] = changeRow(change);
     const remarks = [...(ratio === '–' ? [] : [ratio]), ...(change.withinSpread ? ['runs overlap'] : [])];
     const remark = remarks.length === 0 ? '' : ` (${remarks.join(', ')})`;

@@ -4,9 +4,9 @@
  */
 import { type Chart, formatNumber, LINE_COLOURS, type Line, type Mark } from '#lab/report/index.ts';
 import type { ServerSample } from '../servers/sample.ts';
-import { rangeText } from './answer.ts';
+import { formatRange } from './answer.ts';
 import type { Pair } from './comparison.ts';
-import type { ShownRun, ShownStep } from './document.ts';
+import type { RunJson, StepJson } from './document.ts';
 import { percentileChart } from './html.ts';
 import { kneeStep, type Measured, type MeasuredRun, type MeasuredStep } from './measured.ts';
 import { spreadOf } from './spread.ts';
@@ -31,7 +31,7 @@ export function nameOf({ rate }: MeasuredStep, text: string): string {
 }
 
 /** Returns the latencies of one rate by kind of operation, or those of several by rate. */
-export function percentileCurves(steps: readonly ShownStep[]): Chart {
+export function percentileCurves(steps: readonly StepJson[]): Chart {
   return percentileChart(
     steps.length === 1
       ? Object.entries(steps[0]!.merged.byKind).map(([kind, { curve }]) => ({ name: kind, points: curve }))
@@ -50,14 +50,14 @@ function marksOf(runs: readonly MeasuredRun[], only?: string): Mark[] {
   const groups = new Map<string, { event: string; second: number }[]>();
   for (const { events } of runs) {
     const seen = new Map<string, number>();
-    for (const one of events.filter(({ event }) => event === (only ?? event))) {
-      seen.set(one.event, (seen.get(one.event) ?? 0) + 1);
-      addTo(groups, `${one.event} ${seen.get(one.event)}`, one);
+    for (const item of events.filter(({ event }) => event === (only ?? event))) {
+      seen.set(item.event, (seen.get(item.event) ?? 0) + 1);
+      addTo(groups, `${item.event} ${seen.get(item.event)}`, item);
     }
   }
   return [...groups.values()].map((group) => {
     const seconds = group.map(({ second }) => second);
-    const when = rangeText(seconds, (second) => second.toFixed(1));
+    const when = formatRange(seconds, (second) => second.toFixed(1));
     const some = group.length < runs.length ? ` in ${group.length} of ${runs.length} runs` : '';
     return { x: spreadOf(seconds).min, label: `${group[0]!.event} ${when} s${some}` };
   });
@@ -87,7 +87,7 @@ function sampleLine(
   const seconds = new Map<number, ServerSample[]>();
   for (const sample of samples) if (of(sample) !== null) addTo(seconds, Math.round(sample.second), sample);
   const points = [...seconds.values()]
-    .map((group) => [mean(group.map(({ second }) => second)), merge(group.map((one) => of(one)!))] as const)
+    .map((group) => [mean(group.map(({ second }) => second)), merge(group.map((item) => of(item)!))] as const)
     .sort(([a], [b]) => a - b);
   const isAfterGap = (at: number) => at > 0 && points[at]![0] - points[at - 1]![0] > SAMPLE_GAP_SECONDS;
   return {
@@ -97,7 +97,7 @@ function sampleLine(
 }
 
 /** A line for each server while there are colours for them; beyond that, the highest, the median and the lowest. */
-function serverLines(runs: readonly ShownRun[], of: (sample: ServerSample) => number | null): Line[] {
+function serverLines(runs: readonly RunJson[], of: (sample: ServerSample) => number | null): Line[] {
   const samples = runs.flatMap(({ servers }) => servers);
   const names = [...new Set(samples.map(({ server }) => server))].sort();
   if (names.length > LINE_COLOURS) {
@@ -110,10 +110,10 @@ function serverLines(runs: readonly ShownRun[], of: (sample: ServerSample) => nu
 }
 
 /** Returns the charts over time of one rate: throughput, latency, and what was sampled of the servers. */
-export function runCharts(step: ShownStep): Chart[] {
+export function runCharts(step: StepJson): Chart[] {
   const { runs } = step;
   const marks = marksOf(runs);
-  const perRun = (name: string, of: (point: ShownRun['series'][number]) => number, dashed = false) =>
+  const perRun = (name: string, of: (point: RunJson['series'][number]) => number, dashed = false) =>
     runs.map((run, at) => ({
       // With more runs than colours, no legend could tell them apart.
       ...(runs.length > 1 && runs.length <= LINE_COLOURS

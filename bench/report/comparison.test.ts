@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { document, runResult, SWEEP } from '../../test/support/fixtures/bench-documents.ts';
 import { createHistogram, recordMs } from '../load/histogram.ts';
-import { changeRow, changeText } from './answer.ts';
+import { changeRow, formatChanges } from './answer.ts';
 import { compare } from './comparison.ts';
 import type { BenchmarkDocument } from './document.ts';
 import type { Step } from './merge.ts';
 import { renderBenchmark } from './page.ts';
-import { documentText } from './table.ts';
+import { formatDocument } from './table.ts';
 
 /** A run for each of `latencies`; with null, nothing succeeds in it. */
 function step(rate: number | null, throughput: number, ...latencies: (number | null)[]): Step {
@@ -34,7 +34,7 @@ describe('compare', () => {
     const now = document([step(null, 2_500, 0.5)]);
     const comparison = between(document([step(null, 1_000, 1)]), now);
     expect(
-      documentText({ ...now, comparison })
+      formatDocument({ ...now, comparison })
         .split('\n')
         .at(-1),
     ).toBe(
@@ -62,7 +62,7 @@ describe('compare', () => {
   it('compares sweeps by their knees, and at the highest rate that both kept up with', () => {
     const comparison = between(sweep(250, 100, 200, 400, 250), sweep(400, 100, 200, 400, 800));
     expect(comparison).toMatchObject({ rates: { before: 200, now: 200 }, warnings: [] });
-    expect(changeText(comparison)).toContain('knee from 250 ops/s to 400 ops/s (+60 %), p50 at 200 ops/s');
+    expect(formatChanges(comparison)).toContain('knee from 250 ops/s to 400 ops/s (+60 %), p50 at 200 ops/s');
   });
 
   it('takes the nearest rate of a sweep if there is none in common', () => {
@@ -101,7 +101,7 @@ describe('compare', () => {
         const compared = { ...now, comparison: between(measured, now) };
         expect(JSON.parse(JSON.stringify(compared))).toEqual(compared);
         const page = renderBenchmark(compared, { file: 'a.json', measured });
-        expect(page + documentText(compared)).not.toMatch(/NaN|Infinity|undefined/);
+        expect(page + formatDocument(compared)).not.toMatch(/NaN|Infinity|undefined/);
         const chart = page.split('<svg').find((svg) => svg.includes('<title>Throughput over time'))!;
         const runs = measured.steps[0]!.runs.length + now.steps[0]!.runs.length;
         expect(chart.match(/<polyline/g)).toHaveLength(runs);

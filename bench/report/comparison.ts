@@ -71,12 +71,12 @@ export function pairSteps(before: Measured, now: Measured): Pair<MeasuredStep> {
   return { before: nearestStep(before, anchor), now: nearestStep(now, anchor) };
 }
 
-interface Figure {
+interface Metric {
   readonly value: number | null;
   readonly spread?: Spread | undefined;
 }
 
-function changeOf(name: Change['name'], before: Figure, now: Figure): Change {
+function changeOf(name: Change['name'], before: Metric, now: Metric): Change {
   const ratio = before.value === null || now.value === null ? Number.NaN : now.value / before.value;
   const [a, b] = [before.spread, now.spread];
   return {
@@ -86,7 +86,7 @@ function changeOf(name: Change['name'], before: Figure, now: Figure): Change {
   };
 }
 
-function longestGap({ runs }: MeasuredStep): Figure {
+function longestGap({ runs }: MeasuredStep): Metric {
   const gaps = runs.flatMap(({ failover }) => failover?.longestGapMs ?? []);
   if (gaps.length === 0) return { value: null };
   const spread = spreadOf(gaps);
@@ -94,7 +94,7 @@ function longestGap({ runs }: MeasuredStep): Figure {
 }
 
 function stepChanges(steps: Pair<MeasuredStep>): Change[] {
-  const change = (name: Change['name'], of: (step: MeasuredStep) => Figure) =>
+  const change = (name: Change['name'], of: (step: MeasuredStep) => Metric) =>
     changeOf(name, of(steps.before), of(steps.now));
   const spread = (step: MeasuredStep, name: keyof MeasuredStep['spread']) =>
     step.runs.length > 1 ? step.spread[name] : undefined;

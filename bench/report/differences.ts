@@ -22,18 +22,18 @@ function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null ? { ...value } : {};
 }
 
-function valueText(value: unknown): string {
+function formatValue(value: unknown): string {
   if (value === null || value === undefined) return 'none';
   if (typeof value === 'boolean') return value ? 'on' : 'off';
   return printable(typeof value === 'string' ? value : JSON.stringify(value));
 }
 
-function settingText(name: string, value: unknown): string {
+function formatSetting(name: string, value: unknown): string {
   if (value === null) return 'none';
   const { who, second, p99MsMax } = fieldsOf(value);
-  if (name === 'kill') return `${valueText(who)}@${valueText(second)}s`;
+  if (name === 'kill') return `${formatValue(who)}@${formatValue(second)}s`;
   if (name === 'sweep') return typeof p99MsMax === 'number' ? `up to a p99 of ${p99MsMax} ms` : 'on';
-  return name.endsWith('Ms') && typeof value === 'number' ? `${value / 1_000} s` : valueText(value);
+  return name.endsWith('Ms') && typeof value === 'number' ? `${value / 1_000} s` : formatValue(value);
 }
 
 function settingsOf(options: object): Map<string, string> {
@@ -44,12 +44,12 @@ function settingsOf(options: object): Map<string, string> {
   );
   const all = [...Object.entries(rest), ...shares, ...Object.entries(parameters)];
   return new Map(
-    all.filter(([name]) => !IGNORED.has(name)).map(([name, value]) => [name, settingText(name, value)]),
+    all.filter(([name]) => !IGNORED.has(name)).map(([name, value]) => [name, formatSetting(name, value)]),
   );
 }
 
-function sentence(what: string, parts: readonly string[]): string[] {
-  return parts.length === 0 ? [] : [`${what}: ${parts.join('; ')}`];
+function sentence(subject: string, parts: readonly string[]): string[] {
+  return parts.length === 0 ? [] : [`${subject}: ${parts.join('; ')}`];
 }
 
 /** Returns a warning if the `options` of two documents differ; those that only one of them knows do not count. */
@@ -68,14 +68,14 @@ export function loadDifferences(before: number | null, now: number | null): stri
   return [`the loads differ, and latencies depend on the load: it was ${load(before)}, is ${load(now)}`];
 }
 
-function factDifferences<T extends object>(
+function fieldDifferences<T extends object>(
   before: T,
   now: T,
   names: { [Name in keyof T]?: string },
 ): string[] {
   return (Object.keys(names) as (keyof T)[])
     .filter((name) => before[name] !== now[name])
-    .map((name) => `${names[name]} was ${valueText(before[name])}, is ${valueText(now[name])}`);
+    .map((name) => `${names[name]} was ${formatValue(before[name])}, is ${formatValue(now[name])}`);
 }
 
 /** Returns the warnings of a comparison at `rates`. */
@@ -84,11 +84,11 @@ export function differencesOf(
   now: Measured,
   rates: { readonly before: number | null; readonly now: number | null },
 ): string[] {
-  const cluster = factDifferences(before.cluster, now.cluster, {
+  const cluster = fieldDifferences(before.cluster, now.cluster, {
     ...{ nodes: 'the number of nodes', partitions: 'the number of partitions', spawned: '--spawn' },
     ...{ replicationFactor: 'the replication factor', fileSystem: 'the file system' },
   });
-  const machine = factDifferences(before.machine, now.machine, {
+  const machine = fieldDifferences(before.machine, now.machine, {
     ...{ cpu: 'the CPU', cores: 'the number of cores', node: 'Node.js' },
   });
   return [

@@ -9,7 +9,7 @@ import {
 } from '../../test/support/fixtures/bench-documents.ts';
 import { renderBenchmark } from './page.ts';
 import { RunCollector } from './run-result.ts';
-import { documentText } from './table.ts';
+import { formatDocument } from './table.ts';
 
 describe('RunCollector', () => {
   it('adds up what several processes report: histograms, counts, failures, seconds', () => {
@@ -131,7 +131,7 @@ describe('reports', () => {
       }
       expect(page).toContain('commit abc, with changes');
       expect(page).toContain('kill');
-      const text = documentText(made);
+      const text = formatDocument(made);
       expect(text).not.toMatch(/NaN|Infinity|undefined/);
       expect(text).toContain('p99.9');
     });
@@ -157,8 +157,8 @@ describe('reports', () => {
 
   it('show the knee', () => {
     expect(renderBenchmark(documents['a sweep'])).toContain('Latency by throughput');
-    expect(documentText(documents['a sweep'])).toContain('knee: 3 ops/s wanted');
-    expect(documentText(documents['one rate'])).toMatch(/READ NO_QUORUM, not_applied +1/);
-    expect(documentText(documents['one rate'])).toMatch(/first success after +300 ms/);
+    expect(formatDocument(documents['a sweep'])).toContain('knee: 3 ops/s wanted');
+    expect(formatDocument(documents['one rate'])).toMatch(/READ NO_QUORUM, not_applied +1/);
+    expect(formatDocument(documents['one rate'])).toMatch(/first success after +300 ms/);
   });
 });

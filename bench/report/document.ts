@@ -4,7 +4,7 @@
  * Latencies are in ms, times in s since the measured part of a run began, unless a name says otherwise.
  */
 
-import type { ClusterFacts, Experiment } from '../experiment.ts';
+import type { ClusterInfo, Experiment } from '../experiment.ts';
 import { curveOf, type Histogram, type Latency, latencyOf, percentileMs } from '../load/histogram.ts';
 import type { FailureCount } from '../load/recorder.ts';
 import type { Commit, Machine } from '../servers/machine.ts';
@@ -28,12 +28,12 @@ import { warningsOf } from './warnings.ts';
 
 export const FORMAT = 1;
 
-export interface ShownLatency extends Latency {
+export interface LatencyJson extends Latency {
   /** Points of the percentile curve: [percentile, ms]. */
   readonly curve: readonly (readonly [number, number])[];
 }
 
-export interface ShownRun {
+export interface RunJson {
   readonly elapsedSeconds: number;
   readonly throughput: number;
   readonly counts: Counts;
@@ -49,24 +49,24 @@ export interface ShownRun {
   readonly failover: Failover | null;
 }
 
-export interface ShownStep {
+export interface StepJson {
   readonly rate: number | null;
   /** Over all runs: sums, and percentiles of all operations together. */
   readonly merged: {
     readonly offered: number;
     readonly throughput: number;
     readonly counts: Counts;
-    readonly latency: ShownLatency;
-    readonly byKind: Readonly<Partial<Record<Kind, ShownLatency>>>;
+    readonly latency: LatencyJson;
+    readonly byKind: Readonly<Partial<Record<Kind, LatencyJson>>>;
     readonly failedLatency: Latency;
     readonly failures: readonly FailureCount[];
   };
   /** Over the figures of the single runs. */
   readonly spread: Readonly<Record<'throughput' | 'p50' | 'p90' | 'p99' | 'p999' | 'max', Spread>>;
-  readonly runs: readonly ShownRun[];
+  readonly runs: readonly RunJson[];
 }
 
-export interface ShownSweep {
+export interface SweepJson {
   readonly achievedMin: number;
   /** Null: none. */
   readonly p99MsMax: number | null;
@@ -91,37 +91,37 @@ export interface BenchmarkDocument {
   readonly commit: Commit | null;
   readonly durability: Durability;
   readonly options: object;
-  readonly cluster: ClusterFacts;
+  readonly cluster: ClusterInfo;
   readonly load: { readonly records: number; readonly elapsedSeconds: number } | null;
-  readonly steps: readonly ShownStep[];
-  readonly sweep: ShownSweep | null;
+  readonly steps: readonly StepJson[];
+  readonly sweep: SweepJson | null;
   readonly warnings: readonly string[];
   /** With the benchmark of `--compare-with`; null without one. */
   readonly comparison: Comparison | null;
 }
 
 /** What a document says besides what was measured. */
-export interface Circumstances {
+export interface DocumentEnvironment {
   readonly version: string;
   readonly machine: Machine;
   readonly commit: Commit | null;
 }
 
-function showKinds<T>(
+function mapKinds<T>(
   byKind: ReadonlyMap<Kind, Histogram>,
-  show: (histogram: Histogram) => T,
+  convert: (histogram: Histogram) => T,
 ): Partial<Record<Kind, T>> {
-  return Object.fromEntries([...byKind].map(([kind, histogram]) => [kind, show(histogram)]));
+  return Object.fromEntries([...byKind].map(([kind, histogram]) => [kind, convert(histogram)]));
 }
 
-function showRun(run: RunResult): ShownRun {
+function toRunJson(run: RunResult): RunJson {
   const { throughput, counts, failures, series, clients, servers, events, failover } = run;
   return {
     elapsedSeconds: run.elapsedMs / 1_000,
     throughput,
     counts,
     latency: latencyOf(run.all),
-    byKind: showKinds(run.byKind, latencyOf),
+    byKind: mapKinds(run.byKind, latencyOf),
     failedLatency: latencyOf(run.failed),
     failures,
     startDelay: run.startDelay === null ? null : latencyOf(run.startDelay),
@@ -129,14 +129,14 @@ function showRun(run: RunResult): ShownRun {
   };
 }
 
-function withCurve(histogram: Histogram): ShownLatency {
+function withCurve(histogram: Histogram): LatencyJson {
   return { ...latencyOf(histogram), curve: curveOf(histogram) };
 }
 
-function showStep({ rate, runs }: Step): ShownStep {
+function toStepJson({ rate, runs }: Step): StepJson {
   const merged = mergeRuns(runs);
-  const of = (pick: (run: RunResult) => number) => spreadOf(runs.map(pick));
-  const percentile = (at: number) => of((run) => percentileMs(run.all, at));
+  const spreadBy = (pick: (run: RunResult) => number) => spreadOf(runs.map(pick));
+  const percentile = (at: number) => spreadBy((run) => percentileMs(run.all, at));
   return {
     rate,
     merged: {
@@ -144,20 +144,20 @@ function showStep({ rate, runs }: Step): ShownStep {
       throughput: merged.throughput,
       counts: sumCounts(runs),
       latency: withCurve(merged.all),
-      byKind: showKinds(merged.byKind, withCurve),
+      byKind: mapKinds(merged.byKind, withCurve),
       failedLatency: latencyOf(merged.failed),
       failures: mergeFailures(runs.map(({ failures }) => failures)),
     },
     spread: {
-      throughput: of((run) => run.throughput),
+      throughput: spreadBy((run) => run.throughput),
       ...{ p50: percentile(50), p90: percentile(90), p99: percentile(99) },
       ...{ p999: percentile(99.9), max: percentile(100) },
     },
-    runs: runs.map(showRun),
+    runs: runs.map(toRunJson),
   };
 }
 
-function showSweep(steps: readonly ShownStep[], { sweep }: Settings): ShownSweep | null {
+function toSweepJson(steps: readonly StepJson[], { sweep }: Settings): SweepJson | null {
   if (sweep === null) return null;
   const points = steps.map(({ rate, merged }) => ({
     rate: rate ?? 0,
@@ -179,7 +179,7 @@ const ACKNOWLEDGED = {
 } as const;
 
 /** Returns the settings as they are shown: what is null or infinite was not asked for. */
-export function showOptions(settings: Settings): object {
+export function toOptionsJson(settings: Settings): object {
   const { spawn, servers, sweep, url, reach, access: _, ...rest } = settings;
   return {
     url,
@@ -196,28 +196,28 @@ export function showOptions(settings: Settings): object {
 export function createDocument(
   experiment: Experiment,
   settings: Settings,
-  circumstances: Circumstances,
+  environment: DocumentEnvironment,
   baseline: Baseline | null = null,
 ): BenchmarkDocument {
   const { cluster, load, startedAt } = experiment;
-  const steps = experiment.steps.map(showStep);
+  const steps = experiment.steps.map(toStepJson);
   const document: BenchmarkDocument = {
     format: FORMAT,
-    version: circumstances.version,
+    version: environment.version,
     startedAt: startedAt.toISOString(),
-    machine: circumstances.machine,
-    commit: circumstances.commit,
+    machine: environment.machine,
+    commit: environment.commit,
     durability: {
       ack: settings.ack,
       description: ACKNOWLEDGED[settings.ack],
       replicationFactor: cluster.replicationFactor,
       fileSystem: cluster.fileSystem,
     },
-    options: showOptions(settings),
+    options: toOptionsJson(settings),
     cluster,
     load: load === null ? null : { records: load.records, elapsedSeconds: load.elapsedMs / 1_000 },
     steps,
-    sweep: showSweep(steps, settings),
+    sweep: toSweepJson(steps, settings),
     warnings: warningsOf(experiment.steps, settings, cluster),
     comparison: null,
   };

@@ -2,7 +2,7 @@
  * Parts that the pages of measurements share: tables, charts, and what was measured with.
  */
 import { type Chart, drawChart, escapeHtml, formatNumber } from '#lab/report/index.ts';
-import type { Circumstances, Machine } from '../servers/machine.ts';
+import type { Environment, Machine } from '../servers/machine.ts';
 
 /** Returns a table of figures. */
 export function htmlTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
@@ -35,19 +35,19 @@ export function htmlFigure(chart: Chart): string {
 
 /** Returns what the machine is. */
 export function machineHtml({ cpu, cores, memoryBytes, kernel, node }: Machine): string {
-  const on = `${cpu}, ${cores} cores, ${formatNumber(memoryBytes / 1024 ** 3)} GiB; ${kernel}; Node.js ${node}`;
-  return `<p class="faint">${escapeHtml(on)}; clients and servers share the machine</p>`;
+  const description = `${cpu}, ${cores} cores, ${formatNumber(memoryBytes / 1024 ** 3)} GiB; ${kernel}; Node.js ${node}`;
+  return `<p class="faint">${escapeHtml(description)}; clients and servers share the machine</p>`;
 }
 
 /** Returns what was measured with; `pace` says how long and how. */
-export function madeHtml(
-  { version, commit, startedAt, fileSystem, loadAverage }: Circumstances,
+export function environmentHtml(
+  { version, commit, startedAt, fileSystem, loadAverage }: Environment,
   pace: string,
   quick: boolean,
 ): string {
   const changed = commit?.changed ? ', changed' : '';
-  const made = commit === null ? '' : ` (${commit.hash.slice(0, 12)}${changed})`;
-  const tried = quick ? '; a try: the figures say nothing' : '';
-  const text = `${startedAt}: Ringkeep ${version}${made}; ${pace}; data on ${fileSystem}; load average before ${loadAverage.toFixed(1)}${tried}`;
+  const commitText = commit === null ? '' : ` (${commit.hash.slice(0, 12)}${changed})`;
+  const quickNote = quick ? '; a try: the figures say nothing' : '';
+  const text = `${startedAt}: Ringkeep ${version}${commitText}; ${pace}; data on ${fileSystem}; load average before ${loadAverage.toFixed(1)}${quickNote}`;
   return `<p class="faint">${escapeHtml(text)}</p>`;
 }

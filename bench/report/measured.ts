@@ -2,7 +2,7 @@
  * The part of a benchmark's document that a comparison needs, and so all that is asked of a file. Every document of format 1
  * has it; a field that is added to documents later must be optional here.
  */
-import type { ClusterFacts } from '../experiment.ts';
+import type { ClusterInfo } from '../experiment.ts';
 import type { Latency } from '../load/histogram.ts';
 import type { Commit, Machine } from '../servers/machine.ts';
 import type { SeriesPoint } from './run-result.ts';
@@ -36,7 +36,7 @@ export interface Measured {
   readonly startedAt: string;
   readonly commit: Commit | null;
   readonly machine: Pick<Machine, 'cpu' | 'cores' | 'node'>;
-  readonly cluster: Omit<ClusterFacts, 'clusterId' | 'sampled'>;
+  readonly cluster: Omit<ClusterInfo, 'clusterId' | 'sampled'>;
   readonly options: object;
   /** At least one. */
   readonly steps: readonly MeasuredStep[];

@@ -4,10 +4,10 @@
  */
 import { type Chart, drawChart, escapeHtml, formatNumber, renderPage } from '#lab/report/index.ts';
 import type { Latency } from '../load/histogram.ts';
-import { answerText, changeRow, changeText, isBetter } from './answer.ts';
+import { changeRow, formatChanges, formatSummary, isBetter } from './answer.ts';
 import { comparedCharts, kneeChart, nameOf, percentileCurves, runCharts } from './charts.ts';
 import { type Comparison, pairSteps } from './comparison.ts';
-import type { BenchmarkDocument, ShownStep } from './document.ts';
+import type { BenchmarkDocument, StepJson } from './document.ts';
 import { paragraph } from './html.ts';
 import type { Baseline, Measured } from './measured.ts';
 
@@ -20,18 +20,18 @@ function htmlTable(
   classOf = (column: number, _row?: number): string => (column === 0 ? '' : 'number'),
 ): string {
   const line = (tag: string, cells: readonly string[], row?: number) => {
-    const shown = cells.map((cell, column) => {
+    const cellsHtml = cells.map((cell, column) => {
       const names = classOf(column, row);
       return `<${tag}${names === '' ? '' : ` class="${names}"`}>${escapeHtml(cell)}</${tag}>`;
     });
-    return `<tr>${shown.join('')}</tr>`;
+    return `<tr>${cellsHtml.join('')}</tr>`;
   };
   const body = rows.map((cells, row) => line('td', cells, row)).join('\n');
   const table = `<table class="figures"><thead>${line('th', head)}</thead><tbody>\n${body}\n</tbody></table>`;
   return `<div class="scroll">${table}</div>`;
 }
 
-function figure(chart: Chart): string {
+function chartHtml(chart: Chart): string {
   return `<h2>${escapeHtml(chart.title)}</h2>\n<div class="scroll">${drawChart(chart)}</div>`;
 }
 
@@ -40,7 +40,7 @@ function latencyRow(name: string, latency: Latency): string[] {
   return [name, ...[count, mean, p50, p90, p99, p999, p9999, max].map(formatNumber)];
 }
 
-function latencies(steps: readonly ShownStep[]): string {
+function latenciesHtml(steps: readonly StepJson[]): string {
   const rows = steps.flatMap((step) => {
     const { merged } = step;
     const kinds = Object.entries(merged.byKind).map(([kind, latency]) =>
@@ -54,18 +54,18 @@ function latencies(steps: readonly ShownStep[]): string {
   return htmlTable(rows, head);
 }
 
-function summary(steps: readonly ShownStep[]): string {
+function summaryHtml(steps: readonly StepJson[]): string {
   const rows = steps.map((step) => {
     const { counts, throughput } = step.merged;
     const { median, min, max } = step.spread.throughput;
     const spread = `${formatNumber(median)} (${formatNumber(min)} to ${formatNumber(max)})`;
-    const figures = [counts.started, counts.succeeded, counts.failed, counts.backlog, counts.abandoned];
+    const values = [counts.started, counts.succeeded, counts.failed, counts.backlog, counts.abandoned];
     return [
       step.rate === null ? 'closed loop' : `${formatNumber(step.rate)} ops/s`,
       `${step.runs.length}`,
       formatNumber(throughput),
       spread,
-      ...figures.map(formatNumber),
+      ...values.map(formatNumber),
     ];
   });
   const head = [
@@ -75,7 +75,7 @@ function summary(steps: readonly ShownStep[]): string {
   return htmlTable(rows, head);
 }
 
-function failures(steps: readonly ShownStep[]): string[] {
+function failuresHtml(steps: readonly StepJson[]): string[] {
   const rows = steps.flatMap((step) =>
     step.merged.failures.map(({ kind, code, outcome, count }) => [
       ...[nameOf(step, kind), code, outcome, formatNumber(count)],
@@ -86,7 +86,7 @@ function failures(steps: readonly ShownStep[]): string[] {
     : ['<h2>Failed operations</h2>', htmlTable(rows, ['', 'code', 'outcome', 'count'])];
 }
 
-function eventsOf(steps: readonly ShownStep[]): string[] {
+function eventsHtml(steps: readonly StepJson[]): string[] {
   const rows = steps.flatMap(({ runs }) =>
     runs.flatMap(({ events, failover }, run) => [
       ...events.map(({ event, second, detail }) => [
@@ -113,7 +113,7 @@ function eventsOf(steps: readonly ShownStep[]): string[] {
       ];
 }
 
-function circumstances(document: BenchmarkDocument): string {
+function environmentHtml(document: BenchmarkDocument): string {
   const { machine, commit, durability, cluster, version, startedAt, load } = document;
   const { cpu, cores, memoryBytes, kernel, node } = machine;
   const changed = commit?.changed ? ', with changes' : '';
@@ -148,13 +148,17 @@ function circumstances(document: BenchmarkDocument): string {
   return `<h2>Measured with</h2>\n<table><tbody>\n${cells.join('\n')}\n</tbody></table>`;
 }
 
-function originOf({ version, commit, startedAt }: Measured): string {
-  const made =
+function formatOrigin({ version, commit, startedAt }: Measured): string {
+  const commitText =
     commit === null ? '' : ` (${commit.hash.slice(0, 12)}${commit.changed ? ', with changes' : ''})`;
-  return `Ringkeep ${version}${made}, ${startedAt.replace(/T(\d\d:\d\d).*Z$/, ' $1 UTC')}`;
+  return `Ringkeep ${version}${commitText}, ${startedAt.replace(/T(\d\d:\d\d).*Z$/, ' $1 UTC')}`;
 }
 
-function compared(now: BenchmarkDocument, { changes }: Comparison, { measured: before }: Baseline): string[] {
+function comparisonHtml(
+  now: BenchmarkDocument,
+  { changes }: Comparison,
+  { measured: before }: Baseline,
+): string[] {
   const steps = pairSteps(before, now);
   const classOf = (column: number, row?: number) => {
     if (column < 3 || row === undefined) return column === 0 || column === 4 ? '' : 'number';
@@ -163,16 +167,16 @@ function compared(now: BenchmarkDocument, { changes }: Comparison, { measured: b
     return column === 3 ? `number ${colour}` : colour;
   };
   const head = ['', 'before', 'now', 'change', ''];
-  const origins = `${nameOf(steps.before, 'Before')}: ${originOf(before)}. ${nameOf(steps.now, 'Now')}: ${originOf(now)}.`;
+  const origins = `${nameOf(steps.before, 'Before')}: ${formatOrigin(before)}. ${nameOf(steps.now, 'Now')}: ${formatOrigin(now)}.`;
   const isSingle = steps.before.runs.length === 1 || steps.now.runs.length === 1;
-  const trust = isSingle
+  const caveat = isSingle
     ? 'A single run does not show how much of a change is chance: give both --runs 3.'
     : 'Where the ranges of the runs overlap, a change may be chance.';
   return [
     '<h2>What changed</h2>',
-    paragraph('faint', `${origins} ${trust}`),
+    paragraph('faint', `${origins} ${caveat}`),
     htmlTable(changes.map(changeRow), head, classOf),
-    ...comparedCharts({ before, now }, steps).map(figure),
+    ...comparedCharts({ before, now }, steps).map(chartHtml),
   ];
 }
 
@@ -180,23 +184,23 @@ function compared(now: BenchmarkDocument, { changes }: Comparison, { measured: b
 export function renderBenchmark(document: BenchmarkDocument, baseline: Baseline | null = null): string {
   const { steps, warnings, sweep, comparison } = document;
   // Of a sweep, the rates themselves are the picture; a chart over time for each would hide it.
-  const shown = sweep === null ? steps : steps.filter(({ rate }) => rate === sweep.knee?.rate);
-  const answers = [answerText(document), ...(comparison === null ? [] : [changeText(comparison)])];
+  const chartedSteps = sweep === null ? steps : steps.filter(({ rate }) => rate === sweep.knee?.rate);
+  const headlines = [formatSummary(document), ...(comparison === null ? [] : [formatChanges(comparison)])];
   const body = [
     '<h1>Ringkeep benchmark</h1>',
-    ...answers.map((text) => `<p class="answer">${escapeHtml(text)}</p>`),
+    ...headlines.map((text) => `<p class="answer">${escapeHtml(text)}</p>`),
     ...(comparison?.warnings ?? []).map((text) => paragraph('illegal', `Warning: ${text}`)),
     ...warnings.map((text) => paragraph('unknown', `Note: ${text}`)),
-    ...(comparison === null || baseline === null ? [] : compared(document, comparison, baseline)),
+    ...(comparison === null || baseline === null ? [] : comparisonHtml(document, comparison, baseline)),
     `<h2>${comparison === null ? 'Figures' : 'This benchmark alone'}</h2>`,
-    summary(steps),
-    latencies(steps),
-    ...(sweep === null ? [] : [figure(kneeChart(document))]),
-    figure(percentileCurves(steps)),
-    ...shown.flatMap((step) => runCharts(step).map(figure)),
-    ...eventsOf(steps),
-    ...failures(steps),
-    circumstances(document),
+    summaryHtml(steps),
+    latenciesHtml(steps),
+    ...(sweep === null ? [] : [chartHtml(kneeChart(document))]),
+    chartHtml(percentileCurves(steps)),
+    ...chartedSteps.flatMap((step) => runCharts(step).map(chartHtml)),
+    ...eventsHtml(steps),
+    ...failuresHtml(steps),
+    environmentHtml(document),
   ];
   return renderPage('Ringkeep benchmark', body.join('\n'));
 }

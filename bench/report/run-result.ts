@@ -73,7 +73,7 @@ export interface RunResult {
 }
 
 /** What was asked of a run; times in ms. */
-export interface RunFrame {
+export interface RunParameters {
   readonly rate: number | null;
   readonly measureFrom: number;
   /** Null: until the operations have ended. */
@@ -83,7 +83,7 @@ export interface RunFrame {
 }
 
 /** Returns the length of the measured part: the time that was asked for, unless the operations ended earlier. */
-function elapsedOf(run: RunFrame, started: number, lastEnd: number): number {
+function elapsedOf(run: RunParameters, started: number, lastEnd: number): number {
   const { durationMs, operations, measureFrom } = run;
   const byCount = durationMs === null || (operations !== null && started >= operations);
   if (!byCount) return durationMs;
@@ -162,11 +162,12 @@ export class RunCollector {
 
   /** Returns the result, given the last reports of all processes. */
   finish(
-    run: RunFrame,
+    run: RunParameters,
     reports: readonly ClientReport[],
     seen: Pick<RunResult, 'servers' | 'events' | 'failover'>,
   ): RunResult {
-    const sum = (pick: (report: ClientReport) => number) => reports.reduce((all, one) => all + pick(one), 0);
+    const sum = (pick: (report: ClientReport) => number) =>
+      reports.reduce((all, report) => all + pick(report), 0);
     const lastEnd = Math.max(...reports.map(({ totals }) => totals.lastEnd));
     const counts: Counts = {
       started: sum(({ totals }) => totals.started),

@@ -21,7 +21,7 @@ export function spreadOf(values: readonly number[]): Spread {
 }
 
 /** Returns a spread as its median, with the lowest and the highest figure if they differ. */
-export function spreadText({ median, min, max }: Spread, show: (value: number) => string): string {
-  const [middle, lowest, highest] = [median, min, max].map(show);
+export function formatSpread({ median, min, max }: Spread, format: (value: number) => string): string {
+  const [middle, lowest, highest] = [median, min, max].map(format);
   return lowest === highest ? middle! : `${middle} (${lowest}–${highest})`;
 }

@@ -2,8 +2,8 @@
  * The result of a benchmark as text.
  */
 import type { Latency } from '../load/histogram.ts';
-import { changeText } from './answer.ts';
-import type { BenchmarkDocument, ShownRun, ShownStep } from './document.ts';
+import { formatChanges } from './answer.ts';
+import type { BenchmarkDocument, RunJson, StepJson } from './document.ts';
 
 /** Returns rows as a table: the first column to the left, the others to the right. */
 export function textTable(rows: readonly (readonly string[])[]): string {
@@ -16,42 +16,42 @@ export function textTable(rows: readonly (readonly string[])[]): string {
   return rows.map((row) => row.map(pad).join('  ').trimEnd()).join('\n');
 }
 
-function ms(value: number): string {
+function formatMs(value: number): string {
   return value >= 100 ? value.toFixed(0) : value.toFixed(2);
 }
 
-function whole(value: number): string {
+function formatInteger(value: number): string {
   return Math.round(value).toLocaleString('en');
 }
 
 function latencyRow(name: string, latency: Latency): string[] {
   const { count, mean, p50, p90, p99, p999, p9999, max } = latency;
-  return [name, whole(count), ...[mean, p50, p90, p99, p999, p9999, max].map(ms)];
+  return [name, formatInteger(count), ...[mean, p50, p90, p99, p999, p9999, max].map(formatMs)];
 }
 
 const LATENCY_HEAD = ['latency in ms', 'count', 'mean', 'p50', 'p90', 'p99', 'p99.9', 'p99.99', 'max'];
 
-function latencyTable({ merged }: ShownStep): string {
+function latencyTable({ merged }: StepJson): string {
   const kinds = Object.entries(merged.byKind).map(([kind, latency]) => latencyRow(kind, latency));
   const all = kinds.length === 1 ? [] : [latencyRow('all', merged.latency)];
   const failed = merged.failedLatency.count === 0 ? [] : [latencyRow('failed', merged.failedLatency)];
   return textTable([LATENCY_HEAD, ...kinds, ...all, ...failed]);
 }
 
-function spreadLines({ spread, runs }: ShownStep): string[] {
+function spreadLines({ spread, runs }: StepJson): string[] {
   if (runs.length < 2) return [];
   const rows = Object.entries(spread).map(([name, { median, min, max }]) => {
-    const shown = name === 'throughput' ? whole : ms;
-    return [name === 'throughput' ? 'ops/s' : `${name} ms`, shown(median), shown(min), shown(max)];
+    const format = name === 'throughput' ? formatInteger : formatMs;
+    return [name === 'throughput' ? 'ops/s' : `${name} ms`, format(median), format(min), format(max)];
   });
   return ['', textTable([[`spread of ${runs.length} runs`, 'median', 'min', 'max'], ...rows])];
 }
 
-function failureLines({ merged }: ShownStep): string[] {
+function failureLines({ merged }: StepJson): string[] {
   if (merged.failures.length === 0) return [];
   const rows = merged.failures.map(({ kind, code, outcome, count }) => [
     `${kind} ${code}, ${outcome}`,
-    whole(count),
+    formatInteger(count),
   ]);
   return ['', textTable([['failed', 'count'], ...rows])];
 }
@@ -60,12 +60,12 @@ function mean(values: readonly number[]): number {
   return values.reduce((sum, value) => sum + value, 0) / Math.max(1, values.length);
 }
 
-function mebibytes(bytes: number): string {
+function formatMebibytes(bytes: number): string {
   return `${(bytes / 1024 / 1024).toFixed(0)} MiB`;
 }
 
 /** One row per process: mean CPU, largest memory. */
-function processRows(runs: readonly ShownRun[]): string[][] {
+function processRows(runs: readonly RunJson[]): string[][] {
   const samples = runs.flatMap(({ servers }) => servers);
   const servers = [...new Set(samples.map(({ server }) => server))].sort();
   const rows = servers.map((name) => {
@@ -74,8 +74,8 @@ function processRows(runs: readonly ShownRun[]): string[][] {
     return [
       name,
       `${mean(own.map(({ cpuPercent }) => cpuPercent)).toFixed(0)} %`,
-      mebibytes(Math.max(...own.map(({ rssBytes }) => rssBytes))),
-      anonymous.length === 0 ? '–' : mebibytes(Math.max(...anonymous)),
+      formatMebibytes(Math.max(...own.map(({ rssBytes }) => rssBytes))),
+      anonymous.length === 0 ? '–' : formatMebibytes(Math.max(...anonymous)),
       '',
     ];
   });
@@ -84,7 +84,7 @@ function processRows(runs: readonly ShownRun[]): string[][] {
     return [
       `client ${at + 1}`,
       `${mean(own.map(({ cpuPercent }) => cpuPercent)).toFixed(0)} %`,
-      mebibytes(Math.max(...own.map(({ rssBytes }) => rssBytes))),
+      formatMebibytes(Math.max(...own.map(({ rssBytes }) => rssBytes))),
       '–',
       `${(100 * mean(own.map(({ busy }) => busy))).toFixed(0)} %`,
     ];
@@ -92,7 +92,7 @@ function processRows(runs: readonly ShownRun[]): string[][] {
   return [...rows, ...clients];
 }
 
-function failoverLines(runs: readonly ShownRun[]): string[] {
+function failoverLines(runs: readonly RunJson[]): string[] {
   return runs.flatMap(({ failover, events }) => {
     if (failover === null) return [];
     const after = (value: number | null) => (value === null ? 'not in this run' : `${value.toFixed(0)} ms`);
@@ -110,17 +110,17 @@ function failoverLines(runs: readonly ShownRun[]): string[] {
   });
 }
 
-function countLine({ merged }: ShownStep): string {
+function countLine({ merged }: StepJson): string {
   const { started, succeeded, failed, abandoned, backlog } = merged.counts;
-  const late = backlog === 0 ? '' : `, ${whole(backlog)} waiting at the end`;
-  const lost = abandoned === 0 ? '' : `, ${whole(abandoned)} never started`;
-  return `${whole(started)} started, ${whole(succeeded)} succeeded, ${whole(failed)} failed${late}${lost}`;
+  const late = backlog === 0 ? '' : `, ${formatInteger(backlog)} waiting at the end`;
+  const lost = abandoned === 0 ? '' : `, ${formatInteger(abandoned)} never started`;
+  return `${formatInteger(started)} started, ${formatInteger(succeeded)} succeeded, ${formatInteger(failed)} failed${late}${lost}`;
 }
 
-function stepText(step: ShownStep): string[] {
-  const rate = step.rate === null ? 'closed loop' : `${whole(step.rate)} ops/s wanted`;
+function formatStep(step: StepJson): string[] {
+  const rate = step.rate === null ? 'closed loop' : `${formatInteger(step.rate)} ops/s wanted`;
   return [
-    `${whole(step.merged.throughput)} ops/s (${rate}); ${countLine(step)}`,
+    `${formatInteger(step.merged.throughput)} ops/s (${rate}); ${countLine(step)}`,
     '',
     latencyTable(step),
     ...spreadLines(step),
@@ -131,18 +131,18 @@ function stepText(step: ShownStep): string[] {
   ];
 }
 
-function sweepText({ steps, sweep }: BenchmarkDocument): string[] {
+function formatSweep({ steps, sweep }: BenchmarkDocument): string[] {
   const byRate = [...steps].sort((a, b) => (a.rate ?? 0) - (b.rate ?? 0));
   const rows = byRate.map(({ rate, merged }) => {
     const { p50, p99, p999 } = merged.latency;
     const mark = sweep?.knee?.rate === rate ? 'knee' : '';
     return [
-      whole(rate ?? 0),
-      whole(merged.throughput),
-      ms(p50),
-      ms(p99),
-      ms(p999),
-      whole(merged.counts.failed),
+      formatInteger(rate ?? 0),
+      formatInteger(merged.throughput),
+      formatMs(p50),
+      formatMs(p99),
+      formatMs(p999),
+      formatInteger(merged.counts.failed),
       mark,
     ];
   });
@@ -152,19 +152,19 @@ function sweepText({ steps, sweep }: BenchmarkDocument): string[] {
     '',
     knee === null
       ? 'no knee: the first rate was beyond the limits already; start lower, with --target'
-      : `knee: ${whole(knee.rate)} ops/s wanted, ${whole(knee.achieved)} achieved, p99 ${ms(knee.p99Ms)} ms`,
+      : `knee: ${formatInteger(knee.rate)} ops/s wanted, ${formatInteger(knee.achieved)} achieved, p99 ${formatMs(knee.p99Ms)} ms`,
   ];
 }
 
 /** Returns a document as lines for people. */
-export function documentText(document: BenchmarkDocument): string {
+export function formatDocument(document: BenchmarkDocument): string {
   const { steps, sweep, warnings, machine, cluster, durability, comparison } = document;
   const head = [
     `${machine.cpu}, ${machine.cores} cores; ${cluster.nodes} nodes, ${cluster.partitions} partitions, replication factor ${cluster.replicationFactor}`,
     `acknowledgement ${durability.ack}: ${durability.description}`,
     '',
   ];
-  const body = sweep === null ? steps.flatMap(stepText) : sweepText(document);
+  const body = sweep === null ? steps.flatMap(formatStep) : formatSweep(document);
   return [
     ...head,
     ...body,
@@ -172,6 +172,6 @@ export function documentText(document: BenchmarkDocument): string {
     ...warnings.map((text) => `note: ${text}`),
     ...(comparison === null
       ? []
-      : ['', changeText(comparison), ...comparison.warnings.map((text) => `warning: ${text}`)]),
+      : ['', formatChanges(comparison), ...comparison.warnings.map((text) => `warning: ${text}`)]),
   ].join('\n');
 }

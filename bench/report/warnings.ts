@@ -1,9 +1,9 @@
 /**
  * Reasons to doubt a figure: what limited it may have been the client, the disk may be none, reads may have found nothing.
  */
-import type { ClusterFacts } from '../experiment.ts';
+import type { ClusterInfo } from '../experiment.ts';
 import { latencyOf } from '../load/histogram.ts';
-import type { Circumstances, Machine } from '../servers/machine.ts';
+import type { Environment, Machine } from '../servers/machine.ts';
 import type { Settings } from '../settings.ts';
 import type { Step } from './merge.ts';
 import type { RunResult } from './run-result.ts';
@@ -17,7 +17,7 @@ const BACKLOG_SHARE_MAX = 0.01;
 /** Load average per core of a machine that does nothing else. */
 const IDLE_LOAD_MAX = 0.25;
 
-function pace(rate: number | null): string {
+function rateSuffix(rate: number | null): string {
   return rate === null ? '' : ` at ${rate} operations per second`;
 }
 
@@ -29,17 +29,17 @@ function runWarnings(run: RunResult, rate: number | null, settings: Settings): s
   if (!settings.spin && busiest > BUSY_MAX) {
     const share = `${Math.round(100 * busiest)} %`;
     warnings.push(
-      `a client process was busy ${share} of the time${pace(rate)}: it was the limit; use more --processes or another machine`,
+      `a client process was busy ${share} of the time${rateSuffix(rate)}: it was the limit; use more --processes or another machine`,
     );
   }
   const isBacklog = counts.backlog > counts.started * BACKLOG_SHARE_MAX;
   if (isBacklog) {
     warnings.push(
-      `${counts.backlog} operations were due and had not started at the end${pace(rate)}; ${counts.abandoned} never started and are in no percentile`,
+      `${counts.backlog} operations were due and had not started at the end${rateSuffix(rate)}; ${counts.abandoned} never started and are in no percentile`,
     );
   } else if (startDelay !== null && startDelay.p99 > START_DELAY_MS_MAX) {
     warnings.push(
-      `operations started up to ${startDelay.p99.toFixed(1)} ms late (p99)${pace(rate)}: the latencies have that in them`,
+      `operations started up to ${startDelay.p99.toFixed(1)} ms late (p99)${rateSuffix(rate)}: the latencies have that in them`,
     );
   }
   if (settings.load && counts.absent > 0) warnings.push(`${counts.absent} reads found nothing`);
@@ -47,7 +47,7 @@ function runWarnings(run: RunResult, rate: number | null, settings: Settings): s
 }
 
 /** Returns the warnings of all runs, each text once. */
-export function warningsOf(steps: readonly Step[], settings: Settings, cluster: ClusterFacts): string[] {
+export function warningsOf(steps: readonly Step[], settings: Settings, cluster: ClusterInfo): string[] {
   const warnings = steps.flatMap(({ rate, runs }) => runs.flatMap((run) => runWarnings(run, rate, settings)));
   if (cluster.fileSystem === 'tmpfs') {
     warnings.push(
@@ -71,7 +71,7 @@ export function machineWarnings({
   fileSystem,
   loadAverage,
   machine,
-}: Pick<Circumstances, 'fileSystem' | 'loadAverage'> & { readonly machine: Machine }): string[] {
+}: Pick<Environment, 'fileSystem' | 'loadAverage'> & { readonly machine: Machine }): string[] {
   const warnings: string[] = [];
   if (fileSystem === 'tmpfs')
     warnings.push('the data is in memory (tmpfs), where syncs cost nothing: use --data');

@@ -7,7 +7,7 @@ import { curveOf, latencyOf } from '../load/histogram.ts';
 import { errorsOf, mergeRuns, sumCounts } from '../report/merge.ts';
 import { textTable } from '../report/table.ts';
 import { machineWarnings } from '../report/warnings.ts';
-import type { Circumstances, Machine } from '../servers/machine.ts';
+import type { Environment, Machine } from '../servers/machine.ts';
 import type { MeasuredLoad, MeasuredWrites, NodeShare, SaltsPace, SaltsResults } from './measure.ts';
 
 export const FORMAT = 1;
@@ -44,7 +44,7 @@ export interface ShownWrites {
   readonly p99Ms: number;
 }
 
-export interface SaltsDocument extends Circumstances {
+export interface SaltsDocument extends Environment {
   readonly format: typeof FORMAT;
   readonly machine: Machine;
   readonly options: SaltsPace;
@@ -97,7 +97,7 @@ function showWrites({ nodes, salted, latency }: MeasuredWrites): ShownWrites {
 export function createDocument(
   { loads, writes }: SaltsResults,
   pace: SaltsPace,
-  circumstances: Circumstances & { readonly machine: Machine },
+  circumstances: Environment & { readonly machine: Machine },
 ): SaltsDocument {
   return {
     ...{ format: FORMAT, ...circumstances, options: pace },

@@ -4,7 +4,7 @@
  * figures are; 1 when something failed to run.
  */
 import { Command, Option } from 'commander';
-import { count } from '#src/cli/shared/index.ts';
+import { integerParser } from '#src/cli/shared/index.ts';
 import { decimal } from '../options.ts';
 import { runStudy } from '../study/index.ts';
 import { createDocument, documentText, type SaltsDocument } from './document.ts';
@@ -27,15 +27,15 @@ interface Flags {
 
 const command = new Command()
   .description('measure hot keys with and without copies')
-  .option('--records <n>', 'records', count(1, 1e7), 100_000)
-  .option('--value-size <bytes>', 'bytes of a value', count(1, 1e6), 256)
-  .option('--partitions <n>', 'of the cluster', count(5, 4_096), 20)
-  .option('--in-flight <n>', 'gets in flight', count(1, 1e5), 256)
-  .option('--windows <n>', 'windows of each load, with and without copies each', count(1, 1_000), 4)
+  .option('--records <n>', 'records', integerParser(1, 1e7), 100_000)
+  .option('--value-size <bytes>', 'bytes of a value', integerParser(1, 1e6), 256)
+  .option('--partitions <n>', 'of the cluster', integerParser(5, 4_096), 20)
+  .option('--in-flight <n>', 'gets in flight', integerParser(1, 1e5), 256)
+  .option('--windows <n>', 'windows of each load, with and without copies each', integerParser(1, 1_000), 4)
   .option('--window <s>', 'seconds that are measured at a time', decimal(600), 6)
   .option('--warmup <s>', 'before each window', decimal(60), 2)
-  .option('--writes <n>', 'writes whose cost is told', count(1, 1e6), 300)
-  .option('--processes <n>', 'client processes', count(1, 64), 1)
+  .option('--writes <n>', 'writes whose cost is told', integerParser(1, 1e6), 300)
+  .option('--processes <n>', 'client processes', integerParser(1, 64), 1)
   .addOption(new Option('--mode <mode>', 'of the clients').choices(['direct', 'routed']).default('direct'))
   .option('--quick', 'a try: few records, short windows', false);
 
@@ -51,7 +51,7 @@ await runStudy<Flags, SaltsDocument>({
       ...{ records, valueBytes: valueSize, partitions, inFlight, windows, writes, processes, mode, quick },
       ...{ seconds: flags.window, warmUpSeconds: flags.warmup },
     };
-    const document = createDocument(await measureSalts({ ...context, pace }), pace, output.circumstances());
+    const document = createDocument(await measureSalts({ ...context, pace }), pace, output.environment());
     await output.publish(document, documentText(document));
   },
 });

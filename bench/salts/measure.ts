@@ -99,7 +99,7 @@ class HotKeyLoads {
   async run(): Promise<SaltsResults> {
     try {
       await this.#testbed.load(this.#size);
-      await this.#testbed.cluster.whole();
+      await this.#testbed.cluster.waitUntilHealthy();
       for (const load of LOADS) await this.#load(load);
       for (const salted of [false, true]) await this.#write(salted);
       return { loads: this.#loads, writes: this.#writes };
@@ -110,7 +110,7 @@ class HotKeyLoads {
 
   /** Windows with and without copies, in turns. */
   async #load(load: Load): Promise<void> {
-    const { pace, say } = this.#host;
+    const { pace, log: say } = this.#host;
     const { nodes } = this.#size;
     const windows: Record<'with' | 'without', Window[]> = { with: [], without: [] };
     for (let at = 0; at < pace.windows; at += 1) {
@@ -187,7 +187,7 @@ class HotKeyLoads {
 
   /** Writes of the one key, each with all copies in place, or with none. */
   async #write(salted: boolean): Promise<void> {
-    const { pace, say } = this.#host;
+    const { pace, log: say } = this.#host;
     const { nodes } = this.#size;
     await this.#salt('single key', salted ? nodes - 1 : 0);
     const [key = ''] = this.#keys('single key');

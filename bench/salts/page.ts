@@ -1,6 +1,6 @@
 /** The measurement of salts as a page: hot keys with and without copies, and what the nodes have done meanwhile. */
 import { type Chart, escapeHtml, renderPage } from '#lab/report/index.ts';
-import { htmlFigure, htmlTable, machineHtml, madeHtml, percentileChart } from '../report/html.ts';
+import { environmentHtml, htmlFigure, htmlTable, machineHtml, percentileChart } from '../report/html.ts';
 import {
   COLUMNS,
   gainTexts,
@@ -36,7 +36,7 @@ export function renderSalts(document: SaltsDocument): string {
   const body = [
     '<h1>Hot keys with and without copies</h1>',
     machineHtml(machine),
-    madeHtml(document, paceText(document), options.quick),
+    environmentHtml(document, paceText(document), options.quick),
     ...warnings.map(paragraph),
     htmlTable(COLUMNS, loads.map(rowOf)),
     ...gainTexts(document).map(paragraph),

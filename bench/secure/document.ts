@@ -2,9 +2,9 @@
  * What a secure cluster costs: the loads, their aims, and the figures of pairs of runs. Two runs of a pair follow each other at once, so that
  * what else the machine does meets both; a figure is the median of what the pairs show, never the quotient of two medians.
  */
-import { aligned } from '#lab/report/index.ts';
+import { alignColumns } from '#lab/report/index.ts';
 import { type Spread, spreadOf } from '../report/spread.ts';
-import type { Circumstances } from '../servers/machine.ts';
+import type { Environment } from '../servers/machine.ts';
 
 /** One load. Under many in flight the CPU of an operation is compared, in µs; under one its p50, in ms. */
 export interface Load {
@@ -37,7 +37,7 @@ export interface Cost extends Load {
   readonly met: boolean;
 }
 
-export interface SecureDocument extends Circumstances {
+export interface SecureDocument extends Environment {
   readonly seconds: number;
   readonly costs: readonly Cost[];
   readonly pairs: readonly Pair[];
@@ -91,5 +91,5 @@ export function costsText(costs: readonly Cost[]): string {
       cost.met ? 'yes' : 'NO',
     ];
   });
-  return aligned([['', 'open', 'secure', 'more (range of pairs)', 'aim', 'met'], ...rows]).join('\n');
+  return alignColumns([['', 'open', 'secure', 'more (range of pairs)', 'aim', 'met'], ...rows]).join('\n');
 }

@@ -6,13 +6,13 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Command } from 'commander';
-import { count } from '#src/cli/shared/index.ts';
+import { integerParser } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { percentileMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { decimal } from '../options.ts';
-import { figuresOf } from '../servers/sampler.ts';
-import { type Host, orderOf, runStudy, type Size, Testbed } from '../study/index.ts';
+import { readProcessStats } from '../servers/sampler.ts';
+import { type Host, rotateForRound, runStudy, type Size, Testbed } from '../study/index.ts';
 import {
   costsOf,
   costsText,
@@ -39,7 +39,7 @@ const WARM_UP_SECONDS = 0.3;
 type Testbeds = Record<(typeof SIDES)[number], Testbed>;
 
 function cpuMsOf({ cluster }: Testbed): number {
-  const each = cluster.servers().map(({ pid }) => figuresOf(pid ?? 0)?.cpuMs);
+  const each = cluster.servers().map(({ pid }) => readProcessStats(pid ?? 0)?.cpuMs);
   if (each.includes(undefined)) throw new RingkeepError('NOT_READY', 'the CPU of a server is not in /proc');
   return each.reduce((sum: number, cpuMs) => sum + cpuMs!, 0);
 }
@@ -67,13 +67,13 @@ async function measure(testbed: Testbed, load: Load, durationMs: number): Promis
 }
 
 /** The round before the first is not counted: all processes compile in it. */
-async function measurePairs(testbeds: Testbeds, rounds: number, { say, pace }: Host): Promise<Pair[]> {
+async function measurePairs(testbeds: Testbeds, rounds: number, { log: say, pace }: Host): Promise<Pair[]> {
   const pairs: Pair[] = [];
   for (let round = 0; round <= rounds; round += 1) {
     say(round === 0 ? 'warming up' : `round ${round} of ${rounds}`);
     for (const load of LOADS) {
       const pair = { load, open: 0, secure: 0 };
-      for (const side of orderOf(SIDES, round + 1))
+      for (const side of rotateForRound(SIDES, round + 1))
         pair[side] = await measure(testbeds[side], load, pace.seconds * 1_000);
       say(`  ${titleOf(load)}: ${SIDES.map((side) => `${side} ${figureText(load, pair[side])}`).join(', ')}`);
       if (round > 0) pairs.push(pair);
@@ -84,7 +84,7 @@ async function measurePairs(testbeds: Testbeds, rounds: number, { say, pace }: H
 
 const command = new Command()
   .description('measure what TLS, a token and rights cost, in paired runs')
-  .option('--rounds <n>', 'pairs of each load', count(1, 100), 15)
+  .option('--rounds <n>', 'pairs of each load', integerParser(1, 100), 15)
   .option('--seconds <n>', 'of each run', decimal(600), 1)
   .option('--quick', 'a try: one short round', false);
 
@@ -105,7 +105,7 @@ await runStudy<Flags, SecureDocument>({
       }
       const pairs = await measurePairs(testbeds as Testbeds, rounds, host);
       const costs = costsOf(pairs);
-      await output.publish({ ...output.circumstances(), seconds, costs, pairs }, costsText(costs));
+      await output.publish({ ...output.environment(), seconds, costs, pairs }, costsText(costs));
     } finally {
       await Promise.all(Object.values(testbeds).map((testbed) => testbed.close()));
     }

@@ -6,10 +6,10 @@
 import { readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
-import { type ShownStatus, showStatus } from '#src/cli/admin/status.ts';
-import { atCluster, openReach, type Reach, statusAt } from '#src/cli/shared/index.ts';
+import { type StatusSummary, summarizeStatus } from '#src/cli/admin/status.ts';
+import { type ClusterEndpoint, callCluster, plainEndpoint, statusAt } from '#src/cli/shared/index.ts';
 import { Cluster } from '#src/cli/up/cluster.ts';
-import { type Layout, openLayout, type WantedShape } from '#src/cli/up/layout.ts';
+import { type Layout, openLayout, type RequestedShape } from '#src/cli/up/layout.ts';
 import type { AccessOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { formatAddress, isLoopback, parseAddress, parseClusterUrl } from '#src/wire/dial/index.ts';
@@ -17,7 +17,7 @@ import { type Connector, makeHello, type StatusReply } from '#src/wire/protocol/
 import { monotonicMs } from '../load/monotonic.ts';
 import type { Workload } from '../workload/workload.ts';
 import type { Server } from './sampler.ts';
-import { adminReach, enrol } from './user.ts';
+import { adminReach, createUser } from './user.ts';
 
 /** Something that a process of a spawned cluster did. */
 export interface ProcessEvent {
@@ -35,7 +35,7 @@ export interface ClusterUnderTest {
   /** Without credentials. */
   readonly url: string;
   /** How it is asked about itself. */
-  readonly reach: Reach;
+  readonly reach: ClusterEndpoint;
   /** Resolves with what the clients of a workload connect with. A spawned cluster makes a user for the first one. */
   accessFor(workload: Workload): Promise<AccessOptions>;
   /** Whether it ends with the command. */
@@ -43,13 +43,13 @@ export interface ClusterUnderTest {
   /** Where a spawned cluster keeps its data; null for others. */
   readonly dataDirectory: string | null;
   servers(): readonly Server[];
-  status(): Promise<ShownStatus>;
+  status(): Promise<StatusSummary>;
   /** What its processes did, oldest first. */
   readonly events: readonly ProcessEvent[];
   /** Kills, pauses or continues a node; returns the time. @throws RingkeepError INVALID_ARGUMENT if it is not of this cluster */
   signal(node: string, signal: NodeSignal): number;
   /** Resolves when every node runs and every partition has a leader. Rejects with NOT_READY. */
-  whole(): Promise<void>;
+  waitUntilHealthy(): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -71,27 +71,27 @@ function topologyAt(address: string, connector: Connector): Promise<StatusReply>
 }
 
 /** Who measures need not be an administrator. */
-function fetchStatus(reach: Reach): Promise<StatusReply> {
+function fetchStatus(reach: ClusterEndpoint): Promise<StatusReply> {
   const options = { url: reach.url, reach, timeout: STATUS_MS, json: false };
-  return atCluster(options, (address, timeoutMs, connector) =>
+  return callCluster(options, (address, timeoutMs, connector) =>
     statusAt(address, timeoutMs, connector).catch((error: RingkeepError) =>
       error.code === 'PERMISSION_DENIED' ? topologyAt(address, connector) : Promise.reject(error),
     ),
   );
 }
 
-async function waitUntilWhole(reach: Reach): Promise<void> {
+async function pollUntilHealthy(reach: ClusterEndpoint): Promise<void> {
   const until = monotonicMs() + START_MS;
   for (;;) {
-    const { nodes, partitions } = showStatus(await fetchStatus(reach));
-    const whole = nodes.length > 0 && nodes.every(({ alive }) => alive) && partitions.length > 0;
-    if (whole && partitions.every(({ established, reason }) => established && reason === '')) return;
+    const { nodes, partitions } = summarizeStatus(await fetchStatus(reach));
+    const allAlive = nodes.length > 0 && nodes.every(({ alive }) => alive) && partitions.length > 0;
+    if (allAlive && partitions.every(({ established, reason }) => established && reason === '')) return;
     if (monotonicMs() > until) throw new RingkeepError('NOT_READY', 'the cluster did not become whole again');
     await delay(POLL_MS);
   }
 }
 
-function isOfThisMachine(address: string): boolean {
+function isLocalAddress(address: string): boolean {
   const { host } = parseAddress(address);
   const own = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   return isLoopback(host) || own.some((candidate) => candidate.address === host);
@@ -109,12 +109,12 @@ function isRingkeep(pid: number): boolean {
 /** Returns the server processes of this machine, by what the cluster says of itself. */
 export function localServers(status: StatusReply, url: string): Server[] {
   const nodes = (status.topology?.nodes ?? []).filter(
-    ({ address, pid, alive }) => alive && isOfThisMachine(address) && isRingkeep(pid),
+    ({ address, pid, alive }) => alive && isLocalAddress(address) && isRingkeep(pid),
   );
   const servers: Server[] = nodes.map(({ id, pid }) => ({ name: id, pid, metricsUrl: null }));
   const { pid } = (status.json === '' ? {} : JSON.parse(status.json)) as { pid?: number };
   const address = formatAddress(parseClusterUrl(url)[0]!);
-  if (pid !== undefined && isOfThisMachine(address) && isRingkeep(pid)) {
+  if (pid !== undefined && isLocalAddress(address) && isRingkeep(pid)) {
     servers.push({ name: 'router', pid, metricsUrl: null });
   }
   return servers;
@@ -122,13 +122,13 @@ export function localServers(status: StatusReply, url: string): Server[] {
 
 /** Returns a cluster that runs already, whose clients connect with `access`. Rejects with RingkeepError UNAVAILABLE. */
 export async function attachCluster(
-  reach: Reach,
+  reach: ClusterEndpoint,
   named: readonly Server[],
   access = reach.access,
 ): Promise<ClusterUnderTest> {
   const { url } = reach;
-  const asked = named.map((server) => ({ ...server, access: reach.access }));
-  const servers = [...localServers(await fetchStatus(reach), url), ...asked];
+  const scraped = named.map((server) => ({ ...server, access: reach.access }));
+  const servers = [...localServers(await fetchStatus(reach), url), ...scraped];
   return {
     url,
     reach,
@@ -137,8 +137,8 @@ export async function attachCluster(
     dataDirectory: null,
     events: [],
     servers: () => servers,
-    status: async () => showStatus(await fetchStatus(reach)),
-    whole: () => waitUntilWhole(reach),
+    status: async () => summarizeStatus(await fetchStatus(reach)),
+    waitUntilHealthy: () => pollUntilHealthy(reach),
     signal: (node) => {
       throw new RingkeepError('INVALID_ARGUMENT', `${node} is not of a cluster that was started here`);
     },
@@ -154,24 +154,24 @@ class SpawnedCluster implements ClusterUnderTest {
   readonly #servers = new Map<string, Server>();
   #stopping: Promise<void> | null = null;
   #access: Promise<AccessOptions> | null = null;
-  reach = openReach('');
+  reach = plainEndpoint('');
 
   constructor(layout: Layout, nodeArgs: readonly string[]) {
-    const note = (node: string, event: ProcessEvent['event'], reason: string) =>
+    const recordEvent = (node: string, event: ProcessEvent['event'], reason: string) =>
       this.events.push({ node, event, at: monotonicMs(), reason });
     this.#layout = layout;
     this.#cluster = new Cluster(
       layout,
       { port: 0, logLevel: undefined, startMs: START_MS, ack: undefined, nodeArgs },
       {
-        ended: (name, _pid, reason) => void note(name, 'ended', reason),
+        ended: (name, _pid, reason) => void recordEvent(name, 'ended', reason),
         restarted: (name, ready, reason) => {
-          this.#take({ ...ready, id: name });
-          note(name, 'restarted', reason);
+          this.#addServer({ ...ready, id: name });
+          recordEvent(name, 'restarted', reason);
         },
-        joined: (name, ready) => this.#take({ ...ready, id: name }),
+        joined: (name, ready) => this.#addServer({ ...ready, id: name }),
         left: (name) => void this.#servers.delete(name),
-        failed: (name, reason) => void note(name, 'ended', reason),
+        failed: (name, reason) => void recordEvent(name, 'ended', reason),
       },
     );
   }
@@ -182,7 +182,7 @@ class SpawnedCluster implements ClusterUnderTest {
 
   async accessFor(workload: Workload): Promise<AccessOptions> {
     if (!this.#layout.secure) return {};
-    this.#access ??= enrol(this.reach, workload);
+    this.#access ??= createUser(this.reach, workload);
     return this.#access;
   }
 
@@ -192,20 +192,20 @@ class SpawnedCluster implements ClusterUnderTest {
 
   async start(): Promise<void> {
     const { url, nodes, routers } = await this.#cluster.start();
-    this.reach = this.#layout.secure ? adminReach(this.#layout.directory, url) : openReach(url);
-    for (const process of [...nodes, ...routers]) this.#take(process);
+    this.reach = this.#layout.secure ? adminReach(this.#layout.directory, url) : plainEndpoint(url);
+    for (const process of [...nodes, ...routers]) this.#addServer(process);
   }
 
   servers(): readonly Server[] {
     return [...this.#servers.values()];
   }
 
-  async status(): Promise<ShownStatus> {
-    return showStatus(await fetchStatus(this.reach));
+  async status(): Promise<StatusSummary> {
+    return summarizeStatus(await fetchStatus(this.reach));
   }
 
-  whole(): Promise<void> {
-    return waitUntilWhole(this.reach);
+  waitUntilHealthy(): Promise<void> {
+    return pollUntilHealthy(this.reach);
   }
 
   signal(node: string, signal: NodeSignal): number {
@@ -221,7 +221,7 @@ class SpawnedCluster implements ClusterUnderTest {
     return this.#stopping;
   }
 
-  #take({
+  #addServer({
     id,
     pid,
     http,
@@ -240,7 +240,7 @@ class SpawnedCluster implements ClusterUnderTest {
  * nothing then, but for a `directory` that is given: it is empty before, and its owner removes it.
  */
 export async function spawnCluster(
-  shape: WantedShape,
+  shape: RequestedShape,
   stopped: AbortSignal,
   directory: string | null = null,
   nodeArgs: readonly string[] = [],

@@ -3,9 +3,9 @@
  * puts it together with the times without success that the clients saw.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ShownStatus } from '#src/cli/admin/status.ts';
+import type { StatusSummary } from '#src/cli/admin/status.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { commonGaps, type Gap, outageOf } from '../load/gaps.ts';
+import { commonGaps, computeOutage, type Gap } from '../load/gaps.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import type { Failover, RunEvent } from '../report/events.ts';
 import type { ClusterUnderTest } from './cluster.ts';
@@ -29,28 +29,28 @@ export interface Kill {
 }
 
 /** The status is read this long before the kill, so that the kill is in time. */
-const LOOK_MS = 300;
+const STATUS_LEAD_MS = 300;
 const POLL_MS = 25;
 
 /** Returns whom to kill: `leader` is who leads `partition`, or, if that is null, the node that leads most partitions. */
-export function chooseVictim(status: ShownStatus, who: string, partition: number | null): string {
+export function chooseVictim(status: StatusSummary, target: string, partition: number | null): string {
   const alive = status.nodes.filter((node) => node.alive);
-  if (who === 'leader') {
+  if (target === 'leader') {
     const hot = status.partitions.find((candidate) => candidate.partition === partition)?.leader;
     const [most] = [...alive].sort((a, b) => b.leads - a.leads);
     const victim = hot ?? most?.id;
     if (victim !== undefined) return victim;
-  } else if (alive.some(({ id }) => id === who)) return who;
+  } else if (alive.some(({ id }) => id === target)) return target;
   throw new RingkeepError(
     'INVALID_ARGUMENT',
-    `there is no node ${who} to kill; there are ${alive.map(({ id }) => id).join(', ')}`,
+    `there is no node ${target} to kill; there are ${alive.map(({ id }) => id).join(', ')}`,
   );
 }
 
 /** Resolves with the time at which all of `led` have an established leader of a later epoch; null: not until `until`. */
-export async function nextLeadersOf(
+export async function waitForNewLeaders(
   cluster: Pick<ClusterUnderTest, 'status'>,
-  led: ShownStatus['partitions'],
+  led: StatusSummary['partitions'],
   until: number,
 ): Promise<number | null> {
   const epochs = new Map(led.map(({ partition, epoch }) => [partition, epoch]));
@@ -73,24 +73,24 @@ export async function killDuring(
   run: { readonly measureFrom: number; readonly until: number; readonly hotPartition: number | null },
 ): Promise<Kill> {
   const killAt = run.measureFrom + plan.second * 1_000;
-  await delay(Math.max(0, killAt - LOOK_MS - monotonicMs()));
+  await delay(Math.max(0, killAt - STATUS_LEAD_MS - monotonicMs()));
   const before = await cluster.status();
   const node = chooseVictim(before, plan.who, run.hotPartition);
   const led = before.partitions.filter(({ leader }) => leader === node);
   await delay(Math.max(0, killAt - monotonicMs()));
   const at = cluster.signal(node, 'SIGKILL');
-  const leaderBackAt = await nextLeadersOf(cluster, led, run.until);
+  const leaderBackAt = await waitForNewLeaders(cluster, led, run.until);
   return { node, at, partitions: led.map(({ partition }) => partition), leaderBackAt };
 }
 
 /** Returns what a kill has cost, and the marks of the timeline. */
-export function judgeFailover(
+export function analyzeFailover(
   kill: Kill,
   gaps: readonly (readonly Gap[])[],
   run: { readonly measureFrom: number; readonly endAt: number },
 ): { readonly failover: Failover; readonly events: RunEvent[] } {
   const { node, at, partitions, leaderBackAt } = kill;
-  const outage = outageOf(commonGaps(gaps), partitions, at, { from: run.measureFrom, to: run.endAt });
+  const outage = computeOutage(commonGaps(gaps), partitions, at, { from: run.measureFrom, to: run.endAt });
   const second = (time: number) => (time - run.measureFrom) / 1_000;
   const after = (time: number | null) => (time === null ? null : Math.max(0, time - at));
   const events: RunEvent[] = [{ event: 'kill', second: second(at), detail: `${node} by SIGKILL` }];

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { measureIdle, threadTimesOf, usedMs } from './idle.ts';
+import { measureIdle, readThreadTimes, usedMs } from './idle.ts';
 
 const PACE = { settleSeconds: 0, seconds: 0.01 };
 const running = new AbortController().signal;
@@ -11,7 +11,7 @@ describe('the CPU of idle servers', () => {
   });
 
   it.runIf(process.platform === 'linux')('is read from the threads of a process', async () => {
-    expect(usedMs(new Map(), threadTimesOf(process.pid)!)).toBeGreaterThan(0);
+    expect(usedMs(new Map(), readThreadTimes(process.pid)!)).toBeGreaterThan(0);
     expect(await measureIdle([{ pid: process.pid }], PACE, running)).toBeGreaterThanOrEqual(0);
   });
 

@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { monotonicMs } from '../load/monotonic.ts';
-import { figuresOf, type Server } from './sampler.ts';
+import { readProcessStats, type Server } from './sampler.ts';
 
 /** CPU time so far in ms, by thread. */
 export type ThreadTimes = ReadonlyMap<string, number>;
@@ -13,8 +13,8 @@ export type ThreadTimes = ReadonlyMap<string, number>;
 const NS_PER_MS = 1e6;
 
 /** Returns the times of a process's threads, or its ticks as one thread where the kernel keeps none; null: it is not to be seen. */
-export function threadTimesOf(pid: number): ThreadTimes | null {
-  const ticks = figuresOf(pid);
+export function readThreadTimes(pid: number): ThreadTimes | null {
+  const ticks = readProcessStats(pid);
   if (ticks === null) return null;
   const times = new Map<string, number>();
   for (const thread of readdirSync(`/proc/${pid}/task`)) {
@@ -42,12 +42,15 @@ export async function measureIdle(
   { settleSeconds, seconds }: { readonly settleSeconds: number; readonly seconds: number },
   stopped: AbortSignal,
 ): Promise<number | null> {
-  const lookAfter = async (waitSeconds: number) => {
+  const sampleAfter = async (waitSeconds: number) => {
     await delay(waitSeconds * 1_000, undefined, { signal: stopped });
-    return { at: monotonicMs(), times: servers.map(({ pid }) => (pid === null ? null : threadTimesOf(pid))) };
+    return {
+      at: monotonicMs(),
+      times: servers.map(({ pid }) => (pid === null ? null : readThreadTimes(pid))),
+    };
   };
-  const first = await lookAfter(settleSeconds);
-  const last = await lookAfter(seconds);
+  const first = await sampleAfter(settleSeconds);
+  const last = await sampleAfter(seconds);
   let cpuMs = 0;
   for (const [at, before] of first.times.entries()) {
     const after = last.times[at];

@@ -79,7 +79,7 @@ export function fileSystemOf(folder: string): string {
 }
 
 /** What something was measured with. */
-export interface Circumstances {
+export interface Environment {
   readonly version: string;
   readonly commit: Commit | null;
   /** ISO 8601. */
@@ -92,7 +92,7 @@ export interface Circumstances {
 }
 
 /** Notes what is measured with; the function that it returns ends the time. */
-export function noteCircumstances(directory: string): () => Circumstances {
+export function captureEnvironment(directory: string): () => Environment {
   const startedAt = new Date().toISOString();
   const from = monotonicMs();
   const loadAverage = loadavg()[0] ?? 0;

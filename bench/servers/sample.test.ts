@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { ShownStatus } from '#src/cli/admin/status.ts';
+import type { StatusSummary } from '#src/cli/admin/status.ts';
 import { chooseVictim } from './failover.ts';
 import { readMetrics, readProc } from './sample.ts';
-import { figuresOf } from './sampler.ts';
+import { readProcessStats } from './sampler.ts';
 
 describe('readProc', () => {
   it('finds CPU and memory, whatever the program is called', () => {
@@ -13,8 +13,8 @@ describe('readProc', () => {
   });
 
   it.runIf(process.platform === 'linux')('reads this process, and none that is not there', () => {
-    expect(figuresOf(process.pid)!.rssBytes).toBeGreaterThan(1024 * 1024);
-    expect(figuresOf(2 ** 22 + 1)).toBeNull();
+    expect(readProcessStats(process.pid)!.rssBytes).toBeGreaterThan(1024 * 1024);
+    expect(readProcessStats(2 ** 22 + 1)).toBeNull();
   });
 });
 
@@ -32,7 +32,7 @@ describe('chooseVictim', () => {
   const status = {
     nodes: [node('n1', 3), node('n2', 5), node('n3', 9, false)],
     partitions: [{ partition: 0, leader: 'n1' }],
-  } as unknown as ShownStatus;
+  } as unknown as StatusSummary;
 
   it('is the leader of the hot partition, else who leads most of those alive, or the node named', () => {
     expect(chooseVictim(status, 'leader', 0)).toBe('n1');

@@ -3,7 +3,7 @@
  */
 
 /** What one process has used so far. */
-export interface ProcessFigures {
+export interface ProcessStats {
   /** CPU time, user and system. */
   readonly cpuMs: number;
   readonly rssBytes: number;
@@ -34,7 +34,7 @@ function kibibytes(status: string, name: string): number | null {
 }
 
 /** Returns the figures in /proc/PID/stat and /proc/PID/status; null if they are not those of a running process. */
-export function readProc(stat: string, status: string): ProcessFigures | null {
+export function readProc(stat: string, status: string): ProcessStats | null {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const cpuMs = (Number(fields[USER_FIELD]) + Number(fields[SYSTEM_FIELD])) * TICK_MS;
   const rssBytes = kibibytes(status, 'VmRSS');
@@ -49,7 +49,7 @@ function metric(text: string, name: string): number | null {
 }
 
 /** Returns the figures of the process metrics of Prometheus clients; null if they are not there. */
-export function readMetrics(text: string): ProcessFigures | null {
+export function readMetrics(text: string): ProcessStats | null {
   const seconds = metric(text, 'process_cpu_seconds_total');
   const rssBytes = metric(text, 'process_resident_memory_bytes');
   if (seconds === null || rssBytes === null) return null;

@@ -12,7 +12,7 @@ import { credentialsOf } from '#src/client/api/index.ts';
 import type { AccessOptions } from '#src/client/index.ts';
 import type { Credentials } from '#src/wire/dial/index.ts';
 import { monotonicMs } from '../load/monotonic.ts';
-import { type ProcessFigures, readMetrics, readProc, type ServerSample } from './sample.ts';
+import { type ProcessStats, readMetrics, readProc, type ServerSample } from './sample.ts';
 
 /** A server process; at least one of the two is known. */
 export interface Server {
@@ -28,7 +28,7 @@ const PERIOD_MS = 1_000;
 const FETCH_MS = 900;
 
 /** Returns a local process's figures; null if there are none. */
-export function figuresOf(pid: number): ProcessFigures | null {
+export function readProcessStats(pid: number): ProcessStats | null {
   try {
     return readProc(readFileSync(`/proc/${pid}/stat`, 'utf8'), readFileSync(`/proc/${pid}/status`, 'utf8'));
   } catch {
@@ -37,7 +37,7 @@ export function figuresOf(pid: number): ProcessFigures | null {
 }
 
 /** `fetch` cannot be told whom to trust, nor show a certificate. */
-async function signedIn(url: string, credentials: Credentials): Promise<ProcessFigures | null> {
+async function scrapeWithCredentials(url: string, credentials: Credentials): Promise<ProcessStats | null> {
   const { context, servername } = credentials;
   const authorization = await credentials.authorization?.();
   const options = {
@@ -49,12 +49,12 @@ async function signedIn(url: string, credentials: Credentials): Promise<ProcessF
   return readMetrics(await text(response));
 }
 
-async function look({ pid, metricsUrl, access = {} }: Server): Promise<ProcessFigures | null> {
-  const local = pid === null ? null : figuresOf(pid);
+async function readServerStats({ pid, metricsUrl, access = {} }: Server): Promise<ProcessStats | null> {
+  const local = pid === null ? null : readProcessStats(pid);
   if (local !== null || metricsUrl === null) return local;
   try {
     const credentials = metricsUrl.startsWith('https:') ? credentialsOf(undefined, access) : null;
-    if (credentials !== null) return await signedIn(metricsUrl, credentials);
+    if (credentials !== null) return await scrapeWithCredentials(metricsUrl, credentials);
     const response = await fetch(metricsUrl, { signal: AbortSignal.timeout(FETCH_MS) });
     return response.ok ? readMetrics(await response.text()) : null;
   } catch {
@@ -73,9 +73,9 @@ export class ServerSampler {
   constructor(servers: () => readonly Server[], from: number) {
     this.#servers = servers;
     this.#from = from;
-    const take = () => void Promise.all(this.#servers().map((server) => this.#take(server)));
-    this.#timer = setInterval(take, PERIOD_MS);
-    take();
+    const sampleAll = () => void Promise.all(this.#servers().map((server) => this.#sample(server)));
+    this.#timer = setInterval(sampleAll, PERIOD_MS);
+    sampleAll();
   }
 
   /** Ends the sampling and returns all samples of `from` and later. */
@@ -84,20 +84,20 @@ export class ServerSampler {
     return this.#samples.filter(({ second }) => second >= 0);
   }
 
-  async #take(server: Server): Promise<void> {
-    const figures = await look(server);
-    if (figures === null) return;
+  async #sample(server: Server): Promise<void> {
+    const stats = await readServerStats(server);
+    if (stats === null) return;
     const at = monotonicMs();
-    const run = `${server.name} ${server.pid ?? ''}`;
-    const before = this.#before.get(run);
-    this.#before.set(run, { at, cpuMs: figures.cpuMs });
+    const processKey = `${server.name} ${server.pid ?? ''}`;
+    const before = this.#before.get(processKey);
+    this.#before.set(processKey, { at, cpuMs: stats.cpuMs });
     if (before === undefined || at <= before.at) return;
     this.#samples.push({
       second: (at - this.#from) / 1_000,
       server: server.name,
-      cpuPercent: Math.max(0, (100 * (figures.cpuMs - before.cpuMs)) / (at - before.at)),
-      rssBytes: figures.rssBytes,
-      rssAnonBytes: figures.rssAnonBytes,
+      cpuPercent: Math.max(0, (100 * (stats.cpuMs - before.cpuMs)) / (at - before.at)),
+      rssBytes: stats.rssBytes,
+      rssAnonBytes: stats.rssAnonBytes,
     });
   }
 }

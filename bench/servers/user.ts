@@ -1,21 +1,21 @@
 /** The user whom the load of a spawned secure cluster signs in as: with no more rights than it needs, so that every request is checked. */
 
-import { type Reach, reachWith } from '#src/cli/shared/index.ts';
+import { type ClusterEndpoint, secureEndpoint } from '#src/cli/shared/index.ts';
 import { certsIn } from '#src/cli/up/secure.ts';
 import type { AccessOptions, TlsOptions } from '#src/client/index.ts';
-import { ADMIN, type Changed, type Grant, type Order } from '#src/common/access/index.ts';
+import { ADMIN, type ChangeResult, type Grant, type PolicyRequest } from '#src/common/access/index.ts';
 import { certificateFiles } from '#src/common/disk/certificate-files.ts';
 import { formatAddress, parseClusterUrl } from '#src/wire/dial/index.ts';
 import { makeHello } from '#src/wire/protocol/index.ts';
 import { KEY_PREFIX } from '../workload/records.ts';
 import type { Workload } from '../workload/workload.ts';
 
-const ORDER_MS = 15_000;
+const REQUEST_TIMEOUT_MS = 15_000;
 
 /** Returns how the first administrator gets into the cluster in a directory. */
-export function adminReach(directory: string, url: string): Reach {
+export function adminReach(directory: string, url: string): ClusterEndpoint {
   const files = certificateFiles(certsIn(directory), 'user', ADMIN);
-  return reachWith(url, files, files);
+  return secureEndpoint(url, files, files);
 }
 
 function grantsOf({ table, proportions }: Workload): Grant[] {
@@ -25,17 +25,26 @@ function grantsOf({ table, proportions }: Workload): Grant[] {
 }
 
 /** Gives an order about users and rights. Rejects with RingkeepError. */
-export async function giveOrder({ url, connector }: Reach, order: Order): Promise<Changed> {
+export async function changeAccess(
+  { url, connector }: ClusterEndpoint,
+  change: PolicyRequest,
+): Promise<ChangeResult> {
   const address = formatAddress(parseClusterUrl(url)[0]!);
   const hello = makeHello({ role: 'client' });
-  return JSON.parse((await connector.access(address, hello, JSON.stringify(order), ORDER_MS)).answer);
+  return JSON.parse(
+    (await connector.access(address, hello, JSON.stringify(change), REQUEST_TIMEOUT_MS)).answer,
+  );
 }
 
 /** Makes a user, once for a cluster; resolves with what its clients connect with. Rejects with RingkeepError. */
-export async function enrol(reach: Reach, workload: Workload, name = 'bench'): Promise<AccessOptions> {
-  await giveOrder(reach, { order: 'addRole', name });
-  for (const grant of grantsOf(workload)) await giveOrder(reach, { order: 'allow', role: name, ...grant });
-  await giveOrder(reach, { order: 'addUser', name, password: null, roles: [name] });
-  const { token } = await giveOrder(reach, { order: 'createToken', user: name, ttlMs: null, note: '' });
+export async function createUser(
+  reach: ClusterEndpoint,
+  workload: Workload,
+  name = 'bench',
+): Promise<AccessOptions> {
+  await changeAccess(reach, { order: 'addRole', name });
+  for (const grant of grantsOf(workload)) await changeAccess(reach, { order: 'allow', role: name, ...grant });
+  await changeAccess(reach, { order: 'addUser', name, password: null, roles: [name] });
+  const { token } = await changeAccess(reach, { order: 'createToken', user: name, ttlMs: null, note: '' });
   return { tls: { ca: (reach.access.tls as TlsOptions).ca! }, token: token!.secret };
 }

@@ -78,7 +78,7 @@ function inNode(): Sketch {
     add: (_text, key) => {
       operations += 1;
       request.key = key;
-      hot.note(0, request);
+      hot.record(0, request);
       if (operations % (OPERATIONS_PER_MS * 20) === 0) hot.tick(1 + operations / OPERATIONS_PER_MS);
     },
     top: (limit) => {

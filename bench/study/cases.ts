@@ -17,8 +17,8 @@ export interface Case extends Size {
 export async function runCases<C extends Case, R>(
   cases: Iterable<C>,
   host: Host,
-  measure: (testbed: Testbed, one: C) => Promise<R>,
-  failed?: (one: C, error: unknown) => void,
+  measure: (testbed: Testbed, studyCase: C) => Promise<R>,
+  failed?: (studyCase: C, error: unknown) => void,
 ): Promise<R[]> {
   const results: R[] = [];
   let testbed: Testbed | null = null;
@@ -28,16 +28,16 @@ export async function runCases<C extends Case, R>(
     await closing?.close();
   };
   try {
-    for (const one of cases) {
+    for (const studyCase of cases) {
       host.stopped.throwIfAborted();
       try {
-        if (!one.goesOn) await close();
-        testbed ??= await Testbed.open(one, host);
-        results.push(await measure(testbed, one));
+        if (!studyCase.goesOn) await close();
+        testbed ??= await Testbed.open(studyCase, host);
+        results.push(await measure(testbed, studyCase));
       } catch (error) {
         if (failed === undefined || host.stopped.aborted) throw error;
         await close();
-        failed(one, error);
+        failed(studyCase, error);
       }
     }
     return results;
@@ -47,7 +47,7 @@ export async function runCases<C extends Case, R>(
 }
 
 /** Returns what is compared in the order of a round, from 1: nothing is always first. */
-export function orderOf<T>(compared: readonly T[], round: number): T[] {
+export function rotateForRound<T>(compared: readonly T[], round: number): T[] {
   const first = (round - 1) % Math.max(1, compared.length);
   return [...compared.slice(first), ...compared.slice(0, first)];
 }

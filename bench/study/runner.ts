@@ -9,15 +9,15 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { EXIT, note, print, showError } from '#src/cli/shared/index.ts';
+import { EXIT, print, printError, printNote } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { describe } from '#src/wire/protocol/index.ts';
+import { messageWithoutCode } from '#src/wire/protocol/index.ts';
 import {
-  type Circumstances,
+  captureEnvironment,
   describeMachine,
+  type Environment,
   findRoot,
   type Machine,
-  noteCircumstances,
 } from '../servers/machine.ts';
 
 /** What measurements run in and tell. */
@@ -26,16 +26,16 @@ export interface Context {
   readonly directory: string;
   /** Aborted when the program is to end. */
   readonly stopped: AbortSignal;
-  say(text: string): void;
+  log(text: string): void;
   /** Tells that something could not be measured, which the exit status will say too. Returns the error in words; throws when stopped. */
-  failed(what: string, error: unknown): string;
+  failed(label: string, error: unknown): string;
 }
 
 /** Where the document `D` of a study goes. */
 export interface Output<D> {
   readonly file: string;
   /** What was measured with, from the start until now. */
-  circumstances(): Circumstances & { readonly machine: Machine };
+  environment(): Environment & { readonly machine: Machine };
   /** Writes the document and its page, and prints `text`. */
   publish(document: D, text: string): Promise<void>;
 }
@@ -61,11 +61,11 @@ interface CommonFlags {
 }
 
 function parseFlags<F, D>({ name, command, quick = {}, page }: Study<F, D>): F & CommonFlags {
-  const beside = page ? '; the page is beside it' : '';
+  const pageNote = page ? '; the page is beside it' : '';
   const flags = command
     .name(`bench:${name}`)
     .option('--data <dir>', 'folder on the disk that is meant (default: the one for temporary files)')
-    .option('--output <file>', `the document (default: bench/results/${name}.json)${beside}`)
+    .option('--output <file>', `the document (default: bench/results/${name}.json)${pageNote}`)
     .parse()
     .opts<F & CommonFlags>();
   if (!flags.quick) return flags;
@@ -80,10 +80,10 @@ function openOutput<F, D>(
 ): Output<D> {
   const file = resolve(flags.output ?? join(findRoot(), 'bench/results', `${name}${suffix(flags)}.json`));
   mkdirSync(dirname(file), { recursive: true });
-  const told = noteCircumstances(directory);
+  const readEnvironment = captureEnvironment(directory);
   return {
     file,
-    circumstances: () => ({ ...told(), machine: describeMachine() }),
+    environment: () => ({ ...readEnvironment(), machine: describeMachine() }),
     async publish(document, text) {
       writeFileSync(file, `${JSON.stringify(document, null, page ? 0 : 2)}\n`);
       if (page) writeFileSync(file.replace(/(\.json)?$/, '.html'), page(document));
@@ -93,7 +93,7 @@ function openOutput<F, D>(
 }
 
 function messageOf(error: unknown): string {
-  if (error instanceof RingkeepError) return describe(error);
+  if (error instanceof RingkeepError) return messageWithoutCode(error);
   return error instanceof Error ? error.message : String(error);
 }
 
@@ -104,10 +104,10 @@ async function run<F, D>(study: Study<F, D>): Promise<number> {
   setMaxListeners(0, stop.signal);
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => stop.abort());
   let status: number = EXIT.OK;
-  const failed = (what: string, error: unknown): string => {
+  const failed = (label: string, error: unknown): string => {
     stop.signal.throwIfAborted();
     status = EXIT.FAILED;
-    note(`${what} failed: ${messageOf(error)}`);
+    printNote(`${label} failed: ${messageOf(error)}`);
     return messageOf(error);
   };
   const parent = resolve(flags.data ?? tmpdir());
@@ -115,8 +115,8 @@ async function run<F, D>(study: Study<F, D>): Promise<number> {
   const directory = mkdtempSync(join(parent, `ringkeep-${study.name}-`));
   try {
     const output = openOutput(study, flags, directory);
-    await study.run(flags, { directory, stopped: stop.signal, say: note, failed }, output);
-    note(`written to ${output.file}${study.page ? ', with a page beside it' : ''}`);
+    await study.run(flags, { directory, stopped: stop.signal, log: printNote, failed }, output);
+    printNote(`written to ${output.file}${study.page ? ', with a page beside it' : ''}`);
     return status;
   } catch (error) {
     if (stop.signal.aborted) return EXIT.INTERRUPTED;
@@ -128,7 +128,7 @@ async function run<F, D>(study: Study<F, D>): Promise<number> {
 
 /** Runs a study by the command line of this process, and ends the process. */
 export async function runStudy<F, D>(study: Study<F, D>): Promise<void> {
-  const status = await run(study).catch((error: unknown) => showError(error, false));
+  const status = await run(study).catch((error: unknown) => printError(error, false));
   // A start that was broken off may leave timers behind. Pipes take what is written at their reader's pace.
   process.stdout.write('', () => process.exit(status));
 }

@@ -5,8 +5,8 @@
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { askStorage, type StorageByNode } from '#src/cli/admin/status.ts';
-import { type During, jobOf, runExperiment, unlessStopped } from '../experiment.ts';
+import { queryStorage, type StorageByNode } from '#src/cli/admin/status.ts';
+import { type BackgroundTask, createJob, runExperiment, unlessStopped } from '../experiment.ts';
 import { Clients } from '../load/clients.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { SILENT } from '../progress.ts';
@@ -52,7 +52,7 @@ export interface Size {
 }
 
 /** What a load has written. */
-export interface Loaded {
+export interface LoadStats {
   readonly records: number;
   readonly seconds: number;
 }
@@ -63,7 +63,7 @@ const LOAD_IN_FLIGHT = 1_024;
 /** Larger records are loaded with fewer at once. */
 const LOAD_BYTES_IN_FLIGHT = 8 * 1024 * 1024;
 /** Progress of a load is told this often. */
-const TELL_MS = 10_000;
+const LOG_INTERVAL_MS = 10_000;
 const REPLICATION_FACTOR = 3;
 
 /** Returns a run at a size as settings of the harness; `putShare` of the operations are puts, the others gets. */
@@ -124,20 +124,22 @@ export class Testbed {
   }
 
   /** Writes the records that a size has and the cluster has not; resolves with what that took, null if it was nothing. */
-  async load(size: Size): Promise<Loaded | null> {
+  async load(size: Size): Promise<LoadStats | null> {
     const from = this.#loaded;
     if (from >= size.records) return null;
     const startedAt = monotonicMs();
-    await this.#unlessStopped(this.#clients.connect(jobOf(await this.#settings(size, 1), this.cluster.url)));
+    await this.#unlessStopped(
+      this.#clients.connect(createJob(await this.#settings(size, 1), this.cluster.url)),
+    );
     const fitting = Math.max(1, Math.floor(LOAD_BYTES_IN_FLIGHT / size.valueBytes));
-    let told = startedAt;
-    const tell = (loaded: number): void => {
-      if (monotonicMs() - told < TELL_MS) return;
-      told = monotonicMs();
-      this.#host.say(`  loaded ${from + loaded} of ${size.records} records`);
+    let loggedAt = startedAt;
+    const logProgress = (loaded: number): void => {
+      if (monotonicMs() - loggedAt < LOG_INTERVAL_MS) return;
+      loggedAt = monotonicMs();
+      this.#host.log(`  loaded ${from + loaded} of ${size.records} records`);
     };
     const inFlight = Math.min(LOAD_IN_FLIGHT, fitting);
-    const records = await this.#unlessStopped(this.#clients.load(inFlight, tell, from));
+    const records = await this.#unlessStopped(this.#clients.load(inFlight, logProgress, from));
     this.#loaded = size.records;
     return { records, seconds: (monotonicMs() - startedAt) / 1_000 };
   }
@@ -147,11 +149,11 @@ export class Testbed {
     size: Size,
     putShare: number,
     changes: Partial<Settings> = {},
-    during: During | null = null,
+    background: BackgroundTask | null = null,
     clients = this.#clients,
   ): Promise<RunResult> {
     const settings = { ...(await this.#settings(size, putShare)), ...changes };
-    const { steps } = await runExperiment(settings, SILENT, this.#host.stopped, clients, during);
+    const { steps } = await runExperiment(settings, SILENT, this.#host.stopped, clients, background);
     return steps[0]!.runs[0]!;
   }
 
@@ -170,7 +172,7 @@ export class Testbed {
   /** Asks the nodes what their storage has cost since they started. */
   async storage(): Promise<StorageByNode> {
     const { nodes } = await this.#unlessStopped(this.cluster.status());
-    return askStorage(nodes, REQUEST_MS, this.cluster.reach.connector);
+    return queryStorage(nodes, REQUEST_MS, this.cluster.reach.connector);
   }
 
   /** Ends the cluster and its clients, and removes its data. */

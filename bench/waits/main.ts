@@ -5,11 +5,11 @@
  */
 import { join, resolve } from 'node:path';
 import { Command } from 'commander';
-import { count } from '#src/cli/shared/index.ts';
+import { integerParser } from '#src/cli/shared/index.ts';
 import { findRoot } from '../servers/machine.ts';
 import { runStudy } from '../study/index.ts';
 import { measureRound, writeRecords } from './measure.ts';
-import { RECORDS, resultsOf, resultsText, type Sample, WAITS, type WaitsDocument } from './table.ts';
+import { formatResults, RECORDS, resultsOf, type Sample, WAITS, type WaitsDocument } from './table.ts';
 
 interface Flags {
   readonly records: number;
@@ -20,8 +20,8 @@ interface Flags {
 
 const command = new Command()
   .description('measure how long up, import, export, scan --count and scale take')
-  .option('--records <n>', 'records of 126 bytes', count(1, 1e9), RECORDS)
-  .option('--rounds <n>', 'each on a new cluster', count(1, 100), 3)
+  .option('--records <n>', 'records of 126 bytes', integerParser(1, 1e9), RECORDS)
+  .option('--rounds <n>', 'each on a new cluster', integerParser(1, 100), 3)
   .option('--checkout <dir>', 'measure the build there instead of this one')
   .option('--quick', 'a try: few records, one round', false);
 
@@ -30,22 +30,22 @@ await runStudy<Flags, WaitsDocument>({
   command,
   quick: { records: 5_000, rounds: 1 },
   suffix: ({ records, checkout }) => (records === RECORDS && checkout === undefined ? '' : '-part'),
-  async run({ records, rounds, checkout }, { directory, stopped, say, failed }, output) {
+  async run({ records, rounds, checkout }, { directory, stopped, log, failed }, output) {
     const program = resolve(checkout ?? findRoot(), 'bin/ringkeep.js');
     const file = join(directory, 'records.jsonl');
     await writeRecords(file, records);
     const samples: Sample[] = [];
     const measured = (sample: Sample): void => {
       samples.push(sample);
-      say(`  ${WAITS[sample.wait].title}: ${sample.seconds.toFixed(2)} s`);
+      log(`  ${WAITS[sample.wait].title}: ${sample.seconds.toFixed(2)} s`);
     };
     for (let round = 1; round <= rounds; round++) {
-      say(`round ${round} of ${rounds}`);
+      log(`round ${round} of ${rounds}`);
       await measureRound({ program, directory, file, records, stopped, measured }).catch((error: unknown) =>
         failed(`round ${round}`, error),
       );
     }
     const results = resultsOf(samples, records);
-    await output.publish({ ...output.circumstances(), records, rounds, results }, resultsText(results));
+    await output.publish({ ...output.environment(), records, rounds, results }, formatResults(results));
   },
 });

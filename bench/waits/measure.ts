@@ -32,11 +32,11 @@ export function writeRecords(file: string, records: number): Promise<void> {
     const head = JSON.stringify({ ...person, token: hexId(random.next), note: '' }).slice(0, -2);
     return `${head.padEnd(RECORD_BYTES - 2, 'the quick brown fox ')}"}\n`;
   };
-  function* pieces(): Generator<string> {
+  function* chunks(): Generator<string> {
     for (let from = 0; from < records; from += 1_000)
       yield Array.from({ length: Math.min(1_000, records - from) }, (_, at) => lineOf(from + at)).join('');
   }
-  return pipeline(Readable.from(pieces()), createWriteStream(file, { flush: true }));
+  return pipeline(Readable.from(chunks()), createWriteStream(file, { flush: true }));
 }
 
 /** What a round is given. */
@@ -52,8 +52,8 @@ export interface Round {
 
 type Timed = (wait: Wait, step: () => Promise<unknown>) => Promise<void>;
 
-function requireSame(what: string, found: number, expected: number): void {
-  if (found !== expected) throw new Error(`${what}: ${found} instead of ${expected}`);
+function requireSame(label: string, found: number, expected: number): void {
+  if (found !== expected) throw new Error(`${label}: ${found} instead of ${expected}`);
 }
 
 /** Writes a key of every partition. */
@@ -106,7 +106,7 @@ async function steps(operator: Operator, { directory, file, records }: Round, ti
   await operator.killAll();
   await timed('upAfterBusyKill', () => start(operator));
   await timed('countAfterBusyKill', count);
-  await operator.rest();
+  await operator.waitUntilIdle();
   await timed('count', count);
   await timed('export', () => operator.run('export', output));
   requireSame('bytes of the export', statSync(output).size, statSync(file).size);
@@ -115,13 +115,13 @@ async function steps(operator: Operator, { directory, file, records }: Round, ti
   rmSync(output);
   await operator.killAll();
   await timed('upAfterKill', () => start(operator));
-  await operator.rest();
+  await operator.waitUntilIdle();
   await rejoin(operator, timed);
   await operator.down();
   await timed('upAfterStop', () => start(operator));
-  await operator.rest();
+  await operator.waitUntilIdle();
   await timed('grow', () => scale(4));
-  await operator.rest();
+  await operator.waitUntilIdle();
   await timed('shrink', () => scale(3));
   await count();
 }
@@ -131,12 +131,12 @@ export async function measureRound(round: Round): Promise<void> {
   const operator = new Operator(round.program, join(round.directory, 'cluster'), round.stopped);
   const timed: Timed = async (wait, step) => {
     const memory: number[] = [];
-    const look = () => memory.push(...[operator.memoryBytes() ?? []].flat());
-    const looking = setInterval(look, MEMORY_MS);
-    const began = performance.now();
-    await step().finally(() => clearInterval(looking));
-    const seconds = (performance.now() - began) / 1_000;
-    look();
+    const sampleMemory = () => memory.push(...[operator.memoryBytes() ?? []].flat());
+    const memoryTimer = setInterval(sampleMemory, MEMORY_MS);
+    const startedAt = performance.now();
+    await step().finally(() => clearInterval(memoryTimer));
+    const seconds = (performance.now() - startedAt) / 1_000;
+    sampleMemory();
     round.measured({ wait, seconds, memoryBytes: memory.length === 0 ? null : Math.max(...memory) });
   };
   try {

@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ReadyCluster } from '#src/cli/up/cluster.ts';
 import { WAL_DEFAULTS } from '#src/node/wal/index.ts';
-import { figuresOf } from '../servers/sampler.ts';
+import { readProcessStats } from '../servers/sampler.ts';
 
 /** What `up --json` prints of its processes. */
 interface ProcessLine {
@@ -19,7 +19,7 @@ interface ProcessLine {
 }
 
 /** A cluster is at rest when it takes less than that part of a core for so long, ms. */
-const REST = { share: 0.25, ms: 1_000, msMax: 900_000 };
+const IDLE = { share: 0.25, ms: 1_000, msMax: 900_000 };
 
 /** See the head of this file. Everything rejects with what the command wrote to stderr. */
 export class Operator {
@@ -47,8 +47,8 @@ export class Operator {
     });
     this.#children.add(child);
     child.on('close', () => this.#children.delete(child));
-    const succeeded = Promise.all([once(child, 'close'), text(child.stderr)]).then(([[status], said]) => {
-      if (status !== 0) throw new Error(`${args[0]} ended with status ${status}: ${said.trim()}`);
+    const succeeded = Promise.all([once(child, 'close'), text(child.stderr)]).then(([[status], stderr]) => {
+      if (status !== 0) throw new Error(`${args[0]} ended with status ${status}: ${stderr.trim()}`);
     });
     return { child, succeeded };
   }
@@ -99,20 +99,21 @@ export class Operator {
   /** The most anonymous memory that one of its processes has now; null where that is not told. */
   memoryBytes(): number | null {
     const pids = [...this.#pids.values(), ...[...this.#children].flatMap(({ pid }) => pid ?? [])];
-    const known = pids.flatMap((pid) => figuresOf(pid)?.rssAnonBytes ?? []);
+    const known = pids.flatMap((pid) => readProcessStats(pid)?.rssAnonBytes ?? []);
     return known.length === 0 ? null : Math.max(...known);
   }
 
   /** Resolves when what earlier steps have left to do is done: compactions, checks, removals. */
-  async rest(): Promise<void> {
-    const cpuMs = () => [...this.#pids.values()].reduce((sum, pid) => sum + (figuresOf(pid)?.cpuMs ?? 0), 0);
-    const until = performance.now() + REST.msMax;
+  async waitUntilIdle(): Promise<void> {
+    const cpuMs = () =>
+      [...this.#pids.values()].reduce((sum, pid) => sum + (readProcessStats(pid)?.cpuMs ?? 0), 0);
+    const until = performance.now() + IDLE.msMax;
     // So long after its start a node begins to check its log.
     await delay(WAL_DEFAULTS.startMs, undefined, { signal: this.#stopped });
-    for (let before = Number.NEGATIVE_INFINITY; Math.abs(cpuMs() - before) > REST.share * REST.ms; ) {
-      if (performance.now() > until) throw new Error(`the cluster is still busy after ${REST.msMax} ms`);
+    for (let before = Number.NEGATIVE_INFINITY; Math.abs(cpuMs() - before) > IDLE.share * IDLE.ms; ) {
+      if (performance.now() > until) throw new Error(`the cluster is still busy after ${IDLE.msMax} ms`);
       before = cpuMs();
-      await delay(REST.ms, undefined, { signal: this.#stopped });
+      await delay(IDLE.ms, undefined, { signal: this.#stopped });
     }
   }
 

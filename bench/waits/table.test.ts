@@ -1,25 +1,25 @@
 import { expect, it } from 'vitest';
-import { RECORDS, resultsOf, resultsText, type Wait } from './table.ts';
+import { formatResults, RECORDS, resultsOf, type Wait } from './table.ts';
 
-function judged(wait: Wait, times: readonly number[], records = RECORDS) {
+function evaluate(wait: Wait, times: readonly number[], records = RECORDS) {
   const samples = times.map((seconds) => ({ wait, seconds, memoryBytes: seconds * 1e6 }));
   return resultsOf(samples, records).find((result) => result.wait === wait)!;
 }
 
 it('judges the median: a time by its upper bound, a rate by its lower one', () => {
-  expect(judged('up', [1, 9, 1.5])).toMatchObject({ figure: { median: 1.5 }, met: true, memoryBytes: 9e6 });
-  expect(judged('up', [1, 9, 2.5]).met).toBe(false);
-  expect(judged('import', [50])).toMatchObject({ figure: { median: 40_000 }, met: true });
-  expect(judged('import', [100]).met).toBe(false);
+  expect(evaluate('up', [1, 9, 1.5])).toMatchObject({ figure: { median: 1.5 }, met: true, memoryBytes: 9e6 });
+  expect(evaluate('up', [1, 9, 2.5]).met).toBe(false);
+  expect(evaluate('import', [50])).toMatchObject({ figure: { median: 40_000 }, met: true });
+  expect(evaluate('import', [100]).met).toBe(false);
 });
 
 it('gives ten times the records ten times as long, but not the start of an empty cluster', () => {
-  expect(judged('grow', [140], 10 * RECORDS)).toMatchObject({ required: 150, met: true });
-  expect(judged('up', [3], 10 * RECORDS).met).toBe(false);
+  expect(evaluate('grow', [140], 10 * RECORDS)).toMatchObject({ required: 150, met: true });
+  expect(evaluate('up', [3], 10 * RECORDS).met).toBe(false);
 });
 
 it('never takes for met what was not measured', () => {
   const results = resultsOf([], RECORDS);
   expect(results.filter(({ met }) => met)).toEqual([]);
-  expect(resultsText(results)).toMatch(/a fresh up +s +not measured +2\.00 +1\.00 +not met/);
+  expect(formatResults(results)).toMatch(/a fresh up +s +not measured +2\.00 +1\.00 +not met/);
 });

@@ -3,15 +3,15 @@
  * INVARIANT: what was not measured is never met.
  */
 
-import { table } from '#src/cli/shared/index.ts';
+import { formatTable } from '#src/cli/shared/index.ts';
 import { formatBytes } from '#src/common/format.ts';
-import { type Spread, spreadOf, spreadText } from '../report/spread.ts';
-import type { Circumstances, Machine } from '../servers/machine.ts';
+import { formatSpread, type Spread, spreadOf } from '../report/spread.ts';
+import type { Environment, Machine } from '../servers/machine.ts';
 
 /** The bounds hold for so many records. */
 export const RECORDS = 2_000_000;
 
-interface Aim {
+interface Target {
   readonly title: string;
   readonly unit: 's' | 'records/s';
   /** A time is at most that, a rate at least. */
@@ -46,7 +46,7 @@ export const WAITS = {
   grow: { title: 'scale from 3 nodes to 4', unit: 's', required: 15, goal: 5, grows: true },
   shrink: { title: 'scale from 4 nodes to 3', unit: 's', required: 15, goal: 5, grows: true },
   rejoin: { title: 'a killed node is whole again', unit: 's', required: 2, goal: 1, grows: true },
-} as const satisfies Record<string, Aim>;
+} as const satisfies Record<string, Target>;
 
 export type Wait = keyof typeof WAITS;
 
@@ -59,7 +59,7 @@ export interface Sample {
 }
 
 /** One wait over all rounds. Bounds are for the records that were measured with. */
-export interface Result extends Omit<Aim, 'grows'> {
+export interface Result extends Omit<Target, 'grows'> {
   readonly wait: Wait;
   readonly figure: Spread | null;
   readonly memoryBytes: number | null;
@@ -67,7 +67,7 @@ export interface Result extends Omit<Aim, 'grows'> {
 }
 
 /** The JSON document. */
-export interface WaitsDocument extends Circumstances {
+export interface WaitsDocument extends Environment {
   readonly machine: Machine;
   readonly records: number;
   readonly rounds: number;
@@ -76,28 +76,31 @@ export interface WaitsDocument extends Circumstances {
 
 /** Judges the medians. */
 export function resultsOf(samples: readonly Sample[], records: number): Result[] {
-  return (Object.entries(WAITS) as [Wait, Aim][]).map(([wait, { grows, ...aim }]) => {
+  return (Object.entries(WAITS) as [Wait, Target][]).map(([wait, { grows, ...target }]) => {
     const own = samples.filter((sample) => sample.wait === wait);
-    const isTime = aim.unit === 's';
+    const isTime = target.unit === 's';
     const values = own.map(({ seconds }) => (isTime ? seconds : records / seconds));
     const figure = values.length === 0 ? null : spreadOf(values);
     const factor = grows ? Math.max(1, records / RECORDS) : 1;
-    const required = aim.required * factor;
+    const required = target.required * factor;
     const met = figure !== null && (isTime ? figure.median <= required : figure.median >= required);
     const memory = own.flatMap(({ memoryBytes }) => memoryBytes ?? []);
     const memoryBytes = memory.length === 0 ? null : Math.max(...memory);
-    return { wait, ...aim, required, goal: aim.goal * factor, figure, memoryBytes, met };
+    return { wait, ...target, required, goal: target.goal * factor, figure, memoryBytes, met };
   });
 }
 
 /** Returns the results as a table. */
-export function resultsText(results: readonly Result[]): string {
+export function formatResults(results: readonly Result[]): string {
   const rows = results.map(({ title, unit, figure, required, goal, memoryBytes, met }) => {
-    const show = (value: number) =>
+    const format = (value: number) =>
       unit === 's' ? value.toFixed(2) : Math.round(value).toLocaleString('en');
-    const measured = figure === null ? 'not measured' : spreadText(figure, show);
+    const measured = figure === null ? 'not measured' : formatSpread(figure, format);
     const memory = memoryBytes === null ? '' : formatBytes(memoryBytes);
-    return [title, unit, measured, show(required), show(goal), met ? 'met' : 'not met', memory];
+    return [title, unit, measured, format(required), format(goal), met ? 'met' : 'not met', memory];
   });
-  return table([['', '', 'median (lowest–highest)', 'required', 'goal', '', 'memory of a process'], ...rows]);
+  return formatTable([
+    ['', '', 'median (lowest–highest)', 'required', 'goal', '', 'memory of a process'],
+    ...rows,
+  ]);
 }

@@ -5,7 +5,7 @@ import {
   parseProperty,
   presetName,
   readParameters,
-  sortNames,
+  splitKnown,
 } from './parameters.ts';
 
 const COMMON =
@@ -25,7 +25,7 @@ describe('readParameters', () => {
   it('has every workload of YCSB as a preset: the same as its file, but for the counts', () => {
     expect(Object.keys(PRESETS)).toEqual(Object.keys(FILES));
     for (const [name, text] of Object.entries(FILES)) {
-      const { known, other } = sortNames(parseProperties(COMMON + text));
+      const { known, other } = splitKnown(parseProperties(COMMON + text));
       expect(other).toEqual(['readallfields']);
       const file = readParameters(known);
       expect(file).toMatchObject({ operationCount: 1_000, workload: { recordCount: 1_000 } });

@@ -113,7 +113,7 @@ function isName(name: string): name is Name {
 }
 
 /** Returns what is known of `properties` and the names of the rest. */
-export function sortNames(properties: Properties): { readonly known: Properties; readonly other: string[] } {
+export function splitKnown(properties: Properties): { readonly known: Properties; readonly other: string[] } {
   const names = Object.keys(properties);
   return {
     known: Object.fromEntries(names.filter(isName).map((name) => [name, properties[name]!])),
@@ -224,7 +224,7 @@ function readWorkload(reader: Reader): Workload {
  * @throws RingkeepError INVALID_ARGUMENT for a value out of its range, or an unknown name
  */
 export function readParameters(properties: Properties): Parameters {
-  checkNames(sortNames(properties).other);
+  checkNames(splitKnown(properties).other);
   const reader = new Reader(properties);
   return {
     workload: readWorkload(reader),

@@ -2,16 +2,21 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { PRESETS, readParameters } from './parameters.ts';
 import { keyName, Records } from './records.ts';
-import { expectedRecords, type Kind, type Planned, Sequence } from './workload.ts';
+import { expectedRecords, type Kind, OperationGenerator, type PlannedOperation } from './workload.ts';
 import { fnvHash } from './zipfian.ts';
 
-function planned(): Planned {
+function planned(): PlannedOperation {
   return { kind: 'READ', record: 0, scanLength: 0 };
 }
 
-function sequence(properties: Readonly<Record<string, string>>, seed = 1): Sequence {
+function sequence(properties: Readonly<Record<string, string>>, seed = 1): OperationGenerator {
   const { workload } = readParameters({ recordcount: '100', ...properties });
-  return new Sequence(workload, { part: 0, parts: 1, seed, expected: expectedRecords(workload, 1_000) });
+  return new OperationGenerator(workload, {
+    part: 0,
+    parts: 1,
+    seed,
+    expected: expectedRecords(workload, 1_000),
+  });
 }
 
 describe('keyName', () => {

@@ -45,7 +45,7 @@ export interface Workload {
 }
 
 /** One operation. Reused by its owner: nobody else keeps it. */
-export interface Planned {
+export interface PlannedOperation {
   kind: Kind;
   record: number;
   /** Records to read; of SCAN only. */
@@ -99,7 +99,7 @@ function createPool(bytes: number, random: Random): Uint8Array {
 }
 
 /** The operations of one client process. */
-export class Sequence {
+export class OperationGenerator {
   readonly records: Records;
   /** Whether values are functions of their keys. */
   readonly dataIntegrity: boolean;
@@ -114,20 +114,20 @@ export class Sequence {
 
   constructor(
     workload: Workload,
-    place: {
+    options: {
       readonly part: number;
       readonly parts: number;
       readonly seed: number;
       readonly expected: number;
     },
   ) {
-    const random = createRandom(place.seed);
+    const random = createRandom(options.seed);
     const { minScanLength, maxScanLength, minFieldLength, fieldLength, fieldCount } = workload;
     this.#random = random;
-    this.records = new Records({ ...workload, part: place.part, parts: place.parts });
+    this.records = new Records({ ...workload, part: options.part, parts: options.parts });
     this.#kind = kindChooser(workload, random);
     this.#choose = createChooser(
-      { ...workload, distribution: workload.requestDistribution, expected: place.expected },
+      { ...workload, distribution: workload.requestDistribution, expected: options.expected },
       random,
     );
     this.#scanLength = createLengths(workload.scanLengthDistribution, minScanLength, maxScanLength, random);
@@ -140,7 +140,7 @@ export class Sequence {
   }
 
   /** Fills in the next operation. */
-  next(planned: Planned): void {
+  next(planned: PlannedOperation): void {
     planned.kind = this.#kind();
     planned.scanLength = planned.kind === 'SCAN' ? this.#scanLength() : 0;
     const { records } = this;

@@ -1,8 +1,8 @@
 /** What bounds measure, and that each of them can be missed. */
 import { describe, expect, it } from 'vitest';
 import type { HistoryEvent } from '#src/common/history.ts';
-import { type Bound, type BoundFacts, boundsOf, ruleOnBounds } from './bounds.ts';
-import type { Demand } from './faults/index.ts';
+import { type Bound, type BoundInputs, judgeBounds, measureBounds } from './bounds.ts';
+import type { Requirement } from './faults/index.ts';
 
 const S = 1e6;
 const WINDOW = { from: 10 * S, to: 20 * S };
@@ -13,19 +13,19 @@ function put(key: string, call: number, end: number, ok = true): HistoryEvent {
   return { client: 'c', keyspace: '', key, op: 'put', call: call * S, return: end * S, output };
 }
 
-function bound(demand: Demand, facts: Partial<BoundFacts> = {}): Bound {
+function bound(demand: Requirement, facts: Partial<BoundInputs> = {}): Bound {
   const all = {
     history: [],
-    standstills: [],
+    harnessStalls: [],
     isProbed: (key: string) => key !== 'other',
     lost: [],
     ...facts,
   };
-  return boundsOf([{ round: 1, kind: 'fault', window: WINDOW, demands: [demand] }], all)[0]!;
+  return measureBounds([{ round: 1, kind: 'fault', window: WINDOW, requirements: [demand] }], all)[0]!;
 }
 
 describe('a time', () => {
-  const time = (to: number | null): Demand => ({
+  const time = (to: number | null): Requirement => ({
     of: 'time',
     what: 'leaders',
     limitMs: 4_000,
@@ -40,17 +40,17 @@ describe('a time', () => {
   });
 
   it('is undecided if it is too long by no more than this program stood still in it', () => {
-    const standstills = [{ from: 9 * S, to: 12 * S }];
-    const undecided = bound(time(15 * S), { standstills });
+    const harnessStalls = [{ from: 9 * S, to: 12 * S }];
+    const undecided = bound(time(15 * S), { harnessStalls });
     expect(undecided).toMatchObject({ measured: 5_000, standstillMs: 2_000, result: 'undecided' });
-    expect(ruleOnBounds([undecided], []).result).toBe('not exercised');
-    expect(bound(time(17 * S), { standstills }).result).toBe('missed');
+    expect(judgeBounds([undecided], []).result).toBe('not exercised');
+    expect(bound(time(17 * S), { harnessStalls }).result).toBe('missed');
   });
 });
 
 describe('operations', () => {
-  const slowest: Demand = { of: 'slowest', what: 'slowest', limitMs: 1_000 };
-  const failures: Demand = { of: 'failures', what: 'failed' };
+  const slowest: Requirement = { of: 'slowest', what: 'slowest', limitMs: 1_000 };
+  const failures: Requirement = { of: 'failures', what: 'failed' };
 
   it('count if they were open at any time of the fault, but for hasty ones', () => {
     const history = [put('before', 1, 9, false), put('a', 9, 11, false), put('hasty-1', 11, 15, false)];
@@ -72,7 +72,7 @@ describe('operations', () => {
   it('miss the bound also where a still slower one is excused', () => {
     const facts = {
       history: [put('a', 10, 14), put('b', 15, 17)],
-      standstills: [{ from: 10 * S, to: 14 * S }],
+      harnessStalls: [{ from: 10 * S, to: 14 * S }],
     };
     expect(bound(slowest, facts)).toMatchObject({ result: 'missed', detail: 'put b' });
   });
@@ -83,7 +83,7 @@ describe('operations', () => {
 });
 
 describe('the wait for a write', () => {
-  const writes: Demand = { of: 'writes', what: 'writes', limitMs: 4_000 };
+  const writes: Requirement = { of: 'writes', what: 'writes', limitMs: 4_000 };
 
   it('goes on through failures until one of the same key is acknowledged', () => {
     const history = [put('a', 10, 13, false), put('b', 12, 13), put('a', 14, 15), put('other', 10, 19)];
@@ -101,10 +101,10 @@ describe('the ruling', () => {
   const missed = bound({ of: 'losses', what: 'lost' }, { lost: ['k'] });
 
   it('is held only if there are bounds, all are met, and every fault took effect', () => {
-    expect(ruleOnBounds([met], []).result).toBe('held');
-    expect(ruleOnBounds([], []).result).toBe('not exercised');
-    expect(ruleOnBounds([met], ['zone-cut']).result).toBe('not exercised');
-    expect(ruleOnBounds([met, missed], ['zone-cut'])).toMatchObject({
+    expect(judgeBounds([met], []).result).toBe('held');
+    expect(judgeBounds([], []).result).toBe('not exercised');
+    expect(judgeBounds([met], ['zone-cut']).result).toBe('not exercised');
+    expect(judgeBounds([met, missed], ['zone-cut'])).toMatchObject({
       result: 'broken',
       reason: 'fault: lost: 1, not none',
     });

@@ -4,12 +4,12 @@ import { partitionOf } from '#src/common/hash.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import type { KeyReport } from '../check/key-check.ts';
 import {
-  boundlessMemory,
-  illegalHistories,
-  inventedValues,
-  type RouterlessFacts,
-  unansweredWithoutRouter,
-  uncountedLosses,
+  findIllegalHistories,
+  findMemoryViolations,
+  findUncountedLosses,
+  findUnservedPartitions,
+  findUnwrittenValues,
+  type RouterOutages,
 } from './breaches.ts';
 
 const SECOND = 1_000_000;
@@ -19,7 +19,7 @@ function event(op: HistoryEvent['op'], key: string, more: Partial<HistoryEvent> 
   return { client: 'd', keyspace: '', key, op, call: 0, return: 1, output: { result: 'ok' }, ...more };
 }
 
-function shows(key: string, value: unknown, level?: HistoryEvent['level']): HistoryEvent {
+function readEvent(key: string, value: unknown, level?: HistoryEvent['level']): HistoryEvent {
   const output = { result: 'ok', found: true, value, version: 1 } as const;
   return event('get', key, { output, ...(level === undefined ? {} : { level }) });
 }
@@ -27,9 +27,9 @@ function shows(key: string, value: unknown, level?: HistoryEvent['level']): Hist
 it('has a breach for every illegal history, by its key', () => {
   const illegal = { events: [], order: [], stuck: 0, reason: 'a read goes back' };
   const keys: KeyReport[] = [KEY, { ...KEY, key: 'bad', result: 'illegal', illegal }];
-  expect(illegalHistories({ keys })).toEqual([{ guarantee: 'G2', key: 'bad', text: 'a read goes back' }]);
+  expect(findIllegalHistories({ keys })).toEqual([{ guarantee: 'G2', key: 'bad', text: 'a read goes back' }]);
   const told = { ...illegal, events: [event('watch', 'bad')], reason: 'told twice' };
-  expect(illegalHistories({ keys: [{ ...KEY, result: 'illegal', illegal: told }] })).toEqual([
+  expect(findIllegalHistories({ keys: [{ ...KEY, result: 'illegal', illegal: told }] })).toEqual([
     { guarantee: 'ranges', key: 'k', text: 'told twice' },
   ]);
 });
@@ -41,28 +41,32 @@ describe('a value that was read', () => {
     const history = [
       event('put', 'a', { input: 'one' }),
       event('put', 'a', { input: { two: [2] }, ...unknown }),
-      shows('a', 'one'),
-      shows('a', { two: [2] }, 'stale'),
+      readEvent('a', 'one'),
+      readEvent('a', { two: [2] }, 'stale'),
       event('get', 'a', { output: { result: 'ok', found: false } }),
     ];
-    expect(inventedValues(history)).toEqual([]);
+    expect(findUnwrittenValues(history)).toEqual([]);
   });
 
   it('is a breach by its key if nobody wrote it, at any level, once for a key', () => {
     const history = [
       event('put', 'a', { input: 'one' }),
       event('put', 'b', { input: 'ond' }),
-      shows('a', 'ond', 'stale'),
-      shows('a', 'xne'),
+      readEvent('a', 'ond', 'stale'),
+      readEvent('a', 'xne'),
     ];
-    expect(inventedValues(history)).toEqual([
+    expect(findUnwrittenValues(history)).toEqual([
       { guarantee: 'G8', key: 'a', text: '"ond" was read, which nobody wrote' },
     ]);
   });
 
   it('is no breach of counters, nor of keys whose writers keep no record', () => {
-    const history = [event('increment', 'c', { input: 1 }), shows('c', 7), shows('long value', 'xxx')];
-    expect(inventedValues(history)).toEqual([]);
+    const history = [
+      event('increment', 'c', { input: 1 }),
+      readEvent('c', 7),
+      readEvent('long value', 'xxx'),
+    ];
+    expect(findUnwrittenValues(history)).toEqual([]);
   });
 });
 
@@ -70,9 +74,9 @@ describe('losses at leader', () => {
   const split = { family: 'links', destroys: false };
 
   it('are counted by nodes, or a breach', () => {
-    expect(uncountedLosses({ lost: [], counted: 0 }, [split])).toEqual([]);
-    expect(uncountedLosses({ lost: ['e1', 'e2'], counted: 2 }, [split])).toEqual([]);
-    expect(uncountedLosses({ lost: ['e1', 'e2'], counted: 1 }, [split])).toEqual([
+    expect(findUncountedLosses({ lost: [], counted: 0 }, [split])).toEqual([]);
+    expect(findUncountedLosses({ lost: ['e1', 'e2'], counted: 2 }, [split])).toEqual([]);
+    expect(findUncountedLosses({ lost: ['e1', 'e2'], counted: 1 }, [split])).toEqual([
       {
         guarantee: 'G3',
         key: 'e1',
@@ -86,7 +90,7 @@ describe('losses at leader', () => {
       { family: 'disk', destroys: true },
       { family: 'disk', destroys: false },
     ])
-      expect(uncountedLosses({ lost: ['e1'], counted: 0 }, [split, fault])).toEqual([]);
+      expect(findUncountedLosses({ lost: ['e1'], counted: 0 }, [split, fault])).toEqual([]);
   });
 });
 
@@ -99,7 +103,7 @@ describe('while the router is away', () => {
   /** An operation of a direct client at some second, answered after some more. */
   const asked = (partition: number, at: number, forSeconds: number): HistoryEvent =>
     event('get', keyOf(partition), { call: at * SECOND, return: (at + forSeconds) * SECOND });
-  const facts = (history: HistoryEvent[], more: Partial<RouterlessFacts> = {}): RouterlessFacts => ({
+  const facts = (history: HistoryEvent[], more: Partial<RouterOutages> = {}): RouterOutages => ({
     windows: [{ from: 10 * SECOND, to: 14 * SECOND }],
     history,
     direct: new Set(['d']),
@@ -110,13 +114,13 @@ describe('while the router is away', () => {
 
   it('a partition that answers some of what it is asked is there', () => {
     const history = [asked(0, 10.6, 5), asked(0, 11.2, 0.1), asked(1, 11, 1)];
-    expect(unansweredWithoutRouter(facts(history))).toEqual([]);
+    expect(findUnservedPartitions(facts(history))).toEqual([]);
   });
 
   it('one that answers nothing is a breach, by a key that was asked for', () => {
     // Answers from before the router was gone, and from after its return, are none.
     const history = [asked(0, 9.9, 0.2), asked(0, 10.1, 9), asked(0, 11, 3), asked(1, 10.8, 0.1)];
-    expect(unansweredWithoutRouter(facts(history))).toEqual([
+    expect(findUnservedPartitions(facts(history))).toEqual([
       {
         guarantee: 'G10',
         key: keyOf(0),
@@ -130,14 +134,14 @@ describe('while the router is away', () => {
     ['when it was away too shortly', { windows: [{ from: 10 * SECOND, to: 12 * SECOND }] }],
     ['of a leadership that was being handed over', { leaderChanges: [{ at: 15 * SECOND, partition: 0 }] }],
   ])('nothing is demanded %s', (_, more) => {
-    expect(unansweredWithoutRouter(facts([asked(0, 10.7, 5)], more))).toEqual([]);
+    expect(findUnservedPartitions(facts([asked(0, 10.7, 5)], more))).toEqual([]);
   });
 });
 
 it('memory beyond its bound is a breach, where it can be seen', () => {
-  expect(boundlessMemory(2 ** 30, 2 ** 30)).toEqual([]);
-  expect(boundlessMemory(null, 2 ** 30)).toEqual([]);
-  expect(boundlessMemory(2 ** 31, 2 ** 30)).toEqual([
+  expect(findMemoryViolations(2 ** 30, 2 ** 30)).toEqual([]);
+  expect(findMemoryViolations(null, 2 ** 30)).toEqual([]);
+  expect(findMemoryViolations(2 ** 31, 2 ** 30)).toEqual([
     { guarantee: 'G9', key: null, text: 'a process has taken 2048 MiB, more than 1024 MiB' },
   ]);
 });

@@ -8,10 +8,10 @@ import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 import type { CheckReport } from '../check/index.ts';
 import type { Window } from './figures.ts';
-import type { Breach } from './workload/index.ts';
+import type { Violation } from './workload/index.ts';
 
 /** Returns the breaches that a check has found: of linearizability, or of what watches tell. */
-export function illegalHistories({ keys }: Pick<CheckReport, 'keys'>): Breach[] {
+export function findIllegalHistories({ keys }: Pick<CheckReport, 'keys'>): Violation[] {
   return keys
     .filter(({ result }) => result === 'illegal')
     .map(({ key, illegal }) => ({
@@ -22,30 +22,30 @@ export function illegalHistories({ keys }: Pick<CheckReport, 'keys'>): Breach[] 
 }
 
 /** Returns a breach for every key of which a value was read, at any level, that nobody wrote to it. */
-export function inventedValues(history: readonly HistoryEvent[]): Breach[] {
+export function findUnwrittenValues(history: readonly HistoryEvent[]): Violation[] {
   const written = new Map<string, Set<string>>();
   // What counters show is the sum of what was written.
-  const counted = new Set<string>();
+  const counterKeys = new Set<string>();
   for (const { op, key, input } of history) {
-    if (op === 'increment') counted.add(key);
+    if (op === 'increment') counterKeys.add(key);
     if (op !== 'put') continue;
     const values = written.get(key);
     if (values === undefined) written.set(key, new Set([toJson(input)]));
     else values.add(toJson(input));
   }
-  const breaches = new Map<string, Breach>();
+  const violations = new Map<string, Violation>();
   for (const { op, key, output } of history) {
-    if (op !== 'get' || output?.found !== true || counted.has(key) || breaches.has(key)) continue;
+    if (op !== 'get' || output?.found !== true || counterKeys.has(key) || violations.has(key)) continue;
     const value = toJson(output.value);
     // Who writes without a record, as abusive clients do, has keys that no recorded write names.
     if (written.get(key)?.has(value) ?? true) continue;
-    breaches.set(key, { guarantee: 'G8', key, text: `${value} was read, which nobody wrote` });
+    violations.set(key, { guarantee: 'G8', key, text: `${value} was read, which nobody wrote` });
   }
-  return [...breaches.values()];
+  return [...violations.values()];
 }
 
 /** What is known of writes at `leader`. */
-export interface EarlyFacts {
+export interface LeaderAckLosses {
   /** Keys that were acknowledged and are gone. */
   readonly lost: readonly string[];
   /** Losses that nodes have counted; null: nobody can read what they log. */
@@ -53,10 +53,10 @@ export interface EarlyFacts {
 }
 
 /** Returns a breach if more is lost than nodes have counted. Who has lost its log, or part of it, cannot count. */
-export function uncountedLosses(
-  { lost, counted }: EarlyFacts,
+export function findUncountedLosses(
+  { lost, counted }: LeaderAckLosses,
   faults: readonly { readonly family: string; readonly destroys: boolean }[],
-): Breach[] {
+): Violation[] {
   const [key] = lost;
   if (key === undefined || counted === null || lost.length <= counted) return [];
   if (faults.some(({ destroys, family }) => destroys || family === 'disk')) return [];
@@ -65,14 +65,14 @@ export function uncountedLosses(
 }
 
 /** From when to when a router that was killed is certainly away, and the leaders are those that were there before, µs. */
-const AWAY = { from: 500_000, to: 2_500_000 } as const;
+const ROUTER_DOWN_US = { from: 500_000, to: 2_500_000 } as const;
 /** An operation is answered within that while nothing else is wrong, µs. */
-const ANSWER_US = 1_000_000;
+const RESPONSE_US = 1_000_000;
 /** A leadership that was being handed over when the router went is taken up again after its return: within that, µs. */
-const HANDED_OVER_US = 10_000_000;
+const HANDOVER_US = 10_000_000;
 
 /** What there was while the router, and nothing else, was away. */
-export interface RouterlessFacts {
+export interface RouterOutages {
   readonly windows: readonly Window[];
   readonly history: readonly HistoryEvent[];
   /** Clients that go to leaders directly. */
@@ -82,33 +82,33 @@ export interface RouterlessFacts {
 }
 
 /** Returns a breach for every partition that answered direct clients nothing while the router was away, though it had a leader. */
-export function unansweredWithoutRouter(facts: RouterlessFacts): Breach[] {
-  return facts.windows
-    .filter(({ from, to }) => to - from >= AWAY.to)
-    .flatMap((window) => unansweredIn(window, facts));
+export function findUnservedPartitions(outages: RouterOutages): Violation[] {
+  return outages.windows
+    .filter(({ from, to }) => to - from >= ROUTER_DOWN_US.to)
+    .flatMap((window) => findUnservedInWindow(window, outages));
 }
 
-function unansweredIn(
+function findUnservedInWindow(
   window: Window,
-  { history, direct, partitions, leaderChanges }: RouterlessFacts,
-): Breach[] {
-  const from = window.from + AWAY.from;
-  const to = window.from + AWAY.to;
-  const asked = new Map<number, { readonly key: string; readonly count: number }>();
+  { history, direct, partitions, leaderChanges }: RouterOutages,
+): Violation[] {
+  const from = window.from + ROUTER_DOWN_US.from;
+  const to = window.from + ROUTER_DOWN_US.to;
+  const requested = new Map<number, { readonly key: string; readonly count: number }>();
   const answered = new Set<number>();
   for (const { client, call, return: end, output, key } of history) {
     const until = end ?? Number.POSITIVE_INFINITY;
     // Open at some time of it, and soon enough to be answered in it: who gets no answer asks only once.
-    if (!direct.has(client) || until < from || call > to - ANSWER_US) continue;
+    if (!direct.has(client) || until < from || call > to - RESPONSE_US) continue;
     const partition = partitionOf(Buffer.from(key), partitions);
-    const before = asked.get(partition);
-    asked.set(partition, { key: before?.key ?? key, count: (before?.count ?? 0) + 1 });
+    const before = requested.get(partition);
+    requested.set(partition, { key: before?.key ?? key, count: (before?.count ?? 0) + 1 });
     if (output?.result === 'ok' && until <= to) answered.add(partition);
   }
   const changing = leaderChanges.filter(
-    ({ at }) => at >= window.from - ANSWER_US && at <= window.to + HANDED_OVER_US,
+    ({ at }) => at >= window.from - RESPONSE_US && at <= window.to + HANDOVER_US,
   );
-  return [...asked].flatMap(([partition, { key, count }]) => {
+  return [...requested].flatMap(([partition, { key, count }]) => {
     if (answered.has(partition) || changing.some((change) => change.partition === partition)) return [];
     const text = `${count} operations of direct clients on partition ${partition} have no answer without a router`;
     return [{ guarantee: 'G10' as const, key, text }];
@@ -116,7 +116,7 @@ function unansweredIn(
 }
 
 /** Returns a breach if a process has taken more memory than it may, bytes; null: it cannot be seen. */
-export function boundlessMemory(residentMax: number | null, bound: number): Breach[] {
+export function findMemoryViolations(residentMax: number | null, bound: number): Violation[] {
   if (residentMax === null || residentMax <= bound) return [];
   const mib = (bytes: number): string => `${Math.round(bytes / 1024 / 1024)} MiB`;
   const text = `a process has taken ${mib(residentMax)}, more than ${mib(bound)}`;

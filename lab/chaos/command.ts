@@ -3,16 +3,16 @@
  * INVARIANT: a cluster that runs already is worked on only if it is named by --url: no environment variable is enough.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { count, EXIT, showError, withCredentials, withJson } from '#src/cli/shared/index.ts';
+import { EXIT, integerParser, printError, withCredentials, withJson } from '#src/cli/shared/index.ts';
 import type { ChaosFlags } from './main.ts';
-import { SCENARIOS, TOGETHER_MAX } from './plan.ts';
+import { CONCURRENT_FAULTS_MAX, SCENARIOS } from './plan.ts';
 
 /** Flags that say how a cluster is made. */
-const OF_OWN_CLUSTER = ['nodes', 'partitions', 'replicationFactor', 'keep', 'etcd', 'secure'] as const;
+const MANAGED_CLUSTER_FLAGS = ['nodes', 'partitions', 'replicationFactor', 'keep', 'etcd', 'secure'] as const;
 
 const SECONDS_MAX = 24 * 3_600;
 
-function seedOf(text: string): number {
+function parseSeed(text: string): number {
   const value = Number(text);
   if (/^\d+$/.test(text) && Number.isSafeInteger(value)) return value;
   throw new InvalidArgumentError('It must be a whole number.');
@@ -35,7 +35,7 @@ Examples:
   ringkeep chaos --url ringkeep://127.0.0.1:7400 --faults pause,kill,clients
 `;
 
-function withOptions(command: Command): Command {
+function addOptions(command: Command): Command {
   return withJson(command)
     .option(
       '--url <url>',
@@ -47,24 +47,24 @@ function withOptions(command: Command): Command {
         .default(SCENARIOS[0]!.name),
     )
     .option('--faults <names>', 'kinds or families of faults instead, with commas: split-one,kill,disk')
-    .option('--mixed <percent>', 'part of the rounds with several faults at once', count(0, 100))
+    .option('--mixed <percent>', 'part of the rounds with several faults at once', integerParser(0, 100))
     .option(
       '--together <n>',
-      `faults at once at most, where several are; default: ${TOGETHER_MAX}`,
-      count(2, 8),
+      `faults at once at most, where several are; default: ${CONCURRENT_FAULTS_MAX}`,
+      integerParser(2, 8),
     )
     .option(
       '--seconds <n>',
       'how long faults are injected; the last one runs to its end',
-      count(1, SECONDS_MAX),
+      integerParser(1, SECONDS_MAX),
       60,
     )
-    .option('--rounds <n>', 'end after so many rounds, if that is sooner', count(1, 1_000_000))
-    .option('--seed <n>', 'which faults, in which order; default: any', seedOf)
-    .option('--nodes <n>', 'storage nodes', count(1, 9), 3)
-    .option('--partitions <n>', 'partitions', count(1, 64), 6)
-    .option('--replication-factor <n>', 'nodes that hold each partition', count(1, 7), 3)
-    .option('--clients <n>', 'clients; half of them go to the leaders directly', count(2, 256), 6)
+    .option('--rounds <n>', 'end after so many rounds, if that is sooner', integerParser(1, 1_000_000))
+    .option('--seed <n>', 'which faults, in which order; default: any', parseSeed)
+    .option('--nodes <n>', 'storage nodes', integerParser(1, 9), 3)
+    .option('--partitions <n>', 'partitions', integerParser(1, 64), 6)
+    .option('--replication-factor <n>', 'nodes that hold each partition', integerParser(1, 7), 3)
+    .option('--clients <n>', 'clients; half of them go to the leaders directly', integerParser(2, 256), 6)
     .addOption(
       new Option('--etcd', 'three zones with a node and a member of etcd each, and two routers')
         .default(false)
@@ -74,9 +74,9 @@ function withOptions(command: Command): Command {
     .option(
       '--outage-seconds <n>',
       'how long etcd has no quorum, and the controller is paused',
-      count(1, 3_600),
+      integerParser(1, 3_600),
     )
-    .option('--slack <n>', 'allow so many times each bound on time, on a busy machine', count(1, 10))
+    .option('--slack <n>', 'allow so many times each bound on time, on a busy machine', integerParser(1, 10))
     .option('--html <file>', 'write a report')
     .option('--history <file>', 'write every operation, for check-history')
     .option('--keep', 'keep the data directories and the logs', false)
@@ -90,17 +90,17 @@ export function addChaosCommand(program: Command, done: (status: number) => void
     .description(
       'inject faults into a cluster of its own or a running one, and show that the guarantees held',
     );
-  withCredentials(withOptions(command))
+  withCredentials(addOptions(command))
     .addHelpText('after', HELP)
     .action(async (given: Omit<ChaosFlags, 'scenarioNamed'>) => {
       const isGiven = (name: string): boolean => command.getOptionValueSource(name) === 'cli';
       const flags = { ...given, scenarioNamed: isGiven('scenario') };
-      const own = OF_OWN_CLUSTER.filter(isGiven).map(
+      const conflicting = MANAGED_CLUSTER_FLAGS.filter(isGiven).map(
         (name) => command.options.find((option) => option.attributeName() === name)!.long,
       );
-      if (flags.url !== undefined && own.length > 0)
+      if (flags.url !== undefined && conflicting.length > 0)
         command.error(
-          `error: ${own.join(', ')} with --url: a running cluster is as large as it is, and keeps its data`,
+          `error: ${conflicting.join(', ')} with --url: a running cluster is as large as it is, and keeps its data`,
         );
       if (!flags.etcd && (isGiven('outageSeconds') || isGiven('slack')))
         command.error('error: --outage-seconds and --slack need --etcd');
@@ -110,7 +110,7 @@ export function addChaosCommand(program: Command, done: (status: number) => void
         const { chaos } = await import('./main.ts');
         done(await chaos(flags));
       } catch (error) {
-        const status = showError(error, flags.json);
+        const status = printError(error, flags.json);
         done(status === EXIT.FAILED ? EXIT.USAGE : status);
       }
     });

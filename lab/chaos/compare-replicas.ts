@@ -3,10 +3,10 @@ import { RingkeepError } from '#src/common/errors.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import type { HashReply } from '#src/wire/protocol/index.ts';
 import { type Difference, eventually, type ProcessCluster } from './cluster/index.ts';
-import { describeHeld, heldBy } from './workload/index.ts';
+import { describeReplicaValue, readFromNodes } from './workload/index.ts';
 
 /** Returns the hashes of a partition on the nodes of its voters, at one applied index. The cluster must be at rest. */
-async function levelHashes(
+async function fetchAlignedHashes(
   cluster: ProcessCluster,
   partition: number,
   timeoutMs: number,
@@ -22,42 +22,42 @@ async function levelHashes(
       );
       const hashes = replies.filter((reply) => reply !== null);
       const indexes = hashes.map(({ appliedIndex }) => appliedIndex);
-      const level = hashes.length > 0 && hashes.length === replies.length && new Set(indexes).size === 1;
-      return level ? { nodes, hashes } : missing(indexes.join(', '));
+      const isAligned = hashes.length > 0 && hashes.length === replies.length && new Set(indexes).size === 1;
+      return isAligned ? { nodes, hashes } : missing(indexes.join(', '));
     },
     timeoutMs,
   );
 }
 
 /** Asks the nodes of a partition what they hold of each of its keys in the default keyspace. */
-async function differingKeys(
+async function findDifferingKeys(
   cluster: ProcessCluster,
   nodes: readonly string[],
   keys: readonly string[],
 ): Promise<{ key: string; text: string }[]> {
-  const answers = await heldBy(
+  const answers = await readFromNodes(
     nodes.map((node) => cluster.node(node).address),
     { connector: cluster.connector, keyspace: '' },
     keys,
   );
   return keys.flatMap((key, at) => {
-    const held = answers.map((each) => describeHeld(each[at] ?? null));
-    if (new Set(held).size === 1) return [];
-    return [{ key, text: nodes.map((node, index) => `${node} holds ${held[index]}`).join(', ') }];
+    const descriptions = answers.map((each) => describeReplicaValue(each[at] ?? null));
+    if (new Set(descriptions).size === 1) return [];
+    return [{ key, text: nodes.map((node, index) => `${node} holds ${descriptions[index]}`).join(', ') }];
   });
 }
 
-async function compare(
+async function comparePartition(
   cluster: ProcessCluster,
   partition: number,
   timeoutMs: number,
   keys: readonly string[],
 ): Promise<Difference[]> {
   try {
-    const { nodes, hashes } = await levelHashes(cluster, partition, timeoutMs);
+    const { nodes, hashes } = await fetchAlignedHashes(cluster, partition, timeoutMs);
     const distinct = new Set(hashes.map(({ hash, rows }) => `${hash} of ${rows} rows`));
     if (distinct.size <= 1) return [];
-    const differing = await differingKeys(cluster, nodes, keys);
+    const differing = await findDifferingKeys(cluster, nodes, keys);
     const text = `the replicas of partition ${partition} differ: ${[...distinct].join(', ')}`;
     const [first] = differing;
     if (first === undefined) return [{ key: null, text }];
@@ -71,16 +71,16 @@ async function compare(
 }
 
 /** Returns what is different between replicas, or does not become level within the time; empty: nothing. `keys`: to look for. */
-export async function equalReplicas(
+export async function compareReplicas(
   cluster: ProcessCluster,
   partitions: number,
   timeoutMs: number,
   keys: Iterable<string> = [],
 ): Promise<Difference[]> {
-  const known: string[][] = Array.from({ length: partitions }, () => []);
-  for (const key of new Set(keys)) known[partitionOf(Buffer.from(key), partitions)]!.push(key);
+  const keysByPartition: string[][] = Array.from({ length: partitions }, () => []);
+  for (const key of new Set(keys)) keysByPartition[partitionOf(Buffer.from(key), partitions)]!.push(key);
   const differences: Difference[] = [];
-  for (const [partition, own] of known.entries())
-    differences.push(...(await compare(cluster, partition, timeoutMs, own)));
+  for (const [partition, partitionKeys] of keysByPartition.entries())
+    differences.push(...(await comparePartition(cluster, partition, timeoutMs, partitionKeys)));
   return differences;
 }

@@ -1,7 +1,15 @@
 /** What operations say about faults: by hand-made histories whose figures are known. */
 import { describe, expect, it } from 'vitest';
 import type { HistoryEvent } from '#src/common/history.ts';
-import { gapsOf, longestIn, outside, phaseFigures, quantile, slicesOf, spread } from './figures.ts';
+import {
+  computePhaseStats,
+  computeQuantiles,
+  findGaps,
+  longestGapMs,
+  quantile,
+  slicesOf,
+  windowsOutside,
+} from './figures.ts';
 
 const MS = 1_000;
 
@@ -33,14 +41,14 @@ describe('gaps', () => {
       operation(700, 10, { key: 'idle-0-1' }),
       operation(800, 10, FAILED),
     ];
-    const gaps = gapsOf(history, 'probe', whole, 250);
+    const gaps = findGaps(history, 'probe', whole, 250);
     expect(gaps).toEqual([
       { partition: 0, from: 210 * MS, to: 1_510 * MS },
       { partition: 0, from: 1_610 * MS, to: 1_910 * MS },
     ]);
-    expect(longestIn(gaps, { from: 300 * MS, to: 400 * MS })).toBe(1_300);
-    expect(longestIn(gaps, { from: 1_550 * MS, to: 1_605 * MS })).toBe(0);
-    expect(longestIn(gaps, whole)).toBe(1_300);
+    expect(longestGapMs(gaps, { from: 300 * MS, to: 400 * MS })).toBe(1_300);
+    expect(longestGapMs(gaps, { from: 1_550 * MS, to: 1_605 * MS })).toBe(0);
+    expect(longestGapMs(gaps, whole)).toBe(1_300);
   });
 
   it('do not count while nobody looked', () => {
@@ -50,12 +58,12 @@ describe('gaps', () => {
       { from: 200 * MS, to: 350 * MS },
       { from: 600 * MS, to: 700 * MS },
     ];
-    expect(longestIn(gaps, whole, still)).toBe(230);
-    expect(longestIn(gaps, whole, [whole])).toBe(0);
+    expect(longestGapMs(gaps, whole, still)).toBe(230);
+    expect(longestGapMs(gaps, whole, [whole])).toBe(0);
   });
 
   it('reach to the ends of the run', () => {
-    expect(gapsOf([operation(990, 10)], 'probe', whole, 50)).toEqual([
+    expect(findGaps([operation(990, 10)], 'probe', whole, 50)).toEqual([
       { partition: 0, from: 0, to: 1_000 * MS },
       { partition: 0, from: 1_000 * MS, to: 2_000 * MS },
     ]);
@@ -64,7 +72,7 @@ describe('gaps', () => {
 
 it('a partition that never answers is away all the time', () => {
   const whole = { from: 0, to: 2_000 * MS };
-  expect(gapsOf([operation(500, 10, FAILED)], 'probe', whole, 50)).toEqual([{ partition: 0, ...whole }]);
+  expect(findGaps([operation(500, 10, FAILED)], 'probe', whole, 50)).toEqual([{ partition: 0, ...whole }]);
 });
 
 describe('phases', () => {
@@ -75,14 +83,14 @@ describe('phases', () => {
       operation(99, 900, FAILED),
       operation(5_000, 9),
     ];
-    const figures = phaseFigures(history, [{ from: 0, to: 100 * MS }]);
+    const figures = computePhaseStats(history, [{ from: 0, to: 100 * MS }]);
     expect(figures).toEqual({ operations: 100, availability: 0.99, p50Ms: 2, p99Ms: 500 });
-    expect(phaseFigures(history, []).availability).toBeNaN();
+    expect(computePhaseStats(history, []).availability).toBeNaN();
   });
 
   it('leave out operations that have too little time', () => {
     const history = [operation(1, 2), operation(2, 9, { key: 'hasty-7', ...FAILED })];
-    const figures = phaseFigures(history, [{ from: 0, to: 100 * MS }]);
+    const figures = computePhaseStats(history, [{ from: 0, to: 100 * MS }]);
     expect(figures).toMatchObject({ operations: 1, availability: 1 });
     const [slice] = slicesOf(history, { from: 0, to: 100 * MS }, 100);
     expect(slice).toMatchObject({ writesPerSecond: 10, failedPerSecond: 0 });
@@ -94,12 +102,12 @@ describe('phases', () => {
       { from: 10, to: 30 },
       { from: 20, to: 40 },
     ];
-    expect(outside(windows, { from: 0, to: 100 })).toEqual([
+    expect(windowsOutside(windows, { from: 0, to: 100 })).toEqual([
       { from: 0, to: 10 },
       { from: 40, to: 50 },
       { from: 60, to: 100 },
     ]);
-    expect(outside([{ from: 0, to: 100 }], { from: 0, to: 100 })).toEqual([]);
+    expect(windowsOutside([{ from: 0, to: 100 }], { from: 0, to: 100 })).toEqual([]);
   });
 });
 
@@ -125,7 +133,7 @@ describe('quantiles', () => {
   it('are values of the list, by nearest rank', () => {
     const hundred = Array.from({ length: 100 }, (_, at) => at + 1);
     expect([0, 0.5, 0.99, 1].map((part) => quantile(hundred, part))).toEqual([1, 50, 99, 100]);
-    expect(spread([3, 1, 2])).toEqual({ p50: 2, p99: 3, max: 3 });
+    expect(computeQuantiles([3, 1, 2])).toEqual({ p50: 2, p99: 3, max: 3 });
     expect(quantile([], 0.5)).toBeNaN();
   });
 });

@@ -17,7 +17,7 @@ export interface Gap extends Window {
 }
 
 /** Operations that were called in a phase. */
-export interface PhaseFigures {
+export interface PhaseStats {
   readonly operations: number;
   /** Part that succeeded, in [0, 1]; a condition that did not hold is a success. */
   readonly availability: number;
@@ -38,18 +38,18 @@ export interface Slice {
 }
 
 /** What the names of keys begin with whose operations have less time than a failover takes: they do not tell what is available. */
-export const HASTY = 'hasty-';
+export const SHORT_TIMEOUT_PREFIX = 'hasty-';
 
-const MS = 1_000;
+const US_PER_MS = 1_000;
 
 /** Returns the value below which a part of the sorted ones are; NaN of none. */
-export function quantile(sorted: readonly number[], part: number): number {
+export function quantile(sorted: readonly number[], fraction: number): number {
   if (sorted.length === 0) return Number.NaN;
-  return sorted[Math.min(sorted.length - 1, Math.max(0, Math.ceil(part * sorted.length) - 1))]!;
+  return sorted[Math.min(sorted.length - 1, Math.max(0, Math.ceil(fraction * sorted.length) - 1))]!;
 }
 
 /** Returns the two quantiles that are told of times. */
-export function spread(times: readonly number[]): { p50: number; p99: number; max: number } {
+export function computeQuantiles(times: readonly number[]): { p50: number; p99: number; max: number } {
   const sorted = [...times].sort((a, b) => a - b);
   return { p50: quantile(sorted, 0.5), p99: quantile(sorted, 0.99), max: sorted.at(-1) ?? Number.NaN };
 }
@@ -59,39 +59,40 @@ function succeeded({ output }: HistoryEvent): boolean {
 }
 
 /** Returns what the operations that were called in these windows came to, but for hasty ones. */
-export function phaseFigures(history: readonly HistoryEvent[], windows: readonly Window[]): PhaseFigures {
+export function computePhaseStats(history: readonly HistoryEvent[], windows: readonly Window[]): PhaseStats {
   const inside = history.filter(
-    ({ call, key }) => windows.some(({ from, to }) => call >= from && call < to) && !key.startsWith(HASTY),
+    ({ call, key }) =>
+      windows.some(({ from, to }) => call >= from && call < to) && !key.startsWith(SHORT_TIMEOUT_PREFIX),
   );
   const times = inside
     .filter((event) => succeeded(event) && event.return !== null)
-    .map(({ call, return: end }) => (end! - call) / MS);
-  const { p50, p99 } = spread(times);
+    .map(({ call, return: end }) => (end! - call) / US_PER_MS);
+  const { p50, p99 } = computeQuantiles(times);
   const availability = inside.length === 0 ? Number.NaN : times.length / inside.length;
   return { operations: inside.length, availability, p50Ms: p50, p99Ms: p99 };
 }
 
 /** Returns what was between windows, in order. */
-export function outside(windows: readonly Window[], whole: Window): Window[] {
-  const calm: Window[] = [];
-  let at = whole.from;
+export function windowsOutside(windows: readonly Window[], runWindow: Window): Window[] {
+  const faultFree: Window[] = [];
+  let at = runWindow.from;
   for (const { from, to } of [...windows].sort((a, b) => a.from - b.from)) {
-    if (from > at) calm.push({ from: at, to: from });
+    if (from > at) faultFree.push({ from: at, to: from });
     at = Math.max(at, to);
   }
-  if (whole.to > at) calm.push({ from: at, to: whole.to });
-  return calm;
+  if (runWindow.to > at) faultFree.push({ from: at, to: runWindow.to });
+  return faultFree;
 }
 
 /**
  * Returns when each partition answered nothing for at least `leastMs`, by the operations on keys `PREFIX-PARTITION-…` alone: one
  * that is asked all the time shows every pause.
  */
-export function gapsOf(
+export function findGaps(
   history: readonly HistoryEvent[],
   prefix: string,
-  whole: Window,
-  leastMs: number,
+  runWindow: Window,
+  minimumMs: number,
 ): Gap[] {
   const answers = new Map<number, number[]>();
   for (const event of history) {
@@ -103,9 +104,9 @@ export function gapsOf(
   }
   const gaps: Gap[] = [];
   for (const [partition, times] of answers) {
-    let last = whole.from;
-    for (const at of [...times.sort((a, b) => a - b), whole.to]) {
-      if (at - last >= leastMs * MS) gaps.push({ partition, from: last, to: at });
+    let last = runWindow.from;
+    for (const at of [...times.sort((a, b) => a - b), runWindow.to]) {
+      if (at - last >= minimumMs * US_PER_MS) gaps.push({ partition, from: last, to: at });
       last = Math.max(last, at);
     }
   }
@@ -116,23 +117,23 @@ export function gapsOf(
  * Returns the longest of the gaps that a window touches, ms; 0: none. What of a gap lies in `standstills`, when nobody looked, does not
  * count; these are in order and apart.
  */
-export function longestIn(
+export function longestGapMs(
   gaps: readonly Gap[],
   { from, to }: Window,
-  standstills: readonly Window[] = [],
+  harnessStalls: readonly Window[] = [],
 ): number {
-  const seen = (gap: Window): number =>
-    standstills.reduce(
-      (left, still) => left - Math.max(0, Math.min(gap.to, still.to) - Math.max(gap.from, still.from)),
+  const observedUs = (gap: Window): number =>
+    harnessStalls.reduce(
+      (left, stall) => left - Math.max(0, Math.min(gap.to, stall.to) - Math.max(gap.from, stall.from)),
       gap.to - gap.from,
     );
   const touching = gaps.filter((gap) => gap.from < to && gap.to > from);
-  return touching.reduce((most, gap) => Math.max(most, seen(gap) / MS), 0);
+  return touching.reduce((most, gap) => Math.max(most, observedUs(gap) / US_PER_MS), 0);
 }
 
 /** Cuts a run into slices. */
-export function slicesOf(history: readonly HistoryEvent[], whole: Window, sliceMs: number): Slice[] {
-  const count = Math.max(1, Math.ceil((whole.to - whole.from) / (sliceMs * MS)));
+export function slicesOf(history: readonly HistoryEvent[], runWindow: Window, sliceMs: number): Slice[] {
+  const count = Math.max(1, Math.ceil((runWindow.to - runWindow.from) / (sliceMs * US_PER_MS)));
   const slices = Array.from({ length: count }, () => ({
     reads: 0,
     writes: 0,
@@ -140,14 +141,14 @@ export function slicesOf(history: readonly HistoryEvent[], whole: Window, sliceM
     times: [] as number[],
   }));
   for (const event of history) {
-    if (event.return === null || event.return < whole.from || event.return >= whole.to) continue;
-    if (event.key.startsWith(HASTY)) continue;
-    const slice = slices[Math.floor((event.return - whole.from) / (sliceMs * MS))]!;
+    if (event.return === null || event.return < runWindow.from || event.return >= runWindow.to) continue;
+    if (event.key.startsWith(SHORT_TIMEOUT_PREFIX)) continue;
+    const slice = slices[Math.floor((event.return - runWindow.from) / (sliceMs * US_PER_MS))]!;
     if (!succeeded(event)) slice.failed += 1;
     else {
       if (event.op === 'get') slice.reads += 1;
       else slice.writes += 1;
-      slice.times.push((event.return - event.call) / MS);
+      slice.times.push((event.return - event.call) / US_PER_MS);
     }
   }
   const rate = (number: number): number => (number * 1_000) / sliceMs;
@@ -156,7 +157,7 @@ export function slicesOf(history: readonly HistoryEvent[], whole: Window, sliceM
     readsPerSecond: rate(reads),
     writesPerSecond: rate(writes),
     failedPerSecond: rate(failed),
-    p99Ms: spread(times).p99,
+    p99Ms: computeQuantiles(times).p99,
   }));
 }
 
@@ -164,11 +165,11 @@ export function slicesOf(history: readonly HistoryEvent[], whole: Window, sliceM
  * Returns a history as it has to be judged after these faults. Values with a time to live end by the wall clocks of leaders: where
  * one of them was set, or they are not one machine's, they may have ended as soon as they were written (docs/HISTORIES.md).
  */
-export function underAnyClock(
+export function relaxTtlsIfClocksDiffer(
   history: readonly HistoryEvent[],
   faults: readonly { readonly family: string }[],
-  oneClock: boolean,
+  hasSingleClock: boolean,
 ): readonly HistoryEvent[] {
-  if (oneClock && !faults.some(({ family }) => family === 'clock')) return history;
+  if (hasSingleClock && !faults.some(({ family }) => family === 'clock')) return history;
   return history.map((event) => (event.ttlMs === undefined ? event : { ...event, ttlMs: 1 }));
 }

@@ -6,32 +6,32 @@
 import { writeFile } from 'node:fs/promises';
 import {
   type AccessFlags,
+  type ClusterEndpoint,
+  connectionError,
   EXIT,
-  notReached,
   print,
-  type Reach,
   requireWritable,
   resolveCluster,
 } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { maskedUrl } from '#src/common/secrets.ts';
+import { maskUrl } from '#src/common/secrets.ts';
 import { toJson } from '#src/common/text.ts';
-import { aligned } from '../report/index.ts';
+import { alignColumns } from '../report/index.ts';
 import {
   type ChaosCluster,
+  ExternalCluster,
   type FaultFamily,
   type ProcessCluster,
-  RunningCluster,
   type Target,
 } from './cluster/index.ts';
-import { DRIVERS, type PossibleFault, RUNNING_DRIVERS, ZONE_DRIVERS } from './faults/index.ts';
-import { ownTarget } from './own-target.ts';
+import { DRIVERS, EXTERNAL_DRIVERS, type SupportedFault, ZONE_DRIVERS } from './faults/index.ts';
+import { createManagedTarget } from './own-target.ts';
 import { renderChaos } from './page.ts';
-import { isNamed, SCENARIOS } from './plan.ts';
+import { matchesName, SCENARIOS } from './plan.ts';
 import { type ChaosEvent, type ChaosRun, runChaos } from './run.ts';
-import { runningTarget } from './running-target.ts';
+import { createExternalTarget } from './running-target.ts';
 import { type ChaosSummary, summarize } from './summary.ts';
-import { eventLine, verdictLines } from './text.ts';
+import { formatEvent, formatVerdict } from './text.ts';
 
 /** The flags of the command (command.ts). */
 export interface ChaosFlags extends Omit<AccessFlags, 'url'> {
@@ -74,15 +74,15 @@ function zonesPaceMs(clients: number): number {
 }
 
 /** Returns the command that draws the same rounds, on a machine with the same programs. */
-function commandOf(flags: ChaosFlags, { seed }: ChaosSummary): string {
+function formatRepeatCommand(flags: ChaosFlags, { seed }: ChaosSummary): string {
   const { url, faults, scenario, mixed, together, seconds, rounds } = flags;
   const { nodes, partitions, replicationFactor, clients } = flags;
-  const own = flags.etcd
+  const clusterFlags = flags.etcd
     ? { partitions, 'outage-seconds': flags.outageSeconds, slack: flags.slack }
     : { nodes, partitions, 'replication-factor': replicationFactor };
-  const size = url === undefined ? own : {};
+  const size = url === undefined ? clusterFlags : {};
   const options = {
-    url: url && maskedUrl(url),
+    url: url && maskUrl(url),
     ...(faults === undefined ? { scenario } : { faults }),
     mixed,
     together,
@@ -99,62 +99,66 @@ function commandOf(flags: ChaosFlags, { seed }: ChaosSummary): string {
 }
 
 /** A fault of the list, and why it is not possible; empty: it is. */
-interface Offer<C extends ChaosCluster> {
+interface FaultEntry<C extends ChaosCluster> {
   readonly kind: string;
   readonly family: FaultFamily;
   readonly text: string;
   readonly lack: string;
   /** Of what is possible. */
-  readonly driver: PossibleFault<C> | null;
+  readonly driver: SupportedFault<C> | null;
 }
 
 /** What faults there are, where they may be made, and where they are. */
-interface Stage<C extends ChaosCluster> {
-  readonly offers: readonly Offer<C>[];
-  readonly prepare: (seed: number, drivers: readonly PossibleFault<C>[]) => Promise<Target<C>>;
+interface ChaosEnvironment<C extends ChaosCluster> {
+  readonly entries: readonly FaultEntry<C>[];
+  readonly prepare: (seed: number, drivers: readonly SupportedFault<C>[]) => Promise<Target<C>>;
   /** Faults where none are named. */
-  readonly usual: readonly string[] | null;
-  readonly leave: () => void;
+  readonly defaultFaults: readonly string[] | null;
+  readonly release: () => void;
 }
 
 /** What is in brackets behind a fault that is not possible. */
-function bracketed({ lack }: { readonly lack: string }): string {
+function formatUnsupported({ lack }: { readonly lack: string }): string {
   return lack === '' ? '' : ` [not here: ${lack}]`;
 }
 
-function chosen<C extends ChaosCluster>(
-  offers: readonly Offer<C>[],
+function selectFaults<C extends ChaosCluster>(
+  entries: readonly FaultEntry<C>[],
   names: readonly string[],
-): PossibleFault<C>[] {
+): SupportedFault<C>[] {
   for (const name of names) {
-    if (!offers.some((offer) => isNamed(offer, name)))
+    if (!entries.some((entry) => matchesName(entry, name)))
       throw new RingkeepError('INVALID_ARGUMENT', `there is no fault ${name}; see: ringkeep chaos --list`);
   }
-  const meant = offers.filter((offer) => names.some((name) => isNamed(offer, name)));
-  const possible = meant.flatMap(({ driver }) => (driver === null ? [] : [driver]));
+  const matching = entries.filter((entry) => names.some((name) => matchesName(entry, name)));
+  const possible = matching.flatMap(({ driver }) => (driver === null ? [] : [driver]));
   // One that is named by its own name is not left out in silence.
-  const refused = meant.filter(({ driver, kind }) => driver === null && names.includes(kind));
+  const refused = matching.filter(({ driver, kind }) => driver === null && names.includes(kind));
   if (possible.length > 0 && refused.length === 0) return possible;
-  const reasons = (refused.length > 0 ? refused : meant).map((offer) => `${offer.kind}${bracketed(offer)}`);
-  const what = refused.length > 0 ? 'not possible' : 'no fault is possible';
-  throw new RingkeepError('INVALID_ARGUMENT', `${what}: ${reasons.join(', ')}`);
+  const reasons = (refused.length > 0 ? refused : matching).map(
+    (entry) => `${entry.kind}${formatUnsupported(entry)}`,
+  );
+  const problem = refused.length > 0 ? 'not possible' : 'no fault is possible';
+  throw new RingkeepError('INVALID_ARGUMENT', `${problem}: ${reasons.join(', ')}`);
 }
 
-async function list(offers: readonly Offer<never>[]): Promise<void> {
+async function printFaults(entries: readonly FaultEntry<never>[]): Promise<void> {
   await print(
     [
-      ...aligned(offers.map((offer) => [offer.family, offer.kind, offer.text + bracketed(offer)])),
+      ...alignColumns(
+        entries.map((entry) => [entry.family, entry.kind, entry.text + formatUnsupported(entry)]),
+      ),
       '',
-      ...aligned(SCENARIOS.map(({ name, text }) => ['scenario', name, text])),
+      ...alignColumns(SCENARIOS.map(({ name, text }) => ['scenario', name, text])),
     ].join('\n'),
   );
 }
 
 /** A cluster of the run's own. */
-async function ownStage(flags: ChaosFlags): Promise<Stage<ProcessCluster>> {
+async function managedEnvironment(flags: ChaosFlags): Promise<ChaosEnvironment<ProcessCluster>> {
   const { nodes, partitions, keep, etcd, secure } = flags;
   const size = { nodes, partitions, replicationFactor: Math.min(flags.replicationFactor, nodes) };
-  const offers = [...DRIVERS, ...ZONE_DRIVERS].map((driver) => {
+  const entries = [...DRIVERS, ...ZONE_DRIVERS].map((driver) => {
     const { replicationFactor } = size;
     const lack =
       !etcd && ZONE_DRIVERS.includes(driver)
@@ -162,8 +166,8 @@ async function ownStage(flags: ChaosFlags): Promise<Stage<ProcessCluster>> {
         : (driver.missing({ nodes: Array.from({ length: nodes }), replicationFactor, isZoned: etcd }) ?? '');
     return { ...driver, lack, driver: lack === '' ? driver : null };
   });
-  const prepare: Stage<ProcessCluster>['prepare'] = (seed, drivers) =>
-    ownTarget({
+  const prepare: ChaosEnvironment<ProcessCluster>['prepare'] = (seed, drivers) =>
+    createManagedTarget({
       ...size,
       seed,
       keep,
@@ -171,36 +175,44 @@ async function ownStage(flags: ChaosFlags): Promise<Stage<ProcessCluster>> {
       secure,
       cutsClients: drivers.some(({ cutsClients }) => cutsClients),
     });
-  return { offers, prepare, usual: null, leave: () => {} };
+  return { entries, prepare, defaultFaults: null, release: () => {} };
 }
 
 /** Somebody else's cluster. */
-async function runningStage(reach: Reach): Promise<Stage<RunningCluster>> {
-  const cluster = await RunningCluster.attach(reach).catch((error: unknown) => {
-    throw error instanceof RingkeepError ? notReached(reach, error) : error;
+async function externalEnvironment(reach: ClusterEndpoint): Promise<ChaosEnvironment<ExternalCluster>> {
+  const cluster = await ExternalCluster.attach(reach).catch((error: unknown) => {
+    throw error instanceof RingkeepError ? connectionError(reach, error) : error;
   });
-  const offers = [...DRIVERS, ...ZONE_DRIVERS].map(({ kind, family, text }) => {
-    const driver = RUNNING_DRIVERS.find((each) => each.kind === kind) ?? null;
+  const entries = [...DRIVERS, ...ZONE_DRIVERS].map(({ kind, family, text }) => {
+    const driver = EXTERNAL_DRIVERS.find((each) => each.kind === kind) ?? null;
     if (driver === null) return { kind, family, text, lack: 'needs a cluster of its own', driver };
     const lack = driver.missing(cluster) ?? '';
     return { kind, family, text: driver.text, lack, driver: lack === '' ? driver : null };
   });
   // What hits processes of others is done only if it was asked for.
-  const usual = ['clients'];
-  return { offers, prepare: () => runningTarget(cluster), usual, leave: () => cluster.release() };
+  const defaultFaults = ['clients'];
+  return {
+    entries,
+    prepare: () => createExternalTarget(cluster),
+    defaultFaults,
+    release: () => cluster.release(),
+  };
 }
 
-async function inject<C extends ChaosCluster>(stage: Stage<C>, flags: ChaosFlags): Promise<ChaosRun> {
+async function runFaults<C extends ChaosCluster>(
+  environment: ChaosEnvironment<C>,
+  flags: ChaosFlags,
+): Promise<ChaosRun> {
   const scenario = SCENARIOS.find(({ name }) => name === flags.scenario)!;
-  const usual = flags.scenarioNamed ? null : stage.usual;
-  const named = flags.faults?.split(',').map((name) => name.trim()) ?? usual;
+  const defaultFaults = flags.scenarioNamed ? null : environment.defaultFaults;
+  const named = flags.faults?.split(',').map((name) => name.trim()) ?? defaultFaults;
   // Faults that are named are on alone, unless it is said how often they are not.
   const mixed = named === null ? scenario.mixed : 0;
-  const drivers = chosen(stage.offers, named ?? scenario.faults);
+  const drivers = selectFaults(environment.entries, named ?? scenario.faults);
   const seed = flags.seed ?? Math.floor(Math.random() * 2 ** 32);
   const stop = new AbortController();
-  const interrupted = (): void => stop.abort();
-  process.once('SIGINT', interrupted).once('SIGTERM', interrupted);
+  const onInterrupt = (): void => stop.abort();
+  process.once('SIGINT', onInterrupt).once('SIGTERM', onInterrupt);
   try {
     const options = {
       seed,
@@ -218,29 +230,32 @@ async function inject<C extends ChaosCluster>(stage: Stage<C>, flags: ChaosFlags
       },
       signal: stop.signal,
       on: (event: ChaosEvent) =>
-        void process.stderr.write(flags.json ? `${toJson(event)}\n` : `${eventLine(event)}\n`),
+        void process.stderr.write(flags.json ? `${toJson(event)}\n` : `${formatEvent(event)}\n`),
     };
-    return await runChaos(options, await stage.prepare(seed, drivers));
+    return await runChaos(options, await environment.prepare(seed, drivers));
   } finally {
-    process.off('SIGINT', interrupted).off('SIGTERM', interrupted);
+    process.off('SIGINT', onInterrupt).off('SIGTERM', onInterrupt);
   }
 }
 
-async function onStage<C extends ChaosCluster>(stage: Stage<C>, flags: ChaosFlags): Promise<number> {
+async function runCommand<C extends ChaosCluster>(
+  environment: ChaosEnvironment<C>,
+  flags: ChaosFlags,
+): Promise<number> {
   if (flags.list) {
-    await list(stage.offers);
+    await printFaults(environment.entries);
     return EXIT.OK;
   }
-  const run = await inject(stage, flags);
+  const run = await runFaults(environment, flags);
   const summary = summarize(run);
   if (flags.history !== undefined)
     await writeFile(
       flags.history,
-      [...run.history, ...run.bench.told].map((event) => `${toJson(event)}\n`).join(''),
+      [...run.history, ...run.harness.watchEvents].map((event) => `${toJson(event)}\n`).join(''),
     );
   if (flags.html !== undefined) await writeFile(flags.html, renderChaos(summary, run.check));
-  const repeat = commandOf(flags, summary);
-  await print(flags.json ? toJson({ ...summary, repeat }) : verdictLines(summary, repeat).join('\n'));
+  const repeat = formatRepeatCommand(flags, summary);
+  await print(flags.json ? toJson({ ...summary, repeat }) : formatVerdict(summary, repeat).join('\n'));
   return { held: EXIT.OK, broken: EXIT.FAILED, 'not exercised': EXIT.UNDECIDED }[summary.verdict];
 }
 
@@ -248,11 +263,11 @@ async function onStage<C extends ChaosCluster>(stage: Stage<C>, flags: ChaosFlag
 export async function chaos(flags: ChaosFlags): Promise<number> {
   requireWritable(flags.html);
   requireWritable(flags.history);
-  if (flags.url === undefined) return onStage(await ownStage(flags), flags);
-  const stage = await runningStage(resolveCluster({ ...flags, url: flags.url }));
+  if (flags.url === undefined) return runCommand(await managedEnvironment(flags), flags);
+  const environment = await externalEnvironment(resolveCluster({ ...flags, url: flags.url }));
   try {
-    return await onStage(stage, flags);
+    return await runCommand(environment, flags);
   } finally {
-    stage.leave();
+    environment.release();
   }
 }

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { Topology } from '#src/common/topology.ts';
 import { eventually } from './cluster/process.ts';
-import type { ChaosCluster, Journal } from './cluster/target.ts';
+import type { ChaosCluster, ProcessLog } from './cluster/target.ts';
 import { Monitor } from './monitor.ts';
 import { nowUs } from './workload/workbench.ts';
 
@@ -20,14 +20,14 @@ class Scripted implements ChaosCluster {
   readonly nodes = [];
   readonly processes = [{ name: 'router', address: '127.0.0.1:1', pid: process.pid }];
   readonly nodeAddresses = [];
-  readonly oneMachine: boolean;
-  readonly journals: readonly Journal[] | null;
+  readonly isSingleMachine: boolean;
+  readonly logs: readonly ProcessLog[] | null;
   answers = true;
   asked = 0;
 
-  constructor(oneMachine: boolean, journals: readonly Journal[] | null) {
-    this.oneMachine = oneMachine;
-    this.journals = journals;
+  constructor(oneMachine: boolean, journals: readonly ProcessLog[] | null) {
+    this.isSingleMachine = oneMachine;
+    this.logs = journals;
   }
 
   async topology(): Promise<Topology> {
@@ -53,7 +53,7 @@ it('tells when the router did not answer, from the first vain question to the la
   cluster.answers = true;
   const back = nowUs();
   await cluster.askedAgain(2);
-  const { routerless } = await monitor.stop();
+  const { routerOutages: routerless } = await monitor.stop();
   expect(routerless).toHaveLength(1);
   const { from, to } = routerless[0]!;
   expect(from).toBeGreaterThanOrEqual(gone);
@@ -70,7 +70,7 @@ it('claims nothing of logs that nobody can read, and of memory that cannot be se
 
 it('counts what processes have logged, and sees the memory of those of this machine', async () => {
   const lines: Record<string, unknown>[] = [{ event: 'leader_writes_lost', lost: 2 }];
-  const journal: Journal = {
+  const journal: ProcessLog = {
     logLines: async () => lines,
     logged: async (event) => lines.filter((line) => line.event === event),
   };

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import type { ChaosCluster } from './cluster/index.ts';
 import type { Window } from './figures.ts';
-import { Standstills } from './standstills.ts';
+import { StallDetector } from './standstills.ts';
 import { nowUs } from './workload/index.ts';
 
 /** A partition has another leader. */
@@ -18,23 +18,23 @@ export interface LeaderChange {
 }
 
 /** What was seen. */
-export interface MonitorFacts {
+export interface MonitorReport {
   /** The most resident memory of any process, bytes; null: not all of them can be seen. */
   readonly residentMax: number | null;
   readonly leaderChanges: readonly LeaderChange[];
   /** While the router did not answer: from the first time that it was asked in vain to the last. */
-  readonly routerless: readonly Window[];
+  readonly routerOutages: readonly Window[];
   /** Writes at `leader` that replicas have found lost in their own logs; null: nobody can read what they log. */
   readonly earlyCounted: number | null;
   /** When this program itself stood still. */
-  readonly standstills: readonly Window[];
+  readonly harnessStalls: readonly Window[];
 }
 
-const LOOK_MS = 250;
-const LOST = 'leader_writes_lost';
-const UNPLANNED = 'planned_change_became_unplanned';
+const POLL_MS = 250;
+const WRITES_LOST_EVENT = 'leader_writes_lost';
+const UNPLANNED_EVENT = 'planned_change_became_unplanned';
 
-function residentOf(pid: number): number {
+function readResidentBytes(pid: number): number {
   try {
     return Number(/^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1] ?? 0) * 1_024;
   } catch {
@@ -47,36 +47,36 @@ export class Monitor {
   readonly #cluster: ChaosCluster;
   readonly #epochs = new Map<number, number>();
   readonly #changes: LeaderChange[] = [];
-  readonly #absences: Window[] = [];
+  readonly #routerOutages: Window[] = [];
   #answered = true;
   #residentMax = 0;
   #unplanned = 0;
   #timer: NodeJS.Timeout | null = null;
-  #looking: Promise<void> = Promise.resolve();
-  #standstills: Standstills | null = null;
+  #polling: Promise<void> = Promise.resolve();
+  #stallDetector: StallDetector | null = null;
 
   constructor(cluster: ChaosCluster) {
     this.#cluster = cluster;
   }
 
   async start(): Promise<void> {
-    this.#standstills = new Standstills();
-    await this.#look();
+    this.#stallDetector = new StallDetector();
+    await this.#poll();
     this.#changes.length = 0;
     this.#unplanned = await this.#countUnplanned();
     this.#timer = setInterval(() => {
-      this.#looking = this.#looking.then(() => this.#look());
-    }, LOOK_MS);
+      this.#polling = this.#polling.then(() => this.#poll());
+    }, POLL_MS);
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     for (const { pid } of this.#cluster.processes)
-      if (pid > 0) this.#residentMax = Math.max(this.#residentMax, residentOf(pid));
-    const asked = nowUs();
+      if (pid > 0) this.#residentMax = Math.max(this.#residentMax, readResidentBytes(pid));
+    const requestedAt = nowUs();
     const topology = await this.#cluster.topology().catch(() => null);
     if (topology === null) {
-      const from = this.#answered ? asked : this.#absences.pop()!.from;
-      this.#absences.push({ from, to: asked });
+      const from = this.#answered ? requestedAt : this.#routerOutages.pop()!.from;
+      this.#routerOutages.push({ from, to: requestedAt });
     }
     this.#answered = topology !== null;
     const at = nowUs();
@@ -88,40 +88,40 @@ export class Monitor {
   }
 
   async #countUnplanned(): Promise<number> {
-    const lines = (this.#cluster.journals ?? []).map((journal) => journal.logged(UNPLANNED));
+    const lines = (this.#cluster.logs ?? []).map((log) => log.logged(UNPLANNED_EVENT));
     return (await Promise.all(lines)).flat().length;
   }
 
   /** Whether a planned change has become another since this was asked last; null: nobody can read what processes log. */
   async unplannedSinceLast(): Promise<boolean | null> {
-    if (this.#cluster.journals === null) return null;
+    if (this.#cluster.logs === null) return null;
     const before = this.#unplanned;
     this.#unplanned = await this.#countUnplanned();
     return this.#unplanned > before;
   }
 
   /** Looks no more. */
-  cease(): void {
+  stopTimers(): void {
     if (this.#timer !== null) clearInterval(this.#timer);
-    this.#standstills?.stop();
+    this.#stallDetector?.stop();
   }
 
-  async stop(): Promise<MonitorFacts> {
-    this.cease();
-    await this.#looking;
-    const { journals, oneMachine } = this.#cluster;
+  async stop(): Promise<MonitorReport> {
+    this.stopTimers();
+    await this.#polling;
+    const { logs, isSingleMachine: oneMachine } = this.#cluster;
     let earlyCounted = 0;
-    for (const journal of journals ?? []) {
-      for (const line of await journal.logLines()) {
-        if (line.event === LOST) earlyCounted += Number(line.lost ?? 0);
+    for (const log of logs ?? []) {
+      for (const line of await log.logLines()) {
+        if (line.event === WRITES_LOST_EVENT) earlyCounted += Number(line.lost ?? 0);
       }
     }
     return {
       residentMax: oneMachine ? this.#residentMax : null,
       leaderChanges: this.#changes,
-      routerless: this.#absences,
-      earlyCounted: journals === null ? null : earlyCounted,
-      standstills: this.#standstills?.windows ?? [],
+      routerOutages: this.#routerOutages,
+      earlyCounted: logs === null ? null : earlyCounted,
+      harnessStalls: this.#stallDetector?.windows ?? [],
     };
   }
 }

@@ -3,24 +3,24 @@
  */
 import type { Grant } from '#src/common/access/index.ts';
 import {
+  CertificateRenewer,
   type ClusterSize,
   type Comparison,
-  OwnRecovery,
+  ManagedRecovery,
   type ProcessCluster,
   prepareProcesses,
-  prepareZones,
-  type RenewalFacts,
-  Renewals,
+  prepareZonedCluster,
+  type RenewalStats,
   type Target,
 } from './cluster/index.ts';
-import { equalReplicas } from './compare-replicas.ts';
+import { compareReplicas } from './compare-replicas.ts';
 import { STALL_HOOK } from './faults/index.ts';
-import { HOT, SPREAD } from './workload/index.ts';
+import { HOT_PREFIX, SALTED_COUNTER_PREFIX } from './workload/index.ts';
 
 /** Nodes that may join. */
 const SPARES = 2;
 /** All replicas have to be equal within this after the load has ended, ms. */
-const EQUAL_MS = 60_000;
+const CONVERGE_TIMEOUT_MS = 60_000;
 
 const MIB = 1024 * 1024;
 /**
@@ -35,11 +35,13 @@ const NODE_FLAGS = [
 /** All that the workloads need: the keys of one keyspace, and to salt some of them. */
 const GRANTS: readonly Grant[] = [
   { rights: ['read', 'write', 'watch'], keyspace: '', prefix: '' },
-  ...[HOT, SPREAD].map((name): Grant => ({ rights: ['administer'], keyspace: '', prefix: `${name}-` })),
+  ...[HOT_PREFIX, SALTED_COUNTER_PREFIX].map(
+    (name): Grant => ({ rights: ['administer'], keyspace: '', prefix: `${name}-` }),
+  ),
 ];
 
 /** What of a run's own cluster may be chosen. */
-export interface OwnOptions extends ClusterSize {
+export interface ManagedTargetOptions extends ClusterSize {
   readonly seed: number;
   /** Keeps the data and the logs. */
   readonly keep: boolean;
@@ -51,35 +53,35 @@ export interface OwnOptions extends ClusterSize {
   readonly secure?: boolean;
 }
 
-class OwnTarget implements Target<ProcessCluster> {
+class ManagedTarget implements Target<ProcessCluster> {
   readonly cluster: ProcessCluster;
-  readonly recovery: OwnRecovery;
+  readonly recovery: ManagedRecovery;
   readonly size: ClusterSize;
   readonly keyspace = '';
   readonly directory: string;
   readonly #keep: boolean;
-  #renewals: Renewals | null = null;
+  #renewer: CertificateRenewer | null = null;
 
-  constructor(cluster: ProcessCluster, { nodes, partitions, replicationFactor, keep }: OwnOptions) {
+  constructor(cluster: ProcessCluster, { nodes, partitions, replicationFactor, keep }: ManagedTargetOptions) {
     this.cluster = cluster;
-    this.recovery = new OwnRecovery(cluster);
+    this.recovery = new ManagedRecovery(cluster);
     this.size = { nodes, partitions, replicationFactor };
     this.directory = cluster.directory;
     this.#keep = keep;
   }
 
-  async begin(): Promise<void> {
+  async start(): Promise<void> {
     const { cluster } = this;
     await cluster.start();
     await cluster.whenHealthy();
-    if (cluster.authority === null) return;
-    await cluster.authority.enrol(cluster.router.address, GRANTS);
+    if (cluster.ca === null) return;
+    await cluster.ca.createWorkloadUser(cluster.router.address, GRANTS);
     const members = () => [...cluster.processes.filter(({ ready }) => ready), ...cluster.etcd];
-    this.#renewals = new Renewals(cluster.authority, members);
+    this.#renewer = new CertificateRenewer(cluster.ca, members);
   }
 
-  async endRenewals(): Promise<RenewalFacts | null> {
-    return this.#renewals?.stop() ?? null;
+  async stopRenewals(): Promise<RenewalStats | null> {
+    return this.#renewer?.stop() ?? null;
   }
 
   heal(): void {
@@ -87,12 +89,15 @@ class OwnTarget implements Target<ProcessCluster> {
   }
 
   async compare(keys: Iterable<string>): Promise<Comparison> {
-    return { problems: await equalReplicas(this.cluster, this.size.partitions, EQUAL_MS, keys), open: 0 };
+    return {
+      problems: await compareReplicas(this.cluster, this.size.partitions, CONVERGE_TIMEOUT_MS, keys),
+      uncompared: 0,
+    };
   }
 
-  async end(broken: boolean): Promise<string> {
+  async tearDown(broken: boolean): Promise<string> {
     // They write into the directory that is about to go.
-    await this.endRenewals().catch(() => {});
+    await this.stopRenewals().catch(() => {});
     await this.cluster.stop({ keep: this.#keep || broken });
     if (this.#keep || !broken) return '';
     for (const process of [...this.cluster.processes, ...this.cluster.etcd]) await process.wipe();
@@ -101,10 +106,10 @@ class OwnTarget implements Target<ProcessCluster> {
 }
 
 /** Prepares a cluster of the run's own, with a proxy in the place of every link. `end` of what it resolves with stops it. */
-export async function ownTarget(options: OwnOptions): Promise<Target<ProcessCluster>> {
+export async function createManagedTarget(options: ManagedTargetOptions): Promise<Target<ProcessCluster>> {
   const { nodes, partitions, replicationFactor, seed } = options;
   const { keep, cutsClients = false, secure = false } = options;
-  const shape = {
+  const clusterOptions = {
     nodes,
     spares: SPARES,
     partitions,
@@ -116,9 +121,9 @@ export async function ownTarget(options: OwnOptions): Promise<Target<ProcessClus
     nodeFlags: NODE_FLAGS,
   };
   const cluster = await (options.etcd === true
-    ? prepareZones({ ...shape, cutsClients })
-    : prepareProcesses(shape));
+    ? prepareZonedCluster({ ...clusterOptions, cutsClients })
+    : prepareProcesses(clusterOptions));
   for (const process of [...cluster.processes, ...cluster.spares])
-    process.surround(({ file, args, env }) => ({ file, args: ['--import', STALL_HOOK, ...args], env }));
-  return new OwnTarget(cluster, options);
+    process.wrapLaunch(({ file, args, env }) => ({ file, args: ['--import', STALL_HOOK, ...args], env }));
+  return new ManagedTarget(cluster, options);
 }

@@ -4,8 +4,8 @@
  */
 import { type CheckReport, renderIllegal, renderOperations } from '../check/index.ts';
 import { type Band, drawChart, escapeHtml, type Mark, renderPage } from '../report/index.ts';
-import { AS_RULING, boundCells } from './bounds.ts';
-import type { PhaseFigures } from './figures.ts';
+import { formatBoundCells, VERDICT_OF_RESULT } from './bounds.ts';
+import type { PhaseStats } from './figures.ts';
 import type { ChaosSummary, Quantiles } from './summary.ts';
 
 const COLOURS: Readonly<Record<string, number>> = {
@@ -21,36 +21,37 @@ const CLASSES = { held: 'ok', broken: 'illegal', 'not exercised': 'faint' } as c
 /** More marks than that hide the lines. */
 const MARKS_MAX = 60;
 /** Changes of leaders that are one mark, µs. */
-const MOMENT_US = 1_000_000;
-const BREACHES_MAX = 20;
+const MARK_BUCKET_US = 1_000_000;
+const VIOLATIONS_MAX = 20;
 
-function ms(value: number): string {
+function formatMs(value: number): string {
   if (!Number.isFinite(value)) return '–';
   return value >= 10_000 ? `${(value / 1_000).toFixed(1)} s` : `${Math.round(value).toLocaleString('en')} ms`;
 }
 
-function part(value: number): string {
+function formatPercent(value: number): string {
   return Number.isFinite(value) ? `${(value * 100).toFixed(2)} %` : '–';
 }
 
-function spread({ p50, p99, max, count }: Quantiles): string {
-  return count === 0 ? '–' : `${ms(p50)} · ${ms(p99)} · ${ms(max)}`;
+function formatQuantiles({ p50, p99, max, count }: Quantiles): string {
+  return count === 0 ? '–' : `${formatMs(p50)} · ${formatMs(p99)} · ${formatMs(max)}`;
 }
 
-function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
+function renderTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const cells = (row: readonly string[], tag: string): string =>
     `<tr>${row.map((cell) => `<${tag}>${cell}</${tag}>`).join('')}</tr>`;
   return `<table><thead>${cells(head, 'th')}</thead><tbody>\n${rows.map((row) => cells(row, 'td')).join('\n')}\n</tbody></table>`;
 }
 
-function rulings({ rulings: all }: ChaosSummary): string {
-  return table(
+function renderVerdicts({ rulings: all }: ChaosSummary): string {
+  return renderTable(
     ['guarantee', '', 'result', ''],
     all.map(({ guarantee, title, result, reason, breaches }) => {
-      const more = breaches.slice(1, BREACHES_MAX).map(({ key, text }) => {
+      const more = breaches.slice(1, VIOLATIONS_MAX).map(({ key, text }) => {
         return `<br><span class="mono">${escapeHtml(key === null ? text : `${key}: ${text}`)}</span>`;
       });
-      const rest = breaches.length > BREACHES_MAX ? `<br>… and ${breaches.length - BREACHES_MAX} more` : '';
+      const rest =
+        breaches.length > VIOLATIONS_MAX ? `<br>… and ${breaches.length - VIOLATIONS_MAX} more` : '';
       return [
         escapeHtml(guarantee),
         escapeHtml(title),
@@ -61,11 +62,11 @@ function rulings({ rulings: all }: ChaosSummary): string {
   );
 }
 
-function bounds({ bounds: all = [] }: ChaosSummary): string[] {
+function renderBounds({ bounds: all = [] }: ChaosSummary): string[] {
   if (all.length === 0) return [];
   const rows = all.map((bound) => {
-    const [what, measured, required, result, remarks] = boundCells(bound);
-    const judged = `<span class="${CLASSES[AS_RULING[bound.result]]}">${result}</span>`;
+    const [what, measured, required, result, remarks] = formatBoundCells(bound);
+    const judged = `<span class="${CLASSES[VERDICT_OF_RESULT[bound.result]]}">${result}</span>`;
     return [
       `${bound.round}`,
       ...[bound.kind, what, measured, required].map(escapeHtml),
@@ -73,7 +74,10 @@ function bounds({ bounds: all = [] }: ChaosSummary): string[] {
       escapeHtml(remarks),
     ];
   });
-  return ['<h2>Bounds</h2>', table(['round', 'fault', 'bound', 'measured', 'required', 'result', ''], rows)];
+  return [
+    '<h2>Bounds</h2>',
+    renderTable(['round', 'fault', 'bound', 'measured', 'required', 'result', ''], rows),
+  ];
 }
 
 function bandsOf({ faults, from }: ChaosSummary): Band[] {
@@ -89,9 +93,9 @@ function bandsOf({ faults, from }: ChaosSummary): Band[] {
 function leaderMarks({ leaderChanges, from }: ChaosSummary): Mark[] {
   const marks = new Map<number, { x: number; labels: string[] }>();
   for (const { at, partition, node } of leaderChanges) {
-    const moment = Math.floor((at - from) / MOMENT_US);
-    const mark = marks.get(moment) ?? { x: (at - from) / 1e6, labels: [] };
-    marks.set(moment, mark);
+    const bucket = Math.floor((at - from) / MARK_BUCKET_US);
+    const mark = marks.get(bucket) ?? { x: (at - from) / 1e6, labels: [] };
+    marks.set(bucket, mark);
     mark.labels.push(`p${partition} ${node}`);
   }
   if (marks.size > MARKS_MAX) return [];
@@ -112,7 +116,7 @@ function leaderRates({ leaderChanges, from, slices }: ChaosSummary): [number, nu
   return slices.map(({ at }, index) => [at, counts[index]! / seconds]);
 }
 
-function charts(summary: ChaosSummary): string {
+function renderCharts(summary: ChaosSummary): string {
   const { slices } = summary;
   const bands = bandsOf(summary);
   const x = { label: 'seconds', kind: 'linear' as const };
@@ -139,18 +143,18 @@ function charts(summary: ChaosSummary): string {
   return `<div class="scroll">${throughput}</div>\n<p></p>\n<div class="scroll">${latency}</div>`;
 }
 
-function phase({ availability, p50Ms, p99Ms, operations }: PhaseFigures): string[] {
-  return [operations.toLocaleString('en'), part(availability), ms(p50Ms), ms(p99Ms)];
+function formatPhaseCells({ availability, p50Ms, p99Ms, operations }: PhaseStats): string[] {
+  return [operations.toLocaleString('en'), formatPercent(availability), formatMs(p50Ms), formatMs(p99Ms)];
 }
 
-function kinds({ kinds: all, calm }: ChaosSummary): string {
-  const rows = all.map(({ kind, times, confirmed, phase: figures, writeGapMs, readGapMs, wholeMs }) => [
+function renderKinds({ kinds: all, calm }: ChaosSummary): string {
+  const rows = all.map(({ kind, times, confirmed, phase: stats, writeGapMs, readGapMs, wholeMs }) => [
     escapeHtml(kind),
     `${times}${confirmed < times ? `, ${confirmed} confirmed` : ''}`,
-    ...phase(figures),
-    spread(writeGapMs),
-    spread(readGapMs),
-    spread(wholeMs),
+    ...formatPhaseCells(stats),
+    formatQuantiles(writeGapMs),
+    formatQuantiles(readGapMs),
+    formatQuantiles(wholeMs),
   ]);
   const head = [
     'fault',
@@ -163,19 +167,19 @@ function kinds({ kinds: all, calm }: ChaosSummary): string {
     'no quorum reads',
     'whole after',
   ];
-  return table(head, [...rows, ['none', '', ...phase(calm), '', '', '']]);
+  return renderTable(head, [...rows, ['none', '', ...formatPhaseCells(calm), '', '', '']]);
 }
 
-function faults(summary: ChaosSummary): string {
+function renderFaults(summary: ChaosSummary): string {
   const rows = summary.faults.map(
     ({ round, kind, target, window, proof, problem, writeGapMs, readGapMs, wholeMs }) => [
       `${round}`,
       escapeHtml(kind),
       escapeHtml(target),
-      `${((window.from - summary.from) / 1e6).toFixed(1)} s, ${ms((window.to - window.from) / 1e3)}`,
-      ms(writeGapMs),
-      ms(readGapMs),
-      ms(wholeMs),
+      `${((window.from - summary.from) / 1e6).toFixed(1)} s, ${formatMs((window.to - window.from) / 1e3)}`,
+      formatMs(writeGapMs),
+      formatMs(readGapMs),
+      formatMs(wholeMs),
       proof !== '' ? escapeHtml(proof) : `<span class="unknown">not confirmed: ${escapeHtml(problem)}</span>`,
     ],
   );
@@ -189,7 +193,7 @@ function faults(summary: ChaosSummary): string {
     'whole after',
     'took effect',
   ];
-  return table(head, rows);
+  return renderTable(head, rows);
 }
 
 /** Returns the report as an HTML page. */
@@ -201,20 +205,20 @@ export function renderChaos(summary: ChaosSummary, check: Pick<CheckReport, 'key
     `<p class="faint">seed ${seed}, ${seconds.toFixed(0)} s, ${nodes} nodes, ${partitions} partitions of ${replicationFactor} voters;
     ${totals.operations.toLocaleString('en')} operations on ${totals.histories} keys, ${totals.failed} not applied,
     ${totals.unknown} unknown; ${totals.faults} faults in ${totals.rounds} rounds; ${totals.leaderChanges} changes of leaders.</p>`,
-    rulings(summary),
-    ...bounds(summary),
+    renderVerdicts(summary),
+    ...renderBounds(summary),
     '<h2>Course</h2>',
     '<p class="faint">Shaded: faults, by what they are done to; their names are in the tooltips. Dashed: partitions have other leaders; where that happened too often to be marked, the upper chart says how often.</p>',
-    charts(summary),
+    renderCharts(summary),
     '<h2>Kinds of faults</h2>',
     '<p class="faint">Times without an answer are the longest of any partition, p50 · p99 · most over the faults that were on alone; “whole after” counts from the end of a fault until every replica had caught up.</p>',
-    kinds(summary),
+    renderKinds(summary),
     ...(illegal === '' ? [] : ['<h2>Illegal histories</h2>', illegal]),
     ...(summary.failing.length === 0
       ? []
       : ['<h2>Operations on keys of breaches</h2>', ...summary.failing.map(renderOperations)]),
     '<h2>Faults</h2>',
-    faults(summary),
+    renderFaults(summary),
   ];
   return renderPage(`Chaos: ${verdict}`, body.join('\n'));
 }

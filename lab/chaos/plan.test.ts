@@ -1,7 +1,7 @@
 /** Which faults come, how often, and which never together. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { isNamed, type PlannedKind, planRounds, type Round, SCENARIOS } from './plan.ts';
+import { matchesName, type PlannedKind, planRounds, type Round, SCENARIOS } from './plan.ts';
 
 const KINDS: readonly PlannedKind[] = [
   { kind: 'split-one', group: 'split' },
@@ -80,9 +80,10 @@ describe('a plan', () => {
 describe('a name', () => {
   it('means a kind, a family, a beginning, or everything', () => {
     const fault = { kind: 'split-one', family: 'links' };
-    for (const name of ['split-one', 'links', 'split-*', '*']) expect(isNamed(fault, name), name).toBe(true);
+    for (const name of ['split-one', 'links', 'split-*', '*'])
+      expect(matchesName(fault, name), name).toBe(true);
     for (const name of ['split', 'split-ring', 'kill*', 'link'])
-      expect(isNamed(fault, name), name).toBe(false);
+      expect(matchesName(fault, name), name).toBe(false);
   });
 
   it('of a scenario is its own', () => {

@@ -16,7 +16,7 @@ export interface PlannedKind {
 /** Faults that are on at the same time. */
 export interface Round {
   /** Without faults, before them, ms. */
-  readonly calmMs: number;
+  readonly idleMs: number;
   /** The first of them is on for so long, ms; the others begin and end within. */
   readonly holdMs: number;
   readonly kinds: readonly string[];
@@ -84,19 +84,19 @@ export const SCENARIOS: readonly Scenario[] = [
 ];
 
 /** How long things take, ms: the least, and how much more. */
-export interface Paces {
-  readonly calmMs: readonly [least: number, more: number];
+export interface RoundTiming {
+  readonly idleMs: readonly [least: number, more: number];
   readonly holdMs: readonly [least: number, more: number];
 }
 
 /** Long enough for a failover within a fault, and for its end before the next. */
-export const PACES: Paces = { calmMs: [1_500, 1_500], holdMs: [2_500, 3_500] };
+export const DEFAULT_TIMING: RoundTiming = { idleMs: [1_500, 1_500], holdMs: [2_500, 3_500] };
 
 /** Faults at once, where several are. */
-export const TOGETHER_MAX = 3;
+export const CONCURRENT_FAULTS_MAX = 3;
 
 /** Whether a kind is meant by one of the names: itself, its family, `*`, or a beginning with `*`. */
-export function isNamed(kind: { readonly kind: string; readonly family: string }, name: string): boolean {
+export function matchesName(kind: { readonly kind: string; readonly family: string }, name: string): boolean {
   if (name === '*' || name === kind.kind || name === kind.family) return true;
   return name.endsWith('*') && kind.kind.startsWith(name.slice(0, -1));
 }
@@ -118,7 +118,7 @@ class Deck {
   }
 }
 
-function between(random: Random, [least, more]: readonly [number, number]): number {
+function randomBetween(random: Random, [least, more]: readonly [number, number]): number {
   return Math.round(least + random.next() * more);
 }
 
@@ -134,14 +134,14 @@ export function* planRounds(
   kinds: readonly PlannedKind[],
   mixed: number,
   {
-    paces = PACES,
-    together: most = TOGETHER_MAX,
-  }: { readonly paces?: Paces; readonly together?: number } = {},
+    paces = DEFAULT_TIMING,
+    together: concurrentMax = CONCURRENT_FAULTS_MAX,
+  }: { readonly paces?: RoundTiming; readonly together?: number } = {},
 ): Generator<Round> {
   const random = createRandom(seed);
   const deck = new Deck(kinds, random);
   for (;;) {
-    const together = random.next() < mixed ? 2 + random.integer(most - 1) : 1;
+    const together = random.next() < mixed ? 2 + random.integer(concurrentMax - 1) : 1;
     const first = deck.draw();
     const chosen = [first];
     const others = kinds.filter(({ kind }) => kind !== first.kind);
@@ -150,8 +150,8 @@ export function* planRounds(
       if (!chosen.some((other) => excludes(other, next))) chosen.push(next);
     }
     yield {
-      calmMs: between(random, paces.calmMs),
-      holdMs: between(random, paces.holdMs),
+      idleMs: randomBetween(random, paces.idleMs),
+      holdMs: randomBetween(random, paces.holdMs),
       kinds: chosen.map(({ kind }) => kind),
       seed: random.integer(2 ** 32),
     };

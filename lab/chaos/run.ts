@@ -9,41 +9,47 @@ import { RingkeepError } from '#src/common/errors.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { createRandom } from '#src/common/random.ts';
 import { type CheckReport, checkHistory } from '../check/index.ts';
-import type { Demanding } from './bounds.ts';
-import type { ChaosCluster, ClusterSize, RenewalFacts, Target } from './cluster/index.ts';
+import type { FaultRequirements } from './bounds.ts';
+import type { ChaosCluster, ClusterSize, RenewalStats, Target } from './cluster/index.ts';
 import {
-  type AbuseFacts,
+  type AbuseStats,
   type ActiveFault,
   type FaultContext,
   type FaultDriver,
   LONG_KEY,
-  type PossibleFault,
+  type SupportedFault,
   type Tuning,
-  UNMET,
+  UNDETECTED,
 } from './faults/index.ts';
-import { gapsOf, HASTY, longestIn, underAnyClock, type Window } from './figures.ts';
-import { Monitor, type MonitorFacts } from './monitor.ts';
-import { type Paces, planRounds, type Round } from './plan.ts';
 import {
+  findGaps,
+  longestGapMs,
+  relaxTtlsIfClocksDiffer,
+  SHORT_TIMEOUT_PREFIX,
+  type Window,
+} from './figures.ts';
+import { Monitor, type MonitorReport } from './monitor.ts';
+import { planRounds, type Round, type RoundTiming } from './plan.ts';
+import {
+  AvailabilityProbes,
   Bank,
   Counters,
-  CROWD,
-  Crowd,
   Duplicates,
-  EarlyWrites,
   HotKeys,
   Inserts,
+  LeaderAckWrites,
   MinorityProbes,
   nowUs,
-  Observers,
-  PROBE_READS,
-  PROBE_WRITES,
-  Probes,
+  PER_CLIENT_PREFIX,
+  PerClientKeys,
+  READ_PROBE_PREFIX,
   Registers,
   SaltedCounters,
   Watchers,
-  Workbench,
+  WeakReads,
   type Workload,
+  WorkloadHarness,
+  WRITE_PROBE_PREFIX,
 } from './workload/index.ts';
 
 /** What a run is made of. */
@@ -53,14 +59,14 @@ export interface ChaosOptions<C extends ChaosCluster> {
   readonly seconds: number;
   /** At most so many rounds; default: as many as there is time for. */
   readonly rounds?: number;
-  readonly drivers: readonly PossibleFault<C>[];
+  readonly drivers: readonly SupportedFault<C>[];
   /** Part of the rounds with several faults at once. */
   readonly mixed: number;
   /** Faults at once at most, two at least; default: TOGETHER_MAX. */
   readonly together?: number;
   readonly clients: number;
   readonly paceMs: number;
-  readonly paces?: Paces;
+  readonly paces?: RoundTiming;
   /** The cluster is in zones: every client is kept at work, and bounds are judged. */
   readonly zones?: boolean;
   readonly tuning?: Tuning;
@@ -119,9 +125,9 @@ export interface ChaosRun {
   readonly faults: readonly FaultRecord[];
   readonly history: readonly HistoryEvent[];
   readonly check: CheckReport;
-  readonly bench: Workbench;
-  readonly monitor: MonitorFacts;
-  readonly early: EarlyWrites;
+  readonly harness: WorkloadHarness;
+  readonly monitor: MonitorReport;
+  readonly leaderAckWrites: LeaderAckWrites;
   readonly minorityProbes: number;
   /** Rounds of planned changes alone in which nothing was lost. */
   readonly plannedRounds: number;
@@ -133,70 +139,73 @@ export interface ChaosRun {
   /** Faults that could not be injected, by kind. */
   readonly skipped: Readonly<Record<string, number>>;
   /** Faults that have demanded something, and kinds of those that have bounds and could not be injected or confirmed. */
-  readonly demanding: readonly Demanding[];
-  readonly unbounded: readonly string[];
+  readonly faultRequirements: readonly FaultRequirements[];
+  readonly unconfirmedKinds: readonly string[];
   /** Null: it has renewed no certificates. */
-  readonly certificates: RenewalFacts | null;
+  readonly certificates: RenewalStats | null;
   /** Whether one lane alone writes a key, again and again. */
   isProbed(key: string): boolean;
 }
 
 /** A round is given up as not recovered from after this, ms. */
-const RECOVER_MS = 60_000;
+const RECOVERY_TIMEOUT_MS = 60_000;
 /** What has not shown its effect so long after its time has none, ms: what it waits for may be held by another fault. */
-const PROOF_MS = 75_000;
+const PROOF_TIMEOUT_MS = 75_000;
 const GAP_MS = 50;
 /** For the check of all histories, ms: of a run of half an hour these are millions of operations. */
-const CHECK_MS = 900_000;
+const CHECK_TIMEOUT_MS = 900_000;
 /** Time of one operation: long enough for a failover, so that probes show it as one gap. */
-const OPERATION_MS = 10_000;
+const OPERATION_TIMEOUT_MS = 10_000;
 /** Load before the first round in zones, for each client, ms: while all processes still compile, a bound would measure that. */
-const WARM_MS = 100;
+const WARM_UP_MS = 100;
 
 /** What a driver is known by when its fault is on. */
-type Kind = Pick<FaultDriver, 'kind' | 'family' | 'planned' | 'destroys' | 'damages'>;
+type FaultKind = Pick<FaultDriver, 'kind' | 'family' | 'planned' | 'destroys' | 'damages'>;
 
 /** A fault of the present round. */
-interface Injected {
-  readonly driver: Kind;
+interface InjectedFault {
+  readonly driver: FaultKind;
   readonly active: ActiveFault;
   readonly from: number;
   probes: MinorityProbes | null;
 }
 
 /** What a scrub after a fault has found. */
-interface Scrubbed {
+interface ScrubResult {
   readonly bad: number;
   readonly text: string;
 }
 
-const NOT_SCRUBBED: Scrubbed = { bad: 0, text: '' };
+const NOT_SCRUBBED: ScrubResult = { bad: 0, text: '' };
 
 /** Resolves with what shows that a fault took effect, or why nothing does. */
-async function proofOf({ confirmed, lastsMs = 0 }: ActiveFault): Promise<{ proof: string; problem: string }> {
-  const known = confirmed.then(
+async function waitForProof({
+  confirmed,
+  lastsMs = 0,
+}: ActiveFault): Promise<{ proof: string; problem: string }> {
+  const settled = confirmed.then(
     (proof) => ({ proof, problem: '' }),
     (error: unknown) => ({ proof: '', problem: String(error) }),
   );
-  const late = new AbortController();
-  const nothing = { proof: '', problem: `nothing is known after ${PROOF_MS + lastsMs} ms` };
-  const open = delay(PROOF_MS + lastsMs, nothing, { signal: late.signal }).catch(() => nothing);
+  const abort = new AbortController();
+  const timedOut = { proof: '', problem: `nothing is known after ${PROOF_TIMEOUT_MS + lastsMs} ms` };
+  const timeout = delay(PROOF_TIMEOUT_MS + lastsMs, timedOut, { signal: abort.signal }).catch(() => timedOut);
   try {
-    return await Promise.race([known, open]);
+    return await Promise.race([settled, timeout]);
   } finally {
-    late.abort();
+    abort.abort();
   }
 }
 
 class Run<C extends ChaosCluster> {
   readonly options: ChaosOptions<C>;
   readonly target: Target<C>;
-  readonly bench: Workbench;
+  readonly harness: WorkloadHarness;
   readonly monitor: Monitor;
-  readonly early = new EarlyWrites();
+  readonly leaderAckWrites = new LeaderAckWrites();
   readonly workloads: readonly Workload[];
   readonly faults: FaultRecord[] = [];
-  readonly demanding: Demanding[] = [];
+  readonly faultRequirements: FaultRequirements[] = [];
   minorityProbes = 0;
   plannedRounds = 0;
   floodRequests = 0;
@@ -205,7 +214,7 @@ class Run<C extends ChaosCluster> {
   readonly skipped: Record<string, number> = {};
   /** Of floods: nobody may have written them. */
   readonly #refusedKeys: string[] = [];
-  #injected: Injected[] = [];
+  #injected: InjectedFault[] = [];
 
   constructor(options: ChaosOptions<C>, target: Target<C>) {
     this.options = options;
@@ -213,17 +222,17 @@ class Run<C extends ChaosCluster> {
     const { cluster, keyspace, size } = target;
     this.monitor = new Monitor(cluster);
     const { clients, paceMs, seed } = options;
-    this.bench = new Workbench({
+    this.harness = new WorkloadHarness({
       url: cluster.url,
       access: () => cluster.access,
-      overseer: cluster.overseer,
+      adminAccess: cluster.adminAccess,
       nodes: cluster.nodeAddresses,
       routerZones: cluster.routerZones ?? [],
       partitions: size.partitions,
       keyspace,
       clients,
       paceMs,
-      timeoutMs: OPERATION_MS,
+      timeoutMs: OPERATION_TIMEOUT_MS,
       random: createRandom(seed),
     });
     this.workloads = [
@@ -231,14 +240,14 @@ class Run<C extends ChaosCluster> {
       new Counters(),
       new HotKeys(),
       new SaltedCounters(),
-      new Inserts(HASTY),
+      new Inserts(SHORT_TIMEOUT_PREFIX),
       new Bank(),
       new Watchers(),
-      new Observers(),
-      new Probes(options.zones === true ? paceMs : undefined),
+      new WeakReads(),
+      new AvailabilityProbes(options.zones === true ? paceMs : undefined),
       new Duplicates(),
-      this.early,
-      ...(options.zones === true ? [new Crowd()] : []),
+      this.leaderAckWrites,
+      ...(options.zones === true ? [new PerClientKeys()] : []),
     ];
   }
 
@@ -246,34 +255,34 @@ class Run<C extends ChaosCluster> {
     return this.options.signal?.aborted === true;
   }
 
-  #say(event: ChaosEvent): void {
+  #emit(event: ChaosEvent): void {
     this.options.on?.(event);
   }
 
   /** Ends early when the run is interrupted. */
-  async #pause(ms: number): Promise<void> {
+  async #sleep(ms: number): Promise<void> {
     const { signal } = this.options;
     await delay(ms, undefined, signal ? { signal } : {}).catch(() => {});
   }
 
-  async rounds(): Promise<void> {
+  async runRounds(): Promise<void> {
     const { seed, seconds, drivers, mixed, rounds = Number.POSITIVE_INFINITY } = this.options;
-    if (this.options.zones === true) await this.#pause(this.options.clients * WARM_MS);
+    if (this.options.zones === true) await this.#sleep(this.options.clients * WARM_UP_MS);
     const until = performance.now() + seconds * 1_000;
     let number = 0;
     for (const round of planRounds(seed, drivers, mixed, this.options)) {
       if (number >= rounds || performance.now() >= until || this.#aborted) return;
       number += 1;
-      await this.#pause(round.calmMs);
+      await this.#sleep(round.idleMs);
       if (this.#aborted) return;
       // Also what ended by itself since the last round: one fault begins where all is well.
       if ((await this.#recover('the calm')) === null) return;
-      if (!(await this.#round(number, round))) return;
+      if (!(await this.#runRound(number, round))) return;
     }
   }
 
   /** Returns whether the cluster is whole again. */
-  async #round(number: number, { kinds, holdMs, seed }: Round): Promise<boolean> {
+  async #runRound(number: number, { kinds, holdMs, seed }: Round): Promise<boolean> {
     const { cluster, size, keyspace } = this.target;
     const random = createRandom(seed);
     const { tuning } = this.options;
@@ -286,13 +295,13 @@ class Run<C extends ChaosCluster> {
       }
       await delay(holdMs);
     } catch (error) {
-      await this.abandon();
+      await this.undoAll();
       throw error;
     }
-    return this.#undo(number);
+    return this.#endRound(number);
   }
 
-  async #inject(number: number, driver: PossibleFault<C>, context: FaultContext<C>): Promise<void> {
+  async #inject(number: number, driver: SupportedFault<C>, context: FaultContext<C>): Promise<void> {
     let from: number;
     let active: ActiveFault;
     try {
@@ -304,15 +313,15 @@ class Run<C extends ChaosCluster> {
       if (!(error instanceof RingkeepError)) throw error;
       // It may have hit its node already. Nothing is damaged yet: nobody may be emptied.
       const { nodes } = this.target.cluster;
-      this.target.recovery.begins(nodes.map(({ name }) => name).join(' '), { family: driver.family });
+      this.target.recovery.onFault(nodes.map(({ name }) => name).join(' '), { family: driver.family });
       this.skipped[driver.kind] = (this.skipped[driver.kind] ?? 0) + 1;
-      this.#say({ event: 'skipped', round: number, kind: driver.kind, reason: error.message });
+      this.#emit({ event: 'skipped', round: number, kind: driver.kind, reason: error.message });
       return;
     }
-    this.#say({ event: 'fault', round: number, kind: driver.kind, target: active.target });
-    const injected: Injected = { driver, active, from, probes: null };
+    this.#emit({ event: 'fault', round: number, kind: driver.kind, target: active.target });
+    const injected: InjectedFault = { driver, active, from, probes: null };
     this.#injected.push(injected);
-    this.target.recovery.begins(active.target, driver);
+    this.target.recovery.onFault(active.target, driver);
     const isolated = this.target.cluster.nodes.filter(({ name }) => active.cutOff.includes(name));
     if (isolated.length === 0) return;
     // Once the cut is known to be there: what was under way before may still arrive.
@@ -320,30 +329,31 @@ class Run<C extends ChaosCluster> {
       () => true,
       () => false,
     );
-    if (isCut) injected.probes = new MinorityProbes(this.bench, isolated);
+    if (isCut) injected.probes = new MinorityProbes(this.harness, isolated);
   }
 
   /** Ends all faults of the round, and waits until the cluster is whole, and no damage is left in it. Returns whether it is. */
-  async #undo(number: number): Promise<boolean> {
+  async #endRound(number: number): Promise<boolean> {
     const injected = this.#injected.splice(0);
     if (injected.length === 0) return true;
     for (const { probes } of injected) {
       await probes?.stop();
-      this.minorityProbes += probes?.asked ?? 0;
+      this.minorityProbes += probes?.sentCount ?? 0;
     }
-    const proofs = await Promise.all(injected.map(({ active }) => proofOf(active)));
-    await Promise.all(injected.map((fault) => this.#end(fault)));
+    const proofs = await Promise.all(injected.map(({ active }) => waitForProof(active)));
+    await Promise.all(injected.map((fault) => this.#undoFault(fault)));
     for (const [at, { active }] of injected.entries()) {
-      const facts = await active.abuse?.();
-      if (facts === null) proofs[at] = { proof: '', problem: 'the client has not said what it was told' };
-      else if (facts !== undefined) this.#judgeAbuse(facts);
+      const stats = await active.abuse?.();
+      if (stats === null) proofs[at] = { proof: '', problem: 'the client has not said what it was told' };
+      else if (stats !== undefined) this.#judgeAbuse(stats);
     }
     this.target.heal();
     const to = nowUs();
     const after = injected.map(({ driver }) => driver.kind).join(', ');
     const wholeMs = await this.#recover(after);
     const scrubbed = wholeMs === null ? NOT_SCRUBBED : await this.#scrub(injected, after);
-    if (wholeMs !== null) await this.#guarded('early writes', () => this.#lookAtEarlyWrites(injected));
+    if (wholeMs !== null)
+      await this.#reportIfFails('early writes', () => this.#checkLeaderAckWrites(injected));
     for (const [at, { driver, active, from }] of injected.entries()) {
       const { proof, problem } = proofs[at]!;
       const fault: FaultRecord = {
@@ -354,16 +364,17 @@ class Run<C extends ChaosCluster> {
         destroys: driver.destroys === true,
         target: active.target,
         window: { from, to },
-        damaged: driver.damages === true && proof !== '' && (!proof.endsWith(UNMET) || scrubbed.bad > 0),
+        damaged: driver.damages === true && proof !== '' && (!proof.endsWith(UNDETECTED) || scrubbed.bad > 0),
         proof: proof !== '' && driver.destroys === true ? proof + scrubbed.text : proof,
         problem,
-        wholeMs: wholeMs ?? RECOVER_MS,
+        wholeMs: wholeMs ?? RECOVERY_TIMEOUT_MS,
         writeGapMs: 0,
         readGapMs: 0,
       };
       this.faults.push(fault);
-      if (active.demands !== undefined) this.demanding.push({ ...fault, demands: active.demands });
-      this.#say({ event: 'over', round: number, fault });
+      if (active.requirements !== undefined)
+        this.faultRequirements.push({ ...fault, requirements: active.requirements });
+      this.#emit({ event: 'over', round: number, fault });
     }
     return wholeMs !== null;
   }
@@ -371,20 +382,21 @@ class Run<C extends ChaosCluster> {
   /** Waits until every replica is whole. Returns how long that took, ms; null: it is not, which is a breach. */
   async #recover(after: string): Promise<number | null> {
     try {
-      const ms = await this.target.recovery.whole(RECOVER_MS);
-      for (const finding of this.target.recovery.unexplained()) this.bench.breach('recovery', null, finding);
-      this.bench.held('recovery');
+      const ms = await this.target.recovery.waitUntilHealthy(RECOVERY_TIMEOUT_MS);
+      for (const finding of this.target.recovery.takeUnexplainedExits())
+        this.harness.addViolation('recovery', null, finding);
+      this.harness.markExercised('recovery');
       return ms;
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      const text = `not whole ${RECOVER_MS / 1_000} s after ${after}: ${error.message}`;
-      this.bench.breach('recovery', null, text);
+      const text = `not whole ${RECOVERY_TIMEOUT_MS / 1_000} s after ${after}: ${error.message}`;
+      this.harness.addViolation('recovery', null, text);
       return null;
     }
   }
 
   /** Undoes a fault. A process that does not start again is for the recovery, which reports it. */
-  async #end({ active }: Injected): Promise<void> {
+  async #undoFault({ active }: InjectedFault): Promise<void> {
     try {
       await active.undo();
     } catch (error) {
@@ -393,10 +405,10 @@ class Run<C extends ChaosCluster> {
   }
 
   /** Looks for damage that nobody has met, where a fault has done some. Returns what it found, to be added to a proof. */
-  async #scrub(injected: readonly Injected[], after: string): Promise<Scrubbed> {
+  async #scrub(injected: readonly InjectedFault[], after: string): Promise<ScrubResult> {
     if (!injected.some(({ driver }) => driver.destroys === true)) return NOT_SCRUBBED;
     let found = NOT_SCRUBBED;
-    await this.#guarded(`scrub after ${after}`, async () => {
+    await this.#reportIfFails(`scrub after ${after}`, async () => {
       const bad = await this.target.recovery.scrub();
       const text = bad === 0 ? 'nothing more' : `${bad} bad replicas, which are replaced`;
       found = { bad, text: `; the scrub finds ${text}` };
@@ -405,38 +417,46 @@ class Run<C extends ChaosCluster> {
   }
 
   /** What does not come to an answer is a breach, and no reason to end without a verdict. */
-  async #guarded(what: string, act: () => Promise<void>): Promise<void> {
+  async #reportIfFails(description: string, act: () => Promise<void>): Promise<void> {
     try {
       await act();
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      this.bench.breach('recovery', null, `${what}: ${error.code}: ${error.message}`);
+      this.harness.addViolation('recovery', null, `${description}: ${error.code}: ${error.message}`);
     }
   }
 
   /** What was refused must be so truthfully. */
-  #judgeAbuse(facts: AbuseFacts): void {
-    this.floodRequests += facts.sent;
-    this.floodRefused += facts.refused;
-    this.#refusedKeys.push(...facts.refusedKeys);
-    if (facts.wrong > 0)
-      this.bench.breach('G9', null, `${facts.wrong} refusals are not OVERLOADED, not applied, retry after`);
+  #judgeAbuse(stats: AbuseStats): void {
+    this.floodRequests += stats.sent;
+    this.floodRefused += stats.refused;
+    this.#refusedKeys.push(...stats.refusedKeys);
+    if (stats.wrong > 0)
+      this.harness.addViolation(
+        'G9',
+        null,
+        `${stats.wrong} refusals are not OVERLOADED, not applied, retry after`,
+      );
   }
 
   /** What planned changes alone may not lose; anything else may, at `leader`. */
-  async #lookAtEarlyWrites(injected: readonly Injected[]): Promise<void> {
-    const gone = await this.early.look(this.bench);
+  async #checkLeaderAckWrites(injected: readonly InjectedFault[]): Promise<void> {
+    const lostKeys = await this.leaderAckWrites.findLost(this.harness);
     if (!injected.every(({ driver }) => driver.planned === true)) return;
     // Reported as what it became: the old leader did not answer.
     if ((await this.monitor.unplannedSinceLast()) !== false) return;
     this.plannedRounds += 1;
-    this.bench.held('G7');
-    for (const key of gone)
-      this.bench.breach('G7', key, 'a write acknowledged at leader is gone after planned changes alone');
+    this.harness.markExercised('G7');
+    for (const key of lostKeys)
+      this.harness.addViolation(
+        'G7',
+        key,
+        'a write acknowledged at leader is gone after planned changes alone',
+      );
   }
 
   /** Undoes what may be on. */
-  async abandon(): Promise<void> {
+  async undoAll(): Promise<void> {
     for (const { active, probes } of this.#injected.splice(0)) {
       await probes?.stop();
       await active.undo().catch(() => {});
@@ -445,25 +465,26 @@ class Run<C extends ChaosCluster> {
 
   /** Reads what floods were refused. */
   async #verifyRefused(): Promise<void> {
-    const values = await this.bench.client(0).getMany(this.#refusedKeys, { timeoutMs: 60_000 });
+    const values = await this.harness.client(0).getMany(this.#refusedKeys, { timeoutMs: 60_000 });
     for (const [at, key] of this.#refusedKeys.entries())
-      if (values[at] !== undefined) this.bench.breach('G9', key, 'was refused with OVERLOADED and is there');
+      if (values[at] !== undefined)
+        this.harness.addViolation('G9', key, 'was refused with OVERLOADED and is there');
   }
 
   /** Writes what slow readers ask for. */
   async prepare(): Promise<void> {
-    await this.bench.client(0).put(LONG_KEY, Buffer.alloc(LONG_BYTES, 'x').toString());
+    await this.harness.client(0).put(LONG_KEY, Buffer.alloc(LONG_BYTES, 'x').toString());
   }
 
   async verify(): Promise<void> {
-    await this.bench.stop();
+    await this.harness.stop();
     for (const workload of this.workloads)
-      await this.#guarded(workload.name, () => workload.verify(this.bench));
-    await this.#guarded('what floods were refused', () => this.#verifyRefused());
-    const keys = this.bench.history.map(({ key }) => key);
-    await this.#guarded('the comparison of all replicas', async () => {
-      const { problems, open } = await this.target.compare(keys);
-      for (const { key, text } of problems) this.bench.breach('recovery', key, text);
+      await this.#reportIfFails(workload.name, () => workload.verify(this.harness));
+    await this.#reportIfFails('what floods were refused', () => this.#verifyRefused());
+    const keys = this.harness.history.map(({ key }) => key);
+    await this.#reportIfFails('the comparison of all replicas', async () => {
+      const { problems, uncompared: open } = await this.target.compare(keys);
+      for (const { key, text } of problems) this.harness.addViolation('recovery', key, text);
       this.uncompared = open;
     });
   }
@@ -473,37 +494,37 @@ class Run<C extends ChaosCluster> {
 const LONG_BYTES = 256 * 1024;
 
 /** Gives each fault its gaps, which only the whole history tells. */
-function withGaps(
+function addGaps(
   faults: readonly FaultRecord[],
   history: readonly HistoryEvent[],
-  whole: Window,
-  standstills: readonly Window[],
+  runWindow: Window,
+  harnessStalls: readonly Window[],
 ): FaultRecord[] {
-  const writes = gapsOf(history, PROBE_WRITES, whole, GAP_MS);
-  const reads = gapsOf(history, PROBE_READS, whole, GAP_MS);
+  const writes = findGaps(history, WRITE_PROBE_PREFIX, runWindow, GAP_MS);
+  const reads = findGaps(history, READ_PROBE_PREFIX, runWindow, GAP_MS);
   return faults.map((fault) => ({
     ...fault,
-    writeGapMs: longestIn(writes, fault.window, standstills),
-    readGapMs: longestIn(reads, fault.window, standstills),
+    writeGapMs: longestGapMs(writes, fault.window, harnessStalls),
+    readGapMs: longestGapMs(reads, fault.window, harnessStalls),
   }));
 }
 
 /** Works on a cluster until the run is over. Resolves with when that was, and with what processes tell of themselves. */
-async function work<C extends ChaosCluster>(
+async function executeRun<C extends ChaosCluster>(
   run: Run<C>,
 ): Promise<Pick<ChaosRun, 'whole' | 'monitor' | 'certificates'>> {
   const { options, target } = run;
   const { url } = target.cluster;
-  await target.begin();
+  await target.start();
   options.on?.({ event: 'started', url, directory: target.directory, keyspace: target.keyspace });
-  await run.bench.open();
+  await run.harness.open();
   await run.monitor.start();
   const from = nowUs();
   await run.prepare();
-  for (const workload of run.workloads) workload.start(run.bench);
-  await run.rounds();
+  for (const workload of run.workloads) workload.start(run.harness);
+  await run.runRounds();
   const whole = { from, to: nowUs() };
-  const certificates = (await target.endRenewals?.()) ?? null;
+  const certificates = (await target.stopRenewals?.()) ?? null;
   await run.verify();
   return { whole, certificates, monitor: await run.monitor.stop() };
 }
@@ -517,42 +538,44 @@ export async function runChaos<C extends ChaosCluster>(
   target: Target<C>,
 ): Promise<ChaosRun> {
   const run = new Run(options, target);
-  let shown: Awaited<ReturnType<typeof work>>;
+  let outcome: Awaited<ReturnType<typeof executeRun>>;
   let history: readonly HistoryEvent[];
   let check: CheckReport | null = null;
   try {
-    shown = await work(run);
-    history = underAnyClock(run.bench.history, run.faults, target.cluster.oneMachine);
+    outcome = await executeRun(run);
+    history = relaxTtlsIfClocksDiffer(run.harness.history, run.faults, target.cluster.isSingleMachine);
     options.on?.({ event: 'checking', operations: history.length });
-    check = await checkHistory([...history, ...run.bench.told], { timeoutMs: CHECK_MS });
+    check = await checkHistory([...history, ...run.harness.watchEvents], { timeoutMs: CHECK_TIMEOUT_MS });
   } finally {
-    await run.abandon();
-    run.monitor.cease();
-    await run.bench.close();
-    const left = await target.end(check?.result !== 'ok' || run.bench.breaches.length > 0);
-    if (left !== '') options.on?.({ event: 'left', text: left });
+    await run.undoAll();
+    run.monitor.stopTimers();
+    await run.harness.close();
+    const leftovers = await target.tearDown(check?.result !== 'ok' || run.harness.violations.length > 0);
+    if (leftovers !== '') options.on?.({ event: 'left', text: leftovers });
   }
-  const { whole, monitor, certificates } = shown;
-  const isOpen = (kind: string): boolean =>
+  const { whole, monitor, certificates } = outcome;
+  const isUnconfirmed = (kind: string): boolean =>
     kind in run.skipped || run.faults.some((fault) => fault.kind === kind && fault.proof === '');
   return {
     options: { ...options, ...target.size },
     whole,
-    faults: withGaps(run.faults, history, whole, monitor.standstills),
+    faults: addGaps(run.faults, history, whole, monitor.harnessStalls),
     history,
     check,
-    bench: run.bench,
+    harness: run.harness,
     monitor,
-    early: run.early,
+    leaderAckWrites: run.leaderAckWrites,
     minorityProbes: run.minorityProbes,
     plannedRounds: run.plannedRounds,
     floodRequests: run.floodRequests,
     floodRefused: run.floodRefused,
     uncompared: run.uncompared,
     skipped: run.skipped,
-    demanding: run.demanding,
-    unbounded: options.drivers.filter(({ alone, kind }) => alone && isOpen(kind)).map(({ kind }) => kind),
+    faultRequirements: run.faultRequirements,
+    unconfirmedKinds: options.drivers
+      .filter(({ alone, kind }) => alone && isUnconfirmed(kind))
+      .map(({ kind }) => kind),
     certificates,
-    isProbed: (key) => key.startsWith(`${PROBE_WRITES}-`) || key.startsWith(`${CROWD}-`),
+    isProbed: (key) => key.startsWith(`${WRITE_PROBE_PREFIX}-`) || key.startsWith(`${PER_CLIENT_PREFIX}-`),
   };
 }

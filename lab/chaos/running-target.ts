@@ -10,54 +10,54 @@ import { badReplicas, type PartitionScrub } from '#src/wire/protocol/index.ts';
 import {
   type ClusterSize,
   type Comparison,
+  type ExternalCluster,
+  type ExternalMember,
   eventually,
   type Recovery,
-  type RunningCluster,
-  type RunningMember,
   type Target,
 } from './cluster/index.ts';
 import { emptyKeyspace } from './workload/index.ts';
 
 /** A cluster that is not whole within this at the beginning is left alone, and at the end not compared, ms. */
-const WHOLE_MS = 15_000;
+const HEALTHY_TIMEOUT_MS = 15_000;
 /** The replicas are compared for no longer, ms: others' data may be large. */
-const COMPARE_MS = 60_000;
+const COMPARE_TIMEOUT_MS = 60_000;
 const POLL_MS = 100;
 
 /** Waits for others. */
-class RunningRecovery implements Recovery {
-  readonly #cluster: RunningCluster;
+class ExternalRecovery implements Recovery {
+  readonly #cluster: ExternalCluster;
   /** The lives that are accounted for. */
-  readonly #runs = new Map<RunningMember, string>();
+  readonly #startIds = new Map<ExternalMember, string>();
 
-  constructor(cluster: RunningCluster) {
+  constructor(cluster: ExternalCluster) {
     this.#cluster = cluster;
-    this.unexplained();
+    this.takeUnexplainedExits();
   }
 
   /** Which processes a fault has ended is known to the cluster. */
-  begins(): void {}
+  onFault(): void {}
 
-  unexplained(): string[] {
+  takeUnexplainedExits(): string[] {
     const findings: string[] = [];
     for (const member of [this.#cluster.router, ...this.#cluster.nodes]) {
-      const former = this.#runs.get(member) ?? member.run;
-      if (former !== member.run && !member.asked)
+      const formerStartId = this.#startIds.get(member) ?? member.startId;
+      if (formerStartId !== member.startId && !member.isExitExpected)
         findings.push(`${member.name} is another process than before, and no fault of this run has ended it`);
-      this.#runs.set(member, member.run);
-      member.asked = false;
+      this.#startIds.set(member, member.startId);
+      member.isExitExpected = false;
     }
     return findings;
   }
 
-  async whole(timeoutMs: number): Promise<number> {
+  async waitUntilHealthy(timeoutMs: number): Promise<number> {
     const start = performance.now();
     await eventually(
       'a whole cluster',
       async (missing) => {
-        const whole = await this.#cluster.ifWhole(missing);
-        if (whole === null) await delay(POLL_MS);
-        return whole;
+        const healthy = await this.#cluster.checkHealth(missing);
+        if (healthy === null) await delay(POLL_MS);
+        return healthy;
       },
       timeoutMs,
     );
@@ -82,56 +82,56 @@ function problemOf(scrub: PartitionScrub): string | null {
  * Compares all replicas by a scrub, each partition as of one entry of its log: others may write meanwhile. What could not be decided
  * is tried again as long as there is time.
  */
-async function compareAll(cluster: RunningCluster): Promise<Comparison> {
-  const until = performance.now() + COMPARE_MS;
+async function compareAll(cluster: ExternalCluster): Promise<Comparison> {
+  const until = performance.now() + COMPARE_TIMEOUT_MS;
   const found = new Map<number, PartitionScrub>();
   const { records } = await cluster.topology();
-  const isOpen = ({ partition }: { readonly partition: number }): boolean => {
+  const isUndecided = ({ partition }: { readonly partition: number }): boolean => {
     const scrub = found.get(partition);
     return scrub === undefined || (scrub.state !== 'SCRUB_AGREED' && problemOf(scrub) === null);
   };
-  let run = 0;
-  while (performance.now() < until && records.some(isOpen)) {
+  let scrubId = 0;
+  while (performance.now() < until && records.some(isUndecided)) {
     try {
-      const open = records.filter(isOpen).map(({ partition }) => partition);
-      const reply = await cluster.scrub({ run, partitions: run === 0 ? open : [] });
+      const undecided = records.filter(isUndecided).map(({ partition }) => partition);
+      const reply = await cluster.scrub({ run: scrubId, partitions: scrubId === 0 ? undecided : [] });
       for (const scrub of reply.partitions) found.set(scrub.partition, scrub);
-      run = reply.partitions.some(({ state }) => state === 'SCRUB_RUNNING') ? reply.run : 0;
+      scrubId = reply.partitions.some(({ state }) => state === 'SCRUB_RUNNING') ? reply.run : 0;
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      run = 0;
+      scrubId = 0;
     }
     await delay(POLL_MS);
   }
   const texts = [...found.values()].map(problemOf).filter((text) => text !== null);
   const problems = texts.map((text) => ({ key: null, text }));
-  return { problems, open: records.filter(isOpen).length };
+  return { problems, uncompared: records.filter(isUndecided).length };
 }
 
-class RunningTarget implements Target<RunningCluster> {
-  readonly cluster: RunningCluster;
-  readonly recovery: RunningRecovery;
+class ExternalTarget implements Target<ExternalCluster> {
+  readonly cluster: ExternalCluster;
+  readonly recovery: ExternalRecovery;
   readonly size: ClusterSize;
   readonly keyspace = `chaos-${randomBytes(6).toString('hex')}`;
   readonly directory = '';
-  #begun = false;
+  #isStarted = false;
   #ended: Promise<string> | null = null;
 
-  constructor(cluster: RunningCluster, size: ClusterSize) {
+  constructor(cluster: ExternalCluster, size: ClusterSize) {
     this.cluster = cluster;
-    this.recovery = new RunningRecovery(cluster);
+    this.recovery = new ExternalRecovery(cluster);
     this.size = size;
   }
 
-  async begin(): Promise<void> {
+  async start(): Promise<void> {
     try {
-      await this.recovery.whole(WHOLE_MS);
+      await this.recovery.waitUntilHealthy(HEALTHY_TIMEOUT_MS);
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
       const text = `the cluster is not whole, and was left alone: ${error.message}`;
       throw new RingkeepError('NOT_READY', text, 'not_applied', { cause: error });
     }
-    this.#begun = true;
+    this.#isStarted = true;
   }
 
   /** There is nothing of this run between the processes. */
@@ -139,23 +139,23 @@ class RunningTarget implements Target<RunningCluster> {
 
   async compare(): Promise<Comparison> {
     try {
-      await this.recovery.whole(WHOLE_MS);
+      await this.recovery.waitUntilHealthy(HEALTHY_TIMEOUT_MS);
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
       // Of replicas that are away nothing is said; that they are was found before.
-      return { problems: [], open: this.size.partitions };
+      return { problems: [], uncompared: this.size.partitions };
     }
     return compareAll(this.cluster);
   }
 
-  end(): Promise<string> {
-    this.#ended ??= this.#leave();
+  tearDown(): Promise<string> {
+    this.#ended ??= this.#cleanUp();
     return this.#ended;
   }
 
-  async #leave(): Promise<string> {
+  async #cleanUp(): Promise<string> {
     this.cluster.release();
-    if (!this.#begun) return '';
+    if (!this.#isStarted) return '';
     try {
       await emptyKeyspace(this.cluster.url, this.cluster.access, this.keyspace);
       return '';
@@ -167,7 +167,7 @@ class RunningTarget implements Target<RunningCluster> {
 }
 
 /** Makes a cluster that runs already ready for a run. */
-export async function runningTarget(cluster: RunningCluster): Promise<Target<RunningCluster>> {
+export async function createExternalTarget(cluster: ExternalCluster): Promise<Target<ExternalCluster>> {
   const { nodes, partitions, replicationFactor } = await cluster.topology();
-  return new RunningTarget(cluster, { nodes: nodes.length, partitions, replicationFactor });
+  return new ExternalTarget(cluster, { nodes: nodes.length, partitions, replicationFactor });
 }

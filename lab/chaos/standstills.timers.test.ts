@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { Standstills } from './standstills.ts';
+import { StallDetector } from './standstills.ts';
 
 it('notes when this program stood still, and for how long', () => {
   let nowMs = 0;
@@ -9,7 +9,7 @@ it('notes when this program stood still, and for how long', () => {
     clock.mockRestore();
     vi.useRealTimers();
   });
-  const standstills = new Standstills();
+  const standstills = new StallDetector();
   for (const tookMs of [10, 24, 210, 10]) {
     nowMs += tookMs;
     vi.advanceTimersToNextTimer();

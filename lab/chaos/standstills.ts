@@ -5,25 +5,25 @@
 import type { Window } from './figures.ts';
 import { nowUs } from './workload/index.ts';
 
-const EVERY_MS = 10;
+const INTERVAL_MS = 10;
 /** A timer that is late by less is as usual, ms. */
 const LATE_MS = 15;
 
 /** Looks at the clock all the time. */
-export class Standstills {
+export class StallDetector {
   /** In order, µs of the history's clock. */
   readonly windows: Window[] = [];
   readonly #timer: NodeJS.Timeout;
   #last = nowUs();
 
   constructor() {
-    this.#timer = setInterval(() => this.#look(), EVERY_MS);
+    this.#timer = setInterval(() => this.#check(), INTERVAL_MS);
     this.#timer.unref();
   }
 
-  #look(): void {
+  #check(): void {
     const now = nowUs();
-    const due = this.#last + EVERY_MS * 1_000;
+    const due = this.#last + INTERVAL_MS * 1_000;
     if (now - due >= LATE_MS * 1_000) this.windows.push({ from: due, to: now });
     this.#last = now;
   }

@@ -4,29 +4,29 @@
  */
 
 import type { HistoryEvent } from '#src/common/history.ts';
-import type { Illegal, ShownOperations } from '../check/index.ts';
-import { type Bound, boundsOf, ruleOnBounds } from './bounds.ts';
+import type { Counterexample, KeyOperations } from '../check/index.ts';
+import { type Bound, judgeBounds, measureBounds } from './bounds.ts';
 import {
-  boundlessMemory,
-  illegalHistories,
-  inventedValues,
-  unansweredWithoutRouter,
-  uncountedLosses,
+  findIllegalHistories,
+  findMemoryViolations,
+  findUncountedLosses,
+  findUnservedPartitions,
+  findUnwrittenValues,
 } from './breaches.ts';
-import type { RenewalFacts } from './cluster/index.ts';
+import type { RenewalStats } from './cluster/index.ts';
 import {
-  outside,
-  type PhaseFigures,
-  phaseFigures,
+  computePhaseStats,
+  computeQuantiles,
+  type PhaseStats,
   type Slice,
   slicesOf,
-  spread,
   type Window,
+  windowsOutside,
 } from './figures.ts';
 import type { LeaderChange } from './monitor.ts';
 import type { ChaosRun, FaultRecord } from './run.ts';
-import { type Evidence, type Ruling, ruleOn, ruleOnSecurity } from './verdict.ts';
-import type { Breach } from './workload/index.ts';
+import { type Evidence, type GuaranteeVerdict, judgeGuarantees, judgeSecurity } from './verdict.ts';
+import type { Violation } from './workload/index.ts';
 
 /** What the faults of one kind have done. */
 export interface KindSummary {
@@ -41,7 +41,7 @@ export interface KindSummary {
   /** From its end until every replica was whole. */
   readonly wholeMs: Quantiles;
   /** Operations that were called while it was on. */
-  readonly phase: PhaseFigures;
+  readonly phase: PhaseStats;
 }
 
 /** NaN, in JSON null, of none. */
@@ -53,7 +53,7 @@ export interface Quantiles {
 }
 
 /** A key without an order of its operations, and a small history that proves it. */
-export interface IllegalKey extends Illegal {
+export interface IllegalKey extends Counterexample {
   readonly keyspace: string;
   readonly key: string;
 }
@@ -66,11 +66,11 @@ export interface ChaosSummary {
   readonly nodes: number;
   readonly partitions: number;
   readonly replicationFactor: number;
-  readonly rulings: readonly Ruling[];
+  readonly rulings: readonly GuaranteeVerdict[];
   /** What faults have demanded, measured; only of a cluster in zones. */
   readonly bounds?: readonly Bound[];
   /** Only of a secure cluster of the run's own. */
-  readonly certificates?: RenewalFacts;
+  readonly certificates?: RenewalStats;
   readonly totals: {
     readonly operations: number;
     readonly succeeded: number;
@@ -84,13 +84,13 @@ export interface ChaosSummary {
     readonly rounds: number;
     readonly leaderChanges: number;
   };
-  readonly calm: PhaseFigures;
+  readonly calm: PhaseStats;
   readonly kinds: readonly KindSummary[];
   readonly faults: readonly FaultRecord[];
   /** Of each key whose history is illegal the smallest part that no order of operations explains, of the first ones. */
   readonly illegal: readonly IllegalKey[];
   /** Of the first other keys that a breach names the last operations. */
-  readonly failing: readonly ShownOperations[];
+  readonly failing: readonly KeyOperations[];
   readonly slices: readonly Slice[];
   readonly leaderChanges: readonly LeaderChange[];
   /** How long this program itself stood still, ms: times without answers do not count it. */
@@ -103,97 +103,105 @@ const SLICE_MS = 500;
 const FAILING_MAX = 10;
 const OPERATIONS_MAX = 60;
 /** Memory that a process may take, docs/GUARANTEES.md (G9), bytes. */
-const RESIDENT_BOUND = 1024 * 1024 * 1024;
+const RESIDENT_BYTES_MAX = 1024 * 1024 * 1024;
 
 /** Returns how values are spread. */
 export function quantiles(values: readonly number[]): Quantiles {
-  return { count: values.length, ...spread(values) };
+  return { count: values.length, ...computeQuantiles(values) };
 }
 
 /** The time that two windows share; one that ends before it begins: none. */
-function common(one: Window, other: Window): Window {
+function intersect(one: Window, other: Window): Window {
   return { from: Math.max(one.from, other.from), to: Math.min(one.to, other.to) };
 }
 
 /** All that is wrong. */
-function breachesOf({ bench, check, monitor, early, faults, history, options }: ChaosRun): Breach[] {
+function findViolations({
+  harness,
+  check,
+  monitor,
+  leaderAckWrites,
+  faults,
+  history,
+  options,
+}: ChaosRun): Violation[] {
   const alone = faults.filter(({ round }) => faults.filter((other) => other.round === round).length === 1);
   const kills = alone.filter(({ kind }) => kind === 'kill-router').map(({ window }) => window);
   // Whoever watches over it may have started it again before the fault was over.
-  const windows = kills.flatMap((kill) => monitor.routerless.map((away) => common(kill, away)));
-  const { direct } = bench;
+  const windows = kills.flatMap((kill) => monitor.routerOutages.map((outage) => intersect(kill, outage)));
+  const { directClients: direct } = harness;
   const { leaderChanges } = monitor;
   return [
-    ...bench.breaches,
-    ...illegalHistories(check),
-    ...inventedValues(history),
-    ...uncountedLosses({ lost: early.lost, counted: monitor.earlyCounted }, faults),
-    ...boundlessMemory(monitor.residentMax, RESIDENT_BOUND),
-    ...unansweredWithoutRouter({ windows, history, direct, partitions: options.partitions, leaderChanges }),
+    ...harness.violations,
+    ...findIllegalHistories(check),
+    ...findUnwrittenValues(history),
+    ...findUncountedLosses({ lost: leaderAckWrites.lost, counted: monitor.earlyCounted }, faults),
+    ...findMemoryViolations(monitor.residentMax, RESIDENT_BYTES_MAX),
+    ...findUnservedPartitions({ windows, history, direct, partitions: options.partitions, leaderChanges }),
   ];
 }
 
-function evidenceOf(run: ChaosRun): Evidence {
-  const { faults, bench, check, monitor, early, minorityProbes, history } = run;
+function collectEvidence(run: ChaosRun): Evidence {
+  const { faults, harness, check, monitor, leaderAckWrites, minorityProbes, history } = run;
   const writes = history.filter(({ op }) => op !== 'get');
   const kills = faults.filter(({ kind }) => kind === 'kill-router').map(({ window }) => window);
   const within = (windows: readonly Window[], call: number, end: number): boolean =>
     windows.some(({ from, to }) => call >= from && end < to);
   return {
     faults: faults.map((fault) => ({ ...fault, confirmed: fault.proof !== '' })),
-    breaches: breachesOf(run),
-    exercised: bench.exercised,
+    violations: findViolations(run),
+    exercised: harness.exercised,
     check,
     failedWrites: writes.filter(({ output }) => output !== null && output.result !== 'ok').length,
-    increments: bench.exercised.get('G4') ?? 0,
+    increments: harness.exercised.get('G4') ?? 0,
     answersWithoutRouter: history.filter(
       ({ client, call, return: end, output }) =>
         output?.result === 'ok' &&
         end !== null &&
-        bench.direct.has(client) &&
+        harness.directClients.has(client) &&
         // It may have been started again before the fault was over.
         within(kills, call, end) &&
-        within(monitor.routerless, call, end),
+        within(monitor.routerOutages, call, end),
     ).length,
-    earlyLost: early.lost.length,
+    earlyLost: leaderAckWrites.lost.length,
     earlyCounted: monitor.earlyCounted,
     minorityProbes,
     floodRequests: run.floodRequests,
     floodRefused: run.floodRefused,
     uncompared: run.uncompared,
     residentMax: monitor.residentMax,
-    residentBound: RESIDENT_BOUND,
+    residentBound: RESIDENT_BYTES_MAX,
   };
 }
 
-function kindsOf({ faults, history }: ChaosRun): KindSummary[] {
+function summarizeKinds({ faults, history }: ChaosRun): KindSummary[] {
   const kinds = [...new Set(faults.map(({ kind }) => kind))].sort();
-  const together = (round: number): number => faults.filter((fault) => fault.round === round).length;
+  const countFaultsIn = (round: number): number => faults.filter((fault) => fault.round === round).length;
   return kinds.map((kind) => {
-    const own = faults.filter((fault) => fault.kind === kind);
-    const alone = own.filter(({ round }) => together(round) === 1);
+    const ofKind = faults.filter((fault) => fault.kind === kind);
+    const alone = ofKind.filter(({ round }) => countFaultsIn(round) === 1);
     return {
       kind,
-      family: own[0]!.family,
-      times: own.length,
-      confirmed: own.filter(({ proof }) => proof !== '').length,
+      family: ofKind[0]!.family,
+      times: ofKind.length,
+      confirmed: ofKind.filter(({ proof }) => proof !== '').length,
       writeGapMs: quantiles(alone.map(({ writeGapMs }) => writeGapMs)),
       readGapMs: quantiles(alone.map(({ readGapMs }) => readGapMs)),
-      wholeMs: quantiles(own.map(({ wholeMs }) => wholeMs)),
-      phase: phaseFigures(
+      wholeMs: quantiles(ofKind.map(({ wholeMs }) => wholeMs)),
+      phase: computePhaseStats(
         history,
-        own.map(({ window }) => window),
+        ofKind.map(({ window }) => window),
       ),
     };
   });
 }
 
 /** The operations on keys that breaches name, and that the checker has not shown to be illegal by themselves. */
-function failingOf(
-  rulings: readonly Ruling[],
+function collectFailingKeys(
+  rulings: readonly GuaranteeVerdict[],
   history: readonly HistoryEvent[],
   check: ChaosRun['check'],
-): ShownOperations[] {
+): KeyOperations[] {
   const illegal = new Set(check.keys.filter((key) => key.illegal !== undefined).map(({ key }) => key));
   const reasons = new Map<string, string>();
   for (const { guarantee, breaches } of rulings)
@@ -208,27 +216,31 @@ function failingOf(
 }
 
 /** Measures what faults demand. `rulings`: on the guarantees. */
-function boundsIn({ demanding, history, monitor, isProbed }: ChaosRun, rulings: readonly Ruling[]): Bound[] {
+function measureRunBounds(
+  { faultRequirements, history, monitor, isProbed }: ChaosRun,
+  rulings: readonly GuaranteeVerdict[],
+): Bound[] {
   const lost = rulings
     .filter(({ guarantee }) => guarantee === 'G1' || guarantee === 'G2')
     .flatMap(({ breaches }) => breaches.map(({ key, text }) => key ?? text));
-  return boundsOf(demanding, { history, standstills: monitor.standstills, isProbed, lost });
+  return measureBounds(faultRequirements, { history, harnessStalls: monitor.harnessStalls, isProbed, lost });
 }
 
 /** Returns a run in figures. */
 export function summarize(run: ChaosRun): ChaosSummary {
   const { options, whole, faults, history, check, monitor, certificates } = run;
-  const rulings = ruleOn(evidenceOf(run));
-  const bounds = options.zones === true ? boundsIn(run, rulings) : null;
-  if (bounds !== null) rulings.push(ruleOnBounds(bounds, run.unbounded));
+  const rulings = judgeGuarantees(collectEvidence(run));
+  const bounds = options.zones === true ? measureRunBounds(run, rulings) : null;
+  if (bounds !== null) rulings.push(judgeBounds(bounds, run.unconfirmedKinds));
   // Renewals alone do not make a run pass.
-  const general = rulings.some(({ result }) => result === 'held');
-  if (certificates !== null) rulings.push(ruleOnSecurity(certificates, history));
+  const isAnyHeld = rulings.some(({ result }) => result === 'held');
+  if (certificates !== null) rulings.push(judgeSecurity(certificates, history));
   const broken = rulings.some(({ result }) => result === 'broken');
   // What the checker could not decide is not a pass, and neither is a bound that was not tried or decided.
-  const isOpen = run.unbounded.length > 0 || bounds?.some(({ result }) => result === 'undecided');
-  const isDecided = check.result !== 'unknown' && isOpen !== true;
-  const held = isDecided && general;
+  const hasUndecidedBounds =
+    run.unconfirmedKinds.length > 0 || bounds?.some(({ result }) => result === 'undecided');
+  const isDecided = check.result !== 'unknown' && hasUndecidedBounds !== true;
+  const held = isDecided && isAnyHeld;
   const windows: Window[] = faults.map(({ window }) => window);
   const results = history.map(({ output }) => output?.result ?? 'unknown');
   return {
@@ -253,16 +265,16 @@ export function summarize(run: ChaosRun): ChaosSummary {
       rounds: new Set(faults.map(({ round }) => round)).size,
       leaderChanges: monitor.leaderChanges.length,
     },
-    calm: phaseFigures(history, outside(windows, whole)),
-    kinds: kindsOf(run),
+    calm: computePhaseStats(history, windowsOutside(windows, whole)),
+    kinds: summarizeKinds(run),
     faults,
     illegal: check.keys.flatMap(({ keyspace, key, illegal }) =>
       illegal === undefined ? [] : [{ keyspace, key, ...illegal }],
     ),
-    failing: failingOf(rulings, history, check),
+    failing: collectFailingKeys(rulings, history, check),
     slices: slicesOf(history, whole, SLICE_MS),
     leaderChanges: monitor.leaderChanges,
-    standstillMs: quantiles(monitor.standstills.map(({ from, to }) => (to - from) / 1_000)),
+    standstillMs: quantiles(monitor.harnessStalls.map(({ from, to }) => (to - from) / 1_000)),
     from: whole.from,
   };
 }

@@ -2,13 +2,19 @@
 import { describe, expect, it } from 'vitest';
 import type { ErrorCode } from '#src/common/errors.ts';
 import type { KeyReport } from '../check/key-check.ts';
-import { type Evidence, type FaultFacts, type Ruling, ruleOn, ruleOnSecurity } from './verdict.ts';
+import {
+  type Evidence,
+  type FaultEvidence,
+  type GuaranteeVerdict,
+  judgeGuarantees,
+  judgeSecurity,
+} from './verdict.ts';
 
 const KEY: KeyReport = { keyspace: '', key: 'k', result: 'ok', operations: 100, steps: 1, elapsedMs: 1 };
 
 const NOTHING: Evidence = {
   faults: [],
-  breaches: [],
+  violations: [],
   exercised: new Map(),
   check: { result: 'ok', operations: 0, keys: [] },
   failedWrites: 0,
@@ -24,7 +30,7 @@ const NOTHING: Evidence = {
   residentBound: 1,
 };
 
-function fault(kind: string, family: string, more: Partial<FaultFacts> = {}): FaultFacts {
+function fault(kind: string, family: string, more: Partial<FaultEvidence> = {}): FaultEvidence {
   return { kind, family, planned: false, destroys: false, confirmed: true, damaged: false, ...more };
 }
 
@@ -58,31 +64,32 @@ const EVERYTHING: Evidence = {
   floodRefused: 900,
 };
 
-function resultOf(rulings: readonly Ruling[], guarantee: string): string {
+function resultOf(rulings: readonly GuaranteeVerdict[], guarantee: string): string {
   return rulings.find((ruling) => ruling.guarantee === guarantee)!.result;
 }
 
 describe('a verdict', () => {
   it('holds nothing of a run in which nothing happened', () => {
-    for (const { guarantee, result } of ruleOn(NOTHING)) expect(result, guarantee).toBe('not exercised');
+    for (const { guarantee, result } of judgeGuarantees(NOTHING))
+      expect(result, guarantee).toBe('not exercised');
   });
 
   it('holds everything that was exercised', () => {
-    for (const { guarantee, result, reason } of ruleOn(EVERYTHING))
+    for (const { guarantee, result, reason } of judgeGuarantees(EVERYTHING))
       expect(result, `${guarantee}: ${reason}`).toBe('held');
   });
 
   it('holds nothing of faults that have not shown that they took effect', () => {
     const faults = EVERYTHING.faults.map((each) => ({ ...each, confirmed: false }));
-    for (const { guarantee, result } of ruleOn({ ...EVERYTHING, faults }))
+    for (const { guarantee, result } of judgeGuarantees({ ...EVERYTHING, faults }))
       expect(result, guarantee).toBe('not exercised');
   });
 
   it('is broken by one breach, which it names with its key, exercised or not', () => {
-    for (const { guarantee } of ruleOn(NOTHING)) {
+    for (const { guarantee } of judgeGuarantees(NOTHING)) {
       const breaches = [{ guarantee, key: 'k1', text: 'is gone' }];
       for (const evidence of [NOTHING, EVERYTHING]) {
-        const rulings = ruleOn({ ...evidence, breaches });
+        const rulings = judgeGuarantees({ ...evidence, violations: breaches });
         const ruling = rulings.find((one) => one.guarantee === guarantee)!;
         expect(ruling).toMatchObject({ result: 'broken', reason: 'k1: is gone', breaches });
         expect(rulings.filter(({ result }) => result === 'broken')).toHaveLength(1);
@@ -92,7 +99,7 @@ describe('a verdict', () => {
 
   it('does not take an undecided history for a linearizable one', () => {
     const keys: KeyReport[] = [KEY, { ...KEY, key: 'l', result: 'unknown', unknown: 'time' }];
-    const rulings = ruleOn({ ...EVERYTHING, check: { result: 'unknown', operations: 100, keys } });
+    const rulings = judgeGuarantees({ ...EVERYTHING, check: { result: 'unknown', operations: 100, keys } });
     expect(resultOf(rulings, 'G2')).toBe('not exercised');
   });
 
@@ -110,12 +117,14 @@ describe('a verdict', () => {
     ['G10', { faults: [fault('kill', 'process')] }],
     ['G10', { answersWithoutRouter: 0 }],
   ] as const)('does not hold %s without what could have broken it', (guarantee, without) => {
-    expect(resultOf(ruleOn({ ...EVERYTHING, ...without } as Evidence), guarantee)).toBe('not exercised');
+    expect(resultOf(judgeGuarantees({ ...EVERYTHING, ...without } as Evidence), guarantee)).toBe(
+      'not exercised',
+    );
   });
 
   it('counts the flipped bits in keys that were found among the damages', () => {
     const keys = [true, true, false].map((damaged) => fault('damage', 'disk', { destroys: true, damaged }));
-    const rulings = ruleOn({ ...EVERYTHING, faults: [...EVERYTHING.faults, ...keys] });
+    const rulings = judgeGuarantees({ ...EVERYTHING, faults: [...EVERYTHING.faults, ...keys] });
     expect(rulings.find(({ guarantee }) => guarantee === 'G8')?.reason).toContain(
       '3 damages were found, 2 of them flipped bits in keys',
     );
@@ -123,19 +132,20 @@ describe('a verdict', () => {
 
   it('claims nothing that only logs tell where nobody can read them', () => {
     const evidence = { ...EVERYTHING, earlyCounted: null };
-    const rulings = ruleOn(evidence);
-    const of = (guarantee: string): Ruling => rulings.find((ruling) => ruling.guarantee === guarantee)!;
+    const rulings = judgeGuarantees(evidence);
+    const of = (guarantee: string): GuaranteeVerdict =>
+      rulings.find((ruling) => ruling.guarantee === guarantee)!;
     expect(of('G7')).toMatchObject({ result: 'not exercised', reason: expect.stringContaining('logs') });
     expect(of('G3').result).toBe('held');
     expect(of('G3').reason).not.toContain('counted');
     // Whether a loss was counted cannot be said then.
-    const lost = ruleOn({ ...evidence, earlyLost: 2 }).find(({ guarantee }) => guarantee === 'G3')!;
+    const lost = judgeGuarantees({ ...evidence, earlyLost: 2 }).find(({ guarantee }) => guarantee === 'G3')!;
     expect(lost).toMatchObject({ result: 'not exercised', reason: expect.stringContaining('2 of them') });
   });
 
   it('leaves out memory that cannot be seen, and replicas that could not be compared', () => {
     const reasonOf = (evidence: Evidence, guarantee: string): string =>
-      ruleOn(evidence).find((ruling) => ruling.guarantee === guarantee)!.reason;
+      judgeGuarantees(evidence).find((ruling) => ruling.guarantee === guarantee)!.reason;
     expect(reasonOf(EVERYTHING, 'G9')).toContain('MiB');
     expect(reasonOf({ ...EVERYTHING, residentMax: null }, 'G9')).not.toContain('MiB');
     expect(reasonOf(EVERYTHING, 'recovery')).toContain('all replicas are equal');
@@ -148,11 +158,11 @@ describe('a verdict', () => {
 it('breaks the ruling on a secure cluster for a missed renewal, and for an operation that was turned away', () => {
   const facts = { renewals: 2, takenUp: 8, missed: [] };
   const ended = (code: ErrorCode) => ({ key: 'k', output: { result: 'not_applied', code } }) as const;
-  expect(ruleOnSecurity(facts, [ended('UNAVAILABLE')]).result).toBe('held');
-  expect(ruleOnSecurity({ ...facts, takenUp: 0 }, []).result).toBe('not exercised');
-  expect(ruleOnSecurity({ ...facts, missed: ['n1 is late'] }, [])).toMatchObject({
+  expect(judgeSecurity(facts, [ended('UNAVAILABLE')]).result).toBe('held');
+  expect(judgeSecurity({ ...facts, takenUp: 0 }, []).result).toBe('not exercised');
+  expect(judgeSecurity({ ...facts, missed: ['n1 is late'] }, [])).toMatchObject({
     result: 'broken',
     reason: 'n1 is late',
   });
-  expect(ruleOnSecurity(facts, [ended('UNAUTHENTICATED')]).result).toBe('broken');
+  expect(judgeSecurity(facts, [ended('UNAUTHENTICATED')]).result).toBe('broken');
 });

@@ -5,11 +5,11 @@
  */
 import type { HistoryEvent } from '#src/common/history.ts';
 import type { CheckReport } from '../check/index.ts';
-import type { RenewalFacts } from './cluster/index.ts';
-import type { Breach, Guarantee } from './workload/index.ts';
+import type { RenewalStats } from './cluster/index.ts';
+import type { Guarantee, Violation } from './workload/index.ts';
 
 /** What is known of one injected fault. */
-export interface FaultFacts {
+export interface FaultEvidence {
   readonly kind: string;
   readonly family: string;
   readonly planned: boolean;
@@ -22,8 +22,8 @@ export interface FaultFacts {
 
 /** All that a verdict rests on. */
 export interface Evidence {
-  readonly faults: readonly FaultFacts[];
-  readonly breaches: readonly Breach[];
+  readonly faults: readonly FaultEvidence[];
+  readonly violations: readonly Violation[];
   /** What workloads have held against guarantees. */
   readonly exercised: ReadonlyMap<Guarantee, number>;
   readonly check: Pick<CheckReport, 'result' | 'operations' | 'keys'>;
@@ -49,19 +49,19 @@ export interface Evidence {
 }
 
 /** What is said of one guarantee. */
-export interface Ruling {
+export interface GuaranteeVerdict {
   readonly guarantee: Guarantee;
   readonly title: string;
   readonly result: 'held' | 'broken' | 'not exercised';
   /** What it rests on, or why it is not exercised. */
   readonly reason: string;
-  readonly breaches: readonly Breach[];
+  readonly breaches: readonly Violation[];
 }
 
 /** Bounds are ruled on in bounds.ts, and only where the cluster has some; security only where it is secure. */
-export type General = Exclude<Guarantee, 'bounds' | 'secure'>;
+export type GeneralGuarantee = Exclude<Guarantee, 'bounds' | 'secure'>;
 
-const TITLES: Readonly<Record<General, string>> = {
+const TITLES: Readonly<Record<GeneralGuarantee, string>> = {
   G1: 'Durability',
   G2: 'Linearizability',
   G3: 'Leader acknowledgements',
@@ -79,78 +79,86 @@ const TITLES: Readonly<Record<General, string>> = {
 };
 
 /** What an evidence shows of one guarantee: what it was held against, or why nothing was. */
-type Exercise = { readonly by: string } | { readonly not: string };
+type Coverage = { readonly by: string } | { readonly not: string };
 
-const of = (count: number, what: string): string => `${count.toLocaleString('en')} ${what}`;
+const formatCount = (count: number, noun: string): string => `${count.toLocaleString('en')} ${noun}`;
 
-function ifAny(count: number, by: string, not: string): Exercise {
+function coveredIfAny(count: number, by: string, not: string): Coverage {
   return count > 0 ? { by } : { not };
 }
 
-function check({ check: { result, operations, keys }, faults }: Evidence): Exercise {
+function linearizabilityCoverage({ check: { result, operations, keys }, faults }: Evidence): Coverage {
   if (operations === 0 || faults.length === 0) return { not: 'no operation beside a fault' };
   const undecided = keys.filter((key) => key.result === 'unknown').length;
   if (result !== 'illegal' && undecided > 0)
-    return { not: `the checker could not decide ${of(undecided, 'keys')}` };
-  return { by: `${of(operations, 'operations')} on ${of(keys.length, 'keys')} are checked` };
+    return { not: `the checker could not decide ${formatCount(undecided, 'keys')}` };
+  return {
+    by: `${formatCount(operations, 'operations')} on ${formatCount(keys.length, 'keys')} are checked`,
+  };
 }
 
-const EXERCISES: Readonly<Record<General, (evidence: Evidence) => Exercise>> = {
+const COVERAGE: Readonly<Record<GeneralGuarantee, (evidence: Evidence) => Coverage>> = {
   G1: ({ exercised, faults }) => {
     const hits = faults.filter(({ family }) => family !== 'clients' && family !== 'clock');
     if (hits.length === 0) return { not: 'no fault that could unseat a leader or end a process' };
     const count = exercised.get('G1') ?? 0;
-    return ifAny(
+    return coveredIfAny(
       count,
-      `${of(count, 'acknowledged writes')} are there after ${of(hits.length, 'faults')}`,
+      `${formatCount(count, 'acknowledged writes')} are there after ${formatCount(hits.length, 'faults')}`,
       'no write',
     );
   },
-  G2: check,
+  G2: linearizabilityCoverage,
   G3: ({ exercised, faults, earlyLost, earlyCounted }) => {
     if (!faults.some(({ planned }) => !planned)) return { not: 'no unplanned fault' };
     const count = exercised.get('G3') ?? 0;
     if (earlyCounted === null && earlyLost > 0)
-      return { not: `${of(earlyLost, 'of them')} are lost; only logs tell whether nodes have counted that` };
-    const counted = earlyCounted === null ? '' : `, ${of(earlyCounted, 'losses')} counted by nodes`;
-    const lost = `${of(earlyLost, 'of them')} lost${counted}`;
-    return ifAny(count, `${of(count, 'writes at leader')}; ${lost}`, 'no write at leader');
+      return {
+        not: `${formatCount(earlyLost, 'of them')} are lost; only logs tell whether nodes have counted that`,
+      };
+    const counted = earlyCounted === null ? '' : `, ${formatCount(earlyCounted, 'losses')} counted by nodes`;
+    const lost = `${formatCount(earlyLost, 'of them')} lost${counted}`;
+    return coveredIfAny(count, `${formatCount(count, 'writes at leader')}; ${lost}`, 'no write at leader');
   },
   G4: ({ increments, faults }) => {
     if (faults.length === 0) return { not: 'no fault' };
-    return ifAny(increments, `${of(increments, 'increments')} each count once`, 'no increment');
+    return coveredIfAny(
+      increments,
+      `${formatCount(increments, 'increments')} each count once`,
+      'no increment',
+    );
   },
   G5: ({ failedWrites, exercised }) => {
     const refused = exercised.get('G5') ?? 0;
-    return ifAny(
+    return coveredIfAny(
       refused,
-      `${of(refused, 'writes')} of ${of(failedWrites, 'that failed')} were told as not applied, and are not there`,
+      `${formatCount(refused, 'writes')} of ${formatCount(failedWrites, 'that failed')} were told as not applied, and are not there`,
       'no write was told as not applied',
     );
   },
   G6: ({ minorityProbes }) =>
-    ifAny(
+    coveredIfAny(
       minorityProbes,
-      `${of(minorityProbes, 'questions')} to nodes that were cut off, none answered`,
+      `${formatCount(minorityProbes, 'questions')} to nodes that were cut off, none answered`,
       'no node was cut off from a quorum',
     ),
   G7: ({ exercised, faults, earlyCounted }) => {
     if (earlyCounted === null && faults.some(({ planned }) => planned))
       return { not: 'only logs tell whether planned changes have stayed ones' };
     const count = exercised.get('G7') ?? 0;
-    return ifAny(
+    return coveredIfAny(
       count,
-      `nothing lost at any level in ${of(count, 'rounds')} of planned changes`,
+      `nothing lost at any level in ${formatCount(count, 'rounds')} of planned changes`,
       'no planned change alone',
     );
   },
   G8: ({ faults }) => {
     const damage = faults.filter(({ damaged }) => damaged).length;
     const keys = faults.filter(({ damaged, kind }) => damaged && kind === 'damage').length;
-    const inKeys = keys === 0 ? '' : `, ${of(keys, 'of them flipped bits in keys')}`;
-    return ifAny(
+    const inKeys = keys === 0 ? '' : `, ${formatCount(keys, 'of them flipped bits in keys')}`;
+    return coveredIfAny(
       damage,
-      `${of(damage, 'damages')} were found${inKeys}; no value was read that nobody wrote`,
+      `${formatCount(damage, 'damages')} were found${inKeys}; no value was read that nobody wrote`,
       'nothing was damaged that anybody has met',
     );
   },
@@ -160,87 +168,109 @@ const EXERCISES: Readonly<Record<General, (evidence: Evidence) => Exercise>> = {
     const mib = (bytes: number): string => `${Math.round(bytes / 1024 / 1024)} MiB`;
     const memory =
       residentMax === null ? '' : `; at most ${mib(residentMax)} of ${mib(residentBound)} in a process`;
-    const refused = `${of(floodRefused, 'of them refused')}`;
-    return ifAny(
+    const refused = `${formatCount(floodRefused, 'of them refused')}`;
+    return coveredIfAny(
       floodRequests,
-      `${of(floodRequests, 'requests without regard')}, ${refused}${memory}`,
+      `${formatCount(floodRequests, 'requests without regard')}, ${refused}${memory}`,
       'no flood',
     );
   },
   G10: ({ answersWithoutRouter, faults }) => {
     if (!faults.some(({ kind }) => kind === 'kill-router'))
       return { not: 'the router was never killed alone' };
-    return ifAny(
+    return coveredIfAny(
       answersWithoutRouter,
-      `${of(answersWithoutRouter, 'answers')} while there was no router`,
+      `${formatCount(answersWithoutRouter, 'answers')} while there was no router`,
       'no question',
     );
   },
   session: ({ exercised }) => {
     const count = exercised.get('session') ?? 0;
-    return ifAny(count, of(count, 'session reads, with tokens passed on'), 'no session read');
+    return coveredIfAny(count, formatCount(count, 'session reads, with tokens passed on'), 'no session read');
   },
   stale: ({ exercised }) => {
     const count = exercised.get('stale') ?? 0;
-    return ifAny(count, of(count, 'stale reads are within their bounds'), 'no stale read');
+    return coveredIfAny(count, formatCount(count, 'stale reads are within their bounds'), 'no stale read');
   },
   ranges: ({ exercised }) => {
     const count = exercised.get('ranges') ?? 0;
-    return ifAny(count, `${of(count, 'changes and scans')} are whole and in order`, 'no scan, and no watch');
+    return coveredIfAny(
+      count,
+      `${formatCount(count, 'changes and scans')} are whole and in order`,
+      'no scan, and no watch',
+    );
   },
   recovery: ({ faults, exercised, uncompared }) => {
-    const whole = `${of(exercised.get('recovery') ?? 0, 'times')} every replica was whole again`;
+    const recovered = `${formatCount(exercised.get('recovery') ?? 0, 'times')} every replica was whole again`;
     const equal =
       uncompared === 0
         ? ', and all replicas are equal at the end'
-        : `; the replicas of ${of(uncompared, 'partitions')} could not be compared at the end`;
-    return ifAny(faults.length, whole + equal, 'no fault');
+        : `; the replicas of ${formatCount(uncompared, 'partitions')} could not be compared at the end`;
+    return coveredIfAny(faults.length, recovered + equal, 'no fault');
   },
 };
 
 /** Returns the ruling on every guarantee, in their order. A fault that has not shown its effect counts for nothing. */
-export function ruleOn(all: Evidence): Ruling[] {
+export function judgeGuarantees(all: Evidence): GuaranteeVerdict[] {
   const evidence = { ...all, faults: all.faults.filter(({ confirmed }) => confirmed) };
   const none = evidence.faults.length === 0 ? { not: 'no fault has shown that it took effect' } : null;
-  return (Object.keys(TITLES) as General[]).map((guarantee) => {
-    const breaches = evidence.breaches.filter((breach) => breach.guarantee === guarantee);
-    const exercise = none ?? EXERCISES[guarantee](evidence);
+  return (Object.keys(TITLES) as GeneralGuarantee[]).map((guarantee) => {
+    const violations = evidence.violations.filter((violation) => violation.guarantee === guarantee);
+    const coverage = none ?? COVERAGE[guarantee](evidence);
     const title = TITLES[guarantee];
-    if (breaches.length > 0) {
-      const [first] = breaches as [Breach];
+    if (violations.length > 0) {
+      const [first] = violations as [Violation];
       const where = first.key === null ? '' : `${first.key}: `;
-      return { guarantee, title, result: 'broken' as const, reason: `${where}${first.text}`, breaches };
+      return {
+        guarantee,
+        title,
+        result: 'broken' as const,
+        reason: `${where}${first.text}`,
+        breaches: violations,
+      };
     }
-    if ('not' in exercise)
-      return { guarantee, title, result: 'not exercised' as const, reason: exercise.not, breaches };
-    return { guarantee, title, result: 'held' as const, reason: exercise.by, breaches };
+    if ('not' in coverage)
+      return {
+        guarantee,
+        title,
+        result: 'not exercised' as const,
+        reason: coverage.not,
+        breaches: violations,
+      };
+    return { guarantee, title, result: 'held' as const, reason: coverage.by, breaches: violations };
   });
 }
 
 /** What the user of the workloads must never be told, whatever fault is on. */
-const TURNED_AWAY: readonly string[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'TLS_FAILED'];
+const AUTH_ERROR_CODES: readonly string[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'TLS_FAILED'];
 
 /** Returns the ruling on a secure cluster: every process has taken up every renewal, and no operation was turned away. */
-export function ruleOnSecurity(
-  facts: RenewalFacts,
+export function judgeSecurity(
+  stats: RenewalStats,
   history: readonly Pick<HistoryEvent, 'key' | 'output'>[],
-): Ruling {
-  const about = { guarantee: 'secure', title: 'Certificates and rights' } as const;
-  const { guarantee } = about;
-  const breaches: Breach[] = facts.missed.map((text) => ({ guarantee, key: null, text }));
-  for (const code of TURNED_AWAY) {
-    const met = history.filter(({ output }) => output?.code === code);
-    if (met.length > 0)
-      breaches.push({
+): GuaranteeVerdict {
+  const heading = { guarantee: 'secure', title: 'Certificates and rights' } as const;
+  const { guarantee } = heading;
+  const violations: Violation[] = stats.missed.map((text) => ({ guarantee, key: null, text }));
+  for (const code of AUTH_ERROR_CODES) {
+    const rejected = history.filter(({ output }) => output?.code === code);
+    if (rejected.length > 0)
+      violations.push({
         guarantee,
-        key: met[0]!.key,
-        text: `${of(met.length, 'operations')} ended with ${code}`,
+        key: rejected[0]!.key,
+        text: `${formatCount(rejected.length, 'operations')} ended with ${code}`,
       });
   }
-  if (breaches.length > 0) return { ...about, result: 'broken', reason: breaches[0]!.text, breaches };
-  if (facts.takenUp === 0)
-    return { ...about, result: 'not exercised', reason: 'no process has lived through a renewal', breaches };
-  const taken = `taken up ${of(facts.takenUp, 'times')} without a restart`;
-  const reason = `${of(facts.renewals, 'renewals')} of all certificates, ${taken}; nobody was turned away`;
-  return { ...about, result: 'held', reason, breaches };
+  if (violations.length > 0)
+    return { ...heading, result: 'broken', reason: violations[0]!.text, breaches: violations };
+  if (stats.takenUp === 0)
+    return {
+      ...heading,
+      result: 'not exercised',
+      reason: 'no process has lived through a renewal',
+      breaches: violations,
+    };
+  const taken = `taken up ${formatCount(stats.takenUp, 'times')} without a restart`;
+  const reason = `${formatCount(stats.renewals, 'renewals')} of all certificates, ${taken}; nobody was turned away`;
+  return { ...heading, result: 'held', reason, breaches: violations };
 }

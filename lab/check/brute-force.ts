@@ -7,16 +7,16 @@ import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 
 /** What the key holds while an order is tried: value as JSON text, and whether it is a counter. */
-interface Held {
+interface StoredValue {
   readonly text: string;
   readonly counter: boolean;
 }
 
 /** Versions as far as they are told: `writes` by place in the order, `told` by later operations. */
-interface Told {
+interface VersionConstraints {
   readonly writes: readonly (number | null)[];
   /** Place of the write that is spoken of, and its version. */
-  readonly told: readonly { readonly write: number; readonly version: number }[];
+  readonly observed: readonly { readonly write: number; readonly version: number }[];
 }
 
 function mayBeMissing(event: HistoryEvent): boolean {
@@ -25,103 +25,107 @@ function mayBeMissing(event: HistoryEvent): boolean {
 }
 
 /** Whether versions can be given to all writes, growing by at least one from each to the next. */
-function versionsExist({ writes, told }: Told): boolean {
+function versionsExist({ writes, observed }: VersionConstraints): boolean {
   const known = [...writes];
-  for (const { write, version } of told) {
+  for (const { write, version } of observed) {
     if (write < 0) return false;
     if (known[write] !== null && known[write] !== version) return false;
     known[write] = version;
   }
-  let lastPlace = -1;
+  let lastPosition = -1;
   let lastVersion = 0;
-  for (const [place, version] of known.entries()) {
+  for (const [position, version] of known.entries()) {
     if (version === null) continue;
-    if (version - lastVersion < place - lastPlace) return false;
-    lastPlace = place;
+    if (version - lastVersion < position - lastPosition) return false;
+    lastPosition = position;
     lastVersion = version;
   }
   return true;
 }
 
 interface Configuration {
-  readonly held: Held | null;
-  readonly versions: Told;
+  readonly stored: StoredValue | null;
+  readonly versions: VersionConstraints;
 }
 
-function written(at: Configuration, held: Held | null, version: number | null): Configuration {
-  return { held, versions: { ...at.versions, writes: [...at.versions.writes, version] } };
+function applyWrite(state: Configuration, stored: StoredValue | null, version: number | null): Configuration {
+  return { stored, versions: { ...state.versions, writes: [...state.versions.writes, version] } };
 }
 
-function told(at: Configuration, version: number | undefined): Configuration {
-  if (version === undefined) return at;
-  const write = at.versions.writes.length - 1;
-  return { held: at.held, versions: { ...at.versions, told: [...at.versions.told, { write, version }] } };
+function observeVersion(state: Configuration, version: number | undefined): Configuration {
+  if (version === undefined) return state;
+  const write = state.versions.writes.length - 1;
+  return {
+    stored: state.stored,
+    versions: { ...state.versions, observed: [...state.versions.observed, { write, version }] },
+  };
 }
 
-function executeRead(event: HistoryEvent, at: Configuration): Configuration | null {
+function executeRead(event: HistoryEvent, state: Configuration): Configuration | null {
   const output = event.output!;
-  if (!output.found) return at.held === null ? at : null;
-  if (at.held === null || at.held.text !== toJson(output.value)) return null;
-  return told(at, output.version);
+  if (!output.found) return state.stored === null ? state : null;
+  if (state.stored === null || state.stored.text !== toJson(output.value)) return null;
+  return observeVersion(state, output.version);
 }
 
-function executeRefused(event: HistoryEvent, at: Configuration): Configuration | null {
+function executeRefused(event: HistoryEvent, state: Configuration): Configuration | null {
   const { ifAbsent, ifExists, ifVersion } = event.condition ?? { ifExists: true as const };
   const version = event.output!.version!;
-  if (at.held === null) return version === 0 && !ifAbsent ? at : null;
+  if (state.stored === null) return version === 0 && !ifAbsent ? state : null;
   if (version === 0 || ifExists || ifVersion === version) return null;
-  return told(at, version);
+  return observeVersion(state, version);
 }
 
 function executeIncrement(
   event: HistoryEvent,
-  at: Configuration,
+  state: Configuration,
   version: number | null,
 ): Configuration | null {
-  if (at.held !== null && !at.held.counter) return null;
-  const sum = Number(at.held?.text ?? 0) + (event.input as number);
+  if (state.stored !== null && !state.stored.counter) return null;
+  const sum = Number(state.stored?.text ?? 0) + (event.input as number);
   const answered = mayBeMissing(event) ? undefined : event.output!.value;
   if (answered !== undefined && answered !== sum) return null;
-  return written(at, { text: `${sum}`, counter: true }, version);
+  return applyWrite(state, { text: `${sum}`, counter: true }, version);
 }
 
 /** Executes an event that takes effect; null if its answer cannot be. */
-function execute(event: HistoryEvent, at: Configuration): Configuration | null {
-  if (event.op === 'get') return executeRead(event, at);
-  if (event.output?.applied === false) return executeRefused(event, at);
+function execute(event: HistoryEvent, state: Configuration): Configuration | null {
+  if (event.op === 'get') return executeRead(event, state);
+  if (event.output?.applied === false) return executeRefused(event, state);
   const version = mayBeMissing(event) ? null : (event.output!.version ?? null);
-  if (event.op === 'increment') return executeIncrement(event, at, version);
+  if (event.op === 'increment') return executeIncrement(event, state, version);
   if (event.op === 'expire') {
-    const ends = at.held !== null && (event.input === undefined || toJson(event.input) === at.held.text);
-    return ends ? { held: null, versions: at.versions } : null;
+    const ends =
+      state.stored !== null && (event.input === undefined || toJson(event.input) === state.stored.text);
+    return ends ? { stored: null, versions: state.versions } : null;
   }
-  let before = at;
+  let before = state;
   const { condition } = event;
   if (condition !== undefined) {
-    if ((condition.ifAbsent === true) !== (at.held === null)) return null;
-    before = told(at, condition.ifVersion);
+    if ((condition.ifAbsent === true) !== (state.stored === null)) return null;
+    before = observeVersion(state, condition.ifVersion);
   }
-  if (event.op === 'touch') return at.held === null ? null : written(before, at.held, version);
-  const held = event.op === 'put' ? { text: toJson(event.input), counter: false } : null;
-  return written(before, held, version);
+  if (event.op === 'touch') return state.stored === null ? null : applyWrite(before, state.stored, version);
+  const stored = event.op === 'put' ? { text: toJson(event.input), counter: false } : null;
+  return applyWrite(before, stored, version);
 }
 
 function explore(
   needed: readonly HistoryEvent[],
   optional: readonly HistoryEvent[],
-  at: Configuration,
+  state: Configuration,
 ): boolean {
-  if (!versionsExist(at.versions)) return false;
+  if (!versionsExist(state.versions)) return false;
   if (needed.length === 0) return true;
   const mayBeNext = (event: HistoryEvent) => needed.every((other) => other.return! >= event.call);
   const without = (events: readonly HistoryEvent[], event: HistoryEvent) =>
     events.filter((other) => other !== event);
   for (const event of needed) {
-    const after = mayBeNext(event) ? execute(event, at) : null;
+    const after = mayBeNext(event) ? execute(event, state) : null;
     if (after !== null && explore(without(needed, event), optional, after)) return true;
   }
   for (const event of optional) {
-    const after = mayBeNext(event) ? execute(event, at) : null;
+    const after = mayBeNext(event) ? execute(event, state) : null;
     if (after !== null && explore(needed, without(optional, event), after)) return true;
   }
   return false;
@@ -136,5 +140,5 @@ export function isLinearizable(events: readonly HistoryEvent[]): boolean {
   });
   const needed = counted.filter((event) => !mayBeMissing(event));
   const optional = counted.filter(mayBeMissing);
-  return explore(needed, optional, { held: null, versions: { writes: [], told: [] } });
+  return explore(needed, optional, { stored: null, versions: { writes: [], observed: [] } });
 }

@@ -61,14 +61,14 @@ function splitByKey(events: Iterable<HistoryEvent>): HistoryEvent[][] {
 /** Long keys first, so that none of them is left for the end; short ones together. */
 function makeJobs(keys: readonly HistoryEvent[][]): HistoryEvent[][][] {
   const jobs: HistoryEvent[][][] = [];
-  let room = 0;
+  let capacity = 0;
   for (const events of [...keys].sort((a, b) => b.length - a.length)) {
-    if (room < events.length) {
+    if (capacity < events.length) {
       jobs.push([]);
-      room = JOB_OPERATIONS;
+      capacity = JOB_OPERATIONS;
     }
     jobs[jobs.length - 1]!.push(events);
-    room -= events.length;
+    capacity -= events.length;
   }
   return jobs;
 }
@@ -86,7 +86,7 @@ function finish(work: Work, reports: JobResult): void {
 }
 
 /** What a thread had that ran out of memory is not decided. */
-function undecided({ keys }: Job): JobResult {
+function reportUndecided({ keys }: Job): JobResult {
   const unknown = 'its thread ran out of memory';
   return keys.map((events) => {
     const { keyspace, key } = events[0]!;
@@ -94,7 +94,7 @@ function undecided({ keys }: Job): JobResult {
   });
 }
 
-function converse(work: Work): Promise<void> {
+function runWorker(work: Work): Promise<void> {
   return new Promise((resolve, reject) => {
     let job = nextJob(work);
     if (job === null) return resolve();
@@ -111,8 +111,8 @@ function converse(work: Work): Promise<void> {
     worker.once('error', (error: NodeJS.ErrnoException) => {
       // Anything else is a bug.
       if (error.code !== 'ERR_WORKER_OUT_OF_MEMORY') return reject(error);
-      finish(work, undecided(job!));
-      resolve(converse(work));
+      finish(work, reportUndecided(job!));
+      resolve(runWorker(work));
     });
     worker.postMessage(job);
   });
@@ -121,7 +121,7 @@ function converse(work: Work): Promise<void> {
 async function runJobs(work: Work, workers: number): Promise<void> {
   const built = import.meta.url.endsWith('.js');
   if (built && workers > 1 && work.jobs.length > 1) {
-    await Promise.all(Array.from({ length: Math.min(workers, work.jobs.length) }, () => converse(work)));
+    await Promise.all(Array.from({ length: Math.min(workers, work.jobs.length) }, () => runWorker(work)));
     return;
   }
   for (let job = nextJob(work); job !== null; job = nextJob(work)) finish(work, runJob(job));
@@ -129,7 +129,7 @@ async function runJobs(work: Work, workers: number): Promise<void> {
 
 const RANK: Readonly<Record<CheckResult, number>> = { illegal: 0, unknown: 1, ok: 2 };
 
-function inOrder(a: KeyReport, b: KeyReport): number {
+function compareReports(a: KeyReport, b: KeyReport): number {
   const [left, right] = [JSON.stringify([a.keyspace, a.key]), JSON.stringify([b.keyspace, b.key])];
   return RANK[a.result] - RANK[b.result] || (left < right ? -1 : 1);
 }
@@ -158,7 +158,7 @@ export async function checkHistory(
   const limits = { stepsMax, configurationsMax, deadline: start + timeoutMs, minimizeMs };
   const work: Work = { jobs: makeJobs(splitByKey(events)), reports: [], limits, illegal: 0 };
   await runJobs(work, workers);
-  const keys = work.reports.sort(inOrder);
+  const keys = work.reports.sort(compareReports);
   return {
     result: keys[0]?.result ?? 'ok',
     operations: keys.reduce((sum, { operations }) => sum + operations, 0),

@@ -6,14 +6,14 @@
 import { createReadStream } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { type Command, InvalidArgumentError } from 'commander';
-import { EXIT, print, requireFile, requireWritable, showError, withJson } from '#src/cli/shared/index.ts';
+import { EXIT, print, printError, requireFile, requireWritable, withJson } from '#src/cli/shared/index.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
-import { aligned } from '../report/index.ts';
+import { alignColumns } from '../report/index.ts';
 import { CHECK_TIMEOUT_MS, type CheckReport, checkHistory } from './check.ts';
 import { describeAnswer, describeCall, describeCount, describeKey, describeTimes } from './describe.ts';
 import { readHistory } from './history-file.ts';
-import type { Illegal, KeyReport } from './key-check.ts';
+import type { Counterexample, KeyReport } from './key-check.ts';
 import { renderTimeline } from './timeline.ts';
 
 interface CheckFlags {
@@ -26,7 +26,7 @@ interface CheckFlags {
 const NAMED_MAX = 20;
 const SECONDS_MAX = 86_400;
 
-function seconds(text: string): number {
+function parseSeconds(text: string): number {
   const value = Number(text);
   if (text.trim() !== '' && value > 0 && value <= SECONDS_MAX) return value;
   throw new InvalidArgumentError(`It must be a number of seconds, above 0 and at most ${SECONDS_MAX}.`);
@@ -39,33 +39,33 @@ async function readEvents(file: string): Promise<HistoryEvent[]> {
   return events;
 }
 
-function illegalLines({ events, order, stuck, reason }: Illegal): string[] {
+function formatIllegal({ events, order, stuck, reason }: Counterexample): string[] {
   const start = Math.min(...events.map(({ call }) => call));
   const rows = events.map((event, position) => {
-    const place = order.indexOf(position);
-    const mark = position === stuck ? '✗' : place >= 0 ? `${place + 1}` : '';
+    const rank = order.indexOf(position);
+    const mark = position === stuck ? '✗' : rank >= 0 ? `${rank + 1}` : '';
     return [mark, event.client, describeCall(event), describeAnswer(event), describeTimes(event, start)];
   });
   return [
     `  ${reason}; the smallest illegal sub-history found:`,
-    ...aligned(rows).map((row) => `    ${row}`),
+    ...alignColumns(rows).map((row) => `    ${row}`),
   ];
 }
 
-function keyLine({ keyspace, key, result, operations, elapsedMs, unknown }: KeyReport): string {
+function formatKeyReport({ keyspace, key, result, operations, elapsedMs, unknown }: KeyReport): string {
   const why = unknown === undefined ? '' : `: ${unknown}`;
   return `${describeKey(keyspace, key)}: ${result}, ${describeCount(operations, 'operation')}, ${elapsedMs.toFixed(1)} ms${why}`;
 }
 
 /** Returns a report as lines for people. */
-export function reportLines({ result, keys, operations, elapsedMs }: CheckReport): string[] {
+export function formatReport({ result, keys, operations, elapsedMs }: CheckReport): string[] {
   const lines: string[] = [];
   for (const kind of ['illegal', 'unknown', 'ok'] as const) {
-    const some = keys.filter((key) => key.result === kind);
-    for (const key of some.slice(0, NAMED_MAX)) {
-      lines.push(keyLine(key), ...(key.illegal === undefined ? [] : illegalLines(key.illegal)));
+    const matching = keys.filter((key) => key.result === kind);
+    for (const key of matching.slice(0, NAMED_MAX)) {
+      lines.push(formatKeyReport(key), ...(key.illegal === undefined ? [] : formatIllegal(key.illegal)));
     }
-    const more = some.length - NAMED_MAX;
+    const more = matching.length - NAMED_MAX;
     if (more > 0) lines.push(`… and ${describeCount(more, 'more key')}: ${kind}`);
   }
   const time = `${(elapsedMs / 1_000).toFixed(1)} s`;
@@ -82,7 +82,7 @@ async function check(file: string, flags: CheckFlags): Promise<number> {
     await writeFile(flags.html, renderTimeline(report, `History ${file === '-' ? 'from stdin' : file}`));
   }
   if (flags.json) await print(toJson(report));
-  else await print(reportLines(report).join('\n'));
+  else await print(formatReport(report).join('\n'));
   return { ok: EXIT.OK, illegal: EXIT.FAILED, unknown: EXIT.UNDECIDED }[report.result];
 }
 
@@ -94,7 +94,7 @@ export function addCheckHistoryCommand(program: Command, done: (status: number) 
   withJson(command)
     .argument('<file>', 'the history as JSON Lines; - is stdin')
     .option('--html <file>', 'write a timeline of what is illegal')
-    .option('--timeout <seconds>', 'time for the check', seconds, CHECK_TIMEOUT_MS / 1_000)
+    .option('--timeout <seconds>', 'time for the check', parseSeconds, CHECK_TIMEOUT_MS / 1_000)
     .addHelpText(
       'after',
       '\nThe status is 0 if it is linearizable, 1 if it is not, 3 if the check did not come to an end, and 2 if the\n' +
@@ -105,7 +105,7 @@ export function addCheckHistoryCommand(program: Command, done: (status: number) 
       try {
         done(await check(file, flags));
       } catch (error) {
-        const status = showError(error, flags.json);
+        const status = printError(error, flags.json);
         done(status === EXIT.FAILED ? EXIT.USAGE : status);
       }
     });

@@ -12,8 +12,8 @@ export function shorten(text: string, length = VALUE_LENGTH_MAX): string {
 /** Returns what was asked: `put "a" if version 3`. */
 export function describeCall(event: HistoryEvent): string {
   const { op, input, condition, ttlMs } = event;
-  const living = ttlMs === undefined ? '' : ` for ${ttlMs} ms`;
-  const value = `${input === undefined ? '' : ` ${shorten(toJson(input))}`}${living}`;
+  const ttl = ttlMs === undefined ? '' : ` for ${ttlMs} ms`;
+  const value = `${input === undefined ? '' : ` ${shorten(toJson(input))}`}${ttl}`;
   if (condition === undefined) return `${op}${value}`;
   if (condition.ifVersion !== undefined) return `${op}${value} if version ${condition.ifVersion}`;
   return `${op}${value} if ${condition.ifAbsent ? 'absent' : 'there'}`;
@@ -46,6 +46,6 @@ export function describeKey(keyspace: string, key: string): string {
 }
 
 /** Returns a number of things: `1 key`, `2,000 keys`. */
-export function describeCount(count: number, thing: string): string {
-  return `${count.toLocaleString('en')} ${thing}${count === 1 ? '' : 's'}`;
+export function describeCount(count: number, noun: string): string {
+  return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 }

@@ -6,7 +6,7 @@
 import { ERROR_CODES, RingkeepError } from '#src/common/errors.ts';
 import type { HistoryCondition, HistoryEvent, HistoryOutput } from '#src/common/history.ts';
 import { type Fields, isFields, isTooDeep, JSON_DEPTH_MAX } from '#src/common/json-shape.ts';
-import { encodingOf } from '#src/common/saved-text.ts';
+import { detectEncoding } from '#src/common/saved-text.ts';
 
 /** More than the JSON of the largest value; a file without line ends is refused before it fills the memory. */
 const LINE_LENGTH_MAX = 64 * 1024 * 1024;
@@ -21,13 +21,13 @@ const ACKS: readonly unknown[] = ['leader', 'quorum', 'all'];
 /** What a line says against the format; caught where the line's number is known. */
 class Malformed extends Error {}
 
-function must(holds: boolean, what: string): asserts holds {
-  if (!holds) throw new Malformed(what);
+function ensure(condition: boolean, message: string): asserts condition {
+  if (!condition) throw new Malformed(message);
 }
 
-function oneOf(fields: Fields, name: string, allowed: readonly unknown[]): void {
+function ensureOneOf(fields: Fields, name: string, allowed: readonly unknown[]): void {
   const value = fields[name];
-  must(value === undefined || allowed.includes(value), `${name} is none of ${allowed.join(', ')}`);
+  ensure(value === undefined || allowed.includes(value), `${name} is none of ${allowed.join(', ')}`);
 }
 
 function isVersion(value: unknown, least: number): boolean {
@@ -35,54 +35,57 @@ function isVersion(value: unknown, least: number): boolean {
 }
 
 function checkCondition(condition: unknown): asserts condition is HistoryCondition {
-  must(isFields(condition), 'condition is no object');
+  ensure(isFields(condition), 'condition is no object');
   const { ifAbsent, ifExists, ifVersion } = condition;
   const given = [ifAbsent, ifExists, ifVersion].filter((value) => value !== undefined);
-  must(given.length === 1, 'condition has not exactly one of ifAbsent, ifExists and ifVersion');
+  ensure(given.length === 1, 'condition has not exactly one of ifAbsent, ifExists and ifVersion');
   const fits = ifVersion === undefined ? given[0] === true : isVersion(ifVersion, 1);
-  must(fits, 'ifAbsent and ifExists are true, ifVersion is a whole number from 1');
+  ensure(fits, 'ifAbsent and ifExists are true, ifVersion is a whole number from 1');
 }
 
 function checkWriteAnswer(event: Fields, output: Fields): void {
-  must(output.applied === undefined || typeof output.applied === 'boolean', 'applied is no boolean');
+  ensure(output.applied === undefined || typeof output.applied === 'boolean', 'applied is no boolean');
   const refused = output.applied === false;
   const conditional = event.condition !== undefined || event.op === 'touch';
-  must(!refused || conditional, 'applied is false without a condition');
-  must(
+  ensure(!refused || conditional, 'applied is false without a condition');
+  ensure(
     !refused || isVersion(output.version, 0),
     'a condition that failed tells the version there, 0 for none',
   );
-  must(
+  ensure(
     refused || output.version === undefined || isVersion(output.version, 1),
     'version is no whole number from 1',
   );
-  oneOf(output, 'durability', ACKS);
+  ensureOneOf(output, 'durability', ACKS);
   if (event.op !== 'increment' || output.value === undefined) return;
-  must(Number.isSafeInteger(output.value), 'the value of a counter is no safe integer');
+  ensure(Number.isSafeInteger(output.value), 'the value of a counter is no safe integer');
 }
 
 function checkOutput(event: Fields, output: unknown): asserts output is HistoryOutput {
-  must(isFields(output), 'output is no object');
-  must(RESULTS.includes(output.result), `output.result is none of ${RESULTS.join(', ')}`);
-  must(
+  ensure(isFields(output), 'output is no object');
+  ensure(RESULTS.includes(output.result), `output.result is none of ${RESULTS.join(', ')}`);
+  ensure(
     output.code === undefined || (typeof output.code === 'string' && Object.hasOwn(ERROR_CODES, output.code)),
     'code is no error code',
   );
   if (output.result !== 'ok') return;
   if (event.op !== 'get' && event.op !== 'watch') return checkWriteAnswer(event, output);
-  must(typeof output.found === 'boolean', 'a read that succeeded has found');
+  ensure(typeof output.found === 'boolean', 'a read that succeeded has found');
   // A value that has another time to live alone is not told again.
-  const isTold = event.op === 'watch';
-  must(isTold || !output.found || output.value !== undefined, 'a read that found something has a value');
-  const told = isTold || (output.found && output.version !== undefined);
-  must(!told || isVersion(output.version, 1), 'version is no whole number from 1');
+  const isWatch = event.op === 'watch';
+  ensure(isWatch || !output.found || output.value !== undefined, 'a read that found something has a value');
+  const hasVersion = isWatch || (output.found && output.version !== undefined);
+  ensure(!hasVersion || isVersion(output.version, 1), 'version is no whole number from 1');
 }
 
 function checkTimes({ call, return: end, output }: Fields): void {
-  must(Number.isFinite(call), 'call is no time');
+  ensure(Number.isFinite(call), 'call is no time');
   const ended = end !== null && end !== undefined;
-  must(ended === (output !== null && output !== undefined), 'return and output are given both or not at all');
-  must(
+  ensure(
+    ended === (output !== null && output !== undefined),
+    'return and output are given both or not at all',
+  );
+  ensure(
     !ended || (Number.isFinite(end) && (end as number) >= (call as number)),
     'return is no time from call on',
   );
@@ -94,29 +97,29 @@ function isOk(output: unknown): boolean {
 
 /** Checks that a value is an event. Throws Malformed. */
 function checkEvent(event: unknown): HistoryEvent {
-  must(isFields(event), 'it is no object');
-  must(!isTooDeep(event), `it is nested deeper than ${JSON_DEPTH_MAX} levels`);
-  must(OPERATIONS.includes(event.op), `op is none of ${OPERATIONS.join(', ')}`);
-  must(typeof event.client === 'string' && event.client !== '', 'client is no text');
-  must(typeof event.key === 'string' && event.key !== '', 'key is no text');
-  must(event.keyspace === undefined || typeof event.keyspace === 'string', 'keyspace is no text');
-  must(event.op !== 'put' || event.input !== undefined, 'a put has an input');
-  must(
+  ensure(isFields(event), 'it is no object');
+  ensure(!isTooDeep(event), `it is nested deeper than ${JSON_DEPTH_MAX} levels`);
+  ensure(OPERATIONS.includes(event.op), `op is none of ${OPERATIONS.join(', ')}`);
+  ensure(typeof event.client === 'string' && event.client !== '', 'client is no text');
+  ensure(typeof event.key === 'string' && event.key !== '', 'key is no text');
+  ensure(event.keyspace === undefined || typeof event.keyspace === 'string', 'keyspace is no text');
+  ensure(event.op !== 'put' || event.input !== undefined, 'a put has an input');
+  ensure(
     event.op !== 'increment' || Number.isSafeInteger(event.input),
     'the input of an increment is no safe integer',
   );
   if (event.condition !== undefined) {
-    must(CONDITIONAL.includes(event.op), `${event.op} has no condition`);
+    ensure(CONDITIONAL.includes(event.op), `${event.op} has no condition`);
     checkCondition(event.condition);
-    must(event.op !== 'touch' || !event.condition.ifAbsent, 'what is absent has no time to live');
+    ensure(event.op !== 'touch' || !event.condition.ifAbsent, 'what is absent has no time to live');
   }
-  must(event.spread === undefined || event.op === 'increment', `${event.op} is not spread`);
-  must(event.spread === undefined || event.spread === true, 'spread is true or missing');
-  must(event.ttlMs === undefined || isVersion(event.ttlMs, 1), 'ttlMs is no whole number from 1');
-  must(event.op !== 'expire' || !event.output, 'an expire has no output');
-  must(event.op !== 'watch' || isOk(event.output), 'what a watch told has an output that is ok');
-  oneOf(event, 'level', LEVELS);
-  oneOf(event, 'ack', ACKS);
+  ensure(event.spread === undefined || event.op === 'increment', `${event.op} is not spread`);
+  ensure(event.spread === undefined || event.spread === true, 'spread is true or missing');
+  ensure(event.ttlMs === undefined || isVersion(event.ttlMs, 1), 'ttlMs is no whole number from 1');
+  ensure(event.op !== 'expire' || !event.output, 'an expire has no output');
+  ensure(event.op !== 'watch' || isOk(event.output), 'what a watch told has an output that is ok');
+  ensureOneOf(event, 'level', LEVELS);
+  ensureOneOf(event, 'ack', ACKS);
   checkTimes(event);
   const { keyspace = '', return: end = null, output = null } = event;
   if (output !== null) checkOutput(event, output);
@@ -128,11 +131,11 @@ function checkEvent(event: unknown): HistoryEvent {
   };
 }
 
-function bad(line: number, what: string): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', `line ${line}: ${what}`);
+function lineError(line: number, message: string): RingkeepError {
+  return new RingkeepError('INVALID_ARGUMENT', `line ${line}: ${message}`);
 }
 
-function whyNoJson(text: string): string {
+function explainInvalidJson(text: string): string {
   if (text.includes('\0'))
     return 'it has zero bytes, as UTF-32 has, or UTF-16 amid UTF-8; save the file as UTF-8';
   if (/\}\r+\{/.test(text)) return 'its events are parted by CR alone; end lines with LF or CRLF';
@@ -151,40 +154,40 @@ export function parseEvent(text: string, line: number): HistoryEvent | null {
   try {
     value = JSON.parse(json);
   } catch {
-    throw bad(line, whyNoJson(json));
+    throw lineError(line, explainInvalidJson(json));
   }
   if (isFields(value) && value.op === undefined && typeof value.event === 'string') return null;
   try {
     return checkEvent(value);
   } catch (error) {
-    if (error instanceof Malformed) throw bad(line, error.message);
+    if (error instanceof Malformed) throw lineError(line, error.message);
     throw error;
   }
 }
 
 /** Yields the text of bytes, piece by piece. `line` tells where the reader is, for an error. */
-async function* decoded(chunks: AsyncIterable<Uint8Array>, line: () => number): AsyncGenerator<string> {
+async function* decodeChunks(chunks: AsyncIterable<Uint8Array>, line: () => number): AsyncGenerator<string> {
   let decoder: InstanceType<typeof TextDecoder> | undefined;
   const decode = (bytes: Uint8Array, stream: boolean): string => {
     if (decoder === undefined) {
-      const encoding = encodingOf(bytes) ?? 'utf-8';
-      if (encoding.startsWith('utf-32')) throw bad(1, 'it is UTF-32; save the file as UTF-8');
+      const encoding = detectEncoding(bytes) ?? 'utf-8';
+      if (encoding.startsWith('utf-32')) throw lineError(1, 'it is UTF-32; save the file as UTF-8');
       decoder = new TextDecoder(encoding, { fatal: true });
     }
     try {
       return decoder.decode(bytes, { stream });
     } catch {
-      throw bad(line(), `there are bytes behind here that are not ${decoder.encoding.toUpperCase()}`);
+      throw lineError(line(), `there are bytes behind here that are not ${decoder.encoding.toUpperCase()}`);
     }
   };
-  let held = Buffer.alloc(0);
+  let pending = Buffer.alloc(0);
   for await (const chunk of chunks) {
-    held = Buffer.concat([held, chunk]);
-    if (held.length < 4) continue;
-    yield decode(held, true);
-    held = Buffer.alloc(0);
+    pending = Buffer.concat([pending, chunk]);
+    if (pending.length < 4) continue;
+    yield decode(pending, true);
+    pending = Buffer.alloc(0);
   }
-  yield decode(held, false);
+  yield decode(pending, false);
 }
 
 /**
@@ -194,19 +197,19 @@ async function* decoded(chunks: AsyncIterable<Uint8Array>, line: () => number): 
 export async function* readHistory(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<HistoryEvent> {
   let rest = '';
   let line = 0;
-  const take = function* (lines: readonly string[]) {
+  const parseLines = function* (lines: readonly string[]) {
     for (const text of lines) {
       const event = parseEvent(text, ++line);
       if (event !== null) yield event;
     }
   };
-  for await (const text of decoded(chunks, () => line + 1)) {
+  for await (const text of decodeChunks(chunks, () => line + 1)) {
     const lines = text.split('\n');
     lines[0] = rest + lines[0];
     rest = lines.pop()!;
-    yield* take(lines);
+    yield* parseLines(lines);
     if (rest.length > LINE_LENGTH_MAX)
-      throw bad(line + 1, `it has no end within ${LINE_LENGTH_MAX} characters`);
+      throw lineError(line + 1, `it has no end within ${LINE_LENGTH_MAX} characters`);
   }
-  yield* take([rest]);
+  yield* parseLines([rest]);
 }

@@ -19,29 +19,29 @@ export interface TimedAction extends Action {
 }
 
 /** An event with its meaning. */
-export interface Judged {
+export interface InterpretedEvent {
   readonly event: HistoryEvent;
   readonly action: TimedAction;
 }
 
 /** Returns an event of a key whose versions mean nothing; null: nothing is left of it. */
-function withoutVersion(event: HistoryEvent): HistoryEvent | null {
+function stripVersion(event: HistoryEvent): HistoryEvent | null {
   const { condition, output } = event;
   // It wrote nothing, and what it told was a version.
   if (output?.applied === false && output.version !== 0) return null;
-  const held = condition?.ifVersion === undefined ? {} : { condition: { ifExists: true as const } };
-  if (output === null || output.applied === false) return { ...event, ...held };
+  const weakened = condition?.ifVersion === undefined ? {} : { condition: { ifExists: true as const } };
+  if (output === null || output.applied === false) return { ...event, ...weakened };
   const { version: _, ...rest } = output;
-  return { ...event, ...held, output: rest };
+  return { ...event, ...weakened, output: rest };
 }
 
 /**
  * Returns the events of one key as far as they can be judged. Salting and unsalting a counter write it anew, as it is, under a new version, and
  * that is in no history: where there are increments that may be spread, no version is held against anybody.
  */
-export function judgeable(events: readonly HistoryEvent[]): readonly HistoryEvent[] {
+export function stripUnreliableVersions(events: readonly HistoryEvent[]): readonly HistoryEvent[] {
   if (!events.some(({ spread }) => spread)) return events;
-  return events.map(withoutVersion).filter((event) => event !== null);
+  return events.map(stripVersion).filter((event) => event !== null);
 }
 
 function conditionOf({ condition, op }: HistoryEvent): Condition | null {
@@ -51,7 +51,7 @@ function conditionOf({ condition, op }: HistoryEvent): Condition | null {
   return { kind: condition.ifAbsent ? 'absent' : 'exists' };
 }
 
-function meaningOfRead(event: HistoryEvent): TimedAction | null {
+function interpretRead(event: HistoryEvent): TimedAction | null {
   const { output, call } = event;
   // A failed read has shown nothing, and weaker levels promise no order.
   if (output === null || output.result !== 'ok') return null;
@@ -69,12 +69,12 @@ function meaningOfRead(event: HistoryEvent): TimedAction | null {
  * levels, what watches told, and writes that were told `not_applied`, of which nothing may ever be seen.
  */
 export function interpret(event: HistoryEvent): TimedAction | null {
-  if (event.op === 'get') return meaningOfRead(event);
+  if (event.op === 'get') return interpretRead(event);
   // It names its version, and needs no order (watch-check.ts).
   if (event.op === 'watch') return null;
   const { output, call, op } = event;
   if (output?.result === 'not_applied') return null;
-  const asked = {
+  const request = {
     kind: op,
     text: op === 'put' || (op === 'expire' && event.input !== undefined) ? toJson(event.input) : null,
     delta: op === 'increment' ? (event.input as number) : 0,
@@ -85,12 +85,12 @@ export function interpret(event: HistoryEvent): TimedAction | null {
   // attempt of the same request may still be appended, at another index.
   const open = output === null || output.result === 'unknown' || output.durability === 'leader';
   if (open)
-    return { ...asked, sum: null, refused: false, version: null, end: Number.POSITIVE_INFINITY, open };
+    return { ...request, sum: null, refused: false, version: null, end: Number.POSITIVE_INFINITY, open };
   assert(event.return !== null, 'an operation with an output has returned');
   // Outcome `applied` with an error says that it is in effect, and no more.
   const sum = op === 'increment' && output.value !== undefined ? (output.value as number) : null;
   const refused = output.applied === false;
-  return { ...asked, sum, refused, version: output.version ?? null, end: event.return, open };
+  return { ...request, sum, refused, version: output.version ?? null, end: event.return, open };
 }
 
 /** Name of the client of an expiry. */
@@ -104,7 +104,15 @@ export function expiryOf(event: HistoryEvent): HistoryEvent | null {
   const { op, ttlMs, output, keyspace, key, input, call } = event;
   if (ttlMs === undefined || op === 'get' || op === 'delete' || op === 'expire') return null;
   if (output?.result === 'not_applied' || output?.applied === false) return null;
-  const what = op === 'put' ? { input } : {};
+  const expiringValue = op === 'put' ? { input } : {};
   const open = { return: null, output: null };
-  return { client: EXPIRY_CLIENT, keyspace, key, op: 'expire', ...what, call: call + ttlMs * 1_000, ...open };
+  return {
+    client: EXPIRY_CLIENT,
+    keyspace,
+    key,
+    op: 'expire',
+    ...expiringValue,
+    call: call + ttlMs * 1_000,
+    ...open,
+  };
 }

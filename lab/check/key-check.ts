@@ -7,16 +7,16 @@ import { assert } from '#src/common/errors.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 import { describeCall } from './describe.ts';
-import { expiryOf, interpret, type Judged, judgeable } from './interpret.ts';
+import { expiryOf, type InterpretedEvent, interpret, stripUnreliableVersions } from './interpret.ts';
 import { minimize } from './minimize.ts';
-import { type SearchLimits, search, searchInFull } from './search.ts';
+import { type SearchLimits, search, searchWithoutPruning } from './search.ts';
 import { findWatchAnomaly } from './watch-check.ts';
 
 /** `unknown`: the check ran out of time or steps. Never a pass. */
 export type CheckResult = 'ok' | 'illegal' | 'unknown';
 
 /** A small illegal history that proves the whole one illegal. */
-export interface Illegal {
+export interface Counterexample {
   /** In the order of their calls. A history of its own, which can be checked again. */
   readonly events: readonly HistoryEvent[];
   /** Longest beginning of an order that explains them, as positions in `events`. */
@@ -39,7 +39,7 @@ export interface KeyReport {
   readonly elapsedMs: number;
   /** Why it is unknown. */
   readonly unknown?: string;
-  readonly illegal?: Illegal;
+  readonly illegal?: Counterexample;
 }
 
 /** Time for a key, as the caller's clock has it. */
@@ -57,7 +57,10 @@ export interface KeyLimits {
 const MINIMIZE_STEPS_MAX = 200_000;
 
 /** Writes that were told `not_applied` and are shown all the same: they have no place in an order, but explain much. */
-function liesAmong(events: readonly HistoryEvent[], all: readonly HistoryEvent[]): HistoryEvent[] {
+function findVisibleUnappliedPuts(
+  events: readonly HistoryEvent[],
+  all: readonly HistoryEvent[],
+): HistoryEvent[] {
   const texts = (kind: 'get' | 'put') =>
     events.flatMap(({ op, output, input }) => {
       if (op !== kind) return [];
@@ -74,33 +77,37 @@ function liesAmong(events: readonly HistoryEvent[], all: readonly HistoryEvent[]
 function reasonOf(
   events: readonly HistoryEvent[],
   stuck: HistoryEvent,
-  lies: readonly HistoryEvent[],
+  unappliedPuts: readonly HistoryEvent[],
 ): string {
-  const what = `${describeCall(stuck)} by ${stuck.client}`;
-  if (stuck.op !== 'get' || !stuck.output?.found) return `no order explains the answer to ${what}`;
-  const shown = toJson(stuck.output.value);
-  if (lies.some(({ input }) => toJson(input) === shown)) {
-    return `${what} shows a value whose put was told not_applied`;
+  const operation = `${describeCall(stuck)} by ${stuck.client}`;
+  if (stuck.op !== 'get' || !stuck.output?.found) return `no order explains the answer to ${operation}`;
+  const readValue = toJson(stuck.output.value);
+  if (unappliedPuts.some(({ input }) => toJson(input) === readValue)) {
+    return `${operation} shows a value whose put was told not_applied`;
   }
   const others = events.filter(({ op }) => op === 'put' || op === 'increment');
-  const written = others.some(({ op, input }) => op === 'increment' || toJson(input) === shown);
+  const written = others.some(({ op, input }) => op === 'increment' || toJson(input) === readValue);
   return written
-    ? `no order explains the answer to ${what}`
-    : `${what} shows a value that nobody had written`;
+    ? `no order explains the answer to ${operation}`
+    : `${operation} shows a value that nobody had written`;
 }
 
-function explain(history: readonly Judged[], all: readonly HistoryEvent[], limits: SearchLimits): Illegal {
-  const found = searchInFull(
+function explain(
+  history: readonly InterpretedEvent[],
+  all: readonly HistoryEvent[],
+  limits: SearchLimits,
+): Counterexample {
+  const found = searchWithoutPruning(
     history.map(({ action }) => action),
     limits,
   );
   const reduced = history.map(({ event }) => event);
-  const lies = liesAmong(reduced, all);
-  const events = [...reduced, ...lies].sort((a, b) => a.call - b.call);
+  const unappliedPuts = findVisibleUnappliedPuts(reduced, all);
+  const events = [...reduced, ...unappliedPuts].sort((a, b) => a.call - b.call);
   const positions = new Map(events.map((event, position) => [event, position]));
   const order = found.order.map((at) => positions.get(reduced[at]!)!);
   const stuck = reduced[found.stuck]!;
-  return { events, order, stuck: positions.get(stuck)!, reason: reasonOf(events, stuck, lies) };
+  return { events, order, stuck: positions.get(stuck)!, reason: reasonOf(events, stuck, unappliedPuts) };
 }
 
 /** Checks one key. `recorded` are all of its events, in any order. */
@@ -109,38 +116,38 @@ export function checkKey(recorded: readonly HistoryEvent[], limits: KeyLimits): 
   const [first] = recorded;
   assert(first !== undefined, 'a key has events');
   const start = now();
-  const about = { keyspace: first.keyspace, key: first.key, operations: recorded.length };
+  const identity = { keyspace: first.keyspace, key: first.key, operations: recorded.length };
   if (start >= deadline) {
-    return { ...about, result: 'unknown', steps: 0, elapsedMs: 0, unknown: 'the time ran out before it' };
+    return { ...identity, result: 'unknown', steps: 0, elapsedMs: 0, unknown: 'the time ran out before it' };
   }
-  const events = judgeable(recorded);
+  const events = stripUnreliableVersions(recorded);
   // Of a counter that may be salted versions mean nothing.
   const anomaly = events === recorded ? findWatchAnomaly(recorded) : null;
   if (anomaly !== null) {
     const illegal = { ...anomaly, order: [], stuck: anomaly.events.length - 1 };
-    return { ...about, result: 'illegal', steps: 0, elapsedMs: now() - start, illegal };
+    return { ...identity, result: 'illegal', steps: 0, elapsedMs: now() - start, illegal };
   }
   const expiries = events.map(expiryOf).filter((expiry) => expiry !== null);
   const history = [...events, ...expiries]
     .map((event) => ({ event, action: interpret(event) }))
-    .filter((one): one is Judged => one.action !== null);
-  const until = (time: number, steps: number) => ({
+    .filter((one): one is InterpretedEvent => one.action !== null);
+  const limitsUntil = (time: number, steps: number) => ({
     stepsMax: steps,
     configurationsMax,
     stop: () => now() >= time,
   });
   const { result, steps } = search(
     history.map(({ action }) => action),
-    until(deadline, stepsMax),
+    limitsUntil(deadline, stepsMax),
   );
-  const done = { ...about, result, steps, elapsedMs: now() - start };
+  const done = { ...identity, result, steps, elapsedMs: now() - start };
   if (result === 'ok') return done;
   if (result === 'unknown') {
     const unknown = now() >= deadline ? 'the time ran out' : `undecided after ${steps} steps`;
     return { ...done, unknown };
   }
   const end = now() + minimizeMs;
-  const small = minimizeMs > 0 ? minimize(history, until(end, MINIMIZE_STEPS_MAX)) : history;
-  const illegal = explain(small, events, until(end + minimizeMs, stepsMax));
+  const small = minimizeMs > 0 ? minimize(history, limitsUntil(end, MINIMIZE_STEPS_MAX)) : history;
+  const illegal = explain(small, events, limitsUntil(end + minimizeMs, stepsMax));
   return { ...done, illegal, elapsedMs: now() - start };
 }

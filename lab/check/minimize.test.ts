@@ -3,8 +3,8 @@ import type { HistoryEvent } from '#src/common/history.ts';
 import { createRandom } from '#src/common/random.ts';
 import { damage, makeHistory, type Recipe } from '../../test/support/generators/histories.ts';
 import { isLinearizable } from './brute-force.ts';
-import { interpret, type Judged } from './interpret.ts';
-import { BASE_CLIENT, basesOf, cutAt, minimize, without } from './minimize.ts';
+import { type InterpretedEvent, interpret } from './interpret.ts';
+import { BASE_CLIENT, basesOf, cutAt, dropEvents, minimize } from './minimize.ts';
 import { search } from './search.ts';
 
 const COUNT = Number(process.env.RINGKEEP_HISTORIES ?? 600);
@@ -23,14 +23,15 @@ const RECIPES: Readonly<Record<string, Recipe>> = {
   },
 };
 
-function judge(events: readonly HistoryEvent[]): Judged[] {
+function judge(events: readonly HistoryEvent[]): InterpretedEvent[] {
   return events
     .map((event) => ({ event, action: interpret(event) }))
-    .filter((one): one is Judged => one.action !== null);
+    .filter((one): one is InterpretedEvent => one.action !== null);
 }
 
-const eventsOf = (history: readonly Judged[]) => history.map(({ event }) => event);
-const isLegal = (history: readonly Judged[]) => search(history.map(({ action }) => action)).result === 'ok';
+const eventsOf = (history: readonly InterpretedEvent[]) => history.map(({ event }) => event);
+const isLegal = (history: readonly InterpretedEvent[]) =>
+  search(history.map(({ action }) => action)).result === 'ok';
 
 describe('minimize', () => {
   describe.each(Object.entries(RECIPES))('(%s)', (_, recipe) => {
@@ -43,8 +44,8 @@ describe('minimize', () => {
         const cut = cutAt(history, random.integer(30));
         for (const reduced of [
           cut,
-          without(history, part),
-          without(cut, part),
+          dropEvents(history, part),
+          dropEvents(cut, part),
           ...basesOf(history),
           ...basesOf(cut),
         ]) {
@@ -69,7 +70,7 @@ describe('minimize', () => {
         expect(isLinearizable(eventsOf(small)), `seed ${seed}`).toBe(false);
         expect(small.length).toBeLessThanOrEqual(history.length);
         for (const one of small) {
-          const fewer = without(small, [one]);
+          const fewer = dropEvents(small, [one]);
           if (fewer.length < small.length) expect(isLegal(fewer), `seed ${seed}`).toBe(true);
         }
       }

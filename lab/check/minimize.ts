@@ -20,14 +20,14 @@
  * The result is minimal in that no single further drop leaves it illegal, if time was enough.
  */
 import type { HistoryEvent } from '#src/common/history.ts';
-import { interpret, type Judged } from './interpret.ts';
+import { type InterpretedEvent, interpret } from './interpret.ts';
 import { isRead } from './model.ts';
 import { SEARCH_LIMITS, type SearchLimits, search } from './search.ts';
 
 /** Name of the client of a base. */
 export const BASE_CLIENT = 'before';
 
-type History = readonly Judged[];
+type History = readonly InterpretedEvent[];
 
 function isIllegal(history: History, limits: SearchLimits): boolean {
   // A search that ran out of steps has shown nothing.
@@ -36,12 +36,12 @@ function isIllegal(history: History, limits: SearchLimits): boolean {
 }
 
 /** Returns the least n in [low, high] with `holds(n)`, which is true at `high` and never becomes false again. */
-function leastThat(low: number, high: number, holds: (n: number) => boolean): number {
+function binarySearch(low: number, high: number, predicate: (n: number) => boolean): number {
   let from = low;
   let to = high;
   while (from < to) {
     const middle = Math.floor((from + to) / 2);
-    if (holds(middle)) to = middle;
+    if (predicate(middle)) to = middle;
     else from = middle + 1;
   }
   return to;
@@ -49,7 +49,7 @@ function leastThat(low: number, high: number, holds: (n: number) => boolean): nu
 
 // ------------------------------------------------------------ prefix
 
-function opened({ event }: Judged): Judged {
+function markOpen({ event }: InterpretedEvent): InterpretedEvent {
   const open: HistoryEvent = { ...event, return: null, output: null };
   return { event: open, action: interpret(open)! };
 }
@@ -58,35 +58,40 @@ function opened({ event }: Judged): Judged {
 export function cutAt(history: History, time: number): History {
   const called = history.filter(({ action }) => action.call <= time);
   const kept = called.filter(({ action }) => action.end <= time || !isRead(action));
-  return kept.map((one) => (one.action.end <= time || one.action.open ? one : opened(one)));
+  return kept.map((one) => (one.action.end <= time || one.action.open ? one : markOpen(one)));
 }
 
 function shortestPrefix(history: History, limits: SearchLimits): History {
   const ends = history.filter(({ action }) => !action.open).map(({ action }) => action.end);
   const times = [...new Set(ends)].sort((a, b) => a - b);
-  const at = leastThat(0, times.length - 1, (n) => isIllegal(cutAt(history, times[n]!), limits));
+  const at = binarySearch(0, times.length - 1, (n) => isIllegal(cutAt(history, times[n]!), limits));
   return cutAt(history, times[at]!);
 }
 
 // ------------------------------------------------------------ base
 
 /** Returns what an operation becomes as a base: a write, or nothing for absence; null if its answer tells no state. */
-function baseOf({ event, action }: Judged, counters: boolean, puts: boolean): History | null {
+function baseOf({ event, action }: InterpretedEvent, counters: boolean, puts: boolean): History | null {
   if (action.refused || action.kind === 'touch' || (counters && puts)) return null;
   // Absent is how a history begins. A delete instead would claim a version, and there may have been no write at all.
   if (action.kind === 'get' && action.text === null) return [];
   const { call, return: end, keyspace, key } = event;
   const version = action.version === null ? {} : { version: action.version };
-  const about = { client: BASE_CLIENT, keyspace, key, call, return: end };
+  const identity = { client: BASE_CLIENT, keyspace, key, call, return: end };
   const output = { result: 'ok', ...version } as const;
   let base: HistoryEvent;
-  if (action.kind === 'delete') base = { ...about, op: 'delete', output };
+  if (action.kind === 'delete') base = { ...identity, op: 'delete', output };
   else if (counters) {
     const value = action.kind === 'get' ? Number(action.text) : action.sum;
     if (value === null || !Number.isSafeInteger(value)) return null;
-    base = { ...about, op: 'increment', input: value, output: { ...output, value } };
+    base = { ...identity, op: 'increment', input: value, output: { ...output, value } };
   } else {
-    base = { ...about, op: 'put', input: action.kind === 'get' ? event.output!.value : event.input, output };
+    base = {
+      ...identity,
+      op: 'put',
+      input: action.kind === 'get' ? event.output!.value : event.input,
+      output,
+    };
   }
   return [{ event: base, action: interpret(base)! }];
 }
@@ -114,13 +119,13 @@ export function basesOf(history: History): History[] {
 function latestBase(history: History, limits: SearchLimits): History {
   if (history.every(({ action }) => action.condition === null && action.kind !== 'increment')) return history;
   const bases = [history, ...basesOf(history)].reverse();
-  return bases[leastThat(0, bases.length - 1, (n) => isIllegal(bases[n]!, limits))]!;
+  return bases[binarySearch(0, bases.length - 1, (n) => isIllegal(bases[n]!, limits))]!;
 }
 
 // ------------------------------------------------------------ drop
 
 /** Whether a write may be dropped from `history`, which includes it and no read that shows it. */
-function mayDrop(history: ReadonlySet<Judged>, { action, event }: Judged): boolean {
+function mayDrop(history: ReadonlySet<InterpretedEvent>, { action, event }: InterpretedEvent): boolean {
   if (action.kind === 'increment' || event.client === BASE_CLIENT) return false;
   for (const { action: other } of history) {
     if (other === action) continue;
@@ -131,7 +136,7 @@ function mayDrop(history: ReadonlySet<Judged>, { action, event }: Judged): boole
 }
 
 /** Drops what may be dropped of `part`, with the reads that show its writes. */
-export function without(history: History, part: History): History {
+export function dropEvents(history: History, part: History): History {
   const left = new Set(history);
   const texts = new Set<string | null>();
   for (const one of part) {
@@ -157,7 +162,7 @@ function dropAll(history: History, limits: SearchLimits): History {
       again = false;
       for (let from = 0; from < current.length; ) {
         if (limits.stop()) return current;
-        const fewer = without(current, current.slice(from, from + size));
+        const fewer = dropEvents(current, current.slice(from, from + size));
         if (fewer.length < current.length && isIllegal(fewer, limits)) {
           current = fewer;
           again = size === 1;

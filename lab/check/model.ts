@@ -48,7 +48,7 @@ export interface Action {
 export const INITIAL: State = { content: null, low: 0, exact: true };
 
 /** Returns what a read shows of a content: its JSON text, null for nothing. */
-export function faceOf(content: Content): string | null {
+export function observedValueOf(content: Content): string | null {
   return typeof content === 'number' ? String(content) : content;
 }
 
@@ -70,7 +70,7 @@ function write(state: State, content: Content, version: number | null): State | 
 }
 
 /** The condition held; returns what is known of the state then. */
-function hold(state: State, condition: Condition | null): State | null {
+function applyCondition(state: State, condition: Condition | null): State | null {
   if (condition === null) return state;
   if (condition.kind === 'absent') return state.content === null ? state : null;
   if (state.content === null) return null;
@@ -78,7 +78,7 @@ function hold(state: State, condition: Condition | null): State | null {
 }
 
 /** The condition did not hold, and `version` was there. */
-function refuse(state: State, condition: Condition, version: number): State | null {
+function applyFailedCondition(state: State, condition: Condition, version: number): State | null {
   if (version === 0) return state.content === null && condition.kind !== 'absent' ? state : null;
   if (state.content === null || condition.kind === 'exists') return null;
   if (condition.kind === 'version' && condition.version === version) return null;
@@ -94,23 +94,23 @@ function increment(state: State, action: Action): State | null {
 /** Returns the state after the action, or null if the action cannot have been answered so in this state. */
 export function step(state: State, action: Action): State | null {
   if (action.kind === 'get') {
-    if (faceOf(state.content) !== action.text) return null;
+    if (observedValueOf(state.content) !== action.text) return null;
     return action.text === null ? state : pin(state, action.version);
   }
   if (action.kind === 'increment') return increment(state, action);
-  if (action.refused) return refuse(state, action.condition!, action.version!);
-  const held = hold(state, action.condition);
-  if (held === null) return null;
+  if (action.refused) return applyFailedCondition(state, action.condition!, action.version!);
+  const matched = applyCondition(state, action.condition);
+  if (matched === null) return null;
   switch (action.kind) {
     case 'put':
-      return write(held, action.text, action.version);
+      return write(matched, action.text, action.version);
     case 'touch':
-      return held.content === null ? null : write(held, held.content, action.version);
+      return matched.content === null ? null : write(matched, matched.content, action.version);
     case 'expire':
-      if (action.text !== null && faceOf(held.content) !== action.text) return null;
+      if (action.text !== null && observedValueOf(matched.content) !== action.text) return null;
       // It uses up no version: a write can find the key expired, and replace it, in a single log entry.
-      return { content: null, low: held.low, exact: false };
+      return { content: null, low: matched.low, exact: false };
     case 'delete':
-      return write(held, null, action.version);
+      return write(matched, null, action.version);
   }
 }

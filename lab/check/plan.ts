@@ -96,9 +96,9 @@ function classify(open: readonly { action: TimedAction; position: number }[]) {
  * How the keys of a history may be treated. `register`: no increments. `monotone`: nothing but reads and increments of one
  * sign, so that a counter never comes back to a value. `mixed`: neither.
  */
-type Nature = 'register' | 'monotone' | 'mixed';
+type KeyKind = 'register' | 'monotone' | 'mixed';
 
-function natureOf(all: readonly TimedAction[]): Nature {
+function keyKindOf(all: readonly TimedAction[]): KeyKind {
   const increments = all.filter(({ kind }) => kind === 'increment');
   if (increments.length === 0) return 'register';
   const sign = Math.sign(increments[0]!.delta);
@@ -107,8 +107,8 @@ function natureOf(all: readonly TimedAction[]): Nature {
   return 'monotone';
 }
 
-function demandOf(action: TimedAction, nature: Nature): string | null | undefined {
-  if (nature === 'mixed') return undefined;
+function requiredValueOf(action: TimedAction, keyKind: KeyKind): string | null | undefined {
+  if (keyKind === 'mixed') return undefined;
   if (action.kind === 'get') return action.text;
   if (action.kind === 'increment') {
     if (action.sum === null) return undefined;
@@ -119,45 +119,46 @@ function demandOf(action: TimedAction, nature: Nature): string | null | undefine
   return action.condition?.kind === 'absent' ? null : undefined;
 }
 
-function givenBy(action: TimedAction): string | null | undefined {
+function writtenValueOf(action: TimedAction): string | null | undefined {
   if (action.refused || ['get', 'increment', 'touch'].includes(action.kind)) return undefined;
   return action.kind === 'put' ? action.text : null;
 }
 
-function indexFaces(
+function indexValues(
   actions: readonly TimedAction[],
   classes: readonly Omit<OpenClass, 'gives'>[],
-  nature: Nature,
+  keyKind: KeyKind,
 ) {
   const faces = new Map<string | null, number>([[null, 0]]);
-  const number = (face: string | null | undefined): number => {
-    if (face === undefined) return -1;
-    const known = faces.get(face);
+  const idOf = (value: string | null | undefined): number => {
+    if (value === undefined) return -1;
+    const known = faces.get(value);
     if (known !== undefined) return known;
-    faces.set(face, faces.size);
+    faces.set(value, faces.size);
     return faces.size - 1;
   };
-  const demands = Int32Array.from(actions, (action) => number(demandOf(action, nature)));
-  const gives = Int32Array.from(actions, (action) => number(givenBy(action)));
-  const full = classes.map((found) => ({ ...found, gives: number(givenBy(found.action)) }));
+  const demands = Int32Array.from(actions, (action) => idOf(requiredValueOf(action, keyKind)));
+  const gives = Int32Array.from(actions, (action) => idOf(writtenValueOf(action)));
+  const full = classes.map((found) => ({ ...found, gives: idOf(writtenValueOf(found.action)) }));
   const needs = new Int32Array(faces.size);
   const supply = new Int32Array(faces.size);
   const classOfFace = new Int32Array(faces.size).fill(-1);
-  for (const face of demands) if (face >= 0) needs[face]!++;
-  for (const face of gives) if (face >= 0) supply[face]!++;
-  for (const [index, { gives: face, members, action }] of full.entries()) {
-    if (face < 0) continue;
-    supply[face]! += members.length;
-    if (action.condition === null) classOfFace[face] = index;
+  for (const valueId of demands) if (valueId >= 0) needs[valueId]!++;
+  for (const valueId of gives) if (valueId >= 0) supply[valueId]!++;
+  for (const [index, { gives: valueId, members, action }] of full.entries()) {
+    if (valueId < 0) continue;
+    supply[valueId]! += members.length;
+    if (action.condition === null) classOfFace[valueId] = index;
   }
   // The state before any write is absent too, so absence is never one certain write.
   // A touch writes the face that was there: then a read that shows it may mean either write.
   const touched = [...actions, ...classes.map(({ action }) => action)].some(({ kind }) => kind === 'touch');
-  const certain = (face: number) => face !== 0 && nature !== 'mixed' && !touched && supply[face]! <= 1;
-  const unique = Uint8Array.from(supply, (_, face) => (certain(face) ? 1 : 0));
+  const hasSingleWriter = (valueId: number) =>
+    valueId !== 0 && keyKind !== 'mixed' && !touched && supply[valueId]! <= 1;
+  const unique = Uint8Array.from(supply, (_, valueId) => (hasSingleWriter(valueId) ? 1 : 0));
   let unexplained = -1;
-  if (nature === 'register') {
-    unexplained = demands.findIndex((face) => face > 0 && supply[face] === 0);
+  if (keyKind === 'register') {
+    unexplained = demands.findIndex((valueId) => valueId > 0 && supply[valueId] === 0);
   }
   return { faces, demands, gives, classes: full, needs, supply, classOfFace, unique, unexplained };
 }
@@ -183,14 +184,14 @@ export function makePlan(history: readonly TimedAction[]): Plan {
     'an open operation is a write',
   );
   const actions = required.map(({ action }) => action);
-  const nature = natureOf(history);
+  const keyKind = keyKindOf(history);
   return {
     actions,
     positions: required.map(({ position }) => position),
     calls: Float64Array.from(history, ({ call }) => call),
-    lazy: nature === 'register' && history.every(({ condition }) => condition === null),
+    lazy: keyKind === 'register' && history.every(({ condition }) => condition === null),
     ...linkEntries(actions),
-    ...indexFaces(actions, classify(open), nature),
+    ...indexValues(actions, classify(open), keyKind),
     ...indexCeilings(actions),
   };
 }

@@ -5,7 +5,7 @@ import { damage, makeHistory, type Recipe } from '../../test/support/generators/
 import { isLinearizable } from './brute-force.ts';
 import { interpret, type TimedAction } from './interpret.ts';
 import { INITIAL, step } from './model.ts';
-import { search, searchInFull } from './search.ts';
+import { search, searchWithoutPruning } from './search.ts';
 
 const COUNT = Number(process.env.RINGKEEP_HISTORIES ?? 1_500);
 const FIRST_SEED = Number(process.env.RINGKEEP_SEED ?? 1);
@@ -77,7 +77,7 @@ describe('search', () => {
           expected,
         );
         if (seed % 2 === 0) expect(result, `seed ${seed} is made legal`).toBe('ok');
-        expect(searchInFull(actions).result, `seed ${seed}, in full`).toBe(expected);
+        expect(searchWithoutPruning(actions).result, `seed ${seed}, in full`).toBe(expected);
         if (result === 'ok') {
           const required = actions.filter((action) => !action.open).length;
           expect(order.filter((at) => !actions[at]!.open).length).toBe(required);

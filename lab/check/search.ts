@@ -22,7 +22,7 @@
  * INVARIANT: the same history and limits give the same answer, except where time ran out.
  */
 import type { TimedAction } from './interpret.ts';
-import { type Content, faceOf, INITIAL, isRead, type State, step } from './model.ts';
+import { type Content, INITIAL, isRead, observedValueOf, type State, step } from './model.ts';
 import { makePlan, type Plan } from './plan.ts';
 
 /** Bounds of one search. */
@@ -180,8 +180,8 @@ class Search {
     const head = 2 * this.#count;
     const choices: number[] = [];
     const states: State[] = [];
-    const shown: number[] = [];
-    const idle = this.#isIdle;
+    const observedClasses: number[] = [];
+    const followsOpenWrite = this.#followsOpenWrite;
     let node = next[head]!;
     for (; node < this.#count; node = next[node]!) {
       const action = actions[node]!;
@@ -191,24 +191,32 @@ class Search {
           return this.#frame(state, [node], [after], true);
         }
         const found = lazy && after === null ? classOfFace[this.#plan.demands[node]!]! : -1;
-        if (found >= 0 && !shown.includes(found)) shown.push(found);
+        if (found >= 0 && !observedClasses.includes(found)) observedClasses.push(found);
       }
-      if (after === null || (idle && this.#blind[node] === 1) || !this.#mayFollow(state, after, node))
+      if (
+        after === null ||
+        (followsOpenWrite && this.#blind[node] === 1) ||
+        !this.#mayFollow(state, after, node)
+      )
         continue;
       choices.push(node);
       states.push(after);
     }
     // The list always has a return here: of the required action left that returns first.
     const firstEnd = actions[node - this.#count]!.end;
-    const classCount = lazy ? shown.length : classes.length;
+    const classCount = lazy ? observedClasses.length : classes.length;
     for (let at = 0; at < classCount; at++) {
-      const index = lazy ? shown[at]! : at;
+      const index = lazy ? observedClasses[at]! : at;
       const { action, members, gives } = classes[index]!;
       const used = this.#used[index]!;
       if (used === members.length || this.#callOf(index, used) > firstEnd) continue;
-      if (idle && this.#blindClass[index] === 1) continue;
+      if (followsOpenWrite && this.#blindClass[index] === 1) continue;
       const after = step(state, action);
-      if (after === null || !this.#keepsNeeds(state, after, -1, gives) || this.#isAboveCeiling(after, -1))
+      if (
+        after === null ||
+        !this.#keepsRequiredValues(state, after, -1, gives) ||
+        this.#isAboveCeiling(after, -1)
+      )
         continue;
       choices.push(-1 - index);
       states.push(after);
@@ -221,7 +229,7 @@ class Search {
   }
 
   /** The last choice was an open write: what follows has to look at the state. */
-  get #isIdle(): boolean {
+  get #followsOpenWrite(): boolean {
     const last = this.#path.at(-1)?.taken ?? 0;
     return this.#prune && last < 0;
   }
@@ -238,18 +246,18 @@ class Search {
   #mayFollow(state: State, after: State, node: number): boolean {
     if (this.#isAboveCeiling(after, node)) return false;
     if (isRead(this.#plan.actions[node]!)) return true;
-    return this.#keepsNeeds(state, after, node, this.#plan.gives[node]!);
+    return this.#keepsRequiredValues(state, after, node, this.#plan.gives[node]!);
   }
 
   /** Whether every action left that demands the state's face can still have it. `node` is the action taken, or -1. */
-  #keepsNeeds(state: State, after: State, node: number, gives: number): boolean {
+  #keepsRequiredValues(state: State, after: State, node: number, gives: number): boolean {
     const { faces, needs, supply, demands } = this.#plan;
     if (!this.#prune) return true;
-    const face = faces.get(faceOf(state.content));
-    if (face === undefined) return true;
-    const needed = needs[face]! - (node >= 0 && demands[node] === face ? 1 : 0);
-    if (needed === 0 || supply[face]! - (gives === face ? 1 : 0) > 0) return true;
-    return faces.get(faceOf(after.content)) === face;
+    const valueId = faces.get(observedValueOf(state.content));
+    if (valueId === undefined) return true;
+    const needed = needs[valueId]! - (node >= 0 && demands[node] === valueId ? 1 : 0);
+    if (needed === 0 || supply[valueId]! - (gives === valueId ? 1 : 0) > 0) return true;
+    return faces.get(observedValueOf(after.content)) === valueId;
   }
 
   /** Whether an action left, other than `node`, demands a version below what the state has. */
@@ -336,7 +344,7 @@ class Search {
       content = this.#contents.size;
       this.#contents.set(state.content, content);
     }
-    return `${this.#base}:${bits}|${open.join()}|${content},${state.exact ? '=' : ''}${state.low}${this.#isIdle ? '!' : ''}`;
+    return `${this.#base}:${bits}|${open.join()}|${content},${state.exact ? '=' : ''}${state.low}${this.#followsOpenWrite ? '!' : ''}`;
   }
 
   #positionsOf(choices: readonly number[]): number[] {
@@ -376,7 +384,7 @@ export function search(history: readonly TimedAction[], limits: SearchLimits = S
  * The same search without looking ahead, for short histories. It gets stuck where a person does who follows the order: at
  * the answer that does not fit, not before the write that makes it so.
  */
-export function searchInFull(
+export function searchWithoutPruning(
   history: readonly TimedAction[],
   limits: SearchLimits = SEARCH_LIMITS,
 ): SearchResult {

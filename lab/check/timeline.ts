@@ -15,7 +15,7 @@ import {
   shorten,
 } from './describe.ts';
 import { interpret } from './interpret.ts';
-import type { Illegal, KeyReport } from './key-check.ts';
+import type { Counterexample, KeyReport } from './key-check.ts';
 
 /** Drawings with more operations than that say nothing to anybody. */
 const DRAWN_MAX = 400;
@@ -32,7 +32,7 @@ const PAGE = 960;
 const ROW = 34;
 const BAR = 24;
 const TOP = 14;
-const LETTER = 7.3;
+const CHARACTER_WIDTH = 7.3;
 
 /** Where an operation is drawn, in columns and rows. */
 interface Bar {
@@ -103,32 +103,35 @@ function colourOf(event: HistoryEvent): string {
 
 /** Of a write, what was asked; of a read, what was told. The rest is in the tooltip. */
 function labelOf(event: HistoryEvent): string {
-  const told = event.output?.result !== 'ok' || event.output.applied === false || event.op === 'increment';
-  return isRead(event) || told ? `${describeCall(event)} → ${describeAnswer(event)}` : describeCall(event);
+  const showsAnswer =
+    event.output?.result !== 'ok' || event.output.applied === false || event.op === 'increment';
+  return isRead(event) || showsAnswer
+    ? `${describeCall(event)} → ${describeAnswer(event)}`
+    : describeCall(event);
 }
 
 /** Where an operation is in the order that was found; nothing of operations that were not ordered. */
-function placeOf({ stuck }: Illegal, isStuck: boolean, place: number): string[] {
+function describeRank({ stuck }: Counterexample, isStuck: boolean, rank: number): string[] {
   if (isStuck) return ['no order goes on from here'];
   if (stuck === UNORDERED) return [];
-  return [place >= 0 ? `number ${place + 1} in the order` : 'not in the order'];
+  return [rank >= 0 ? `number ${rank + 1} in the order` : 'not in the order'];
 }
 
-function drawBar(bar: Bar, illegal: Illegal, start: number, column: number): string {
+function drawBar(bar: Bar, illegal: Counterexample, start: number, column: number): string {
   const { event, position, from, to, row } = bar;
   const x = LEFT + from * column;
   const y = TOP + row * ROW + (ROW - BAR) / 2;
   const width = Math.max(10, (to - from) * column - 4);
   const colour = colourOf(event);
-  const place = illegal.order.indexOf(position);
+  const rank = illegal.order.indexOf(position);
   const isStuck = position === illegal.stuck;
-  const mark = isStuck ? '✗ ' : place >= 0 ? `${place + 1}. ` : '';
-  const label = shorten(`${mark}${labelOf(event)}`, Math.floor((width - 8) / LETTER));
+  const mark = isStuck ? '✗ ' : rank >= 0 ? `${rank + 1}. ` : '';
+  const label = shorten(`${mark}${labelOf(event)}`, Math.floor((width - 8) / CHARACTER_WIDTH));
   const details = [
     `${event.client}: ${describeCall(event)}`,
     describeAnswer(event),
     describeTimes(event, start),
-    ...placeOf(illegal, isStuck, place),
+    ...describeRank(illegal, isStuck, rank),
   ];
   const edge = isStuck ? 'var(--bad)' : colour;
   const dashes = isOpen(event) ? ' stroke-dasharray="5 4"' : '';
@@ -149,7 +152,7 @@ function drawLane({ client, row, rows }: Lane, width: number): string {
   ].join('');
 }
 
-function draw(illegal: Illegal, start: number): string {
+function draw(illegal: Counterexample, start: number): string {
   const { bars, lanes, columns, rows, column } = layOut(illegal.events);
   const width = LEFT + columns * column + 10;
   const height = 2 * TOP + rows * ROW;
@@ -161,11 +164,11 @@ function draw(illegal: Illegal, start: number): string {
   ].join('\n');
 }
 
-function tableOf(illegal: Illegal, start: number): string {
+function renderTable(illegal: Counterexample, start: number): string {
   const rows = illegal.events.map((event, position) => {
-    const place = illegal.order.indexOf(position);
+    const rank = illegal.order.indexOf(position);
     const order =
-      position === illegal.stuck ? '<span class="illegal">✗</span>' : place >= 0 ? `${place + 1}` : '';
+      position === illegal.stuck ? '<span class="illegal">✗</span>' : rank >= 0 ? `${rank + 1}` : '';
     const cells = [event.client, describeCall(event), describeAnswer(event), describeTimes(event, start)];
     const first = illegal.stuck === UNORDERED ? '' : `<td class="number">${order}</td>`;
     return `<tr>${first}${cells.map((text) => `<td class="mono">${escapeHtml(text)}</td>`).join('')}</tr>`;
@@ -176,7 +179,7 @@ function tableOf(illegal: Illegal, start: number): string {
   return `<table><thead><tr>${head}</tr></thead><tbody>\n${rows.join('\n')}\n</tbody></table>`;
 }
 
-function illegalSection({ keyspace, key, operations, illegal }: KeyReport): string {
+function renderIllegalSection({ keyspace, key, operations, illegal }: KeyReport): string {
   const { events, reason } = illegal!;
   const start = Math.min(...events.map(({ call }) => call));
   const kept = `${events.length} of ${describeCount(operations, 'operation')} are enough to show it.`;
@@ -184,7 +187,7 @@ function illegalSection({ keyspace, key, operations, illegal }: KeyReport): stri
     `<h2><span class="illegal">illegal</span> ${escapeHtml(describeKey(keyspace, key))}</h2>`,
     `<p>${escapeHtml(reason)}. <span class="faint">${kept}</span></p>`,
     ...(events.length <= DRAWN_MAX ? [draw(illegal!, start)] : []),
-    tableOf(illegal!, start),
+    renderTable(illegal!, start),
   ].join('\n');
 }
 
@@ -202,11 +205,11 @@ const LEGEND =
 export function renderIllegal({ keys }: Pick<CheckReport, 'keys'>): string {
   const illegal = keys.filter((key) => key.illegal !== undefined);
   if (illegal.length === 0) return '';
-  return [`<p class="faint">${LEGEND}</p>`, ...illegal.map(illegalSection)].join('\n');
+  return [`<p class="faint">${LEGEND}</p>`, ...illegal.map(renderIllegalSection)].join('\n');
 }
 
 /** The operations on a key that something else than their order shows to be wrong, in the order of their calls. */
-export interface ShownOperations {
+export interface KeyOperations {
   readonly keyspace: string;
   readonly key: string;
   /** What is wrong. */
@@ -217,8 +220,8 @@ export interface ShownOperations {
 }
 
 /** Returns the operations on a key as HTML, drawn. */
-export function renderOperations({ keyspace, key, reason, events, earlier }: ShownOperations): string {
-  const drawn: Illegal = { events, order: [], stuck: UNORDERED, reason };
+export function renderOperations({ keyspace, key, reason, events, earlier }: KeyOperations): string {
+  const drawn: Counterexample = { events, order: [], stuck: UNORDERED, reason };
   const start = Math.min(...events.map(({ call }) => call));
   const left =
     earlier === 0
@@ -227,7 +230,7 @@ export function renderOperations({ keyspace, key, reason, events, earlier }: Sho
   return [
     `<h3>${escapeHtml(describeKey(keyspace, key))}</h3>`,
     `<p>${escapeHtml(reason)}.${left}</p>`,
-    ...(events.length === 0 ? [] : [draw(drawn, start), tableOf(drawn, start)]),
+    ...(events.length === 0 ? [] : [draw(drawn, start), renderTable(drawn, start)]),
   ].join('\n');
 }
 

@@ -6,7 +6,7 @@
  */
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
-import { interpret, type Judged } from './interpret.ts';
+import { type InterpretedEvent, interpret } from './interpret.ts';
 
 /** Events of a key that cannot all be true; the last one is what a watch told, or has left out. */
 export interface Anomaly {
@@ -14,7 +14,7 @@ export interface Anomaly {
   readonly reason: string;
 }
 
-interface Told {
+interface WatchedChange {
   readonly event: HistoryEvent;
   readonly version: number;
   /** JSON of the value; null: the key is gone; undefined: what it holds has another time to go. */
@@ -32,16 +32,16 @@ function groupBy<T>(all: readonly T[], nameOf: (one: T) => string): Map<string, 
   return groups;
 }
 
-function toldBy(event: HistoryEvent): Told {
+function toWatchedChange(event: HistoryEvent): WatchedChange {
   const { found, value, version = 0 } = event.output!;
   const text = found !== true ? null : value === undefined ? undefined : toJson(value);
   return { event, version, text };
 }
 
 /** Each write once, and in order; the lists of watches are in the order in which they were told. */
-function disordered(told: readonly Told[]): Anomaly | null {
-  for (const [at, { event, version }] of told.entries()) {
-    const before = told[at - 1];
+function findOutOfOrder(changes: readonly WatchedChange[]): Anomaly | null {
+  for (const [at, { event, version }] of changes.entries()) {
+    const before = changes[at - 1];
     if (before !== undefined && before.version >= version)
       return {
         events: [before.event, event],
@@ -52,9 +52,12 @@ function disordered(told: readonly Told[]): Anomaly | null {
 }
 
 /** Returns an acknowledged write between the first and the last change of a watch that it was not told of. */
-function leftOut(told: readonly Told[], written: readonly Judged[]): Anomaly | null {
-  const [first, last] = [told[0]!, told.at(-1)!];
-  const versions = new Set(told.map(({ version }) => version));
+function findSkippedWrite(
+  changes: readonly WatchedChange[],
+  written: readonly InterpretedEvent[],
+): Anomaly | null {
+  const [first, last] = [changes[0]!, changes.at(-1)!];
+  const versions = new Set(changes.map(({ version }) => version));
   const missing = written.find(({ action: { version } }) => {
     return version! > first.version && version! < last.version && !versions.has(version!);
   });
@@ -66,22 +69,25 @@ function leftOut(told: readonly Told[], written: readonly Judged[]): Anomaly | n
 }
 
 /** What a write has left there; undefined: it is not known, or what was there. */
-function leftBy({ action: { kind, text, sum } }: Judged): string | null | undefined {
+function valueAfter({ action: { kind, text, sum } }: InterpretedEvent): string | null | undefined {
   if (kind === 'put' || kind === 'get') return text;
   if (kind === 'delete') return null;
   return kind === 'increment' && sum !== null ? toJson(sum) : undefined;
 }
 
 /** Compares changes with what others know of the same versions. */
-function contradicted(told: readonly Told[], known: readonly Judged[]): Anomaly | null {
+function findContradiction(
+  changes: readonly WatchedChange[],
+  known: readonly InterpretedEvent[],
+): Anomaly | null {
   const byVersion = new Map<number, { event: HistoryEvent; text: string | null }>();
-  for (const judged of known) {
-    const text = leftBy(judged);
-    const { version } = judged.action;
+  for (const interpreted of known) {
+    const text = valueAfter(interpreted);
+    const { version } = interpreted.action;
     // A touch has a version of its own, under which reads show the value of another one.
-    if (version !== null && text !== undefined) byVersion.set(version, { event: judged.event, text });
+    if (version !== null && text !== undefined) byVersion.set(version, { event: interpreted.event, text });
   }
-  for (const { event, version, text } of told) {
+  for (const { event, version, text } of changes) {
     if (text === undefined) continue;
     const other = byVersion.get(version);
     if (other === undefined) byVersion.set(version, { event, text });
@@ -95,13 +101,16 @@ function contradicted(told: readonly Told[], known: readonly Judged[]): Anomaly 
 }
 
 /** Returns a value that was told, and that no write can have written. */
-function invented(told: readonly Told[], events: readonly HistoryEvent[]): Anomaly | null {
+function findUnwrittenValue(
+  changes: readonly WatchedChange[],
+  events: readonly HistoryEvent[],
+): Anomaly | null {
   if (events.some(({ op }) => op === 'increment')) return null;
   const puts = groupBy(
     events.filter(({ op }) => op === 'put'),
     ({ input }) => toJson(input),
   );
-  for (const { event, text } of told) {
+  for (const { event, text } of changes) {
     if (typeof text !== 'string') continue;
     const same = puts.get(text) ?? [];
     if (same.some((put) => interpret(put) !== null && put.call <= event.call)) continue;
@@ -114,12 +123,15 @@ function invented(told: readonly Told[], events: readonly HistoryEvent[]): Anoma
 }
 
 /** Returns an operation that was called after a change had been told, and shows or makes an earlier version. */
-function goneBack(told: readonly Told[], known: readonly Judged[]): Anomaly | null {
-  const byTime = [...told].sort((one, other) => one.event.call - other.event.call);
+function findVersionRegression(
+  changes: readonly WatchedChange[],
+  known: readonly InterpretedEvent[],
+): Anomaly | null {
+  const byTime = [...changes].sort((one, other) => one.event.call - other.event.call);
   const later = known
     .filter(({ action: { version } }) => version !== null && version > 0)
     .sort((one, other) => one.event.call - other.event.call);
-  let newest: Told | null = null;
+  let newest: WatchedChange | null = null;
   let at = 0;
   for (const { event, action } of later) {
     for (; at < byTime.length && byTime[at]!.event.call < event.call; at += 1)
@@ -137,25 +149,25 @@ function goneBack(told: readonly Told[], known: readonly Judged[]): Anomaly | nu
 
 /** Returns what is wrong with the changes that a history has of a key, or null. `events` are all of the key, in any order. */
 export function findWatchAnomaly(events: readonly HistoryEvent[]): Anomaly | null {
-  const told = events.filter(({ op }) => op === 'watch').map(toldBy);
-  if (told.length === 0) return null;
-  told.sort((one, other) => one.event.call - other.event.call || one.version - other.version);
-  const known = events.flatMap((event): Judged[] => {
+  const changes = events.filter(({ op }) => op === 'watch').map(toWatchedChange);
+  if (changes.length === 0) return null;
+  changes.sort((one, other) => one.event.call - other.event.call || one.version - other.version);
+  const known = events.flatMap((event): InterpretedEvent[] => {
     const action = interpret(event);
     return action === null || action.open || action.version === null ? [] : [{ event, action }];
   });
   const written = known.filter(({ action }) => action.kind !== 'get' && !action.refused);
-  const watches = groupBy(told, ({ event }) => event.client);
+  const watches = groupBy(changes, ({ event }) => event.client);
   for (const one of watches.values()) {
-    const wrong = disordered(one) ?? leftOut(one, written);
-    if (wrong !== null) return wrong;
+    const anomaly = findOutOfOrder(one) ?? findSkippedWrite(one, written);
+    if (anomaly !== null) return anomaly;
   }
   return (
-    contradicted(
-      told,
+    findContradiction(
+      changes,
       known.filter(({ action }) => !action.refused),
     ) ??
-    invented(told, events) ??
-    goneBack(told, known)
+    findUnwrittenValue(changes, events) ??
+    findVersionRegression(changes, known)
   );
 }

@@ -144,11 +144,11 @@ describe('createScale', () => {
 
   it('spaces powers of ten, and nines of a percentile, equally', () => {
     const log = createScale('log', [1, 1_000]);
-    expect(log.place(10)).toBeCloseTo(1 / 3);
-    expect(log.place(100)).toBeCloseTo(2 / 3);
+    expect(log.position(10)).toBeCloseTo(1 / 3);
+    expect(log.position(100)).toBeCloseTo(2 / 3);
     const nines = createScale('percentile', [0, 99.9]);
-    expect(nines.place(90)).toBeCloseTo(1 / 3);
-    expect(nines.place(99)).toBeCloseTo(2 / 3);
+    expect(nines.position(90)).toBeCloseTo(1 / 3);
+    expect(nines.position(99)).toBeCloseTo(2 / 3);
     expect(nines.ticks.map(({ value }) => value)).toEqual([0, 50, 90, 99, 99.9]);
   });
 });

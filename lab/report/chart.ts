@@ -66,7 +66,7 @@ const LEGEND_ROW = 20;
 const MARK_ROW = 15;
 /** A mark that finds no room in so many rows has its label as a tooltip only. */
 const MARK_ROWS_MAX = 8;
-const LETTER = 7.3;
+const CHARACTER_WIDTH = 7.3;
 
 /** Returns a number with its thousands apart and no more digits than its size calls for. */
 export function formatNumber(value: number): string {
@@ -87,16 +87,16 @@ function px(value: number): string {
   return String(Math.round(value * 10) / 10);
 }
 
-function text(x: number, y: number, content: string, more = ''): string {
-  return `<text x="${px(x)}" y="${px(y)}"${more}>${escapeHtml(content)}</text>`;
+function text(x: number, y: number, content: string, attributes = ''): string {
+  return `<text x="${px(x)}" y="${px(y)}"${attributes}>${escapeHtml(content)}</text>`;
 }
 
-function rule(x1: number, y1: number, x2: number, y2: number, more: string): string {
-  return `<line x1="${px(x1)}" y1="${px(y1)}" x2="${px(x2)}" y2="${px(y2)}" ${more}/>`;
+function rule(x1: number, y1: number, x2: number, y2: number, attributes: string): string {
+  return `<line x1="${px(x1)}" y1="${px(y1)}" x2="${px(x2)}" y2="${px(y2)}" ${attributes}/>`;
 }
 
 /** Places legend entries in rows; returns their SVG and the number of rows. */
-function legend(lines: readonly Line[]): { readonly svg: string[]; readonly rows: number } {
+function drawLegend(lines: readonly Line[]): { readonly svg: string[]; readonly rows: number } {
   const svg: string[] = [];
   let x = LEFT;
   let row = 0;
@@ -106,7 +106,7 @@ function legend(lines: readonly Line[]): { readonly svg: string[]; readonly rows
     const entry = `${stroke(line, index)} ${name}`;
     if (listed.has(entry)) continue;
     listed.add(entry);
-    const width = 42 + name.length * LETTER;
+    const width = 42 + name.length * CHARACTER_WIDTH;
     if (x + width > WIDTH - RIGHT && x > LEFT) {
       x = LEFT;
       row += 1;
@@ -127,55 +127,58 @@ function stroke(line: Line, index: number): string {
   return `stroke="${colour(line, index)}" stroke-width="1.8"${dashed ? ' stroke-dasharray="5 4"' : ''}`;
 }
 
-function axes({ x, y }: Chart, scales: { readonly x: Scale; readonly y: Scale }, frame: Frame): string[] {
-  const shown = (axis: Axis, value: number) => (axis.format ?? formatNumber)(value);
+function drawAxes({ x, y }: Chart, scales: { readonly x: Scale; readonly y: Scale }, frame: Frame): string[] {
+  const formatTick = (axis: Axis, value: number) => (axis.format ?? formatNumber)(value);
   const svg = [];
   for (const { value } of scales.y.ticks) {
     const at = frame.y(value);
     svg.push(rule(LEFT, at, WIDTH - RIGHT, at, 'stroke="var(--line)"'));
-    svg.push(text(LEFT - 8, at + 4, shown(y, value), ' text-anchor="end"'));
+    svg.push(text(LEFT - 8, at + 4, formatTick(y, value), ' text-anchor="end"'));
   }
   for (const { value } of scales.x.ticks) {
     const at = frame.x(value);
     svg.push(rule(at, frame.bottom, at, frame.bottom + 5, 'stroke="var(--faint)"'));
-    svg.push(text(at, frame.bottom + 18, shown(x, value), ' text-anchor="middle"'));
+    svg.push(text(at, frame.bottom + 18, formatTick(x, value), ' text-anchor="middle"'));
   }
   svg.push(rule(LEFT, frame.bottom, WIDTH - RIGHT, frame.bottom, 'stroke="var(--faint)"'));
   svg.push(
     text((LEFT + WIDTH - RIGHT) / 2, frame.bottom + 36, x.label, ' text-anchor="middle" class="faint"'),
   );
   const middle = (frame.top + frame.bottom) / 2;
-  const turned = ` text-anchor="middle" class="faint" transform="rotate(-90 14 ${px(middle)})"`;
-  svg.push(text(14, middle, y.label, turned));
+  const rotated = ` text-anchor="middle" class="faint" transform="rotate(-90 14 ${px(middle)})"`;
+  svg.push(text(14, middle, y.label, rotated));
   return svg;
 }
 
 /** The drawable runs of a line: a point that cannot be drawn ends one. */
-function pieces({ points }: Line, usable: (point: Point) => boolean): Point[][] {
-  const runs: Point[][] = [];
+function splitIntoSegments({ points }: Line, isDrawable: (point: Point) => boolean): Point[][] {
+  const segments: Point[][] = [];
   let open: Point[] | null = null;
   for (const point of points) {
-    if (!usable(point)) {
+    if (!isDrawable(point)) {
       open = null;
       continue;
     }
     if (open === null) {
       open = [];
-      runs.push(open);
+      segments.push(open);
     }
     open.push(point);
   }
-  return runs;
+  return segments;
 }
 
-function drawLine(line: Line, index: number, frame: Frame, usable: (point: Point) => boolean): string[] {
+function drawLine(line: Line, index: number, frame: Frame, isDrawable: (point: Point) => boolean): string[] {
   const dot = ([x, y]: Point) =>
     `<circle cx="${px(frame.x(x))}" cy="${px(frame.y(y))}" r="3" fill="${colour(line, index)}"/>`;
-  return pieces(line, usable).flatMap((run) => {
-    const path = run.map(([x, y]) => `${px(frame.x(x))},${px(frame.y(y))}`).join(' ');
+  return splitIntoSegments(line, isDrawable).flatMap((segment) => {
+    const path = segment.map(([x, y]) => `${px(frame.x(x))},${px(frame.y(y))}`).join(' ');
     const drawn = `<polyline points="${path}" fill="none" ${stroke(line, index)}/>`;
     // A run of one point has no line.
-    return [...(run.length > 1 ? [drawn] : []), ...(line.dots || run.length === 1 ? run.map(dot) : [])];
+    return [
+      ...(segment.length > 1 ? [drawn] : []),
+      ...(line.dots || segment.length === 1 ? segment.map(dot) : []),
+    ];
   });
 }
 
@@ -195,7 +198,7 @@ function placeMarks(marks: readonly Mark[], place: (x: number) => number): Place
   const rows = Array.from({ length: MARK_ROWS_MAX }, (_, row) => row);
   for (const mark of [...marks].sort((a, b) => a.x - b.x).reverse()) {
     const at = place(mark.x);
-    const width = 10 + mark.label.length * LETTER;
+    const width = 10 + mark.label.length * CHARACTER_WIDTH;
     const [from, to] = at + width > WIDTH ? [at - width, at] : [at, at + width];
     const taken = labelled.filter((other) => other.from <= to && from <= other.to).map(({ row }) => row!);
     const row =
@@ -225,8 +228,8 @@ function drawMarks(marks: readonly PlacedMark[], frame: Frame): string[] {
     .filter(({ row }) => row !== null)
     .map((mark) => {
       const toLeft = mark.from < mark.at;
-      const more = `${toLeft ? ' text-anchor="end"' : ''} class="mark" style="fill: ${paint(mark)}"`;
-      return text(mark.at + (toLeft ? -5 : 5), topOf(mark) + 9, mark.label, more);
+      const attributes = `${toLeft ? ' text-anchor="end"' : ''} class="mark" style="fill: ${paint(mark)}"`;
+      return text(mark.at + (toLeft ? -5 : 5), topOf(mark) + 9, mark.label, attributes);
     });
   return [...rules, ...labels];
 }
@@ -242,12 +245,12 @@ function drawBand({ from, to, label, colour: number }: Band, frame: Frame): stri
 /** Returns a chart as an SVG element. */
 export function drawChart(chart: Chart): string {
   const { title, lines, marks = [], bands = [] } = chart;
-  const usable = ([x, y]: Point) =>
+  const isDrawable = ([x, y]: Point) =>
     Number.isFinite(x) &&
     Number.isFinite(y) &&
     (chart.y.kind !== 'log' || y > 0) &&
     (chart.x.kind !== 'log' || x > 0);
-  const points = lines.flatMap((line) => line.points.filter(usable));
+  const points = lines.flatMap((line) => line.points.filter(isDrawable));
   const drawnMarks = marks.filter(({ x }) => Number.isFinite(x));
   const drawnBands = bands.filter(({ from, to }) => Number.isFinite(from) && Number.isFinite(to));
   const xs = [
@@ -263,15 +266,15 @@ export function drawChart(chart: Chart): string {
       true,
     ),
   };
-  const { svg: legendSvg, rows } = legend(lines);
-  const placeX = (value: number) => LEFT + scales.x.place(value) * (WIDTH - LEFT - RIGHT);
+  const { svg: legendSvg, rows } = drawLegend(lines);
+  const placeX = (value: number) => LEFT + scales.x.position(value) * (WIDTH - LEFT - RIGHT);
   const placed = placeMarks(drawnMarks, placeX);
   const markRows = placed.reduce((most, { row }) => Math.max(most, (row ?? -1) + 1), 0);
   const top = TOP + rows * LEGEND_ROW + markRows * MARK_ROW;
   const bottom = top + HEIGHT - TOP - BOTTOM;
   const frame: Frame = {
     x: placeX,
-    y: (value) => bottom - scales.y.place(value) * (bottom - top),
+    y: (value) => bottom - scales.y.position(value) * (bottom - top),
     top,
     bottom,
   };
@@ -282,8 +285,8 @@ export function drawChart(chart: Chart): string {
     `<title>${name}</title>`,
     ...legendSvg,
     ...drawnBands.map((band) => drawBand(band, frame)),
-    ...axes(chart, scales, frame),
-    ...lines.flatMap((line, index) => drawLine(line, index, frame, usable)),
+    ...drawAxes(chart, scales, frame),
+    ...lines.flatMap((line, index) => drawLine(line, index, frame, isDrawable)),
     ...drawMarks(placed, frame),
     ...(points.length === 0
       ? [text(WIDTH / 2, (top + bottom) / 2, 'no data', ' text-anchor="middle" class="faint"')]

@@ -8,5 +8,5 @@ export {
   type Line,
   type Mark,
 } from './chart.ts';
-export { aligned } from './columns.ts';
+export { alignColumns } from './columns.ts';
 export { escapeHtml, renderPage } from './page.ts';

@@ -9,12 +9,12 @@ export type ScaleKind = 'linear' | 'log' | 'percentile';
 export interface Tick {
   readonly value: number;
   /** In [0, 1]. */
-  readonly place: number;
+  readonly position: number;
 }
 
 export interface Scale {
   /** Returns the place of a value, limited to [0, 1]. */
-  place(value: number): number;
+  position(value: number): number;
   readonly ticks: readonly Tick[];
 }
 
@@ -27,8 +27,8 @@ const PERCENTILES = [0, 50, 90, 99, 99.9, 99.99, 99.999, 99.9999, 99.99999, 99.9
 const RESOLUTION = 1e-12;
 const FACTORS = [1, 2, 5];
 
-function limit(place: number): number {
-  return Math.min(1, Math.max(0, place));
+function clamp(position: number): number {
+  return Math.min(1, Math.max(0, position));
 }
 
 function scaleOf(
@@ -39,8 +39,8 @@ function scaleOf(
 ): Scale {
   const from = map(low);
   const span = map(high) - from;
-  const place = (value: number) => (span > 0 ? limit((map(value) - from) / span) : 0.5);
-  return { place, ticks: values.map((value) => ({ value, place: place(value) })) };
+  const position = (value: number) => (span > 0 ? clamp((map(value) - from) / span) : 0.5);
+  return { position, ticks: values.map((value) => ({ value, position: position(value) })) };
 }
 
 /** Returns the largest of 1, 2 and 5 times a power of ten that gives at most TICKS_MAX steps over `span`. */
@@ -51,8 +51,8 @@ function roundStep(span: number): number {
 }
 
 function linearScale(low: number, high: number): Scale {
-  const spread = high - low > Math.max(RESOLUTION, Math.abs(low) * RESOLUTION);
-  const top = spread ? high : low + Math.max(1, Math.abs(low));
+  const hasRange = high - low > Math.max(RESOLUTION, Math.abs(low) * RESOLUTION);
+  const top = hasRange ? high : low + Math.max(1, Math.abs(low));
   const step = roundStep(top - low);
   const from = Math.floor(low / step) * step;
   const count = Math.ceil((top - from) / step - 1e-9);

@@ -11,7 +11,7 @@ interface CommandRow {
   readonly bundle: 'main' | 'servers' | null;
 }
 
-function plain(names: string, load: CommandRow['load']): CommandRow {
+function unbundled(names: string, load: CommandRow['load']): CommandRow {
   return { names: names.split(' '), load, bundle: null };
 }
 
@@ -26,15 +26,15 @@ function server(names: string, load: CommandRow['load']): CommandRow {
 }
 
 /** Loads a command of lab/ or bench/. They build on src/ and are compiled after it, so the compiler is not shown the way there. */
-function outside(module: string, name: string): CommandRow['load'] {
+function loadExternal(module: string, name: string): CommandRow['load'] {
   return async () => (await import(module))[name];
 }
 
 // biome-ignore format: a row a line
 export const COMMANDS: readonly CommandRow[] = [
   server('up', async () => (await import('./up/command.ts')).addUpCommand),
-  plain('down', async () => (await import('./up/down.ts')).addDownCommand),
-  plain('logs', async () => (await import('./up/logs.ts')).addLogsCommand),
+  unbundled('down', async () => (await import('./up/down.ts')).addDownCommand),
+  unbundled('logs', async () => (await import('./up/logs.ts')).addLogsCommand),
   server('node', async () => (await import('./services/commands.ts')).addNodeCommand),
   server('router', async () => (await import('./services/commands.ts')).addRouterCommand),
   server('scale', async () => (await import('./up/scale.ts')).addScaleCommand),
@@ -49,7 +49,7 @@ export const COMMANDS: readonly CommandRow[] = [
   quick('scrub', async () => (await import('./admin/scrub.ts')).addScrubCommand),
   quick('damage', async () => (await import('./admin/damage.ts')).addDamageCommand),
   quick('ack', async () => (await import('./admin/ack.ts')).addAckCommand),
-  plain('certs', async () => (await import('./certs/index.ts')).addCertsCommand),
+  unbundled('certs', async () => (await import('./certs/index.ts')).addCertsCommand),
   quick('login logout whoami', async () => (await import('./access/login.ts')).addLoginCommands),
   quick('context', async () => (await import('./access/contexts.ts')).addContextCommand),
   quick('user', async () => (await import('./access/users.ts')).addUserCommand),
@@ -62,13 +62,13 @@ export const COMMANDS: readonly CommandRow[] = [
   quick('del delete clear', async () => (await import('./keys/deletions.ts')).addDeleteCommands),
   quick('batch', async () => (await import('./keys/batch.ts')).addBatchCommand),
   quick('scan watch', async () => (await import('./keys/ranges.ts')).addRangeCommands),
-  plain('import', async () => (await import('./import-export/import.ts')).addImportCommand),
-  plain('export', async () => (await import('./import-export/export.ts')).addExportCommand),
-  plain('waldump', async () => (await import('./services/waldump.ts')).addWaldumpCommand),
-  plain('chaos', outside('#lab/chaos/command.ts', 'addChaosCommand')),
-  plain('check-history', outside('#lab/check/command.ts', 'addCheckHistoryCommand')),
-  plain('bench', outside('#bench/main.ts', 'addBenchCommand')),
-  plain('completion', async () => (await import('./completion/command.ts')).addCompletionCommand),
+  unbundled('import', async () => (await import('./import-export/import.ts')).addImportCommand),
+  unbundled('export', async () => (await import('./import-export/export.ts')).addExportCommand),
+  unbundled('waldump', async () => (await import('./services/waldump.ts')).addWaldumpCommand),
+  unbundled('chaos', loadExternal('#lab/chaos/command.ts', 'addChaosCommand')),
+  unbundled('check-history', loadExternal('#lab/check/command.ts', 'addCheckHistoryCommand')),
+  unbundled('bench', loadExternal('#bench/main.ts', 'addBenchCommand')),
+  unbundled('completion', async () => (await import('./completion/command.ts')).addCompletionCommand),
 ];
 
 /** Returns the rows that a call needs: that of its command; all for the help, for completion, and to suggest one for a mistyped name. */

@@ -3,10 +3,10 @@
  * INVARIANT: a call is shown only if the command takes its arguments.
  */
 import { type Argument, type Command, InvalidArgumentError } from 'commander';
-import { shellWord } from './shared/index.ts';
+import { shellQuote } from './shared/index.ts';
 
 /** Parts the options that the command knows, each with its value, from all other words. */
-function part(command: Command, args: readonly string[]): { options: string[][]; others: string[] } {
+function splitOptions(command: Command, args: readonly string[]): { options: string[][]; others: string[] } {
   const find = (flag: string | undefined) =>
     command.options.find(({ long, short }) => flag === long || flag === short);
   const options: string[][] = [];
@@ -22,7 +22,7 @@ function part(command: Command, args: readonly string[]): { options: string[][];
   return { options, others: [...others, ...rest] };
 }
 
-function takes(argument: Argument | undefined, word: string): boolean {
+function accepts(argument: Argument | undefined, word: string): boolean {
   try {
     argument?.parseArg?.(word, undefined);
     return argument !== undefined;
@@ -36,21 +36,21 @@ function takes(argument: Argument | undefined, word: string): boolean {
 export function dashHint(command: Command, args: readonly string[], message: string): string {
   if (!/^error: (unknown option|missing required argument|option .* argument missing)/.test(message))
     return '';
-  const wanted = command.registeredArguments;
-  const needed = wanted.filter(({ required }) => required).length;
-  const { options, others } = part(command, args);
+  const declared = command.registeredArguments;
+  const needed = declared.filter(({ required }) => required).length;
+  const { options, others } = splitOptions(command, args);
   // As in `put flag --if-absent`: what is missing may be the last option that has no value.
   const flag = options.findLastIndex((words) => words.length === 1 && !words[0]!.includes('='));
   if (others.length > 0 && others.length === needed - 1 && flag >= 0) {
     const [word = ''] = options.splice(flag, 1).flat();
     others.splice(args.indexOf(word) < args.indexOf(others[0]!) ? 0 : others.length, 0, word);
   }
-  const argumentAt = (at: number) => wanted[at] ?? wanted.find(({ variadic }) => variadic);
+  const argumentAt = (at: number) => declared[at] ?? declared.find(({ variadic }) => variadic);
   const dashed = others.findIndex((word) => /^-./s.test(word));
-  if (dashed < 0 || others.length < needed || !others.every((word, at) => takes(argumentAt(at), word)))
+  if (dashed < 0 || others.length < needed || !others.every((word, at) => accepts(argumentAt(at), word)))
     return '';
   // Among any number of arguments, a mistyped option and its value would pass for two more.
-  if (others.length > wanted.length && message.includes('(Did you mean')) return '';
-  const call = ['ringkeep', command.name(), ...options.flat(), '--', ...others].map(shellWord).join(' ');
+  if (others.length > declared.length && message.includes('(Did you mean')) return '';
+  const call = ['ringkeep', command.name(), ...options.flat(), '--', ...others].map(shellQuote).join(' ');
   return `If '${others[dashed]}' is the ${argumentAt(dashed)!.name()}, write -- before the arguments:\n  ${call}\n`;
 }

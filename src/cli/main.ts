@@ -4,10 +4,10 @@
  */
 import { readFileSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';
-import { masked } from '../common/secrets.ts';
+import { maskSecrets } from '../common/secrets.ts';
 import { rowsFor } from './commands.ts';
 import { dashHint } from './dash-hint.ts';
-import { EXIT, endOnClosedOutput, type SetStatus, showError } from './shared/index.ts';
+import { EXIT, exitOnClosedOutput, printError, type SetStatus } from './shared/index.ts';
 
 function version(): string {
   const file = new URL('../../package.json', import.meta.url);
@@ -20,17 +20,19 @@ function wantsJson(argv: readonly string[]): boolean {
 }
 
 /** Returns the program with the commands that `argv` (as `process.argv`) needs. */
-export async function buildProgram(argv: readonly string[], done: SetStatus): Promise<Command> {
+export async function buildProgram(argv: readonly string[], setStatus: SetStatus): Promise<Command> {
   const json = wantsJson(argv);
   const [name = '', ...args] = argv.slice(2);
-  let called: Command | undefined;
+  let invoked: Command | undefined;
   const program = new Command('ringkeep')
     .description('A sharded, replicated key-value store.')
     .version(version())
     .exitOverride()
     .configureOutput({
-      outputError: (said, write) => {
-        const text = masked(called === undefined ? said : said + dashHint(called, args, said));
+      outputError: (errorText, write) => {
+        const text = maskSecrets(
+          invoked === undefined ? errorText : errorText + dashHint(invoked, args, errorText),
+        );
         if (!json) return write(text);
         const message = text.replace(/^error: /, '').trim();
         write(`${JSON.stringify({ error: { code: 'INVALID_ARGUMENT', message } })}\n`);
@@ -42,17 +44,17 @@ export async function buildProgram(argv: readonly string[], done: SetStatus): Pr
       '\nExamples:\n  ringkeep up\n  ringkeep put user:1 \'{"name":"Ada"}\'\n  ringkeep get user:1\n  ringkeep status\n',
     );
   for (const add of await Promise.all(rowsFor(argv.slice(2)).map(({ load }) => load())))
-    await add(program, done);
+    await add(program, setStatus);
   for (const command of program.commands) {
     if (command.registeredArguments.every(({ argChoices }) => argChoices !== undefined)) continue;
     command.addHelpText(
       'after',
       'If an argument begins with a dash, write the options, then -- and the arguments.',
     );
-    if ([command.name(), ...command.aliases()].includes(name)) called = command;
+    if ([command.name(), ...command.aliases()].includes(name)) invoked = command;
   }
   // Else `put flag --version` prints the version, writes nothing, and ends with 0.
-  if (called !== undefined && !/^(-V|--version)$/.test(args.join(' '))) program.enablePositionalOptions();
+  if (invoked !== undefined && !/^(-V|--version)$/.test(args.join(' '))) program.enablePositionalOptions();
   return program;
 }
 
@@ -68,15 +70,15 @@ async function run(argv: readonly string[]): Promise<number> {
   } catch (error) {
     // Commander throws after the help and the version too.
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.OK : EXIT.USAGE;
-    return showError(error, json);
+    return printError(error, json);
   }
 }
 
 /** Runs the command line `argv` (as `process.argv`) and exits the process with its status. */
 export async function main(argv: readonly string[]): Promise<void> {
-  endOnClosedOutput();
+  exitOnClosedOutput();
   process.on('unhandledRejection', (error) => {
-    process.exit(showError(error, wantsJson(argv)));
+    process.exit(printError(error, wantsJson(argv)));
   });
   const status = await run(argv);
   // Pipes take what is written at their reader's pace; an exit before would cut it off.

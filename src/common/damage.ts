@@ -18,7 +18,7 @@ export interface Finding {
 }
 
 /** A place among the keys of a partition, which are ordered by the length of their keyspace's name, that name, and their bytes. */
-export interface KeyPlace {
+export interface KeyPosition {
   readonly keyspace: string;
   /** Base64. */
   readonly key: string;
@@ -28,9 +28,9 @@ export interface KeyPlace {
 export interface LostRange {
   readonly partition: number;
   /** Null: from the first key on. */
-  readonly from: KeyPlace | null;
+  readonly from: KeyPosition | null;
   /** Null: to the last key. */
-  readonly to: KeyPlace | null;
+  readonly to: KeyPosition | null;
   /** It has no keys of clients, only records of idempotency keys and parts of salted counters; `from` and `to` are null. */
   readonly internal: boolean;
 }

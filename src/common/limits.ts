@@ -13,9 +13,9 @@ export const SALT_PROTOCOL = 3;
 /** The first version with ranges, read views and watches. */
 export const RANGE_PROTOCOL = 4;
 /** The first version with runs of puts and gets, with frames beside gRPC, and with replicas that rest. */
-export const RUN_PROTOCOL = 5;
+export const COALESCING_PROTOCOL = 5;
 export const FRAMES_PROTOCOL = 5;
-export const REST_PROTOCOL = 5;
+export const QUIESCENCE_PROTOCOL = 5;
 /** The last version whose log entries need no protocol gate. A cluster whose record names no gate is at this one. */
 export const UNGATED_PROTOCOL = 5;
 /** The first version whose writes treat expired keys as absent. It is switched on by the protocol gate. */
@@ -31,7 +31,7 @@ export const COPIES_HELD_BYTES_MAX = 32 * 1024 * 1024;
 export const SALT_HINTS_MAX = 1_024;
 export const SALT_HINT_MS = 3_000;
 /** A sub-counter that was added to its home is recognised for so long, ms: an order to open it that comes later is lost. */
-export const SUB_KEPT_MS = 24 * 3_600_000;
+export const SUB_COUNTER_RETENTION_MS = 24 * 3_600_000;
 /** Salted keys of one partition: their names are written with every batch of it. */
 export const SALTS_MAX = 16;
 
@@ -49,11 +49,11 @@ export const VALUE_BYTES_CEILING = 8 * 1024 * 1024;
 export const BATCH_OPERATIONS_MAX = 1_024;
 export const BATCH_BYTES_MAX = 8 * 1024 * 1024;
 /** Operations of a batch that depend on what is there: each has a value read on every replica before the batch is decided. */
-export const BATCH_DEPENDING_MAX = 128;
+export const BATCH_DEPENDENT_MAX = 128;
 /** Operations of a run; the bytes of keys and values at which a client closes one, and of the values at which a node cuts its answer short. */
-export const RUN_OPERATIONS_MAX = 128;
-export const RUN_BYTES_TARGET = 128 * 1024;
-export const RUN_ANSWER_BYTES_TARGET = 512 * 1024;
+export const COALESCED_OPERATIONS_MAX = 128;
+export const COALESCED_BYTES_TARGET = 128 * 1024;
+export const COALESCED_REPLY_BYTES_TARGET = 512 * 1024;
 /** Length of an idempotency key in bytes, inclusive, and how long it is kept with its result, ms. */
 export const IDEMPOTENCY_KEY_BYTES_MAX = 64;
 export const IDEMPOTENCY_MS = 24 * 3_600_000;
@@ -145,8 +145,8 @@ export const LOST_AFTER_S_MAX = 30 * 86_400;
 export const CLIENT_ID_BYTES = 16;
 export const HELLO_ID_LENGTH_MAX = 256;
 /** Operations that an SDK client begins as they are called, and their keys and values in bytes; further ones wait for their turn. */
-export const CLIENT_AT_ONCE = 1_024;
-export const CLIENT_AT_ONCE_BYTES = 16 * 1024 * 1024;
+export const CLIENT_IN_FLIGHT_MAX = 1_024;
+export const CLIENT_IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024;
 /** Bytes of those that wait, unless it is told otherwise; else OVERLOADED. */
 export const CLIENT_WAITING_BYTES_MAX = 256 * 1024 * 1024;
 /** What each of them counts beside its key and value: about the memory of a call. */
@@ -198,11 +198,11 @@ export const HEARTBEAT_MS = 100;
 /** Node timer granularity. */
 export const TICK_MS = 20;
 /** Between the wake-ups of a process at rest: its ticks, and its heartbeats, well within SUSPECT_FLOOR_MS. */
-export const PULSE_MS = 250;
+export const SLOW_TICK_MS = 250;
 /** A leader sends an empty append to a silent follower after this. */
 export const APPEND_IDLE_MS = 150;
 /** Between the beats of a node, at which all its leaders do that for followers who lack nothing: half of LEADER_ACK_LEASE_MS. */
-export const BEAT_MS = 500;
+export const IDLE_HEARTBEAT_MS = 500;
 /** A leader without quorum contact for this long stops acknowledging `leader` writes. */
 export const LEADER_ACK_LEASE_MS = 1_000;
 /** ... and for this long refuses new writes and reads with NO_QUORUM before appending them. */
@@ -232,9 +232,9 @@ export const WAL_SEGMENT_BYTES = 8 * 1024 * 1024;
  * on unapplied, and some.
  */
 export const WAL_REWRITE_BYTES = 8 * 1024 * 1024;
-export const WAL_REWRITE_RUN_BYTES = 40 * 1024 * 1024;
+export const WAL_REWRITE_PARTITION_BYTES = 40 * 1024 * 1024;
 /** How far the file of a WAL segment grows at once; a group with it is written without another thread. */
-export const WAL_AHEAD_BYTES = 128 * 1024;
+export const WAL_PREALLOCATE_BYTES = 128 * 1024;
 /** WAL growth between two checkpoints (store sync, deduplication checkpoint, truncateHead). */
 export const CHECKPOINT_BYTES = 64 * 1024 * 1024;
 /** Time between two comparisons of a partition's replicas by hash. */
@@ -249,14 +249,14 @@ export const SCRUB_CHUNK_BYTES_MAX = 256 * 1024;
 /** Partitions that a leading node scrubs at a time: each holds a view open on every voter. */
 export const SCRUB_ROUNDS_MAX = 4;
 /** A replica that looks at its rows says so this often; without a word for so long, it is not waited for any more. */
-export const SCRUB_NEWS_MS = 2_000;
-export const SCRUB_SILENT_MS = 10_000;
+export const SCRUB_PROGRESS_MS = 2_000;
+export const SCRUB_PROGRESS_TIMEOUT_MS = 10_000;
 /** Keys that a node counts to find the hottest; keys and partitions that are told of at a time, and where nobody says how many. */
 export const HOT_KEYS_MAX = 1_024;
-export const HOT_TOLD_MAX = 1_000;
-export const HOT_TOLD_DEFAULT = 10;
+export const HOT_REPORTED_MAX = 1_000;
+export const HOT_REPORTED_DEFAULT = 10;
 /** Scrubs on demand of which a process can still tell how they stand; of further ones the oldest is forgotten. */
-export const SCRUB_RUNS_MAX = 64;
+export const MANUAL_SCRUBS_MAX = 64;
 /** Snapshot chunk, and bytes/s that a node sends to replace what was lost, at least: as many as moves may, where these are more. */
 export const SNAPSHOT_CHUNK_BYTES = 256 * 1024;
 export const SNAPSHOT_BYTES_PER_SECOND = 64 * 1024 * 1024;
@@ -304,7 +304,7 @@ export const SERVER_REPLY_BYTES_MAX = 128 * 1024 * 1024;
  * A stream's expected and unsent reply bytes before its reads wait, and its unsent ones before values are answered with
  * OVERLOADED: so many times STREAM_REPLY_BYTES_MAX, and for a router, which carries many clients, so many times that.
  */
-export const STREAM_REPLY_ROOM = 2;
+export const STREAM_REPLY_BUDGET_FACTOR = 2;
 export const STREAM_REPLY_OVERRUN = 4;
 export const ROUTER_REPLY_FACTOR = 3;
 /** Items that a sender puts into one message, and the most that a receiver takes. */
@@ -326,7 +326,7 @@ export const SLOW_BATCH_MS = 100;
 
 /** Users, roles and tokens are one document in the cluster's record, which has to fit into a request of etcd beside a plan of moves. */
 export const POLICY_BYTES_MAX = 256 * 1024;
-export const PASSWORD_LENGTH = { least: 8, most: 1_024 };
+export const PASSWORD_LENGTH = { min: 8, max: 1_024 };
 /** Tokens of `ringkeep login` that a user has at a time; a further one ends the oldest. */
 export const LOGINS_MAX = 16;
 /** A password or token as it is sent. Providers put long lists of groups into theirs. */
@@ -334,7 +334,7 @@ export const AUTHORIZATION_BYTES_MAX = 16 * 1024;
 /** Connections to a port with TLS on which nobody has signed in; a further one ends the oldest. */
 export const HANDSHAKES_MAX = 1_024;
 /** What these may have sent together, which is room for a longest message; beyond it the one that has sent most is ended. */
-export const STRANGER_BYTES_MAX = 32 * 1024 * 1024;
+export const UNAUTHENTICATED_BYTES_MAX = 32 * 1024 * 1024;
 /** A request of administration, health or reflection: it is decoded before its caller is known. The longest one holds the policy. */
 export const ADMIN_REQUEST_BYTES_MAX = 512 * 1024;
 /** From so long before its end a certificate is warned of. */

@@ -6,7 +6,7 @@
  */
 import { type DestinationStream, pino } from 'pino';
 import { RingkeepError } from './errors.ts';
-import { masked } from './secrets.ts';
+import { maskSecrets } from './secrets.ts';
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
@@ -45,9 +45,9 @@ export function levelFromEnvironment(environment: NodeJS.ProcessEnv = process.en
 }
 
 function errorFields(error: Error): Record<string, unknown> {
-  const fields: Record<string, unknown> = { name: error.name, message: masked(error.message) };
+  const fields: Record<string, unknown> = { name: error.name, message: maskSecrets(error.message) };
   if (error instanceof RingkeepError) Object.assign(fields, { code: error.code, outcome: error.outcome });
-  else fields.stack = error.stack && masked(error.stack);
+  else fields.stack = error.stack && maskSecrets(error.stack);
   if (error.cause instanceof Error) fields.cause = errorFields(error.cause);
   return fields;
 }
@@ -56,7 +56,7 @@ function prepare(fields: LogFields | undefined): Record<string, unknown> {
   const prepared: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(fields ?? {})) {
     if (value instanceof Error) prepared[name] = errorFields(value);
-    else prepared[name] = typeof value === 'string' ? masked(value) : value;
+    else prepared[name] = typeof value === 'string' ? maskSecrets(value) : value;
   }
   return prepared;
 }

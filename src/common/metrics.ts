@@ -12,7 +12,7 @@ export type { Registry } from 'prom-client';
 export { Counter, Gauge } from 'prom-client';
 
 /** Made once: they watch the process for good, and would keep every node that it has opened before. */
-let ofProcess: Registry | undefined;
+let processRegistry: Registry | undefined;
 
 const NEVER_MS = 2 ** 31 - 1;
 const LAGS: Readonly<Record<string, (lags: Histogram) => number>> = {
@@ -33,12 +33,12 @@ function exposeLag(registry: Registry): void {
   const lags = createHistogram();
   watchLateness((ms) => lags.record(Math.max(1, Math.round(ms * 1e6))));
   const last = Object.keys(LAGS).at(-1);
-  for (const [figure, read] of Object.entries(LAGS)) {
-    const name = `nodejs_eventloop_lag_${figure}_seconds`;
+  for (const [statistic, read] of Object.entries(LAGS)) {
+    const name = `nodejs_eventloop_lag_${statistic}_seconds`;
     registry.removeSingleMetric(name);
-    expose(registry, name, `The ${figure} of how late ticks were since the last scrape.`, () => {
+    expose(registry, name, `The ${statistic} of how late ticks were since the last scrape.`, () => {
       const seconds = lags.count === 0 ? 0 : read(lags) / 1e9;
-      if (figure === last) lags.reset();
+      if (statistic === last) lags.reset();
       return seconds;
     });
   }
@@ -46,12 +46,12 @@ function exposeLag(registry: Registry): void {
 
 /** Creates a process's registry, process metrics (memory, CPU, event-loop delay, GC) included. */
 export function createRegistry(labels: { readonly process: string; readonly node: string }): Registry {
-  if (ofProcess === undefined) {
-    ofProcess = new Registry();
-    collectDefaultMetrics({ register: ofProcess, eventLoopMonitoringPrecision: NEVER_MS });
-    exposeLag(ofProcess);
+  if (processRegistry === undefined) {
+    processRegistry = new Registry();
+    collectDefaultMetrics({ register: processRegistry, eventLoopMonitoringPrecision: NEVER_MS });
+    exposeLag(processRegistry);
   }
-  const registry = Registry.merge([ofProcess]);
+  const registry = Registry.merge([processRegistry]);
   registry.setDefaultLabels({ ...labels });
   return registry;
 }

@@ -3,30 +3,30 @@
  * done now and then is done in the same one. Pulses fall on the same moments of the clock in all processes, so that messages
  * find their receivers awake. It keeps no process alive, and is gone with its last listener.
  */
-import { PULSE_MS } from './limits.ts';
+import { SLOW_TICK_MS } from './limits.ts';
 
 const listeners = new Set<() => void>();
 let timer: NodeJS.Timeout | undefined;
 
 /** `leastMs`: a timer that comes a little early must not meet the same moment again. */
-function nextPulse(leastMs: number): NodeJS.Timeout {
-  const phaseMs = (performance.timeOrigin + performance.now() + leastMs) % PULSE_MS;
-  return setTimeout(pulse, leastMs + PULSE_MS - phaseMs).unref();
+function scheduleSlowTick(minDelayMs: number): NodeJS.Timeout {
+  const phaseMs = (performance.timeOrigin + performance.now() + minDelayMs) % SLOW_TICK_MS;
+  return setTimeout(fireSlowTick, minDelayMs + SLOW_TICK_MS - phaseMs).unref();
 }
 
-function pulse(): void {
-  timer = nextPulse(PULSE_MS / 4);
+function fireSlowTick(): void {
+  timer = scheduleSlowTick(SLOW_TICK_MS / 4);
   for (const each of listeners) each();
 }
 
 /** Runs something with every pulse, or every so many, until the function that it returns is called. */
-export function onPulse(run: () => void, every = 1): () => void {
-  let pulses = 0;
+export function onSlowTick(run: () => void, every = 1): () => void {
+  let ticks = 0;
   const listener = (): void => {
-    if (++pulses % every === 0) run();
+    if (++ticks % every === 0) run();
   };
   listeners.add(listener);
-  timer ??= nextPulse(0);
+  timer ??= scheduleSlowTick(0);
   return () => {
     if (!listeners.delete(listener) || listeners.size > 0) return;
     clearTimeout(timer);
@@ -37,34 +37,34 @@ export function onPulse(run: () => void, every = 1): () => void {
 let onLate: (lateMs: number) => void = () => {};
 
 /** Has `note` told how late each tick of every `Ticker` is. */
-export function watchLateness(note: typeof onLate): void {
-  onLate = note;
+export function watchLateness(callback: typeof onLate): void {
+  onLate = callback;
 }
 
 /** Ticks quickly while its owner is awake, and with the pulse while it rests. It begins awake. */
 export class Ticker {
-  readonly #quickMs: number;
+  readonly #fastMs: number;
   readonly #run: (lateMs: number) => void;
   /** Of the next tick, at the latest. */
   #dueAt = Number.POSITIVE_INFINITY;
   #stop: (() => void) | null = null;
-  #isResting = false;
+  #isQuiescent = false;
 
   /** `run` is told how much later than due each tick is. */
-  constructor(quickMs: number, run: (lateMs: number) => void) {
-    this.#quickMs = quickMs;
+  constructor(fastMs: number, run: (lateMs: number) => void) {
+    this.#fastMs = fastMs;
     this.#run = run;
     this.#start();
   }
 
-  get isResting(): boolean {
-    return this.#isResting;
+  get isQuiescent(): boolean {
+    return this.#isQuiescent;
   }
 
   /** Takes effect from now on, unless it is stopped. */
-  rest(isResting: boolean): void {
-    if (isResting === this.#isResting || this.#stop === null) return;
-    this.#isResting = isResting;
+  setQuiescent(isQuiescent: boolean): void {
+    if (isQuiescent === this.#isQuiescent || this.#stop === null) return;
+    this.#isQuiescent = isQuiescent;
     this.#stop();
     this.#start();
   }
@@ -75,21 +75,21 @@ export class Ticker {
   }
 
   readonly #tick = (): void => {
-    this.#run(this.#plan());
+    this.#run(this.#updateDueTime());
   };
 
   /** Notes when the next tick is due. Returns by how much the last one is overdue. */
-  #plan(): number {
+  #updateDueTime(): number {
     const now = performance.now();
     const lateMs = Math.max(0, now - this.#dueAt);
-    this.#dueAt = now + (this.#isResting ? PULSE_MS : this.#quickMs);
+    this.#dueAt = now + (this.#isQuiescent ? SLOW_TICK_MS : this.#fastMs);
     onLate(lateMs);
     return lateMs;
   }
 
   #start(): void {
-    this.#plan();
-    const timer = this.#isResting ? undefined : setInterval(this.#tick, this.#quickMs);
-    this.#stop = timer === undefined ? onPulse(this.#tick) : () => clearInterval(timer);
+    this.#updateDueTime();
+    const timer = this.#isQuiescent ? undefined : setInterval(this.#tick, this.#fastMs);
+    this.#stop = timer === undefined ? onSlowTick(this.#tick) : () => clearInterval(timer);
   }
 }

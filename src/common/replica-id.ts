@@ -9,21 +9,21 @@
 import { assert } from './errors.ts';
 
 /** One run of a node's process on one data directory. */
-export interface ProcessRun {
+export interface ProcessStart {
   readonly node: string;
   readonly incarnation: string;
   readonly boot: number;
 }
 
 /** Returns a new replica id for `run`; `unique` is fresh random text without a dot. */
-export function makeReplicaId(run: ProcessRun, unique: string): string {
-  assert(run.node !== '' && run.incarnation !== '' && unique !== '', 'replica id parts are not empty');
-  assert(!run.incarnation.includes('.') && !unique.includes('.'), 'replica id parts have no dot');
-  return `${run.node}.${run.incarnation}.${run.boot}.${unique}`;
+export function makeReplicaId(start: ProcessStart, unique: string): string {
+  assert(start.node !== '' && start.incarnation !== '' && unique !== '', 'replica id parts are not empty');
+  assert(!start.incarnation.includes('.') && !unique.includes('.'), 'replica id parts have no dot');
+  return `${start.node}.${start.incarnation}.${start.boot}.${unique}`;
 }
 
 /** Returns the run that a replica id was made for, or null when the id is not of this format. */
-export function parseReplicaId(id: string): ProcessRun | null {
+export function parseReplicaId(id: string): ProcessStart | null {
   const parts = id.split('.');
   if (parts.length < 4) return null;
   const incarnation = parts.at(-3)!;
@@ -37,8 +37,8 @@ export function parseReplicaId(id: string): ProcessRun | null {
  * Returns whether the process `run` may create an empty replica under `id`. The caller still has to refuse an id that
  * it has already held since it started.
  */
-export function mayCreateReplica(id: string, run: ProcessRun): boolean {
-  const made = parseReplicaId(id);
-  if (made === null) return false;
-  return made.node === run.node && made.incarnation === run.incarnation && made.boot === run.boot;
+export function mayCreateReplica(id: string, start: ProcessStart): boolean {
+  const parsed = parseReplicaId(id);
+  if (parsed === null) return false;
+  return parsed.node === start.node && parsed.incarnation === start.incarnation && parsed.boot === start.boot;
 }

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { createLog } from './log.ts';
-import { masked } from './secrets.ts';
+import { maskSecrets } from './secrets.ts';
 
 it.each([
   ['at ringkeeps://ada:p@ss/w@h:1,i:2 now', 'at ringkeeps://***@h:1,i:2 now'],
@@ -9,7 +9,7 @@ it.each([
   ['"eyJhbGciOiJub25lIn0.eyJzdWIiOiJhIn0."', '"***"'],
   ['ringkeep://h:1 is asked by ada@example.com', 'ringkeep://h:1 is asked by ada@example.com'],
 ])('%s is shown as %s', (text, shown) => {
-  expect(masked(text)).toBe(shown);
+  expect(maskSecrets(text)).toBe(shown);
 });
 
 it('is applied to the fields and errors of a log', () => {

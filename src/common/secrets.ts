@@ -7,12 +7,12 @@ const PARAMETER = /(?<=[?&;#][\w-]{0,20}(?:token|password|secret)=)[^\s&"']+/gi;
 const TOKEN = /\brk_[0-9a-f]{16}_[\w-]+|\beyJ[\w-]+\.[\w-]+\.[\w-]*/g;
 
 /** Returns the text with `***` in the place of credentials. */
-export function masked(text: string): string {
+export function maskSecrets(text: string): string {
   const rest = text.includes('@') ? text.replace(USER, '***@') : text;
   return rest.replace(PARAMETER, '***').replace(TOKEN, '***');
 }
 
 /** The same for a text that is one URL, whose password may have spaces, and whose scheme may be missing. */
-export function maskedUrl(url: string): string {
-  return masked(url.replace(/^(\w+:\/\/)?.*@/s, '$1***@'));
+export function maskUrl(url: string): string {
+  return maskSecrets(url.replace(/^(\w+:\/\/)?.*@/s, '$1***@'));
 }

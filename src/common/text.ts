@@ -17,7 +17,7 @@ export function isInt64(value: bigint): boolean {
 }
 
 /** Returns the number of the same value if it is exact, else the bigint. */
-export function narrow(value: bigint): number | bigint {
+export function narrowBigInt(value: bigint): number | bigint {
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : value;
 }
@@ -41,7 +41,7 @@ export function textOf(bytes: Uint8Array): string | null {
   }
 }
 
-function writesItself(value: object): boolean {
+function hasToJson(value: object): boolean {
   return typeof (value as { toJSON?: unknown }).toJSON === 'function';
 }
 
@@ -49,7 +49,7 @@ function jsonOf(value: unknown): string {
   if (typeof value === 'bigint') return value.toString();
   if (value instanceof Uint8Array) return `{"$base64":"${Buffer.from(value).toString('base64')}"}`;
   if (Array.isArray(value)) return `[${value.map(jsonOf).join(',')}]`;
-  if (value === null || typeof value !== 'object' || writesItself(value)) {
+  if (value === null || typeof value !== 'object' || hasToJson(value)) {
     return JSON.stringify(value) ?? 'null';
   }
   const fields = Object.entries(value).filter(([, field]) => field !== undefined);

@@ -8,10 +8,10 @@ import { UNGATED_PROTOCOL } from './limits.ts';
 import {
   ACK_DEFAULTS,
   type AckLevel,
+  applyNodeRecord,
   laterAccess,
   MOVE_SETTINGS,
   type NodeRecord,
-  noteNode,
   type PartitionRecord,
   type RouterRecord,
   type StoredAccess,
@@ -26,7 +26,7 @@ export function isNewer(candidate: PartitionRecord, known: PartitionRecord | und
 }
 
 /** One change that says what two say, the later one last. */
-export function joined(before: Topology | null, change: Topology): Topology {
+export function mergeChanges(before: Topology | null, change: Topology): Topology {
   if (before === null) return change;
   const access = laterAccess(before.access, change.access);
   return {
@@ -91,14 +91,14 @@ export class TopologyCache {
     if (topology.full || topology.protocolGate) this.protocolGate = topology.protocolGate || UNGATED_PROTOCOL;
     this.access = laterAccess(this.access, topology.access);
     this.revision = Math.max(this.revision, topology.revision);
-    for (const node of topology.nodes) noteNode(this.#nodes, node);
-    const news: PartitionRecord[] = [];
+    for (const node of topology.nodes) applyNodeRecord(this.#nodes, node);
+    const updated: PartitionRecord[] = [];
     for (const record of topology.records) {
       if (!isNewer(record, this.#records.get(record.partition))) continue;
       this.#records.set(record.partition, record);
-      news.push(record);
+      updated.push(record);
     }
-    return news;
+    return updated;
   }
 
   /** The whole topology, or null before there is one. */

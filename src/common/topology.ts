@@ -65,7 +65,7 @@ export interface NodeRecord {
 export type Membership = 'NODE_MEMBER' | 'NODE_LEAVING' | 'NODE_GONE';
 
 /** Takes a node's record over into what is known of nodes; one that was forgotten is dropped. */
-export function noteNode(nodes: Map<string, NodeRecord>, node: NodeRecord): void {
+export function applyNodeRecord(nodes: Map<string, NodeRecord>, node: NodeRecord): void {
   if (node.membership === 'NODE_GONE') nodes.delete(node.id);
   else nodes.set(node.id, node);
 }
@@ -154,14 +154,17 @@ export function laterAccess(one?: StoredAccess | null, other?: StoredAccess | nu
 }
 
 /** Returns a topology as it may be told to anybody. */
-export function withoutAccess<T extends Topology | null | undefined>(topology: T): T {
+export function stripAccess<T extends Topology | null | undefined>(topology: T): T {
   return topology?.access ? { ...topology, access: null } : topology;
 }
 
 /** Returns a change that tells nothing but `news`. */
-export function changeOf(topology: Topology, news: Pick<Topology, 'routers' | 'access'>): Topology {
+export function makeTopologyChange(
+  topology: Topology,
+  update: Pick<Topology, 'routers' | 'access'>,
+): Topology {
   const nothing = { nodes: [], records: [], acks: null, moves: null, routers: [], protocolGate: 0 };
-  return { ...withoutAccess(topology), full: false, ...nothing, ...news };
+  return { ...stripAccess(topology), full: false, ...nothing, ...update };
 }
 
 /** A whole topology (`full`) or the records that changed. `revision` grows with every change of any record. */

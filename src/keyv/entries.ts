@@ -5,7 +5,7 @@
  */
 import type { Entry, Keyspace, PutOptions } from '../client/index.ts';
 
-export class Entries {
+export class NamespaceEntries {
   readonly #keyspace: Keyspace;
   readonly #prefix: string;
 
@@ -16,28 +16,32 @@ export class Entries {
   }
 
   /** Where it is written, and the bare key unless that is the place of another. */
-  #placesOf(key: string): [string, ...string[]] {
+  #storedKeysOf(key: string): [string, ...string[]] {
     return key === '' || key.startsWith(this.#prefix) ? [this.#prefix + key] : [this.#prefix + key, key];
   }
 
   async get(key: string): Promise<Entry | undefined> {
-    const [entry, bare] = await Promise.all(this.#placesOf(key).map((at) => this.#keyspace.getEntry(at)));
+    const [entry, bare] = await Promise.all(
+      this.#storedKeysOf(key).map((storedKey) => this.#keyspace.getEntry(storedKey)),
+    );
     return bare ?? entry;
   }
 
   async put(key: string, value: unknown, options: PutOptions): Promise<void> {
-    const [place, bare] = this.#placesOf(key);
+    const [storedKey, bare] = this.#storedKeysOf(key);
     // As a rule there is none, and to look costs less than a delete, which goes through the log.
-    const [older] = await Promise.all([
+    const [legacy] = await Promise.all([
       bare === undefined ? undefined : this.#keyspace.getEntry(bare),
-      this.#keyspace.put(place, value, options),
+      this.#keyspace.put(storedKey, value, options),
     ]);
-    if (older !== undefined) await this.#keyspace.delete(key);
+    if (legacy !== undefined) await this.#keyspace.delete(key);
   }
 
   /** Resolves with whether it was there. */
   async delete(key: string, ack: 'quorum' | 'all'): Promise<boolean> {
-    const deletes = this.#placesOf(key).map((at) => this.#keyspace.delete(at, { ifExists: true, ack }));
+    const deletes = this.#storedKeysOf(key).map((storedKey) =>
+      this.#keyspace.delete(storedKey, { ifExists: true, ack }),
+    );
     return (await Promise.all(deletes)).some(({ applied }) => applied);
   }
 
@@ -46,8 +50,8 @@ export class Entries {
     const prefix = this.#prefix;
     const bare = new Set<string>();
     // The prefix ends in a colon, which a semicolon follows.
-    for (const outside of prefix === '' ? [] : [{ lt: prefix }, { gte: `${prefix.slice(0, -1)};` }]) {
-      for await (const { key, value } of this.#keyspace.scan('', outside)) {
+    for (const range of prefix === '' ? [] : [{ lt: prefix }, { gte: `${prefix.slice(0, -1)};` }]) {
+      for await (const { key, value } of this.#keyspace.scan('', range)) {
         bare.add(prefix + key);
         yield [key, value];
       }

@@ -7,7 +7,7 @@ import { KeyvRingkeep, type KeyvRingkeepOptions } from './index.ts';
 const db = () => connect('ringkeep://127.0.0.1:1', { requestTimeoutMs: 50 });
 const clients: ReturnType<typeof db>[] = [];
 
-function storeOfNobody(options?: KeyvRingkeepOptions): KeyvRingkeep {
+function unreachableStore(options?: KeyvRingkeepOptions): KeyvRingkeep {
   const client = db();
   clients.push(client);
   return new KeyvRingkeep(client, options);
@@ -33,7 +33,7 @@ const CALLS: readonly (readonly [string, (keyv: Keyv) => Promise<unknown>, unkno
 
 describe('a Keyv whose cluster is away', () => {
   it.each(CALLS)('emits one error for %s, and finds or does nothing', async (_name, call, result) => {
-    const keyv = new Keyv({ store: storeOfNobody() });
+    const keyv = new Keyv({ store: unreachableStore() });
     const codes: string[] = [];
     keyv.on('error', (error: RingkeepError) => codes.push(error.code));
     expect(await call(keyv)).toEqual(result);
@@ -41,29 +41,29 @@ describe('a Keyv whose cluster is away', () => {
   });
 
   it.each(CALLS)('rejects %s if store and Keyv are to throw', async (_name, call) => {
-    const keyv = new Keyv({ store: storeOfNobody({ throwOnErrors: true }), throwOnErrors: true });
+    const keyv = new Keyv({ store: unreachableStore({ throwOnErrors: true }), throwOnErrors: true });
     await expect(call(keyv)).rejects.toBeInstanceOf(RingkeepError);
   });
 
   it('has no iterator that ends as if that were all', async () => {
-    const keyv = new Keyv({ store: storeOfNobody() });
+    const keyv = new Keyv({ store: unreachableStore() });
     await expect(keyv.iterator?.({}).next()).rejects.toBeInstanceOf(RingkeepError);
   });
 });
 
 describe('a store', () => {
   it("fits Keyv's types", () => {
-    const store: KeyvStoreAdapter = storeOfNobody();
+    const store: KeyvStoreAdapter = unreachableStore();
     expect(store.opts).toBeTypeOf('object');
   });
 
   it('refuses options and namespaces that it cannot take', () => {
-    expect(() => storeOfNobody({ ttl: 1 } as KeyvRingkeepOptions)).toThrow('there is no option "ttl"');
-    expect(() => new Keyv({ store: storeOfNobody(), namespace: 'n'.repeat(60) })).toThrow('has 65 bytes');
+    expect(() => unreachableStore({ ttl: 1 } as KeyvRingkeepOptions)).toThrow('there is no option "ttl"');
+    expect(() => new Keyv({ store: unreachableStore(), namespace: 'n'.repeat(60) })).toThrow('has 65 bytes');
   });
 
   it('leaves a client to its owner, and closes one of its own', async () => {
-    const shared = storeOfNobody();
+    const shared = unreachableStore();
     await shared.disconnect();
     const own = new KeyvRingkeep('ringkeep://127.0.0.1:1', { throwOnErrors: true });
     await own.disconnect();

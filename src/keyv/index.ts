@@ -6,13 +6,13 @@
  * INVARIANT: a call that fails tells it once: by an event, or with `throwOnErrors` by its rejection.
  */
 import { EventEmitter } from 'node:events';
-import { type Ack, checkAck, checkNames } from '../client/calls/index.ts';
+import { type Ack, checkAck, checkOptionNames } from '../client/calls/index.ts';
 import { retryClass } from '../client/engine/index.ts';
 import { mapBounded } from '../client/features/index.ts';
 import { connect, type Keyspace, type PutOptions, type RingkeepClient } from '../client/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { TTL_MS_MAX } from '../common/limits.ts';
-import { Entries } from './entries.ts';
+import { NamespaceEntries } from './entries.ts';
 
 /** Options of a store. */
 export interface KeyvRingkeepOptions {
@@ -47,7 +47,7 @@ const CLEAR_OPEN_MAX = 256;
  * Keyv takes any number for a time, and keeps the time with the value. What is to live longer than a cluster
  * can say stays until Keyv finds it expired.
  */
-function livingFor(ttl: number | undefined): PutOptions {
+function ttlOptions(ttl: number | undefined): PutOptions {
   return !ttl || ttl > TTL_MS_MAX ? {} : { ttlMs: Math.max(1, Math.ceil(ttl)) };
 }
 
@@ -87,7 +87,7 @@ export class KeyvRingkeep extends EventEmitter {
    */
   constructor(target: RingkeepClient | string, options: KeyvRingkeepOptions = {}) {
     super();
-    checkNames('KeyvRingkeep', options, OPTION_NAMES);
+    checkOptionNames('KeyvRingkeep', options, OPTION_NAMES);
     checkAck(options.ack, null);
     this.#options = options;
     this.#ownsClient = typeof target === 'string';
@@ -123,9 +123,9 @@ export class KeyvRingkeep extends EventEmitter {
     return this.#db.keyspace(namespace ? `${keyspace}:${namespace}` : keyspace, options);
   }
 
-  #entries(namespace = this.#namespace): Entries {
+  #entries(namespace = this.#namespace): NamespaceEntries {
     const keyspace = namespace === this.#namespace ? this.#keyspace : this.#keyspaceOf(namespace);
-    return new Entries(
+    return new NamespaceEntries(
       keyspace,
       namespace && this.#servesKeyv6 && !this.#options.bareKeys ? `${namespace}:` : '',
     );
@@ -139,7 +139,11 @@ export class KeyvRingkeep extends EventEmitter {
   /** Resolves with values in the order of `keys`. */
   getMany<Value>(keys: readonly string[]): Promise<(Value | undefined)[]> {
     const entries = this.#entries();
-    return this.#each(keys, async (key) => (await entries.get(key))?.value as Value | undefined, undefined);
+    return this.#mapItems(
+      keys,
+      async (key) => (await entries.get(key))?.value as Value | undefined,
+      undefined,
+    );
   }
 
   /** Writes `value` to `key`, which goes after `ttl` ms. Resolves with whether it is known to be written. */
@@ -158,10 +162,10 @@ export class KeyvRingkeep extends EventEmitter {
   #put(writes: readonly KeyvRingkeepEntry[]): Promise<boolean[]> {
     const entries = this.#entries();
     const put = async ({ key, value, ttl }: KeyvRingkeepEntry): Promise<boolean> => {
-      await entries.put(key, value, livingFor(ttl));
+      await entries.put(key, value, ttlOptions(ttl));
       return true;
     };
-    return this.#each(writes, put, false);
+    return this.#mapItems(writes, put, false);
   }
 
   /** Deletes `key`. Resolves with whether it was there. */
@@ -174,14 +178,14 @@ export class KeyvRingkeep extends EventEmitter {
   /** As the store of a Keyv 6, it resolves with whether each of `keys` was there. */
   deleteMany(keys: readonly string[]): Promise<boolean[]>;
   async deleteMany(keys: readonly string[]): Promise<boolean | boolean[]> {
-    const were = await this.#remove(keys);
-    return this.#servesKeyv6 ? were : were.every(Boolean);
+    const existed = await this.#remove(keys);
+    return this.#servesKeyv6 ? existed : existed.every(Boolean);
   }
 
   #remove(keys: readonly string[]): Promise<boolean[]> {
     const entries = this.#entries();
     const ack = this.#options.ack === 'all' ? 'all' : 'quorum';
-    return this.#each(keys, (key) => entries.delete(key, ack), false);
+    return this.#mapItems(keys, (key) => entries.delete(key, ack), false);
   }
 
   /** Resolves with whether `key` has a value. */
@@ -192,13 +196,13 @@ export class KeyvRingkeep extends EventEmitter {
   /** Resolves with whether `keys` have values, in their order. */
   hasMany(keys: readonly string[]): Promise<boolean[]> {
     const entries = this.#entries();
-    const isThere = async (key: string): Promise<boolean> => {
+    const exists = async (key: string): Promise<boolean> => {
       const entry = await entries.get(key);
       // A value goes a moment after its time. Keyv checks that of those that it reads; here it sees none.
       // The clock that Keyv goes by, also where a test has replaced it.
       return entry !== undefined && (entry.expiresAt === null || entry.expiresAt > globalThis.Date.now());
     };
-    return this.#each(keys, isThere, false);
+    return this.#mapItems(keys, exists, false);
   }
 
   /** Deletes everything of the namespace, and nothing else. What is written meanwhile may go or stay. */
@@ -212,7 +216,7 @@ export class KeyvRingkeep extends EventEmitter {
     try {
       await Promise.all(Array.from({ length: CLEAR_OPEN_MAX }, worker));
     } catch (error) {
-      this.#failed(error);
+      this.#reportError(error);
     }
   }
 
@@ -229,30 +233,30 @@ export class KeyvRingkeep extends EventEmitter {
   }
 
   /** Acts on each item, many at once. Resolves with what came of each: `otherwise` where that failed. */
-  async #each<Item, Result>(
+  async #mapItems<Item, Result>(
     items: readonly Item[],
-    act: (item: Item) => Promise<Result>,
-    otherwise: Result,
+    action: (item: Item) => Promise<Result>,
+    fallback: Result,
   ): Promise<Result[]> {
     const failures: unknown[] = [];
-    let isAway = false;
+    let isUnavailable = false;
     const results = await mapBounded(items, async (item) => {
       // Each of the others would wait for its whole time as well.
-      if (isAway) return otherwise;
+      if (isUnavailable) return fallback;
       try {
-        return await act(item);
+        return await action(item);
       } catch (error) {
         failures.push(error);
-        isAway ||= error instanceof RingkeepError && retryClass(error.code) !== 'never';
-        return otherwise;
+        isUnavailable ||= error instanceof RingkeepError && retryClass(error.code) !== 'never';
+        return fallback;
       }
     });
-    if (failures.length > 0) this.#failed(failures[0]);
+    if (failures.length > 0) this.#reportError(failures[0]);
     return results;
   }
 
   /** Tells a failure the one way or the other. */
-  #failed(error: unknown): void {
+  #reportError(error: unknown): void {
     if (this.#options.throwOnErrors === true) throw error;
     this.emit('error', error);
   }

@@ -8,49 +8,49 @@ import type { ScanPage, ScanRow } from '../client/calls/index.ts';
 import { mapBounded, type PageQuery, partitionsOf, readPage, scanRows } from '../client/features/index.ts';
 import { NO_BYTES } from '../common/bytes.ts';
 import { BATCH_OPERATIONS_MAX } from '../common/limits.ts';
-import type { Moment } from './rows.ts';
+import type { PointInTimeView } from './rows.ts';
 import type { WriteGate } from './write-gate.ts';
 
 type Store = Keyspace<Uint8Array>;
 
-async function removeAtOnce(keyspace: Store, rows: readonly ScanRow[]): Promise<void> {
-  for (let at = 0; at < rows.length; at += BATCH_OPERATIONS_MAX) {
-    const part = rows.slice(at, at + BATCH_OPERATIONS_MAX);
+async function deleteInBatches(keyspace: Store, rows: readonly ScanRow[]): Promise<void> {
+  for (let offset = 0; offset < rows.length; offset += BATCH_OPERATIONS_MAX) {
+    const part = rows.slice(offset, offset + BATCH_OPERATIONS_MAX);
     await keyspace.batch(part.map(({ key }) => ({ type: 'delete', key })));
   }
 }
 
 /** Clears a range whose keys have one hash tag. */
-export async function clearNow(keyspace: Store, query: PageQuery, gate: WriteGate): Promise<void> {
+export async function clearCurrent(keyspace: Store, query: PageQuery, gate: WriteGate): Promise<void> {
   const { context } = keyspace;
   const [partition] = partitionsOf(query.range, context.cluster.partitions);
-  const reads = gate.passage();
+  const reads = gate.pendingReads();
   let { limit } = query;
   let cursor: Uint8Array = NO_BYTES;
-  let now = Number.POSITIVE_INFINITY;
+  let startIndex = Number.POSITIVE_INFINITY;
   do {
-    const asked = readPage(context, partition!, query, cursor, Math.min(limit, BATCH_OPERATIONS_MAX));
-    const page: ScanPage = await (cursor.length === 0 ? gate.hold(asked) : asked);
-    now = Math.min(now, page.index);
-    const rows = page.rows.filter(({ version }) => version <= now);
+    const request = readPage(context, partition!, query, cursor, Math.min(limit, BATCH_OPERATIONS_MAX));
+    const page: ScanPage = await (cursor.length === 0 ? gate.trackRead(request) : request);
+    startIndex = Math.min(startIndex, page.index);
+    const rows = page.rows.filter(({ version }) => version <= startIndex);
     await reads;
-    await removeAtOnce(keyspace, rows);
+    await deleteInBatches(keyspace, rows);
     limit -= rows.length;
     cursor = page.cursor;
   } while (cursor.length > 0 && limit > 0);
 }
 
 /** Removes what a snapshot shows in a range. */
-export async function clearSeen(
+export async function clearSnapshot(
   keyspace: Store,
   query: PageQuery,
-  moment: Promise<Moment>,
+  view: Promise<PointInTimeView>,
   gate: WriteGate,
 ): Promise<void> {
-  await gate.passage();
+  await gate.pendingReads();
   let { limit } = query;
-  for await (const rows of (await moment).pages(query)) {
-    await removeAtOnce(keyspace, rows.slice(0, limit));
+  for await (const rows of (await view).pages(query)) {
+    await deleteInBatches(keyspace, rows.slice(0, limit));
     limit -= rows.length;
     if (limit <= 0) break;
   }

@@ -8,8 +8,8 @@ import type { ScanRow } from '../client/calls/index.ts';
 import type { PageQuery, Range } from '../client/features/index.ts';
 import { asBuffer } from '../common/bytes.ts';
 import { levelError } from './errors.ts';
-import { keyOf, type Layout, soughtRange } from './layout.ts';
-import type { RowSource, Use } from './rows.ts';
+import { type Layout, rangeAfterSeek, userKeyOf } from './layout.ts';
+import type { AccessPattern, RowSource } from './rows.ts';
 
 /** What an iterator is told of what it reads. */
 export interface IteratorPlan {
@@ -18,7 +18,7 @@ export interface IteratorPlan {
   readonly keys: boolean;
   readonly values: boolean;
   /** Opens the rows, of which it will read as much as `use` says. */
-  readonly open: (query: PageQuery, use: Use) => Promise<RowSource>;
+  readonly open: (query: PageQuery, access: AccessPattern) => Promise<RowSource>;
   /** Others read the same rows, and go on. */
   readonly isShared: boolean;
 }
@@ -34,10 +34,10 @@ export class RingkeepIterator<D extends object, K, V> extends AbstractIterator<D
   readonly #range: Range;
   readonly #source: Promise<RowSource>;
   #query: PageQuery;
-  #use: Use = 'range';
+  #access: AccessPattern = 'range';
   #pages: AsyncGenerator<readonly ScanRow[], void, undefined> | null = null;
   #rows: readonly ScanRow[] = [];
-  #at = 0;
+  #index = 0;
   #failure: unknown = null;
   #isClosed = false;
 
@@ -47,14 +47,14 @@ export class RingkeepIterator<D extends object, K, V> extends AbstractIterator<D
     this.#query = plan.query;
     this.#range = plan.query.range;
     this.#source = Promise.resolve().then(() =>
-      this.#isClosed ? NO_ROWS : plan.open(this.#query, this.#use),
+      this.#isClosed ? NO_ROWS : plan.open(this.#query, this.#access),
     );
     // Told by the first read, if there is one.
     this.#source.catch(() => undefined);
   }
 
   /** Settled when it is certain which moment it shows. */
-  get begun(): Promise<unknown> {
+  get opened(): Promise<unknown> {
     return this.#source;
   }
 
@@ -68,16 +68,16 @@ export class RingkeepIterator<D extends object, K, V> extends AbstractIterator<D
   async _nextv(size: number): Promise<EncodedEntry[]> {
     const entries: EncodedEntry[] = [];
     while (entries.length < size) {
-      if (this.#at === this.#rows.length && !(await this.#load(entries.length > 0))) break;
-      entries.push(this.#entryOf(this.#rows[this.#at]!));
-      this.#at += 1;
+      if (this.#index === this.#rows.length && !(await this.#load(entries.length > 0))) break;
+      entries.push(this.#entryOf(this.#rows[this.#index]!));
+      this.#index += 1;
     }
     return entries;
   }
 
   /** @internal */
   async _all(): Promise<EncodedEntry[]> {
-    if (this.#use === 'range') this.#use = 'once';
+    if (this.#access === 'range') this.#access = 'once';
     const size = this.limit - this.count;
     const entries = await this._nextv(size);
     // What comes behind the first ones may have failed.
@@ -92,12 +92,12 @@ export class RingkeepIterator<D extends object, K, V> extends AbstractIterator<D
   /** @internal */
   _seek(target: Buffer): void {
     const { layout, query } = this.#plan;
-    this.#use = 'any';
-    this.#query = { ...query, range: soughtRange(layout, this.#range, target, query.reverse) };
+    this.#access = 'any';
+    this.#query = { ...query, range: rangeAfterSeek(layout, this.#range, target, query.reverse) };
     void this.#pages?.return();
     this.#pages = null;
     this.#rows = [];
-    this.#at = 0;
+    this.#index = 0;
     this.#failure = null;
   }
 
@@ -111,7 +111,7 @@ export class RingkeepIterator<D extends object, K, V> extends AbstractIterator<D
 
   #entryOf({ key, value }: ScanRow): EncodedEntry {
     const { layout, keys, values } = this.#plan;
-    return [keys ? keyOf(layout, asBuffer(key)) : undefined, values ? asBuffer(value) : undefined];
+    return [keys ? userKeyOf(layout, asBuffer(key)) : undefined, values ? asBuffer(value) : undefined];
   }
 
   /** Resolves with whether there are further rows at hand; a failure waits for the next read if this one has something to tell. */
@@ -121,7 +121,7 @@ export class RingkeepIterator<D extends object, K, V> extends AbstractIterator<D
         this.#pages ??= (await this.#source).pages(this.#query);
         const { done, value } = await this.#pages.next();
         this.#rows = value ?? [];
-        this.#at = 0;
+        this.#index = 0;
         return done !== true && (this.#rows.length > 0 || (await this.#load(hasEntries)));
       } catch (error) {
         this.#failure = levelError(error);

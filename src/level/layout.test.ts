@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { isEmpty } from '../client/features/range.ts';
 import { hashTag } from '../common/hash.ts';
 import { KEY_BYTES_MAX } from '../common/limits.ts';
-import { type Bounds, keyOf, layoutOf, soughtRange, storedKey, storedRange } from './layout.ts';
+import { type Bounds, layoutOf, rangeAfterSeek, storedKey, storedRange, userKeyOf } from './layout.ts';
 
 /** Keys that are short, have braces, and bytes at both ends of their range. */
 const keys = fc
@@ -23,7 +23,7 @@ describe('stored keys', () => {
       fc.property(layouts, keys, keys, (layout, one, other) => {
         const stored = storedKey(layout, one);
         expect(stored.length).toBeGreaterThan(0);
-        expect(keyOf(layout, stored)).toEqual(one);
+        expect(userKeyOf(layout, stored)).toEqual(one);
         expect(stored.compare(storedKey(layout, other))).toBe(one.compare(other));
       }),
     );
@@ -56,7 +56,7 @@ describe('stored keys', () => {
   it('begin at what is sought, in either direction, and end if that is outside of the range', () => {
     fc.assert(
       fc.property(layouts, bounds, keys, keys, fc.boolean(), (layout, asked, target, key, reverse) => {
-        const { from, to } = soughtRange(layout, storedRange(layout, asked), target, reverse);
+        const { from, to } = rangeAfterSeek(layout, storedRange(layout, asked), target, reverse);
         const stored = storedKey(layout, key);
         const isTold = stored.compare(from) >= 0 && (to.length === 0 || stored.compare(to) < 0);
         const isSought = reverse ? key.compare(target) <= 0 : key.compare(target) >= 0;

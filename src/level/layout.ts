@@ -5,7 +5,7 @@
  * INVARIANT: stored keys have the order of the keys, and different keys are stored under different ones.
  */
 import { invalid } from '../client/calls/index.ts';
-import { behind, isWithin, type Range, rangeOf } from '../client/features/index.ts';
+import { isWithin, keyAfter, type Range, rangeOf } from '../client/features/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { KEY_BYTES_MAX } from '../common/limits.ts';
 
@@ -44,7 +44,7 @@ export function layoutOf(name: unknown, isSpread: boolean): Layout {
   return { isSpread, keyspace: `level:${name}`, prefix: Buffer.from(`{${name}}`) };
 }
 
-function stored({ isSpread, prefix }: Layout, key: Buffer): Buffer {
+function encodeStoredKey({ isSpread, prefix }: Layout, key: Buffer): Buffer {
   if (!isSpread) return Buffer.concat([prefix, key]);
   return key.every((byte) => byte === 0) ? Buffer.concat([key, ZERO]) : key;
 }
@@ -54,20 +54,20 @@ function stored({ isSpread, prefix }: Layout, key: Buffer): Buffer {
  * @throws RingkeepError KEY_TOO_LARGE
  */
 export function storedKey(layout: Layout, key: Buffer): Buffer {
-  const bytes = stored(layout, key);
+  const bytes = encodeStoredKey(layout, key);
   if (bytes.length <= KEY_BYTES_MAX) return bytes;
   const text = `the key has ${key.length} bytes; ${KEY_BYTES_MAX - bytes.length + key.length} are allowed in this database`;
   throw new RingkeepError('KEY_TOO_LARGE', text);
 }
 
 /** Returns the key that is stored under a key. */
-export function keyOf({ isSpread, prefix }: Layout, bytes: Buffer): Buffer {
+export function userKeyOf({ isSpread, prefix }: Layout, bytes: Buffer): Buffer {
   if (!isSpread) return bytes.subarray(prefix.length);
   return bytes.every((byte) => byte === 0) ? bytes.subarray(1) : bytes;
 }
 
 /** Shortens a bound that is longer than any key, which leaves the same keys on each of its sides. */
-function bound(key: Uint8Array): Uint8Array {
+function truncateBound(key: Uint8Array): Uint8Array {
   return key.subarray(0, KEY_BYTES_MAX + 1);
 }
 
@@ -80,24 +80,24 @@ function commonPrefix(one: Uint8Array, other: Uint8Array): Uint8Array {
 /** Returns the stored keys within the bounds. */
 export function storedRange(layout: Layout, { gt, gte, lt, lte }: Bounds): Range {
   let { from, to, prefix } = rangeOf(layout.prefix, {});
-  if (gte !== undefined) from = bound(stored(layout, gte));
-  else if (gt !== undefined) from = bound(behind(stored(layout, gt)));
-  if (lte !== undefined) to = bound(behind(stored(layout, lte)));
-  else if (lt !== undefined) to = bound(stored(layout, lt));
+  if (gte !== undefined) from = truncateBound(encodeStoredKey(layout, gte));
+  else if (gt !== undefined) from = truncateBound(keyAfter(encodeStoredKey(layout, gt)));
+  if (lte !== undefined) to = truncateBound(keyAfter(encodeStoredKey(layout, lte)));
+  else if (lt !== undefined) to = truncateBound(encodeStoredKey(layout, lt));
   // What lies between keys of one hash tag, as those of a sublevel may be, lies in one partition.
   if (layout.isSpread) prefix = commonPrefix(from, to);
   return { from, to, prefix };
 }
 
 /** Returns a range without keys, in the same partitions. */
-export function nothingOf(range: Range): Range {
+export function emptyRangeOf(range: Range): Range {
   // Not from the beginning: an end there would be none.
   return { ...range, from: ZERO, to: ZERO };
 }
 
 /** Returns the part of a range that begins at a key, or ends there with `reverse`: nothing if the key is outside of it, as abstract-level has it. */
-export function soughtRange(layout: Layout, range: Range, target: Buffer, reverse: boolean): Range {
-  const key = bound(stored(layout, target));
-  if (!isWithin(range, key)) return nothingOf(range);
-  return reverse ? { ...range, to: bound(behind(key)) } : { ...range, from: key };
+export function rangeAfterSeek(layout: Layout, range: Range, target: Buffer, reverse: boolean): Range {
+  const key = truncateBound(encodeStoredKey(layout, target));
+  if (!isWithin(range, key)) return emptyRangeOf(range);
+  return reverse ? { ...range, to: truncateBound(keyAfter(key)) } : { ...range, from: key };
 }

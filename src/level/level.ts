@@ -17,11 +17,11 @@ import { connect } from '../client/index.ts';
 import { asBuffer, toLatin1 } from '../common/bytes.ts';
 import { assert, RingkeepError } from '../common/errors.ts';
 import { SCAN_BYTES_MAX } from '../common/limits.ts';
-import { clearNow, clearSeen, clearSpread } from './clear.ts';
+import { clearCurrent, clearSnapshot, clearSpread } from './clear.ts';
 import { LevelError, levelError } from './errors.ts';
 import { type IteratorPlan, RingkeepIterator } from './iterator.ts';
-import { type Bounds, type Layout, layoutOf, nothingOf, storedKey, storedRange } from './layout.ts';
-import { checkCodec, Moment, presentRows, readRow } from './rows.ts';
+import { type Bounds, emptyRangeOf, type Layout, layoutOf, storedKey, storedRange } from './layout.ts';
+import { checkCodec, liveRows, PointInTimeView, readRow } from './rows.ts';
 import { RingkeepSnapshot } from './snapshot.ts';
 import { WriteGate } from './write-gate.ts';
 
@@ -64,13 +64,13 @@ type Write =
   | { readonly type: 'put'; readonly key: Buffer; readonly value: Buffer }
   | { readonly type: 'delete'; readonly key: Buffer };
 
-function copyOf(write: Write): Write {
+function copyWrite(write: Write): Write {
   const key = Buffer.from(write.key);
   return write.type === 'put' ? { ...write, key, value: Buffer.from(write.value) } : { ...write, key };
 }
 
 /** Says what a batch over several partitions can become, where it was refused for them. */
-function refusedSpread(error: unknown): never {
+function explainCrossPartition(error: unknown): never {
   if (!(error instanceof RingkeepError) || error.code !== 'CROSS_PARTITION') throw error;
   const text =
     'this database is spread over partitions, where a batch takes keys with one {tag} only, as those of a sublevel that has it in its name';
@@ -184,45 +184,45 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   /** @internal */
   async _get(key: Buffer, { snapshot }: ReadOptions): Promise<Buffer | undefined> {
     if (snapshot !== undefined)
-      return (await this.#run(this.#rowsOf([key], true, snapshot)))[0]?.value as Buffer;
-    return this.#run(this.#getPresent(key));
+      return (await this.#run(this.#readRows([key], true, snapshot)))[0]?.value as Buffer;
+    return this.#run(this.#getCurrent(key));
   }
 
   /** @internal */
   async _getMany(keys: Buffer[], { snapshot }: ReadOptions): Promise<(Buffer | undefined)[]> {
-    if (this.#layout.isSpread) return this.#run(mapBounded(keys, (key) => this.#getPresent(key)));
-    const rows = await this.#run(this.#rowsOf(keys, true, snapshot));
+    if (this.#layout.isSpread) return this.#run(mapBounded(keys, (key) => this.#getCurrent(key)));
+    const rows = await this.#run(this.#readRows(keys, true, snapshot));
     return rows.map((row) => row && asBuffer(row.value));
   }
 
   /** @internal */
   async _has(key: Buffer, { snapshot }: ReadOptions): Promise<boolean> {
-    const [row] = await this.#run(this.#rowsOf([key], false, snapshot));
+    const [row] = await this.#run(this.#readRows([key], false, snapshot));
     return row !== undefined;
   }
 
   /** @internal */
   async _hasMany(keys: Buffer[], { snapshot }: ReadOptions): Promise<boolean[]> {
-    const rows = await this.#run(this.#rowsOf(keys, false, snapshot));
+    const rows = await this.#run(this.#readRows(keys, false, snapshot));
     return rows.map((row) => row !== undefined);
   }
 
-  async #getPresent(key: Buffer): Promise<Buffer | undefined> {
+  async #getCurrent(key: Buffer): Promise<Buffer | undefined> {
     const stored = storedKey(this.#layout, key);
-    const value = await this.#gate.hold(this.#keyspace.get(stored), stored);
+    const value = await this.#gate.trackRead(this.#keyspace.get(stored), stored);
     checkCodec(value === undefined || isUint8Array(value));
     return value === undefined ? undefined : asBuffer(value);
   }
 
   /** What a snapshot shows; null: there is none. */
-  #momentOf(snapshot: ReadOptions['snapshot']): Promise<Moment> | null {
+  #viewOf(snapshot: ReadOptions['snapshot']): Promise<PointInTimeView> | null {
     if (!snapshot) return null;
-    if (snapshot instanceof RingkeepSnapshot && snapshot.database === this) return snapshot.moment;
+    if (snapshot instanceof RingkeepSnapshot && snapshot.database === this) return snapshot.view;
     throw invalid('the snapshot is one of another database');
   }
 
   /** Reads the rows of keys as a snapshot shows them, or else as they are now: at one moment where the database has one hash tag. */
-  async #rowsOf(
+  async #readRows(
     keys: readonly Buffer[],
     values: boolean,
     snapshot: ReadOptions['snapshot'],
@@ -230,16 +230,16 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     const { context } = this.#keyspace;
     const query = this.#query({}, values);
     const stored = keys.map((key) => storedKey(this.#layout, key));
-    const shown = this.#momentOf(snapshot);
-    if (shown !== null) return mapBounded(stored, async (key) => (await shown).row(key, query));
+    const snapshotView = this.#viewOf(snapshot);
+    if (snapshotView !== null) return mapBounded(stored, async (key) => (await snapshotView).row(key, query));
     // Before anything is waited for, so that writes called from here on wait for it.
     if (this.#layout.isSpread || stored.length === 1)
-      return mapBounded(stored, (key) => this.#gate.hold(readRow(context, key, query), key));
-    const moment = await this.#gate.hold(Moment.ofKeys(context, stored, query));
+      return mapBounded(stored, (key) => this.#gate.trackRead(readRow(context, key, query), key));
+    const view = await this.#gate.trackRead(PointInTimeView.openForKeys(context, stored, query));
     try {
-      return await mapBounded(stored, (key) => moment.row(key, query));
+      return await mapBounded(stored, (key) => view.row(key, query));
     } finally {
-      moment.close();
+      view.close();
     }
   }
 
@@ -262,19 +262,19 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   async #write(operations: readonly EncodedOperation[]): Promise<void> {
     // Of a key that stands twice, the last operation counts.
     const byKey = new Map<string, Write>();
-    for (const { type, key: given, value } of operations) {
-      const key = storedKey(this.#layout, given);
+    for (const { type, key: userKey, value } of operations) {
+      const key = storedKey(this.#layout, userKey);
       byKey.set(toLatin1(key), type === 'put' ? { type, key, value: value! } : { type: 'delete', key });
     }
     let writes = [...byKey.values()];
-    const reads = this.#gate.passage(writes.map(({ key }) => key));
+    const reads = this.#gate.pendingReads(writes.map(({ key }) => key));
     if (reads !== null) {
       // The caller may use its buffers for something else by then.
-      writes = writes.map(copyOf);
+      writes = writes.map(copyWrite);
       await reads;
     }
     const [write] = writes;
-    if (writes.length > 1) await this.#keyspace.batch(writes).catch(refusedSpread);
+    if (writes.length > 1) await this.#keyspace.batch(writes).catch(explainCrossPartition);
     else if (write?.type === 'put') await this.#keyspace.put(write.key, write.value);
     else if (write !== undefined) await this.#keyspace.delete(write.key);
   }
@@ -283,25 +283,25 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   async _clear(options: RangeReadOptions): Promise<void> {
     const query = this.#query(options, false);
     if (isEmpty(query.range)) return;
-    const shown = this.#momentOf(options.snapshot);
+    const snapshotView = this.#viewOf(options.snapshot);
     if (!hasOneTag(query.range)) await this.#run(clearSpread(this.#keyspace, query));
-    else if (shown === null) await this.#run(clearNow(this.#keyspace, query, this.#gate));
-    else await this.#run(clearSeen(this.#keyspace, query, shown, this.#gate));
+    else if (snapshotView === null) await this.#run(clearCurrent(this.#keyspace, query, this.#gate));
+    else await this.#run(clearSnapshot(this.#keyspace, query, snapshotView, this.#gate));
   }
 
   /** @internal */
   _iterator(options: AbstractIteratorOptions<K, V> & RangeReadOptions & { keys: boolean; values: boolean }) {
     const { keys, values } = options;
     const { context } = this.#keyspace;
-    const shown = this.#momentOf(options.snapshot);
-    let open: IteratorPlan['open'] = (query, use) => Moment.take(context, query, use);
-    if (this.#layout.isSpread) open = async () => presentRows(context);
-    else if (shown !== null) open = () => shown;
+    const snapshotView = this.#viewOf(options.snapshot);
+    let open: IteratorPlan['open'] = (query, use) => PointInTimeView.open(context, query, use);
+    if (this.#layout.isSpread) open = async () => liveRows(context);
+    else if (snapshotView !== null) open = () => snapshotView;
     const query = this.#query(options, values);
-    const isShared = shown !== null;
+    const isShared = snapshotView !== null;
     const plan = { layout: this.#layout, query, keys, values, open, isShared };
     const iterator = new RingkeepIterator<this, K, V>(this, options, plan);
-    if (!this.#layout.isSpread && !isShared) void this.#gate.hold(iterator.begun);
+    if (!this.#layout.isSpread && !isShared) void this.#gate.trackRead(iterator.opened);
     return iterator;
   }
 
@@ -312,8 +312,8 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
       throw new LevelError('LEVEL_NOT_SUPPORTED', text);
     }
     const all = this.#query({}, false);
-    const query = { ...all, range: nothingOf(all.range) };
-    const taken = this.#gate.hold(Moment.take(this.#keyspace.context, query, 'any'));
-    return new RingkeepSnapshot(options, this, taken);
+    const query = { ...all, range: emptyRangeOf(all.range) };
+    const view = this.#gate.trackRead(PointInTimeView.open(this.#keyspace.context, query, 'any'));
+    return new RingkeepSnapshot(options, this, view);
   }
 }

@@ -5,9 +5,9 @@
 
 import { CODEC_TAGS, invalid, type ScanPage, type ScanRow } from '../client/calls/index.ts';
 import {
-  behind,
   isWithin,
   type KeyspaceContext,
+  keyAfter,
   type PageQuery,
   partitionPages,
   partitionsOf,
@@ -29,10 +29,10 @@ export interface RowSource {
 }
 
 /** What is read of a moment: the rows of its first query up to the limit, any within the query's range, or any at all. */
-export type Use = 'once' | 'range' | 'any';
+export type AccessPattern = 'once' | 'range' | 'any';
 
 /** Refuses values that no level database has written. */
-function checked(rows: readonly ScanRow[]): readonly ScanRow[] {
+function checkRows(rows: readonly ScanRow[]): readonly ScanRow[] {
   for (const { codec } of rows) checkCodec(codec === 0 || codec === CODEC_TAGS.bytes);
   return rows;
 }
@@ -54,11 +54,11 @@ export async function readRow(
   const range = rangeOfKey(key);
   const partition = partitionOf(key, context.cluster.partitions);
   const { rows } = await readPage(context, partition, { ...query, range, view }, NO_BYTES, 1);
-  return checked(rows)[0];
+  return checkRows(rows)[0];
 }
 
 /** A database with one hash tag as it was at one moment. */
-export class Moment implements RowSource {
+export class PointInTimeView implements RowSource {
   readonly #context: KeyspaceContext;
   readonly #partition: number;
   /** What was asked for first, and answered by `#page`. */
@@ -83,36 +83,44 @@ export class Moment implements RowSource {
   }
 
   /** Takes the present moment, which it is sure of when it resolves. */
-  static async take(context: KeyspaceContext, query: PageQuery, use: Use): Promise<Moment> {
+  static async open(
+    context: KeyspaceContext,
+    query: PageQuery,
+    access: AccessPattern,
+  ): Promise<PointInTimeView> {
     const { limit, range } = query;
     const [partition] = partitionsOf(range, context.cluster.partitions);
     assert(partition !== undefined, 'a range of one hash tag lies in a partition');
-    const isAll = ({ cursor, rows }: ScanPage): boolean =>
-      (use !== 'any' && cursor.length === 0) || (use === 'once' && rows.length >= limit);
+    const isComplete = ({ cursor, rows }: ScanPage): boolean =>
+      (access !== 'any' && cursor.length === 0) || (access === 'once' && rows.length >= limit);
     // A limit is usually reached before the end of the range.
-    if (use === 'once' || (use === 'range' && limit === Number.POSITIVE_INFINITY)) {
+    if (access === 'once' || (access === 'range' && limit === Number.POSITIVE_INFINITY)) {
       const page = await readPage(context, partition, query, NO_BYTES, limit);
-      if (isAll(page)) return new Moment(context, partition, query, page, null);
+      if (isComplete(page)) return new PointInTimeView(context, partition, query, page, null);
     }
     const page = await readPage(context, partition, query, NO_BYTES, limit, 'VIEW_OPEN');
     const view = new ReadView(context, partition, hashTag(range.prefix), page);
-    if (!isAll(page)) return new Moment(context, partition, query, page, view);
+    if (!isComplete(page)) return new PointInTimeView(context, partition, query, page, view);
     void view.close();
-    return new Moment(context, partition, query, page, null);
+    return new PointInTimeView(context, partition, query, page, null);
   }
 
   /** Takes the present moment of some keys, two at least. Those that lie together come with its first page. */
-  static ofKeys(context: KeyspaceContext, keys: readonly Uint8Array[], query: PageQuery): Promise<Moment> {
+  static openForKeys(
+    context: KeyspaceContext,
+    keys: readonly Uint8Array[],
+    query: PageQuery,
+  ): Promise<PointInTimeView> {
     const sorted = keys.toSorted(Buffer.compare);
-    const range = { ...query.range, from: sorted[0]!, to: behind(sorted[sorted.length - 1]!) };
-    return Moment.take(context, { ...query, range, limit: 2 * keys.length }, 'range');
+    const range = { ...query.range, from: sorted[0]!, to: keyAfter(sorted[sorted.length - 1]!) };
+    return PointInTimeView.open(context, { ...query, range, limit: 2 * keys.length }, 'range');
   }
 
   async *pages(query: PageQuery): AsyncGenerator<readonly ScanRow[], void, undefined> {
     const { rows, cursor, view } = this.#page;
     const isFirst = query.range === this.#query.range;
-    if (isFirst) yield checked(rows);
-    else if (this.#view === null) yield checked(rows.filter(({ key }) => isWithin(query.range, key)));
+    if (isFirst) yield checkRows(rows);
+    else if (this.#view === null) yield checkRows(rows.filter(({ key }) => isWithin(query.range, key)));
     const limit = isFirst ? query.limit - rows.length : query.limit;
     if (this.#view === null || (isFirst && (cursor.length === 0 || limit <= 0))) return;
     const rest = { ...query, view, limit };
@@ -122,7 +130,7 @@ export class Moment implements RowSource {
       rest,
       isFirst ? cursor : NO_BYTES,
     ))
-      yield checked(page);
+      yield checkRows(page);
   }
 
   /** Reads the row of a stored key as it was. */
@@ -130,12 +138,12 @@ export class Moment implements RowSource {
     const { rows, cursor, view } = this.#page;
     const { from, to } = this.#query.range;
     const last = rows[rows.length - 1];
-    const told = cursor.length === 0 ? to : last === undefined ? from : behind(last.key);
-    if (Buffer.compare(key, from) < 0 || Buffer.compare(key, told) >= 0) {
+    const pageEnd = cursor.length === 0 ? to : last === undefined ? from : keyAfter(last.key);
+    if (Buffer.compare(key, from) < 0 || Buffer.compare(key, pageEnd) >= 0) {
       assert(this.#view !== null, 'a moment without a view is asked for what its page tells only');
       return readRow(this.#context, key, query, view);
     }
-    this.#byKey ??= new Map(checked(rows).map((row) => [toLatin1(row.key), row]));
+    this.#byKey ??= new Map(checkRows(rows).map((row) => [toLatin1(row.key), row]));
     return this.#byKey.get(toLatin1(key));
   }
 
@@ -145,10 +153,10 @@ export class Moment implements RowSource {
 }
 
 /** The rows of a database that is spread over partitions, as they are when they are reached. */
-export function presentRows(context: KeyspaceContext): RowSource {
+export function liveRows(context: KeyspaceContext): RowSource {
   return {
     async *pages(query) {
-      for await (const row of scanRows(context, query)) yield checked([row]);
+      for await (const row of scanRows(context, query)) yield checkRows([row]);
     },
     close() {},
   };

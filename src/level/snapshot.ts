@@ -1,6 +1,6 @@
 /** Explicit snapshots: a moment that several reads share, until it is closed. */
 import { AbstractSnapshot } from 'abstract-level';
-import type { Moment } from './rows.ts';
+import type { PointInTimeView } from './rows.ts';
 
 /** The package's types do not tell what its constructor takes. */
 const Base = AbstractSnapshot as unknown as new (options: object) => AbstractSnapshot;
@@ -10,19 +10,19 @@ export class RingkeepSnapshot extends Base {
   /** @internal The database that it shows. */
   readonly database: object;
   /** @internal Rejects if it could not be taken; reads from it tell that. */
-  readonly moment: Promise<Moment>;
+  readonly view: Promise<PointInTimeView>;
 
   /** @internal Use `db.snapshot()`. */
-  constructor(options: object, database: object, moment: Promise<Moment>) {
+  constructor(options: object, database: object, view: Promise<PointInTimeView>) {
     super(options);
     this.database = database;
-    this.moment = moment;
-    moment.catch(() => undefined);
+    this.view = view;
+    view.catch(() => undefined);
   }
 
   /** @internal */
   async _close(): Promise<void> {
-    const moment = await this.moment.catch(() => null);
-    moment?.close();
+    const view = await this.view.catch(() => null);
+    view?.close();
   }
 }

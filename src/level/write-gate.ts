@@ -10,28 +10,28 @@ import { toLatin1 } from '../common/bytes.ts';
 export class WriteGate {
   /** Reads of more than single keys. */
   readonly #reads = new Set<Promise<unknown>>();
-  readonly #ofKeys = new Map<string, Set<Promise<unknown>>>();
+  readonly #readsByKey = new Map<string, Set<Promise<unknown>>>();
 
   /** Notes a read, of one stored key or of any, which is certain of what it shows when `read` is settled. Returns `read`. */
-  hold<R>(read: Promise<R>, key?: Uint8Array): Promise<R> {
+  trackRead<R>(read: Promise<R>, key?: Uint8Array): Promise<R> {
     const name = key === undefined ? null : toLatin1(key);
-    const reads = name === null ? this.#reads : (this.#ofKeys.get(name) ?? new Set());
-    if (name !== null) this.#ofKeys.set(name, reads);
+    const reads = name === null ? this.#reads : (this.#readsByKey.get(name) ?? new Set());
+    if (name !== null) this.#readsByKey.set(name, reads);
     reads.add(read);
     const settled = (): void => {
       reads.delete(read);
-      if (name !== null && reads.size === 0) this.#ofKeys.delete(name);
+      if (name !== null && reads.size === 0) this.#readsByKey.delete(name);
     };
     read.then(settled, settled);
     return read;
   }
 
   /** Returns what a write of these stored keys, or of any, has to wait for; null: nothing. */
-  passage(keys?: readonly Uint8Array[]): Promise<unknown> | null {
+  pendingReads(keys?: readonly Uint8Array[]): Promise<unknown> | null {
     const reads = [...this.#reads];
-    if (this.#ofKeys.size > 0) {
-      if (keys === undefined) for (const some of this.#ofKeys.values()) reads.push(...some);
-      else for (const key of keys) reads.push(...(this.#ofKeys.get(toLatin1(key)) ?? []));
+    if (this.#readsByKey.size > 0) {
+      if (keys === undefined) for (const keyReads of this.#readsByKey.values()) reads.push(...keyReads);
+      else for (const key of keys) reads.push(...(this.#readsByKey.get(toLatin1(key)) ?? []));
     }
     return reads.length === 0 ? null : Promise.allSettled(reads);
   }

@@ -8,9 +8,9 @@ import { DiskError } from '../common/disk/disk.ts';
 import { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log } from '../common/log.ts';
-import { onPulse } from '../common/pulse.ts';
+import { onSlowTick } from '../common/pulse.ts';
 import type { StoreDamage } from '../common/tables/index.ts';
-import { changeOf, type StoredAccess, type Topology } from '../common/topology.ts';
+import { makeTopologyChange, type StoredAccess, type Topology } from '../common/topology.ts';
 import { VERSION } from '../common/version.ts';
 import {
   advertisedLoopback,
@@ -19,18 +19,18 @@ import {
   isExposed,
   mayListenAnywhere,
 } from '../wire/dial/index.ts';
-import { ClusterGuard, exposeSecurity, securityOf } from '../wire/guard/index.ts';
+import { ClusterGuard, exposeSecurity, securityStatus } from '../wire/guard/index.ts';
 import {
   type Connector,
   type ControllerMessage,
+  formatHotJson,
   type Heartbeat,
   type Hello,
-  hotFigures,
-  hotJson,
   makeHello,
   type NodeStatus,
   type ServerIdentity,
   type Services,
+  toHotFigures,
   type Welcome,
 } from '../wire/protocol/index.ts';
 import { createHttpServer, createServer, type HttpServer, type WireServer } from '../wire/server/index.ts';
@@ -40,35 +40,35 @@ import { type Format, TopologyFile } from './meta/index.ts';
 import {
   AccessRelay,
   adminService,
+  areOnlyOthersCopying,
+  buildHotReply,
   ControllerLinks,
   CoreRunner,
   coreOptions,
   DamageService,
   drain,
-  FormatKeeper,
-  hotOf,
-  keepOpen,
+  FormatUpgrader,
   NodeDirectory,
   NodeMetrics,
   type NodeOptions,
-  type Opening,
-  othersTakeCopies,
+  type OpenedNode,
   PeerLinks,
-  ReplicaStats,
+  ReplicaStatsSampler,
   type RunnerOutputs,
   type RunningNode,
   randomId,
+  startWithReopening,
   TopologyWatchers,
 } from './shell/index.ts';
-import { type StorageFigures, storageFigures } from './store/index.ts';
+import { computeStorageStats, type StorageStats } from './store/index.ts';
 
 export type { RunningNode };
 
 const SPACE_CHECK_MS = 500;
 /** Between two looks at how large replicas are. */
-const FIGURES_MS = 5_000;
+const STATS_SAMPLE_MS = 5_000;
 /** Between two looks at whether a controller tells of the policy. */
-const RELAY_MS = 500;
+const RELAY_CHECK_MS = 500;
 
 class NodeShell {
   readonly options: NodeOptions;
@@ -79,7 +79,7 @@ class NodeShell {
   readonly #connector: Connector;
   readonly #isExposed: boolean;
   #damage!: DamageService;
-  #stats!: ReplicaStats;
+  #replicaStats!: ReplicaStatsSampler;
   #runner!: CoreRunner;
   #server!: WireServer;
   #http: HttpServer | null = null;
@@ -89,13 +89,13 @@ class NodeShell {
   /** Null where nobody can ask for them. */
   #metrics: NodeMetrics | null = null;
   #topologyFile!: TopologyFile;
-  #formatKeeper!: FormatKeeper;
+  #formatUpgrader!: FormatUpgrader;
   readonly #stopTimers: (() => void)[] = [];
   #draining = false;
   #stopping: Promise<void> | null = null;
   #fail!: (error: Error) => void;
   readonly failed: Promise<Error>;
-  #isSilent = false;
+  #isHalted = false;
   #reopen!: (damage: Error) => void;
   readonly #damaged: Promise<Error>;
 
@@ -116,13 +116,13 @@ class NodeShell {
     });
   }
 
-  async start(hopeless: StoreDamage | null): Promise<Opening> {
+  async start(unrepairable: StoreDamage | null): Promise<OpenedNode> {
     try {
-      await this.#directory.open(hopeless, {
-        isBusy: () => this.#movesComeFirst(),
-        onDamage: (damage) => this.#metDamage(damage),
+      await this.#directory.open(unrepairable, {
+        isBusy: () => this.#shouldDeferRemovals(),
+        onDamage: (damage) => this.#onDamage(damage),
       });
-      this.#makeRunner();
+      this.#createRunner();
       await this.#recover();
     } catch (error) {
       this.#guard?.close();
@@ -135,7 +135,7 @@ class NodeShell {
     for (const address of advertisedLoopback(this.options))
       this.log.warn('loopback_advertised', { address, listen: this.options.listen });
     this.#connect();
-    this.options.surroundings?.opened({ runner: this.#runner, checkSpace: () => this.#checkSpace() });
+    this.options.hooks?.onOpen({ runner: this.#runner, checkSpace: () => this.#checkSpace() });
     this.log.info('node_started', {
       address: this.#address,
       http: this.#http?.address,
@@ -145,7 +145,7 @@ class NodeShell {
       replicas: this.#runner.core.replicas.byPartition.size,
       tables: this.#directory.store.checked.tables,
       table_check_ms: Math.round(this.#directory.store.checked.ms),
-      summarized_segments: this.#directory.opened.summarized,
+      summarized_segments: this.#directory.openedWal.summarizedSegments,
       pid: process.pid,
     });
     return {
@@ -163,7 +163,7 @@ class NodeShell {
       },
       failed: this.failed,
       listen: this.#server.address,
-      hasMended: this.#directory.mended.length > 0,
+      hasRepaired: this.#directory.repairs.length > 0,
       damaged: this.#damaged,
     };
   }
@@ -186,25 +186,25 @@ class NodeShell {
 
   // ---------------------------------------------------------------- start
 
-  #makeRunner(): void {
+  #createRunner(): void {
     const { options } = this;
     const format = this.#format;
     const core = new NodeCore(coreOptions(options, format));
     const outputs: RunnerOutputs = {
       sendController: (part) => this.#controllers?.send(part),
-      topologyChanged: (change) => this.#topologyChanged(change),
-      beforeAppend: (record) => this.#formatKeeper.beforeAppend(record),
+      topologyChanged: (change) => this.#onTopologyChange(change),
+      beforeAppend: (record) => this.#formatUpgrader.beforeAppend(record),
       event: (event) => {
         const { level, event: name, ...fields } = event;
         this.log[level](name, fields as Record<string, string | number>);
         this.#metrics?.event(event);
-        if (name === 'replica_damaged' && this.#damage.noteDamaged(event))
-          this.#metDamage(new Error(String(event.reason)));
+        if (name === 'replica_damaged' && this.#damage.recordDamagedReplica(event))
+          this.#onDamage(new Error(String(event.reason)));
       },
-      walDamaged: (problem) => this.#metDamage(new Error(problem)),
+      walDamaged: (problem) => this.#onDamage(new Error(problem)),
       failed: (error) => this.#failStop(error),
     };
-    this.#runner = new CoreRunner(core, this.#directory.store, outputs, options.surroundings?.wall);
+    this.#runner = new CoreRunner(core, this.#directory.store, outputs, options.hooks?.wallClock);
     this.#damage = new DamageService(this.#runner, this.#directory, this.#findings);
     this.#peers = new PeerLinks({
       connector: this.#connector,
@@ -217,8 +217,8 @@ class NodeShell {
     if (options.httpListen !== undefined) {
       this.#metrics = new NodeMetrics(
         options.id,
-        () => this.#figures(),
-        () => this.#storage(),
+        () => this.#collectStats(),
+        () => this.#storageStats(),
         this.#runner.replies,
       );
       this.#findings.register(this.#metrics.registry, () => this.#damage.report());
@@ -231,29 +231,29 @@ class NodeShell {
   }
 
   /** Replicas are copied before what they have left is removed, unless the disk needs the room. */
-  #movesComeFirst(): boolean {
+  #shouldDeferRemovals(): boolean {
     const { core } = this.#runner;
-    if (core.diskFull || core.room.full) return false;
-    return othersTakeCopies(core.topology(), this.options.id);
+    if (core.diskFull || core.diskHeadroom.isExhausted) return false;
+    return areOnlyOthersCopying(core.topology(), this.options.id);
   }
 
   /** An end without a good-bye: what was acknowledged is on disk, everything else is for recovery. */
   #failStop(error: Error): void {
     this.log.fatal('node_failed', { error });
-    this.#fallSilent();
+    this.#halt();
     this.#fail(error);
   }
 
   /** Nothing more is answered from these files before they have been opened again, which mends them. */
-  #metDamage(damage: Error): void {
-    if (this.#isSilent) return;
+  #onDamage(damage: Error): void {
+    if (this.#isHalted) return;
     this.log.warn('node_reopening', { reason: damage.message });
-    this.#fallSilent();
+    this.#halt();
     this.#reopen(damage);
   }
 
-  #fallSilent(): void {
-    this.#isSilent = true;
+  #halt(): void {
+    this.#isHalted = true;
     this.#runner.stop();
     for (const stop of this.#stopTimers) stop();
     this.#controllers?.stop();
@@ -266,13 +266,13 @@ class NodeShell {
       listener: runner.walListener,
       schedule: runner.schedule,
     });
-    const { opened, store, topology } = this.#directory;
+    const { openedWal: opened, store, topology } = this.#directory;
     const { wal, replicas, entries, lastLsn } = opened;
-    const isHeld = this.#protocolMax <= limits.UNGATED_PROTOCOL;
-    this.#formatKeeper = new FormatKeeper(this.#format, replicas, isHeld, this.log);
+    const isProtocolPinned = this.#protocolMax <= limits.UNGATED_PROTOCOL;
+    this.#formatUpgrader = new FormatUpgrader(this.#format, replicas, isProtocolPinned, this.log);
     runner.attachWal(wal);
     runner.run((core) => core.restore({ replicas, entries, store, lastLsn, topology }));
-    if (topology !== null) this.#guard?.follow(topology.access);
+    if (topology !== null) this.#guard?.applyPolicy(topology.access);
   }
 
   async #listen(): Promise<void> {
@@ -280,7 +280,7 @@ class NodeShell {
     const services: Services = {
       keyValue: {
         onStream: (peer, stream) => {
-          if (peer.hello.router) this.#controllers?.hearOf([peer.hello.router]);
+          if (peer.hello.router) this.#controllers?.mergeRouters([peer.hello.router]);
           return this.#runner.serve(peer, stream);
         },
       },
@@ -291,41 +291,41 @@ class NodeShell {
           this.#runner,
           this.#directory.store,
           () => this.#status(),
-          () => ({ ...this.#figures(), storage: this.#storage(), damage: this.#damage.report() }),
-          (partitions) => this.#damage.giveUp(partitions),
+          () => ({ ...this.#collectStats(), storage: this.#storageStats(), damage: this.#damage.report() }),
+          (partitions) => this.#damage.abandonLostKeys(partitions),
         ),
         ...(this.#guard && {
           tellAccess: async (_peer, access) => {
             if (access === null) throw new RingkeepError('INVALID_ARGUMENT', 'the policy is missing');
-            if (!this.#takeAccess(access))
+            if (!this.#applyAccess(access))
               throw new RingkeepError('NOT_READY', 'the node knows no topology yet');
             return {};
           },
         }),
       },
     };
-    const door = { insecure: mayListenAnywhere(options), guard: this.#guard ?? undefined };
+    const listenerOptions = { insecure: mayListenAnywhere(options), guard: this.#guard ?? undefined };
     this.#server = await createServer({
       listen: options.listen,
-      ...door,
+      ...listenerOptions,
       identity: () => this.#identity(),
-      services: options.surroundings?.intercept(services) ?? services,
+      services: options.hooks?.intercept(services) ?? services,
     });
     this.#server.setServing(true);
     if (options.httpListen === undefined || this.#metrics === null) return;
     this.#http = await createHttpServer({
       listen: options.httpListen,
-      ...door,
+      ...listenerOptions,
       registry: this.#metrics.registry,
-      health: () => ({ healthy: !this.#draining, ...this.#figures() }),
-      pages: { '/hot': async () => hotJson(hotFigures(hotOf(this.#runner, 0))) },
+      health: () => ({ healthy: !this.#draining, ...this.#collectStats() }),
+      pages: { '/hot': async () => formatHotJson(toHotFigures(buildHotReply(this.#runner, 0))) },
     });
   }
 
   #connect(): void {
     const topology = this.#runner.core.topology();
-    if (topology !== null) this.#peers.follow(topology.nodes);
-    this.#stats = new ReplicaStats(
+    if (topology !== null) this.#peers.updatePeers(topology.nodes);
+    this.#replicaStats = new ReplicaStatsSampler(
       this.#directory.store,
       () => this.#runner.core.replicas.byPartition.values(),
       (replica, bytes) => {
@@ -345,57 +345,57 @@ class NodeShell {
             pid: process.pid,
             admittedBoot: this.#format.admittedBoot,
             runs: this.#format.runs,
-            durableLsn: this.#format.toldLogEnd(this.#directory.opened.wal.durableLsn()),
+            durableLsn: this.#format.reportedLogEnd(this.#directory.openedWal.wal.durableLsn()),
             joins: this.options.joins ?? false,
           },
-          reports: this.#runner.core.openingReports(),
+          reports: this.#runner.core.initialReports(),
           topology: this.#runner.core.topology(),
         }),
         heartbeat: (sequence) => this.#heartbeat(sequence),
-        welcomed: (welcome) => this.#welcomed(welcome),
-        message: (message) => this.#controllerMessage(message),
-        refused: (error) => this.#refused(error),
+        acceptWelcome: (welcome) => this.#acceptWelcome(welcome),
+        onMessage: (message) => this.#onControllerMessage(message),
+        onRefused: (error) => this.#onRefused(error),
       },
       this.#connector,
     );
-    this.#controllers.learn(topology?.routers ?? []);
-    this.#runner.startTicks((isResting) => {
-      this.#controllers?.tick(isResting);
+    this.#controllers.setRouters(topology?.routers ?? []);
+    this.#runner.startTicks((isQuiescent) => {
+      this.#controllers?.tick(isQuiescent);
       return !this.#isPaused;
     });
-    this.#every(SPACE_CHECK_MS, () => this.#checkSpace());
-    this.#every(FIGURES_MS, () => void this.#stats.look());
-    if (this.#guard !== null) this.#relayAccess();
+    this.#runEvery(SPACE_CHECK_MS, () => this.#checkSpace());
+    this.#runEvery(STATS_SAMPLE_MS, () => void this.#replicaStats.sample());
+    if (this.#guard !== null) this.#startAccessRelay();
   }
 
-  #relayAccess(): void {
+  #startAccessRelay(): void {
     const relay = new AccessRelay({
       connector: this.#connector,
       overrides: this.options.peers,
       hello: (expectedNode) => this.#hello(expectedNode),
-      others: () => this.#runner.core.topology()?.nodes.filter(({ id }) => id !== this.options.id) ?? [],
-      take: (access) => this.#takeAccess(access),
+      otherNodes: () => this.#runner.core.topology()?.nodes.filter(({ id }) => id !== this.options.id) ?? [],
+      onAccess: (access) => this.#applyAccess(access),
     });
-    this.#every(RELAY_MS, () => relay.follow(!this.#controllers!.attached));
-    this.#stopTimers.push(() => relay.follow(false));
+    this.#runEvery(RELAY_CHECK_MS, () => relay.setActive(!this.#controllers!.attached));
+    this.#stopTimers.push(() => relay.setActive(false));
   }
 
   /** Takes a policy that has not come from the controller. Returns whether the node goes by it, or by a later one. */
-  #takeAccess(access: StoredAccess): boolean {
+  #applyAccess(access: StoredAccess): boolean {
     const known = this.#runner.core.topology();
     if (known === null) return false;
     if (access.revision > (known.access?.revision ?? 0))
-      this.#runner.run((core) => core.topologyPushed(changeOf(known, { access })));
-    this.#guard?.follow(access);
+      this.#runner.run((core) => core.onTopology(makeTopologyChange(known, { access })));
+    this.#guard?.applyPolicy(access);
     return true;
   }
 
-  #every(periodMs: number, run: () => void): void {
-    this.#stopTimers.push(onPulse(() => this.#isPaused || run(), periodMs / limits.PULSE_MS));
+  #runEvery(periodMs: number, run: () => void): void {
+    this.#stopTimers.push(onSlowTick(() => this.#isPaused || run(), periodMs / limits.SLOW_TICK_MS));
   }
 
   get #isPaused(): boolean {
-    return this.options.surroundings?.isPaused() === true;
+    return this.options.hooks?.isPaused() === true;
   }
 
   // ---------------------------------------------------------------- running
@@ -421,9 +421,9 @@ class NodeShell {
 
   #heartbeat(sequence: number): Heartbeat {
     const { diskBytes, diskFull, draining, security } = this.#status();
-    const durableLsn = this.#format.toldLogEnd(this.#directory.opened.wal.durableLsn());
-    const { full } = this.#runner.core.room;
-    const figures = this.#stats.news();
+    const durableLsn = this.#format.reportedLogEnd(this.#directory.openedWal.wal.durableLsn());
+    const { isExhausted: full } = this.#runner.core.diskHeadroom;
+    const figures = this.#replicaStats.takeUpdates();
     return {
       sequence,
       draining,
@@ -436,9 +436,9 @@ class NodeShell {
   }
 
   #status(): NodeStatus {
-    const diskBytes = this.#directory.opened.wal.bytes() + this.#directory.store.stats().tableBytes;
+    const diskBytes = this.#directory.openedWal.wal.bytes() + this.#directory.store.stats().tableBytes;
     const { diskFull } = this.#runner.core;
-    const security = securityOf(this.#guard, this.#isExposed);
+    const security = securityStatus(this.#guard, this.#isExposed);
     return {
       id: this.options.id,
       diskBytes,
@@ -448,14 +448,14 @@ class NodeShell {
     };
   }
 
-  #figures() {
+  #collectStats() {
     const { core } = this.#runner;
     return {
-      ...core.figures(),
+      ...core.stats(),
       pid: process.pid,
       version: VERSION,
       protocol: this.#protocolMax,
-      walBytes: this.#directory.opened.wal.bytes(),
+      walBytes: this.#directory.openedWal.wal.bytes(),
       clearing: this.#directory.store.clearing,
       sessions: this.#runner.streams.size,
       peers: this.#runner.peers.size,
@@ -463,46 +463,46 @@ class NodeShell {
     };
   }
 
-  #storage(): StorageFigures {
-    return storageFigures(
+  #storageStats(): StorageStats {
+    return computeStorageStats(
       this.#runner.core.clientBytes,
-      this.#directory.opened.wal.writtenBytes(),
+      this.#directory.openedWal.wal.writtenBytes(),
       this.#directory.store.stats(),
     );
   }
 
-  #welcomed(welcome: Welcome): boolean {
+  #acceptWelcome(welcome: Welcome): boolean {
     const { clusterId } = this.#format;
     return clusterId === '' || welcome.clusterId === '' || clusterId === welcome.clusterId;
   }
 
   /** Keeps the list of runs short. It can wait for disk space; a failed fsync ends the node. */
-  #noteAdmission(): void {
+  #recordAdmission(): void {
     try {
-      this.#format.admit();
+      this.#format.markAdmitted();
     } catch (error) {
       if (!(error instanceof DiskError) || error.code !== 'ENOSPC') return this.#runner.fail(error);
       this.log.warn('admission_not_noted', { error });
     }
   }
 
-  #refused(error: RingkeepError): void {
+  #onRefused(error: RingkeepError): void {
     this.log.error('controller_refused', { error });
-    if (error.code === 'ROLLED_BACK') this.#rolledBack(error);
+    if (error.code === 'ROLLED_BACK') this.#onRollback(error);
   }
 
   /**
    * The directory is an old copy: nothing in it counts any more. It gets another incarnation, in one step, and the process ends;
    * when it starts again its replicas are those of another directory, and kept until others have replaced them.
    */
-  #rolledBack(error: RingkeepError): void {
+  #onRollback(error: RingkeepError): void {
     try {
-      if (this.#damage.hasNobodyToAsk() && !this.#format.isLogEndLost) {
+      if (this.#damage.hasOnlySoleVoters() && !this.#format.isLogEndLost) {
         // Unless it is only the end of the log that is gone: if it is refused again, it is not.
-        this.#format.loseLogEnd();
-        return this.#metDamage(error);
+        this.#format.markLogEndLost();
+        return this.#onDamage(error);
       }
-      this.#format.renew(randomId());
+      this.#format.renewIncarnation(randomId());
     } catch (cause) {
       // It will be found out again at the next start.
       return this.#runner.fail(cause);
@@ -510,7 +510,7 @@ class NodeShell {
     this.#runner.fail(error);
   }
 
-  #controllerMessage(message: ControllerMessage): void {
+  #onControllerMessage(message: ControllerMessage): void {
     const { topology } = message;
     if (topology !== null && topology.clusterId !== '') {
       try {
@@ -520,49 +520,49 @@ class NodeShell {
         return;
       }
     }
-    if (topology !== null && this.#runner.core.isAdmittedBy(topology)) this.#noteAdmission();
+    if (topology !== null && this.#runner.core.isAdmittedBy(topology)) this.#recordAdmission();
     this.#runner.run((core) => {
-      if ((topology?.protocolGate ?? 0) > limits.UNGATED_PROTOCOL) this.#formatKeeper.gateRaised();
-      if (topology !== null) core.topologyPushed(topology);
+      if ((topology?.protocolGate ?? 0) > limits.UNGATED_PROTOCOL) this.#formatUpgrader.onGateRaised();
+      if (topology !== null) core.onTopology(topology);
       for (const seal of message.seals) core.seal(seal);
       for (const prepare of message.prepares) core.prepare(prepare);
     });
   }
 
-  #topologyChanged(change: Topology): void {
-    this.#peers.follow(change.nodes);
+  #onTopologyChange(change: Topology): void {
+    this.#peers.updatePeers(change.nodes);
     this.#watchers.push(change);
     const full = this.#runner.core.topology();
     if (full === null) return;
-    this.#guard?.follow(full.access);
-    this.#controllers?.learn(full.routers ?? []);
+    this.#guard?.applyPolicy(full.access);
+    this.#controllers?.setRouters(full.routers ?? []);
     this.#topologyFile.save(full);
   }
 
   #checkSpace(): void {
     const reserve = this.options.diskReserveBytes ?? limits.DISK_RESERVE_BYTES;
-    const free = this.options.surroundings?.isDiskFull() ? 0 : this.#directory.disk.freeBytesSync();
-    this.#runner.spaceLow(free < reserve);
-    if (this.#controllers?.attached === true) this.#damage.makeRoom();
-    const { wal } = this.#directory.opened;
+    const free = this.options.hooks?.isDiskFull() ? 0 : this.#directory.disk.freeBytesSync();
+    this.#runner.setSpaceLow(free < reserve);
+    if (this.#controllers?.attached === true) this.#damage.reclaimSpace();
+    const { wal } = this.#directory.openedWal;
     this.#runner.run((core) => {
-      core.diskSpace(free);
-      core.walSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
-      this.#formatKeeper.check(wal, core);
+      core.onDiskSpace(free);
+      core.onWalSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
+      this.#formatUpgrader.check(wal, core);
     });
   }
 
   // ---------------------------------------------------------------- stop
 
   async #stop(graceMs: number): Promise<void> {
-    const until = Date.now() + graceMs;
-    if (!this.#isSilent) {
+    const deadline = Date.now() + graceMs;
+    if (!this.#isHalted) {
       this.#draining = true;
       this.log.info('node_stopping', { leaders: this.#runner.core.leaderCount() });
-      await drain(this.#runner, this.#controllers!, until);
+      await drain(this.#runner, this.#controllers!, deadline);
     }
     this.#server.setServing(false);
-    await this.#server.stop(Math.max(0, Math.min(500, until - Date.now())));
+    await this.#server.stop(Math.max(0, Math.min(500, deadline - Date.now())));
     await this.#close();
   }
 
@@ -572,7 +572,7 @@ class NodeShell {
   }
 
   async #close(): Promise<void> {
-    this.#fallSilent();
+    this.#halt();
     this.#topologyFile.close();
     await this.#http?.stop();
     this.#guard?.close();
@@ -591,5 +591,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
   const level = options.logLevel === undefined ? {} : { level: options.logLevel };
   const log = (options.log ?? createLog({ process: 'node', ...level })).with({ node: options.id });
   const findings = new Findings(log);
-  return keepOpen(options, (again, hopeless) => new NodeShell(again, log, findings).start(hopeless));
+  return startWithReopening(options, (reopenOptions, unrepairable) =>
+    new NodeShell(reopenOptions, log, findings).start(unrepairable),
+  );
 }

@@ -4,5 +4,5 @@
  * what it decides, shell/ does its I/O, seat/ says which router runs it, and router.ts puts them together.
  */
 export { type RunningRouter, startRouter } from './router.ts';
-export type { RouterFigures } from './router-admin.ts';
+export type { RouterStats } from './router-admin.ts';
 export type { RouterOptions } from './router-options.ts';

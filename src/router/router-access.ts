@@ -1,58 +1,65 @@
 /** The calls about users and rights at a router of a secure cluster: the way of a new policy to the controller, and from there to everybody. */
 import { RingkeepError } from '../common/errors.ts';
 import type { NodeRecord, StoredAccess } from '../common/topology.ts';
-import { AccessOrders, type ClusterGuard } from '../wire/guard/index.ts';
+import { AccessService, type ClusterGuard } from '../wire/guard/index.ts';
 import type { AdminHandler, Peer } from '../wire/protocol/index.ts';
-import { type AdminSources, atController, ORDER_MS } from './router-admin.ts';
+import { type AdminSources, COMMAND_TIMEOUT_MS, runOnController } from './router-admin.ts';
 
 /** What the calls work with, beside that of the others. */
 export interface AccessSources extends AdminSources {
   addressOf(process: Pick<NodeRecord, 'id' | 'address'>): string;
   /** Has this router go by a policy. */
-  take(access: StoredAccess): void;
+  applyAccess(access: StoredAccess): void;
 }
 
 /** Who has not confirmed a policy by then is named to the caller. */
-const TELL_MS = 1_500;
+const PUSH_TIMEOUT_MS = 1_500;
 
-function given(access: StoredAccess | null): StoredAccess {
+function requireAccess(access: StoredAccess | null): StoredAccess {
   if (access === null) throw new RingkeepError('INVALID_ARGUMENT', 'the policy is missing');
   return access;
 }
 
 /** Returns the handlers. */
-export function routerAccess(
+export function createAccessHandlers(
   guard: ClusterGuard,
   sources: AccessSources,
 ): Required<Pick<AdminHandler, 'access' | 'storeAccess' | 'tellAccess'>> {
-  const { connector, hello, take } = sources;
+  const { connector, hello, applyAccess } = sources;
   const store = (peer: Peer | null, access: StoredAccess, basedOn: number) =>
-    atController(
+    runOnController(
       sources,
       peer,
       (shell) => shell.storeAccess(access, basedOn),
-      async (at) => (await connector.storeAccess(at, hello(), { access, basedOn }, ORDER_MS)).later,
+      async (at) => (await connector.storeAccess(at, hello(), { access, basedOn }, COMMAND_TIMEOUT_MS)).later,
     );
-  const spread = async (access: StoredAccess): Promise<string[]> => {
-    const own = sources.own().id;
-    const all = [...(sources.topology()?.nodes ?? []), ...sources.routers().filter(({ id }) => id !== own)];
-    const told = await Promise.allSettled(
+  const broadcast = async (access: StoredAccess): Promise<string[]> => {
+    const ownId = sources.localStats().id;
+    const all = [...(sources.topology()?.nodes ?? []), ...sources.routers().filter(({ id }) => id !== ownId)];
+    const results = await Promise.allSettled(
       all.map((one) =>
-        connector.tellAccess(sources.addressOf(one), { ...hello(), expectedNode: one.id }, access, TELL_MS),
+        connector.tellAccess(
+          sources.addressOf(one),
+          { ...hello(), expectedNode: one.id },
+          access,
+          PUSH_TIMEOUT_MS,
+        ),
       ),
     );
-    return all.filter((_, at) => told[at]!.status === 'rejected').map(({ id }) => id);
+    return all.filter((_, at) => results[at]!.status === 'rejected').map(({ id }) => id);
   };
-  const orders = new AccessOrders(guard, {
+  const commands = new AccessService(guard, {
     store: (access, basedOn) => store(null, access, basedOn),
-    take,
-    spread,
+    apply: applyAccess,
+    broadcast,
   });
   return {
-    access: async (peer, order) => ({ answer: await orders.answer(peer, order) }),
-    storeAccess: async (peer, { access, basedOn }) => ({ later: await store(peer, given(access), basedOn) }),
+    access: async (peer, command) => ({ answer: await commands.handle(peer, command) }),
+    storeAccess: async (peer, { access, basedOn }) => ({
+      later: await store(peer, requireAccess(access), basedOn),
+    }),
     tellAccess: async (_peer, access) => {
-      take(given(access));
+      applyAccess(requireAccess(access));
       return {};
     },
   };

@@ -6,20 +6,20 @@ import type { RouterRecord, Topology } from '../common/topology.ts';
 import {
   type AdminHandler,
   type Connector,
-  describe,
   type Hello,
   type HotReply,
+  messageWithoutCode,
   type Peer,
   type Security,
   type StatusReply,
 } from '../wire/protocol/index.ts';
 import type { ControllerStatus } from './controller/index.ts';
 import type { ProxyStats } from './proxy/index.ts';
-import type { Seat } from './seat/index.ts';
-import type { AddressTrouble, ClusterScrubs, ControllerShell, NodeProtocol } from './shell/index.ts';
+import type { TopologySource } from './seat/index.ts';
+import type { AddressProblem, ClusterScrubs, ControllerShell, NodeProtocol } from './shell/index.ts';
 
 /** `StatusReply.json` of a router. */
-export interface RouterFigures extends OwnFigures {
+export interface RouterStats extends LocalRouterStats {
   readonly mode: ControllerStatus['mode'];
   /** What the controller waits for, or that there is none; empty when nothing is waited for. */
   readonly waitingFor: string;
@@ -29,13 +29,13 @@ export interface RouterFigures extends OwnFigures {
   /** The highest protocol versions that nodes have said they speak. */
   readonly protocols: readonly NodeProtocol[];
   /** Nodes that are not where they say. */
-  readonly addressTroubles: readonly AddressTrouble[];
+  readonly addressTroubles: readonly AddressProblem[];
   /** All routers. None of them is the controller if none has answered this one. */
   readonly routers: readonly RouterRecord[];
 }
 
 /** What every router tells of itself. */
-export interface OwnFigures {
+export interface LocalRouterStats {
   readonly id: string;
   readonly pid: number;
   /** Of the package. */
@@ -54,7 +54,7 @@ export interface OwnFigures {
 /** What the calls work with. */
 export interface AdminSources {
   readonly connector: Connector;
-  readonly seat: Seat;
+  readonly topologySource: TopologySource;
   readonly scrubs: ClusterScrubs;
   /** The controller, if it is here. */
   shell(): ControllerShell | null;
@@ -65,22 +65,22 @@ export interface AdminSources {
   /** The controller's, or what stands for it here. */
   controllerStatus(): ControllerStatus;
   routers(): readonly RouterRecord[];
-  addressTroubles(): readonly AddressTrouble[];
-  own(): OwnFigures;
+  addressProblems(): readonly AddressProblem[];
+  localStats(): LocalRouterStats;
   hot(limit: number): Promise<HotReply>;
 }
 
 /** A status is wanted most when something is wrong: the controller is not waited for long. */
-const STATUS_MS = 1_000;
-export const ORDER_MS = 10_000;
-const MOVE_MS = 60_000;
+const STATUS_TIMEOUT_MS = 1_000;
+export const COMMAND_TIMEOUT_MS = 10_000;
+const MOVE_TIMEOUT_MS = 60_000;
 const NO_CONTROLLER_RETRY_MS = 500;
 
-function ownStatus(sources: AdminSources): StatusReply {
+function localStatus(sources: AdminSources): StatusReply {
   const shell = sources.shell();
   const { mode, waitingFor, partitions, nodes } = sources.controllerStatus();
-  const figures: RouterFigures = {
-    ...sources.own(),
+  const stats: RouterStats = {
+    ...sources.localStats(),
     mode,
     waitingFor,
     unavailable: partitions
@@ -88,10 +88,10 @@ function ownStatus(sources: AdminSources): StatusReply {
       .map(({ partition, phase, unavailable }) => ({ partition, phase, reason: unavailable })),
     nodes,
     protocols: shell?.nodeProtocols() ?? [],
-    addressTroubles: sources.addressTroubles(),
+    addressTroubles: sources.addressProblems(),
     routers: sources.routers(),
   };
-  const json = JSON.stringify(figures);
+  const json = JSON.stringify(stats);
   return {
     topology: sources.topology(),
     nodes: shell?.nodeStatuses() ?? [],
@@ -101,75 +101,79 @@ function ownStatus(sources: AdminSources): StatusReply {
 }
 
 /** A follower may follow a router that is not the controller, and that one may think the same of it. */
-function passesOn(sources: AdminSources, peer: Peer | null): string | undefined {
+function forwardAddress(sources: AdminSources, peer: Peer | null): string | undefined {
   return peer?.hello.role === 'router' ? undefined : sources.controllerAddress();
 }
 
 /** Has something done by the controller, here or there; `peer` null: for this router itself. Rejects with RingkeepError NOT_READY without one. */
-export async function atController<T>(
+export async function runOnController<T>(
   sources: AdminSources,
   peer: Peer | null,
-  here: (shell: ControllerShell) => T | Promise<T>,
-  there: (address: string) => Promise<T>,
+  local: (shell: ControllerShell) => T | Promise<T>,
+  remote: (address: string) => Promise<T>,
 ): Promise<T> {
   const shell = sources.shell();
-  if (shell !== null) return here(shell);
-  const none = (why: string) =>
-    new RingkeepError('NOT_READY', `there is no controller at present; ${why}`, 'not_applied', {
+  if (shell !== null) return local(shell);
+  const noController = (reason: string) =>
+    new RingkeepError('NOT_READY', `there is no controller at present; ${reason}`, 'not_applied', {
       retryAfterMs: NO_CONTROLLER_RETRY_MS,
     });
-  const address = passesOn(sources, peer);
-  if (address === undefined) throw none(`waiting for ${sources.controllerStatus().waitingFor}`);
-  return there(address).catch((error: RingkeepError) => {
+  const address = forwardAddress(sources, peer);
+  if (address === undefined) throw noController(`waiting for ${sources.controllerStatus().waitingFor}`);
+  return remote(address).catch((error: RingkeepError) => {
     if (error.code !== 'UNAVAILABLE') throw error;
-    const text = `the controller at ${address} does not answer: ${describe(error)}`;
+    const text = `the controller at ${address} does not answer: ${messageWithoutCode(error)}`;
     throw new RingkeepError('NOT_READY', text, error.outcome, { retryAfterMs: NO_CONTROLLER_RETRY_MS });
   });
 }
 
 /** Returns the handlers. */
-export function routerAdmin(sources: AdminSources): AdminHandler {
-  const { connector, seat, hello } = sources;
+export function createAdminHandlers(sources: AdminSources): AdminHandler {
+  const { connector, topologySource, hello } = sources;
   return {
     status: async (peer) => {
-      const address = sources.shell() === null ? passesOn(sources, peer) : undefined;
-      const told = address && (await connector.adminStatus(address, hello(), STATUS_MS).catch(() => null));
-      if (!told) return ownStatus(sources);
-      return { ...told, json: JSON.stringify({ ...JSON.parse(told.json || '{}'), ...sources.own() }) };
+      const address = sources.shell() === null ? forwardAddress(sources, peer) : undefined;
+      const reply =
+        address && (await connector.adminStatus(address, hello(), STATUS_TIMEOUT_MS).catch(() => null));
+      if (!reply) return localStatus(sources);
+      return {
+        ...reply,
+        json: JSON.stringify({ ...JSON.parse(reply.json || '{}'), ...sources.localStats() }),
+      };
     },
     hashPartition: async () => {
       throw new RingkeepError('INVALID_ARGUMENT', 'a router holds no rows: ask the nodes');
     },
     setAck: (peer, change) =>
-      atController(
+      runOnController(
         sources,
         peer,
         (shell) => shell.setAck(change),
-        (at) => connector.setAck(at, hello(), change, ORDER_MS),
+        (at) => connector.setAck(at, hello(), change, COMMAND_TIMEOUT_MS),
       ),
     moves: (peer, request) =>
-      atController(
+      runOnController(
         sources,
         peer,
         (shell) => shell.moves(request),
-        (at) => connector.moves(at, hello(), request, ORDER_MS),
+        (at) => connector.moves(at, hello(), request, COMMAND_TIMEOUT_MS),
       ),
     hot: (_peer, limit) => sources.hot(limit),
-    scrub: (peer, order) =>
-      atController(
+    scrub: (peer, request) =>
+      runOnController(
         sources,
         peer,
-        () => sources.scrubs.answer(order),
-        (at) => connector.scrub(at, hello(), order, ORDER_MS),
+        () => sources.scrubs.handle(request),
+        (at) => connector.scrub(at, hello(), request, COMMAND_TIMEOUT_MS),
       ),
     moveTopology: (peer, move) =>
-      seat.isMoving
-        ? seat.move(move)
-        : atController(
+      topologySource.isMoving
+        ? topologySource.move(move)
+        : runOnController(
             sources,
             peer,
-            () => seat.move(move),
-            (at) => connector.moveTopology(at, hello(), move, MOVE_MS),
+            () => topologySource.move(move),
+            (at) => connector.moveTopology(at, hello(), move, MOVE_TIMEOUT_MS),
           ),
   };
 }

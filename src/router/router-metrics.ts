@@ -9,7 +9,7 @@ import type { ProxyStats, RequestCounters } from './proxy/index.ts';
 import type { ControllerCounts } from './shell/index.ts';
 
 /** Where the figures come from. */
-export interface RouterSources {
+export interface RouterMetricSources {
   readonly proxy: () => ProxyStats;
   readonly requests: RequestCounters;
   readonly controller: () => ControllerStatus;
@@ -28,7 +28,7 @@ const MOVE_STATES = ['done', 'active', 'waiting'] as const;
 const RUNNING: ReadonlySet<string> = new Set(['running', 'aborting']);
 
 /** Returns `expose` for a router's names, with labels and without. */
-function definitions(registry: Registry) {
+function metricDefiners(registry: Registry) {
   return {
     labelled: (name: string, help: string, labelNames: string[], read: () => Row[]) =>
       expose(registry, PREFIX + name, help, read, labelNames),
@@ -36,9 +36,13 @@ function definitions(registry: Registry) {
   };
 }
 
-function defineRequests(registry: Registry, sources: RouterSources, node: (id: string) => string): void {
+function defineRequests(
+  registry: Registry,
+  sources: RouterMetricSources,
+  node: (id: string) => string,
+): void {
   const { requests, proxy } = sources;
-  const { labelled, single } = definitions(registry);
+  const { labelled, single } = metricDefiners(registry);
   labelled('requests_total', 'Answered requests.', ['operation', 'code'], () =>
     requests.answered().map(({ operation, code, count }) => [{ operation, code }, count]),
   );
@@ -73,9 +77,13 @@ function defineRequests(registry: Registry, sources: RouterSources, node: (id: s
   );
 }
 
-function defineController(registry: Registry, sources: RouterSources, node: (id: string) => string): void {
+function defineController(
+  registry: Registry,
+  sources: RouterMetricSources,
+  node: (id: string) => string,
+): void {
   const { controller, counts } = sources;
-  const { labelled, single } = definitions(registry);
+  const { labelled, single } = metricDefiners(registry);
   const event = boundedLabel(EVENT_LABELS_MAX);
   labelled('controller_cas_total', 'Writes to the topology store.', ['outcome'], () =>
     Object.entries(counts().cas).map(([outcome, count]) => [{ outcome }, count]),
@@ -118,12 +126,12 @@ function defineController(registry: Registry, sources: RouterSources, node: (id:
 }
 
 /** Makes the registry of a router. */
-export function createRouterMetrics(routerId: string, sources: RouterSources): Registry {
+export function createRouterMetrics(routerId: string, sources: RouterMetricSources): Registry {
   const registry = createRegistry({ process: 'router', node: routerId });
   const node = boundedLabel(NODE_LABELS_MAX);
   defineRequests(registry, sources, node);
   defineController(registry, sources, node);
-  const { single } = definitions(registry);
+  const { single } = metricDefiners(registry);
   single('sessions', 'Open client sessions.', () => sources.server().sessions);
   single('watchers', 'Clients that watch the topology.', () => sources.watchers());
   single('reply_bytes', 'Unsent reply bytes.', () => sources.server().replyBytes);

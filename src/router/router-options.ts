@@ -6,12 +6,12 @@ import * as limits from '../common/limits.ts';
 import type { Log, LogLevel } from '../common/log.ts';
 import { ACK_DEFAULTS, type AckLevel, type Topology } from '../common/topology.ts';
 import { checkOwnAddresses, parseAddress } from '../wire/dial/index.ts';
-import type { EtcdAccess } from '../wire/etcd/index.ts';
-import { filesOf, type SecurityOptions } from '../wire/guard/index.ts';
+import type { EtcdCredentials } from '../wire/etcd/index.ts';
+import { resolveCertificateFiles, type SecurityOptions } from '../wire/guard/index.ts';
 import type { Services } from '../wire/protocol/index.ts';
 import type { BootstrapOptions, ControllerOptions } from './controller/index.ts';
 import type { ProxyLimits } from './proxy/index.ts';
-import { type EtcdOptions, etcdAccess, type Place, parsePlace } from './seat/index.ts';
+import { type EtcdOptions, etcdAccess, parseLocation, type TopologyLocation } from './seat/index.ts';
 
 /** How a router is started. Addresses are HOST:PORT; port 0 takes a free one. */
 export interface RouterOptions {
@@ -53,11 +53,11 @@ export interface RouterOptions {
   readonly limits?: Partial<ProxyLimits>;
   /** The credit of each stream of requests; default: STREAM_IN_FLIGHT_MAX. Tests lower it so that a flood is certain to be refused. */
   readonly streamInFlightMax?: number;
-  readonly surroundings?: RouterSurroundings;
+  readonly hooks?: RouterTestHooks;
 }
 
 /** What a router inside a test is given in the place of its machine. */
-export interface RouterSurroundings {
+export interface RouterTestHooks {
   readonly seed: number;
   /** Nothing is written to `dataDirectory`. */
   readonly inMemory: boolean;
@@ -73,8 +73,8 @@ export interface RouterSettings {
   readonly listen: string;
   readonly protocolMax: number;
   readonly bootstrap: BootstrapOptions;
-  readonly place: Place | undefined;
-  readonly access: EtcdAccess;
+  readonly location: TopologyLocation | undefined;
+  readonly access: EtcdCredentials;
 }
 
 const LISTEN_DEFAULT = '127.0.0.1:7400';
@@ -105,18 +105,18 @@ function bootstrapOf(options: RouterOptions): BootstrapOptions {
 export function settingsOf(options: RouterOptions): RouterSettings {
   const { listen = LISTEN_DEFAULT, protocolMax = limits.PROTOCOL_MAX } = options;
   const bootstrap = bootstrapOf(options);
-  const place = options.topology === undefined ? undefined : parsePlace(options.topology);
-  const isAlone = place === undefined || place.kind === 'embedded';
-  if (isAlone && options.dataDirectory === undefined)
+  const location = options.topology === undefined ? undefined : parseLocation(options.topology);
+  const isEmbedded = location === undefined || location.kind === 'embedded';
+  if (isEmbedded && options.dataDirectory === undefined)
     throw new RingkeepError('INVALID_ARGUMENT', 'the embedded topology store needs a directory: say --data');
   for (const address of options.peers?.values() ?? []) parseAddress(address);
-  checkOwnAddresses({ ...options, listen }, !isAlone);
+  checkOwnAddresses({ ...options, listen }, !isEmbedded);
   const port = parseAddress(listen, { listen: true }).port || randomBytes(3).toString('hex');
-  const id = options.id ?? (isAlone ? 'router' : `${hostname().slice(0, 56)}-${port}`);
+  const id = options.id ?? (isEmbedded ? 'router' : `${hostname().slice(0, 56)}-${port}`);
   const { security } = options;
-  const own = security && {
-    files: filesOf(security, { role: 'router', name: id }),
-    mayBePlain: security.allowPlain === true,
+  const routerTls = security && {
+    files: resolveCertificateFiles(security, { role: 'router', name: id }),
+    allowsPlain: security.allowPlain === true,
   };
-  return { id, listen, protocolMax, bootstrap, place, access: etcdAccess(options.etcd ?? {}, own) };
+  return { id, listen, protocolMax, bootstrap, location, access: etcdAccess(options.etcd ?? {}, routerTls) };
 }

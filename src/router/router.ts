@@ -12,11 +12,11 @@ import { systemClock } from '../common/clock.ts';
 import { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log } from '../common/log.ts';
-import { onPulse } from '../common/pulse.ts';
+import { onSlowTick } from '../common/pulse.ts';
 import { createRandom } from '../common/random.ts';
 import {
   ACK_DEFAULTS,
-  changeOf,
+  makeTopologyChange,
   type NodeRecord,
   type RouterRecord,
   type StoredAccess,
@@ -24,15 +24,15 @@ import {
 } from '../common/topology.ts';
 import { VERSION } from '../common/version.ts';
 import { grpcConnector, isExposed, isWildcard, mayListenAnywhere, parseAddress } from '../wire/dial/index.ts';
-import { ClusterGuard, exposeSecurity, securityOf } from '../wire/guard/index.ts';
+import { ClusterGuard, exposeSecurity, securityStatus } from '../wire/guard/index.ts';
 import {
   type Connector,
-  describe,
+  formatHotJson,
   type Hello,
   type HotReply,
-  hotFigures,
-  hotJson,
   makeHello,
+  messageWithoutCode,
+  toHotFigures,
 } from '../wire/protocol/index.ts';
 import {
   createHttpServer,
@@ -43,19 +43,19 @@ import {
 } from '../wire/server/index.ts';
 import { Controller, type ControllerStatus } from './controller/index.ts';
 import { RequestProxy } from './proxy/index.ts';
-import { type AccessSources, routerAccess } from './router-access.ts';
-import { routerAdmin } from './router-admin.ts';
+import { type AccessSources, createAccessHandlers } from './router-access.ts';
+import { createAdminHandlers } from './router-admin.ts';
 import { createRouterMetrics } from './router-metrics.ts';
 import { type RouterOptions, type RouterSettings, settingsOf } from './router-options.ts';
-import { formatPlace, Seat } from './seat/index.ts';
+import { formatLocation, TopologySource } from './seat/index.ts';
 import {
   AddressChecks,
-  askHot,
   ClusterScrubs,
-  ControlDesk,
-  Inquiries,
-  Knocks,
+  ControllerAnnouncer,
+  ControlService,
+  collectHotKeys,
   KnownTopology,
+  RouterPoller,
   TopologyFeed,
   TopologyWatchers,
 } from './shell/index.ts';
@@ -79,12 +79,12 @@ export interface RunningRouter {
 }
 
 /** A node tells at once how a scrub stands, and what it is asked for. */
-const ADMIN_ASK_MS = 3_000;
+const ADMIN_TIMEOUT_MS = 3_000;
 /** A read fails while etcd elects its leader, and a failover may be waiting for it. */
 const STORE_RETRY_MS = 100;
 
 /** Nobody is ever told a wildcard. */
-function tellable(address: string | undefined): string {
+function toAdvertised(address: string | undefined): string {
   return address === undefined || isWildcard(parseAddress(address).host) ? '' : address;
 }
 
@@ -95,11 +95,11 @@ class Router {
   readonly #guard: ClusterGuard | null;
   readonly #connector: Connector;
   readonly #known = new KnownTopology();
-  readonly #desk: ControlDesk;
-  readonly #seat: Seat;
+  readonly #control: ControlService;
+  readonly #source: TopologySource;
   readonly #feed: TopologyFeed;
-  readonly #knocks: Knocks;
-  readonly #inquiries: Inquiries;
+  readonly #announcer: ControllerAnnouncer;
+  readonly #poller: RouterPoller;
   readonly #proxy: RequestProxy;
   readonly #watchers: TopologyWatchers;
   readonly #scrubs: ClusterScrubs;
@@ -110,8 +110,8 @@ class Router {
   #http: HttpServer | undefined;
   #stopTicks: (() => void) | undefined;
   /** As of the last look at the seat. */
-  #was = { controller: false, store: '' };
-  #isOver = false;
+  #previous = { controller: false, store: '' };
+  #isStopped = false;
   #stopping: Promise<void> | undefined;
 
   constructor(options: RouterOptions, settings: RouterSettings, guard: ClusterGuard | null, log: Log) {
@@ -125,11 +125,11 @@ class Router {
     });
     const { protocolMax } = settings;
     const addressOf = (node: Pick<NodeRecord, 'id' | 'address'>): string => this.#addressOf(node);
-    const unavailable = () => this.#desk.shell?.unavailable() ?? new Map<number, string>();
+    const unavailable = () => this.#control.shell?.unavailable() ?? new Map<number, string>();
     const connector = this.#connector;
     this.#watchers = new TopologyWatchers(
       () => this.#topology(),
-      () => this.#followSeat(),
+      () => this.#reconcileRole(),
     );
     this.#addresses = new AddressChecks({ connector, addressOf, log, clock: systemClock, protocolMax });
     this.#proxy = new RequestProxy({
@@ -142,45 +142,46 @@ class Router {
     this.#scrubs = new ClusterScrubs({
       topology: () => this.#topology(),
       unavailable,
-      ask: (node, order) => connector.scrub(addressOf(node), this.#hello(node.id), order, ADMIN_ASK_MS),
+      requestScrub: (node, order) =>
+        connector.scrub(addressOf(node), this.#hello(node.id), order, ADMIN_TIMEOUT_MS),
     });
-    this.#desk = this.#makeDesk();
-    this.#seat = new Seat({
-      ...{ place: settings.place, access: settings.access, desk: this.#desk, log },
-      directory: options.surroundings?.inMemory ? null : (options.dataDirectory ?? null),
+    this.#control = this.#createControlService();
+    this.#source = new TopologySource({
+      ...{ location: settings.location, access: settings.access, control: this.#control, log },
+      directory: options.hooks?.inMemory ? null : (options.dataDirectory ?? null),
       leaseSeconds: options.etcd?.leaseSeconds,
       self: () => this.#self(),
-      onChange: () => this.#followSeat(),
+      onChange: () => this.#reconcileRole(),
       onFatal: (error) => this.#failStop(error),
     });
-    this.#knocks = new Knocks({
+    this.#announcer = new ControllerAnnouncer({
       ...{ connector, addressOf },
       helloTo: (node) => ({ ...this.#hello(node), router: this.#self() }),
-      absent: () => this.#desk.shell?.absentNodes() ?? [],
+      absentNodes: () => this.#control.shell?.absentNodes() ?? [],
     });
-    this.#inquiries = new Inquiries({ connector, addressOf, helloTo: (id) => this.#hello(id), log });
+    this.#poller = new RouterPoller({ connector, addressOf, helloTo: (id) => this.#hello(id), log });
     this.#feed = new TopologyFeed({
       connector,
       hello: () => ({ ...this.#hello(), router: this.#self() }),
-      nodes: () => this.#nodesToAsk().map(addressOf),
+      nodes: () => this.#nodesToWatch().map(addressOf),
       onTopology: (topology, isFromRouter) => {
-        this.#takeTopology(topology);
-        if (isFromRouter) this.#seat.hear(topology.routers ?? []);
+        this.#applyTopology(topology);
+        if (isFromRouter) this.#source.observeRouters(topology.routers ?? []);
       },
     });
   }
 
-  #makeDesk(): ControlDesk {
-    const { surroundings } = this.#options;
+  #createControlService(): ControlService {
+    const { hooks } = this.#options;
     const { protocolMax } = this.#settings;
     const options = { storeRetryMs: STORE_RETRY_MS, protocolMax, ...this.#options.controller };
-    const random = createRandom(surroundings?.seed ?? randomInt(2 ** 47));
-    return new ControlDesk({
+    const random = createRandom(hooks?.seed ?? randomInt(2 ** 47));
+    return new ControlService({
       makeController: () => new Controller({ random, bootstrap: this.#settings.bootstrap, options }),
       routers: () => this.#roster(),
       known: () => this.#known.snapshot(),
-      onTopology: (topology) => this.#takeTopology(topology),
-      onDamage: (partition, replica) => this.#scrubs.meetDamage(partition, replica),
+      onTopology: (topology) => this.#applyTopology(topology),
+      onDamage: (partition, replica) => this.#scrubs.recordDamage(partition, replica),
       addresses: this.#addresses,
       onFatal: (error) => this.#failStop(error),
       log: this.#log,
@@ -199,37 +200,37 @@ class Router {
   #self(): RouterRecord {
     const { advertise = this.#server?.address, advertiseClient = advertise, zone = '' } = this.#options;
     const { id, protocolMax: protocol } = this.#settings;
-    const addresses = { address: tellable(advertise), clientAddress: tellable(advertiseClient) };
-    const store = formatPlace(this.#seat.place);
+    const addresses = { address: toAdvertised(advertise), clientAddress: toAdvertised(advertiseClient) };
+    const store = formatLocation(this.#source.location);
     return { id, ...addresses, zone, pid: process.pid, controller: false, store, protocol };
   }
 
   // ------------------------------------------------------------ start and stop
 
   async start(): Promise<RunningRouter> {
-    await this.#seat.open();
+    await this.#source.open();
     const server = await this.#listen();
     this.#server = server;
-    this.#announce();
-    await this.#seat.start();
-    this.#followSeat();
+    this.#startServing();
+    await this.#source.start();
+    this.#reconcileRole();
     const { httpListen } = this.#options;
     if (httpListen !== undefined) this.#http = await this.#listenHttp(httpListen, server);
-    this.#stopTicks = onPulse(() => {
+    this.#stopTicks = onSlowTick(() => {
       this.#watchers.tick();
-      if (this.#seat.place.kind !== 'embedded') this.#followSeat();
+      if (this.#source.location.kind !== 'embedded') this.#reconcileRole();
     });
     this.#log.info('router_started', {
       address: server.address,
-      topology: formatPlace(this.#seat.place),
-      storeId: this.#desk.identity().storeId,
+      topology: formatLocation(this.#source.location),
+      storeId: this.#control.identity().storeId,
       protocol: this.#settings.protocolMax,
       pid: process.pid,
     });
-    return this.#handle(server);
+    return this.#createHandle(server);
   }
 
-  #handle(server: WireServer): RunningRouter {
+  #createHandle(server: WireServer): RunningRouter {
     const known = this.#known;
     return {
       id: this.#settings.id,
@@ -250,40 +251,40 @@ class Router {
 
   /** An end without a good-bye: the store holds everything that was confirmed. */
   #failStop(error: Error): void {
-    if (this.#isOver) return;
+    if (this.#isStopped) return;
     this.#log.fatal('router_failed', { error });
-    void this.#seat.leave(true);
-    this.#fallSilent();
+    void this.#source.leave(true);
+    this.#stopControlPlane();
     this.#server?.setServing(false);
     this.#fail(error);
   }
 
-  #fallSilent(): void {
-    this.#isOver = true;
+  #stopControlPlane(): void {
+    this.#isStopped = true;
     this.#stopTicks?.();
     this.#feed.follow(null);
-    this.#knocks.stop();
-    this.#inquiries.follow(null, []);
+    this.#announcer.stop();
+    this.#poller.follow(null, []);
     this.#scrubs.stop();
-    this.#desk.close();
+    this.#control.close();
   }
 
-  stop(graceMs: number, resigns = true): Promise<void> {
-    this.#stopping ??= this.#stop(graceMs, resigns);
+  stop(graceMs: number, shouldResign = true): Promise<void> {
+    this.#stopping ??= this.#stop(graceMs, shouldResign);
     return this.#stopping;
   }
 
-  async #stop(graceMs: number, resigns: boolean): Promise<void> {
+  async #stop(graceMs: number, shouldResign: boolean): Promise<void> {
     this.#log.info('router_stopping', { requests: this.#proxy.stats().requests });
     // Open requests may need a failover: with etcd another router does that from now on, else the controller goes on meanwhile.
     this.#proxy.endWatches();
     // The controller must stop with the nodes' streams. Otherwise it would take all nodes for dead, and fail their partitions over.
-    const stopController = (): void => this.#desk.close();
-    await Promise.all([this.#seat.leave(resigns), this.#server?.stop(graceMs, stopController)]);
+    const stopController = (): void => this.#control.close();
+    await Promise.all([this.#source.leave(shouldResign), this.#server?.stop(graceMs, stopController)]);
     this.#proxy.stop();
-    this.#fallSilent();
+    this.#stopControlPlane();
     await this.#http?.stop();
-    await this.#seat.close();
+    await this.#source.close();
     this.#guard?.close();
     this.#log.info('router_stopped');
   }
@@ -292,40 +293,41 @@ class Router {
 
   /** The whole of it: the controller's, if that is here and has one. */
   #topology(): Topology | null {
-    return this.#desk.shell?.topology() ?? this.#known.snapshot();
+    return this.#control.shell?.topology() ?? this.#known.snapshot();
   }
 
-  #takeTopology(told: Topology): void {
+  #applyTopology(received: Topology): void {
     const { clusterId } = this.#known;
-    if (clusterId !== '' && told.clusterId !== clusterId) {
-      const text = `the topology store is of cluster ${told.clusterId}; this router has served ${clusterId}`;
+    if (clusterId !== '' && received.clusterId !== clusterId) {
+      const text = `the topology store is of cluster ${received.clusterId}; this router has served ${clusterId}`;
       return this.#failStop(new RingkeepError('WRONG_CLUSTER', text));
     }
-    const topology = this.#known.take(told);
-    this.#guard?.follow(this.#known.access);
+    const topology = this.#known.apply(received);
+    this.#guard?.applyPolicy(this.#known.access);
     this.#proxy.applyTopology(topology);
     this.#watchers.broadcast(topology);
-    this.#options.surroundings?.onTopology(topology);
-    if (clusterId === '') this.#announce();
+    this.#options.hooks?.onTopology(topology);
+    if (clusterId === '') this.#startServing();
   }
 
   /** Takes a policy ahead of the topology that will bring it. @throws RingkeepError NOT_READY */
-  #takeAccess(access: StoredAccess): void {
+  #applyAccess(access: StoredAccess): void {
     const known = this.#known.snapshot();
     if (known === null) throw new RingkeepError('NOT_READY', 'the router knows no topology yet');
-    if (access.revision > (known.access?.revision ?? 0)) this.#takeTopology(changeOf(known, { access }));
+    if (access.revision > (known.access?.revision ?? 0))
+      this.#applyTopology(makeTopologyChange(known, { access }));
   }
 
   /** The cluster exists, and so does the server: tell who asks for health, and what of the options does not count. */
-  #announce(): void {
+  #startServing(): void {
     const topology = this.#known.snapshot();
     if (topology === null || this.#server === undefined) return;
     this.#server.setServing(true);
     const { clusterId, partitions, replicationFactor } = topology;
     this.#log.info('cluster_known', { clusterId, partitions, replicationFactor });
-    const { partitions: asked } = this.#settings.bootstrap;
-    if (this.#options.partitions !== undefined && asked !== partitions) {
-      this.#log.warn('option_ignored', { option: 'partitions', asked, partitions });
+    const { partitions: requested } = this.#settings.bootstrap;
+    if (this.#options.partitions !== undefined && requested !== partitions) {
+      this.#log.warn('option_ignored', { option: 'partitions', asked: requested, partitions });
     }
     const ack = topology.acks?.cluster ?? ACK_DEFAULTS.cluster;
     if (this.#options.ack !== undefined && this.#options.ack !== ack) {
@@ -334,79 +336,86 @@ class Router {
   }
 
   /** Those that are known to be alive; a router that knows none and cannot ask etcd takes the word of those who have come to it. */
-  #nodesToAsk(): readonly Pick<NodeRecord, 'id' | 'address'>[] {
+  #nodesToWatch(): readonly Pick<NodeRecord, 'id' | 'address'>[] {
     const alive = this.#known.snapshot()?.nodes.filter((node) => node.alive);
-    return alive ?? (this.#seat.trouble === null ? [] : this.#desk.kept());
+    return alive ?? (this.#source.lastError === null ? [] : this.#control.standbyNodes());
   }
 
   // ------------------------------------------------------------ the other routers
 
   /** What this router tells of them while it is the controller. */
   #roster(): RouterRecord[] {
-    return this.#known.roster(this.#self(), [...this.#watchers.routers(), ...this.#seat.listed]);
+    return this.#known.roster(this.#self(), [...this.#watchers.routers(), ...this.#source.registeredRouters]);
   }
 
   /** For a status that is made here. */
   #routers(): readonly RouterRecord[] {
-    const controller = this.#desk.shell !== null;
-    const told = controller ? this.#roster() : this.#known.routers;
-    const all = told.length > 0 ? told : [{ ...this.#self(), controller }];
+    const controller = this.#control.shell !== null;
+    const known = controller ? this.#roster() : this.#known.routers;
+    const all = known.length > 0 ? known : [{ ...this.#self(), controller }];
     return controller ? all : all.map((router) => ({ ...router, controller }));
   }
 
   /** The routers as etcd lists them; without etcd, as they were told. */
-  #heardOf(): readonly RouterRecord[] {
-    const { listed, trouble } = this.#seat;
-    return listed.length > 0 && trouble === null ? listed : this.#known.routers;
+  #knownRouters(): readonly RouterRecord[] {
+    const { registeredRouters, lastError } = this.#source;
+    return registeredRouters.length > 0 && lastError === null ? registeredRouters : this.#known.routers;
   }
 
   /** Where the controller is, or who may know. */
-  #toFollow(): string[] {
-    const { place } = this.#seat;
-    if (place.kind === 'embedded') return [];
-    if (place.kind === 'router') return [...place.addresses];
-    const others = this.#heardOf().filter(({ id, controller }) => controller && id !== this.#settings.id);
+  #addressesToFollow(): string[] {
+    const { location } = this.#source;
+    if (location.kind === 'embedded') return [];
+    if (location.kind === 'router') return [...location.addresses];
+    const others = this.#knownRouters().filter(
+      ({ id, controller }) => controller && id !== this.#settings.id,
+    );
     return others.map((router) => this.#addressOf(router));
   }
 
   /** Does what follows from the seat: the controller tells who is there, the others follow it. */
-  #followSeat(): void {
-    if (this.#server === undefined || this.#isOver) return;
-    const { shell } = this.#desk;
-    const was = this.#was;
-    this.#was = { controller: shell !== null, store: formatPlace(this.#seat.place) };
-    if (was.store !== this.#was.store) this.#feed.restart();
+  #reconcileRole(): void {
+    if (this.#server === undefined || this.#isStopped) return;
+    const { shell } = this.#control;
+    const previous = this.#previous;
+    this.#previous = { controller: shell !== null, store: formatLocation(this.#source.location) };
+    if (previous.store !== this.#previous.store) this.#feed.restart();
     // A controller that has to rebuild the topology does not know it yet, and serves by what it has.
-    this.#feed.follow(shell === null ? this.#toFollow() : null);
-    this.#desk.refer(this.#heardOf());
-    this.#inquiries.follow(shell?.formed ? shell : null, this.#watchers.routers());
+    this.#feed.follow(shell === null ? this.#addressesToFollow() : null);
+    this.#control.advertiseRouters(this.#knownRouters());
+    this.#poller.follow(shell?.formed ? shell : null, this.#watchers.routers());
     if (shell !== null) {
-      if (this.#seat.place.kind === 'etcd') this.#knocks.tick();
-      if (!isDeepStrictEqual(this.#roster(), this.#known.routers)) shell.tellRouters();
-    } else if (was.controller && this.#known.routers.length > 0) {
-      this.#takeTopology(changeOf(this.#known.snapshot()!, { routers: this.#routers() }));
+      if (this.#source.location.kind === 'etcd') this.#announcer.tick();
+      if (!isDeepStrictEqual(this.#roster(), this.#known.routers)) shell.broadcastRouters();
+    } else if (previous.controller && this.#known.routers.length > 0) {
+      this.#applyTopology(makeTopologyChange(this.#known.snapshot()!, { routers: this.#routers() }));
     }
   }
 
-  #storeTrouble(): string {
-    const { place, trouble } = this.#seat;
-    const error = place.kind === 'router' ? this.#feed.trouble : trouble;
-    return error === null ? '' : describe(error);
+  #storeProblem(): string {
+    const { location, lastError } = this.#source;
+    const error = location.kind === 'router' ? this.#feed.lastError : lastError;
+    return error === null ? '' : messageWithoutCode(error);
   }
 
   /** Where there is no controller, its place is taken by what that is waited for. */
   #controllerStatus(): ControllerStatus {
-    const { shell } = this.#desk;
+    const { shell } = this.#control;
     if (shell !== null) return shell.status();
-    const trouble = this.#storeTrouble();
-    const who = this.#seat.isMoving ? 'the end of the move of the topology' : 'a controller';
+    const problem = this.#storeProblem();
+    const awaited = this.#source.isMoving ? 'the end of the move of the topology' : 'a controller';
     const mode = this.#known.clusterId === '' ? 'waiting' : 'active';
-    return { mode, waitingFor: trouble === '' ? who : `${who} (${trouble})`, partitions: [], nodes: [] };
+    return {
+      mode,
+      waitingFor: problem === '' ? awaited : `${awaited} (${problem})`,
+      partitions: [],
+      nodes: [],
+    };
   }
 
   // ------------------------------------------------------------ services
 
-  #door(): { insecure: boolean; guard: ClusterGuard | undefined } {
+  #listenerSecurity(): { insecure: boolean; guard: ClusterGuard | undefined } {
     const { listen } = this.#settings;
     return { insecure: mayListenAnywhere({ ...this.#options, listen }), guard: this.#guard ?? undefined };
   }
@@ -414,29 +423,32 @@ class Router {
   #listen(): Promise<WireServer> {
     const { id, listen, protocolMax } = this.#settings;
     const sources: AccessSources = {
-      ...{ connector: this.#connector, seat: this.#seat, scrubs: this.#scrubs },
-      shell: () => this.#desk.shell,
+      ...{ connector: this.#connector, topologySource: this.#source, scrubs: this.#scrubs },
+      shell: () => this.#control.shell,
       controllerAddress: () => this.#feed.address,
       hello: () => this.#hello(),
       topology: () => this.#topology(),
       controllerStatus: () => this.#controllerStatus(),
       routers: () => this.#routers(),
-      addressTroubles: () => this.#addresses.troubles(),
-      own: () => ({
+      addressProblems: () => this.#addresses.problems(),
+      localStats: () => ({
         ...{ pid: process.pid, id, version: VERSION, protocol: protocolMax },
-        ...{ store: formatPlace(this.#seat.place), storeTrouble: this.#storeTrouble() },
+        ...{ store: formatLocation(this.#source.location), storeTrouble: this.#storeProblem() },
         ...{ proxy: this.#proxy.stats(), watchers: this.#watchers.watchers },
-        security: securityOf(this.#guard, isExposed({ ...this.#options, listen })),
+        security: securityStatus(this.#guard, isExposed({ ...this.#options, listen })),
       }),
-      hot: (limit) => this.#hot(limit),
+      hot: (limit) => this.#fetchHotKeys(limit),
       addressOf: (process) => this.#addressOf(process),
-      take: (access) => this.#takeAccess(access),
+      applyAccess: (access) => this.#applyAccess(access),
     };
-    const admin = { ...routerAdmin(sources), ...(this.#guard && routerAccess(this.#guard, sources)) };
-    const services = { keyValue: this.#proxy, topology: this.#watchers, control: this.#desk, admin };
+    const admin = {
+      ...createAdminHandlers(sources),
+      ...(this.#guard && createAccessHandlers(this.#guard, sources)),
+    };
+    const services = { keyValue: this.#proxy, topology: this.#watchers, control: this.#control, admin };
     return createServer({
       listen,
-      ...this.#door(),
+      ...this.#listenerSecurity(),
       identity: () => ({
         clusterId: this.#known.clusterId,
         role: 'router',
@@ -446,10 +458,10 @@ class Router {
         keyBytesMax: limits.KEY_BYTES_MAX,
         valueBytesMax: this.#proxy.valueBytesMax,
         protocolMax,
-        ...this.#desk.identity(),
+        ...this.#control.identity(),
       }),
       limits: { inFlightMax: this.#options.streamInFlightMax ?? limits.STREAM_IN_FLIGHT_MAX },
-      services: this.#options.surroundings?.intercept(services) ?? services,
+      services: this.#options.hooks?.intercept(services) ?? services,
     });
   }
 
@@ -458,19 +470,19 @@ class Router {
       proxy: () => this.#proxy.stats(),
       requests: this.#proxy.counters,
       controller: () => this.#controllerStatus(),
-      isController: () => this.#desk.shell !== null,
-      reachesStore: () => this.#storeTrouble() === '',
-      counts: () => this.#desk.counts,
-      moves: () => this.#desk.shell?.moveStatus() ?? null,
+      isController: () => this.#control.shell !== null,
+      reachesStore: () => this.#storeProblem() === '',
+      counts: () => this.#control.counts,
+      moves: () => this.#control.shell?.moveStatus() ?? null,
       server: () => server.stats(),
       watchers: () => this.#watchers.watchers,
     });
     if (this.#guard !== null) exposeSecurity(registry, this.#guard);
     const health = (): Health => {
-      const { shell } = this.#desk;
+      const { shell } = this.#control;
       const { mode, waitingFor } = this.#controllerStatus();
       const healthy = this.#known.clusterId !== '' && this.#stopping === undefined;
-      const isFollowing = shell === null && this.#feed.address !== undefined && this.#feed.trouble === null;
+      const isFollowing = shell === null && this.#feed.address !== undefined && this.#feed.lastError === null;
       const unavailable = shell?.unavailable().size ?? 0;
       return {
         healthy,
@@ -480,14 +492,14 @@ class Router {
         controller: shell !== null,
       };
     };
-    const pages = { '/hot': async () => hotJson(hotFigures(await this.#hot(0))) };
-    return createHttpServer({ listen, ...this.#door(), registry, health, pages });
+    const pages = { '/hot': async () => formatHotJson(toHotFigures(await this.#fetchHotKeys(0))) };
+    return createHttpServer({ listen, ...this.#listenerSecurity(), registry, health, pages });
   }
 
-  #hot(limit: number): Promise<HotReply> {
-    const ask = (node: NodeRecord, wanted: number): Promise<HotReply> =>
-      this.#connector.hot(this.#addressOf(node), this.#hello(node.id), wanted, ADMIN_ASK_MS);
-    return askHot(this.#topology()?.nodes ?? [], limit, ({ id }) => id, ask);
+  #fetchHotKeys(limit: number): Promise<HotReply> {
+    const request = (node: NodeRecord, nodeLimit: number): Promise<HotReply> =>
+      this.#connector.hot(this.#addressOf(node), this.#hello(node.id), nodeLimit, ADMIN_TIMEOUT_MS);
+    return collectHotKeys(this.#topology()?.nodes ?? [], limit, ({ id }) => id, request);
   }
 }
 

@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises';
-import { ACKS, checkNames, encodeKey } from '../client/calls/index.ts';
+import { ACKS, checkOptionNames, encodeKey } from '../client/calls/index.ts';
 import { type ConnectOptions, connect, type Key, type RingkeepClient } from '../client/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { partitionOf } from '../common/hash.ts';
@@ -21,20 +21,20 @@ import { intercept } from './intercept.ts';
 import { LeakDetector } from './leak-detector.ts';
 import { LostReplies } from './lost-replies.ts';
 import { Network, ROUTER } from './network.ts';
-import { ANY_PORT, LocalNode, type NodeHome } from './node.ts';
-import { NODES_MAX, refuse, type Settings, span } from './options.ts';
-import { Overview } from './overview.ts';
-import { Eraser, hasDue } from './rows.ts';
-import { SteeredClock } from './steered-clock.ts';
+import { ANY_PORT, LocalNode, type NodeContext } from './node.ts';
+import { checkDurationMs, NODES_MAX, type Settings, throwInvalid } from './options.ts';
+import { ClusterMonitor } from './overview.ts';
+import { hasExpiredValues, PartitionEraser } from './rows.ts';
+import { TestClock } from './steered-clock.ts';
 
 /** Nodes that join together do so at once here. */
 const CONTROLLER = { settleMs: 200 };
 /** What is waited for is looked at in every turn of the event loop at first, then with pauses, and given up in the end. */
-const EAGER_MS = 20;
+const BUSY_POLL_MS = 20;
 const POLL_MS = 2;
-const GIVE_UP_MS = 30_000;
+const WAIT_TIMEOUT_MS = 30_000;
 /** Writes of clients that take longer are held up by a fault, or never end. */
-const WRITES_MS = 2_000;
+const WRITES_TIMEOUT_MS = 2_000;
 /** Sockets that were told to close have done so after so many turns of the event loop. */
 const CLOSING_TURNS = 8;
 const LOSS_NAMES = new Set(['key', 'retried']);
@@ -46,17 +46,17 @@ export class LocalCluster implements TestCluster {
   readonly #settings: Settings;
   readonly #random: Random;
   readonly #directory: string | null;
-  readonly #common: NodeHome['common'];
+  readonly #common: NodeContext['common'];
   readonly #leakDetector: LeakDetector;
   readonly #nodes = new Map<string, LocalNode>();
   readonly #clients: RingkeepClient[] = [];
-  readonly #clock = new SteeredClock();
+  readonly #clock = new TestClock();
   readonly #network = new Network();
-  readonly #lost = new LostReplies();
-  readonly #eraser = new Eraser();
-  readonly #overview = new Overview(this.#nodes, this.#network);
+  readonly #lostReplies = new LostReplies();
+  readonly #eraser = new PartitionEraser();
+  readonly #monitor = new ClusterMonitor(this.#nodes, this.#network);
   #router: RunningRouter | undefined;
-  #orders: Promise<unknown> = Promise.resolve();
+  #commandQueue: Promise<unknown> = Promise.resolve();
   #closing: Promise<void> | undefined;
   #failure: RingkeepError | undefined;
 
@@ -90,7 +90,7 @@ export class LocalCluster implements TestCluster {
   }
 
   connect(options?: Partial<ConnectOptions>): RingkeepClient {
-    this.#use();
+    this.#assertUsable();
     const client = connect(this.url, options);
     this.#clients.push(client);
     return client;
@@ -98,43 +98,46 @@ export class LocalCluster implements TestCluster {
 
   node(id: string): TestNode {
     return (
-      this.#nodes.get(id) ?? refuse(`there is no node ${id}, only ${[...this.#nodes.keys()].join(', ')}`)
+      this.#nodes.get(id) ??
+      throwInvalid(`there is no node ${id}, only ${[...this.#nodes.keys()].join(', ')}`)
     );
   }
 
   leaderOf(key: Key): TestNode {
-    return this.node(this.#overview.leaders[partitionOf(encodeKey(key), this.#settings.partitions)]!);
+    return this.node(this.#monitor.leaders[partitionOf(encodeKey(key), this.#settings.partitions)]!);
   }
 
   async addNode(): Promise<TestNode> {
-    const node = await this.#order(() => this.#startNode());
+    const node = await this.#enqueue(() => this.#startNode());
     await this.settle();
     return node;
   }
 
   async split(...groups: readonly (readonly (TestNode | string)[])[]): Promise<void> {
     if (groups.length < 2 || !groups.every((group) => Array.isArray(group) && group.length > 0))
-      refuse(`split takes two or more arrays of nodes: split(['n1'], ['n2', 'n3'])`);
-    const sides = new Map(groups.flatMap((group, side) => group.map((one) => [this.#idOf(one), side])));
-    if (sides.size < groups.flat().length) refuse('a node is named twice in a split');
+      throwInvalid(`split takes two or more arrays of nodes: split(['n1'], ['n2', 'n3'])`);
+    const sides = new Map(groups.flatMap((group, side) => group.map((member) => [this.#idOf(member), side])));
+    if (sides.size < groups.flat().length) throwInvalid('a node is named twice in a split');
     const sizes = groups.map(({ length }) => length);
     if (!sides.has(ROUTER)) sides.set(ROUTER, sizes.indexOf(Math.max(...sizes)));
-    await this.#order(() => this.#network.split(sides));
+    await this.#enqueue(() => this.#network.split(sides));
   }
 
   slow(node: TestNode | string, ms: number): Promise<void> {
-    return this.#order(() => this.#network.slow(this.#idOf(node), span('slow', ms, REQUEST_TIMEOUT_MS_MAX)));
+    return this.#enqueue(() =>
+      this.#network.slow(this.#idOf(node), checkDurationMs('slow', ms, REQUEST_TIMEOUT_MS_MAX)),
+    );
   }
 
   async heal(): Promise<void> {
-    await this.#order(() => this.#network.heal());
+    await this.#enqueue(() => this.#network.heal());
     await this.settle();
   }
 
   loseNextReply(options: LossOptions = {}): Promise<void> {
-    return this.#order(() => {
-      checkNames('loseNextReply', options, LOSS_NAMES);
-      this.#lost.orders.push({
+    return this.#enqueue(() => {
+      checkOptionNames('loseNextReply', options, LOSS_NAMES);
+      this.#lostReplies.pendingLosses.push({
         key: options.key === undefined ? null : encodeKey(options.key),
         retried: options.retried === true,
       });
@@ -142,7 +145,7 @@ export class LocalCluster implements TestCluster {
   }
 
   settle(): Promise<void> {
-    return this.#until(() => this.#overview.missing());
+    return this.#waitUntil(() => this.#monitor.unsettledReason());
   }
 
   now(): number {
@@ -150,33 +153,35 @@ export class LocalCluster implements TestCluster {
   }
 
   advance(ms: number): Promise<void> {
-    return this.#order(async () => {
-      const isRenewing = () => this.#clock.underWay > 0;
-      const leapMs = span('advance', ms, 10 * TTL_MS_MAX);
-      await this.#whileWriting(isRenewing);
-      this.#clock.leap(leapMs);
+    return this.#enqueue(async () => {
+      const isRenewing = () => this.#clock.runningCallbacks > 0;
+      const advanceMs = checkDurationMs('advance', ms, 10 * TTL_MS_MAX);
+      await this.#waitForWrites(isRenewing);
+      this.#clock.advance(advanceMs);
       const time = this.now();
-      await this.#whileWriting(isRenewing);
-      await this.#until(async () => {
-        const missing = this.#overview.missing();
-        const due = await Promise.all(this.#overview.led().map((led) => hasDue(led, time)));
-        return due.includes(true) ? 'values have not expired' : missing;
+      await this.#waitForWrites(isRenewing);
+      await this.#waitUntil(async () => {
+        const pending = this.#monitor.unsettledReason();
+        const due = await Promise.all(
+          this.#monitor.servingPartitions().map((serving) => hasExpiredValues(serving, time)),
+        );
+        return due.includes(true) ? 'values have not expired' : pending;
       });
-      this.#clock.leap(0);
+      this.#clock.advance(0);
     });
   }
 
   clear(): Promise<void> {
-    return this.#order(async () => {
-      this.#lost.orders = [];
+    return this.#enqueue(async () => {
+      this.#lostReplies.pendingLosses = [];
       this.#network.heal();
-      for (const node of this.#nodes.values()) await node.endFaults();
+      for (const node of this.#nodes.values()) await node.clearFaults();
       await this.settle();
-      await this.#whileWriting(() => this.#clients.some(({ isWriting }) => isWriting));
+      await this.#waitForWrites(() => this.#clients.some(({ isWriting }) => isWriting));
       this.#clock.endLeases();
       await this.#unsaltAll();
       await this.#emptyAll();
-      this.#clock.leap(0);
+      this.#clock.advance(0);
     });
   }
 
@@ -200,21 +205,21 @@ export class LocalCluster implements TestCluster {
       replicationFactor,
       ack: ACKS[ack],
       controller: CONTROLLER,
-      surroundings: {
+      hooks: {
         seed: this.#random.integer(2 ** 32),
         inMemory: this.#directory === null,
         intercept: (services) => this.#intercept(ROUTER, services),
-        onTopology: (change) => this.#overview.take(change),
+        onTopology: (change) => this.#monitor.applyTopology(change),
       },
     });
     this.url = this.#router.url;
     this.httpAddress = this.#router.httpAddress;
-    this.#clock.steer(this.#router.address);
-    void this.#router.failed.then((error) => this.#failed('the router', error));
+    this.#clock.register(this.#router.address);
+    void this.#router.failed.then((error) => this.#recordFailure('the router', error));
   }
 
   async #startNode(): Promise<TestNode> {
-    if (this.#nodes.size === NODES_MAX) refuse(`a cluster in a test has at most ${NODES_MAX} nodes`);
+    if (this.#nodes.size === NODES_MAX) throwInvalid(`a cluster in a test has at most ${NODES_MAX} nodes`);
     const node = new LocalNode(`n${this.#nodes.size + 1}`, this.#random.integer(2 ** 32), {
       router: this.#router!.address,
       directory: this.#directory,
@@ -222,9 +227,9 @@ export class LocalCluster implements TestCluster {
       clock: this.#clock,
       network: this.#network,
       intercept: (id, services) => this.#intercept(id, services),
-      order: (step) => this.#order(async () => void (await step())),
+      enqueue: (step) => this.#enqueue(async () => void (await step())),
       settle: () => this.settle(),
-      failed: (id, error) => this.#failed(id, error),
+      failed: (id, error) => this.#recordFailure(id, error),
     });
     await node.start();
     this.#nodes.set(node.id, node);
@@ -232,56 +237,57 @@ export class LocalCluster implements TestCluster {
   }
 
   #intercept(id: string, services: Services): Services {
-    const keyValue = this.#lost.before(services.keyValue!);
-    return intercept(this.#network, id, { ...services, keyValue }, () => this.#leakDetector.used());
+    const keyValue = this.#lostReplies.wrap(services.keyValue!);
+    return intercept(this.#network, id, { ...services, keyValue }, () => this.#leakDetector.markUsed());
   }
 
   #idOf(node: TestNode | string): string {
     if (typeof node === 'string') return node === ROUTER ? node : this.node(node).id;
-    return this.nodes.includes(node) ? node.id : refuse('that is no node of this cluster');
+    return this.nodes.includes(node) ? node.id : throwInvalid('that is no node of this cluster');
   }
 
-  #failed(who: string, cause: Error): void {
-    const text = `${who} has failed (seed ${this.seed}): ${cause.message}`;
+  #recordFailure(name: string, cause: Error): void {
+    const text = `${name} has failed (seed ${this.seed}): ${cause.message}`;
     this.#failure ??= new RingkeepError('INTERNAL', text, 'unknown', { cause });
   }
 
-  #use(): void {
+  #assertUsable(): void {
     if (this.#closing !== undefined)
       throw new RingkeepError('CLOSED', `the cluster at ${this.url} is closed`);
     if (this.#failure !== undefined) throw this.#failure;
-    this.#leakDetector.used();
+    this.#leakDetector.markUsed();
   }
 
-  #order<T>(step: () => T | Promise<T>): Promise<T> {
-    const done = this.#orders.then(() => {
-      this.#use();
+  #enqueue<T>(step: () => T | Promise<T>): Promise<T> {
+    const done = this.#commandQueue.then(() => {
+      this.#assertUsable();
       return step();
     });
-    this.#orders = done.catch(() => {});
+    this.#commandQueue = done.catch(() => {});
     // Another promise, so that an error of an order that is not awaited is not swallowed.
     return done.then((result) => result);
   }
 
   /** Waits until nothing is `missing`. */
-  async #until(missing: () => string | null | Promise<string | null>): Promise<void> {
-    for (const began = performance.now(); ; ) {
-      this.#use();
-      const what = await missing();
-      if (what === null) return;
-      const tookMs = performance.now() - began;
-      if (tookMs > GIVE_UP_MS) throw new RingkeepError('NOT_READY', `after ${GIVE_UP_MS} ms: ${what}`);
-      await (tookMs < EAGER_MS ? nextTurn() : delay(POLL_MS));
+  async #waitUntil(pending: () => string | null | Promise<string | null>): Promise<void> {
+    for (const startedAt = performance.now(); ; ) {
+      this.#assertUsable();
+      const reason = await pending();
+      if (reason === null) return;
+      const tookMs = performance.now() - startedAt;
+      if (tookMs > WAIT_TIMEOUT_MS)
+        throw new RingkeepError('NOT_READY', `after ${WAIT_TIMEOUT_MS} ms: ${reason}`);
+      await (tookMs < BUSY_POLL_MS ? nextTurn() : delay(POLL_MS));
     }
   }
 
-  #whileWriting(isWriting: () => boolean): Promise<void> {
-    const latest = performance.now() + WRITES_MS;
-    return this.#until(() => (isWriting() && performance.now() < latest ? 'clients write' : null));
+  #waitForWrites(isWriting: () => boolean): Promise<void> {
+    const deadline = performance.now() + WRITES_TIMEOUT_MS;
+    return this.#waitUntil(() => (isWriting() && performance.now() < deadline ? 'clients write' : null));
   }
 
   async #unsaltAll(): Promise<void> {
-    const salted = this.#overview.led().flatMap(({ salting }) => salting.report());
+    const salted = this.#monitor.servingPartitions().flatMap(({ salting }) => salting.report());
     if (salted.length === 0) return;
     const db = this.connect();
     for (const { key, keyspace } of salted) await db.admin.unsalt(key, keyspace === '' ? {} : { keyspace });
@@ -290,32 +296,33 @@ export class LocalCluster implements TestCluster {
 
   /** A new leader begins anew. */
   #emptyAll(): Promise<void> {
-    const left = new Set(this.#overview.leaders.keys());
-    const begun = new Map<Leader, ReturnType<Eraser['empty']>>();
-    return this.#until(async () => {
-      let missing = 'a partition has no leader';
-      const steps = this.#overview.led().map(async (led) => {
-        const { partition } = led.leadership.replica;
-        if (!left.has(partition)) return;
-        const emptying = begun.get(led.leadership) ?? this.#eraser.empty(led);
-        begun.set(led.leadership, emptying);
+    const remaining = new Set(this.#monitor.leaders.keys());
+    const erasures = new Map<Leader, ReturnType<PartitionEraser['empty']>>();
+    return this.#waitUntil(async () => {
+      let pending = 'a partition has no leader';
+      const steps = this.#monitor.servingPartitions().map(async (serving) => {
+        const { partition } = serving.leadership.replica;
+        if (!remaining.has(partition)) return;
+        const emptying = erasures.get(serving.leadership) ?? this.#eraser.empty(serving);
+        erasures.set(serving.leadership, emptying);
         const step = await emptying.next();
-        if (step.done) left.delete(partition);
-        else missing = `partition ${partition}: ${step.value}`;
+        if (step.done) remaining.delete(partition);
+        else pending = `partition ${partition}: ${step.value}`;
       });
       await Promise.all(steps);
-      return left.size === 0 ? null : missing;
+      return remaining.size === 0 ? null : pending;
     });
   }
 
   async #close(): Promise<void> {
-    this.#leakDetector.closed();
+    this.#leakDetector.markClosed();
     for (const client of this.#clients) client.destroy();
-    await this.#orders;
+    await this.#commandQueue;
     this.#clock.close();
-    await Promise.all([this.#router?.kill(), ...[...this.#nodes.values()].map((node) => node.end())]).finally(
-      () => this.#removeFiles(),
-    );
+    await Promise.all([
+      this.#router?.kill(),
+      ...[...this.#nodes.values()].map((node) => node.stop()),
+    ]).finally(() => this.#removeFiles());
     this.#network.heal();
     for (let turn = 0; turn < CLOSING_TURNS; turn++) await nextTurn();
     if (this.#failure !== undefined) throw this.#failure;

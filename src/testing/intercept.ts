@@ -3,21 +3,21 @@
  * all of its traffic, that of clients in other processes too. Handshakes and pings are below it, and pass.
  */
 import { RingkeepError } from '../common/errors.ts';
-import type { AdminHandler, Peer, Services, StreamEnd } from '../wire/protocol/index.ts';
+import type { AdminHandler, Peer, Services, StreamHandle } from '../wire/protocol/index.ts';
 import { CLIENT, type Network, ROUTER } from './network.ts';
 
-type Pass = (deliver: () => void) => void;
-type Ways = (peer: Peer) => { readonly inward: Pass; readonly outward: Pass };
+type Send = (deliver: () => void) => void;
+type LinksOf = (peer: Peer) => { readonly inbound: Send; readonly outbound: Send };
 type Methods = Record<string, (...values: unknown[]) => unknown>;
 
 /** Stands in for a receiver of messages: each call of a method takes its way first. One that has to wait counts as taken. */
-function behind<T extends object>(pass: Pass, target: () => T | undefined): T {
+function proxyThrough<T extends object>(send: Send, target: () => T | undefined): T {
   return new Proxy({} as T, {
     get: (_, name: string) => {
-      if (name === 'bufferedBytes') return (target() as StreamEnd).bufferedBytes;
+      if (name === 'bufferedBytes') return (target() as StreamHandle).bufferedBytes;
       return (...values: unknown[]) => {
         let result: unknown = true;
-        pass(() => {
+        send(() => {
           result = (target() as Methods | undefined)?.[name]?.(...values);
         });
         return result;
@@ -26,65 +26,74 @@ function behind<T extends object>(pass: Pass, target: () => T | undefined): T {
   });
 }
 
-function stream<End extends StreamEnd, Sink extends object>(
-  { inward, outward }: ReturnType<Ways>,
+function interceptStream<End extends StreamHandle, Sink extends object>(
+  { inbound, outbound }: ReturnType<LinksOf>,
   end: End,
   open: (end: End) => Sink,
 ): Sink {
   let sink: Sink | undefined;
-  let isLate = false;
-  inward(() => {
+  let isDeferred = false;
+  inbound(() => {
     try {
-      sink = open(behind(outward, () => end));
+      sink = open(proxyThrough(outbound, () => end));
     } catch (error) {
-      if (!isLate || !(error instanceof RingkeepError)) throw error;
+      if (!isDeferred || !(error instanceof RingkeepError)) throw error;
       end.fail(error);
     }
   });
-  isLate = true;
-  return behind(inward, () => sink);
+  isDeferred = true;
+  return proxyThrough(inbound, () => sink);
 }
 
-function calls(ways: Ways, admin: AdminHandler): AdminHandler {
-  const passing = Object.entries(admin).map(([name, answer]) => [
+function interceptAdmin(linksOf: LinksOf, admin: AdminHandler): AdminHandler {
+  const handlers = Object.entries(admin).map(([name, handler]) => [
     name,
-    async (peer: Peer, question: never) => {
-      const { inward, outward } = ways(peer);
-      await new Promise<void>(inward);
-      return answer(peer, question).finally(() => new Promise<void>(outward));
+    async (peer: Peer, request: never) => {
+      const { inbound, outbound } = linksOf(peer);
+      await new Promise<void>(inbound);
+      return handler(peer, request).finally(() => new Promise<void>(outbound));
     },
   ]);
-  return Object.fromEntries(passing);
+  return Object.fromEntries(handlers);
 }
 
 /** Returns the services of `own` as others reach them. `onClient` is told whenever a client says something. */
-export function intercept(network: Network, own: string, services: Services, onClient: () => void): Services {
-  const ways: Ways = ({ hello: { role, nodeId } }) => {
+export function intercept(
+  network: Network,
+  serverId: string,
+  services: Services,
+  onClient: () => void,
+): Services {
+  const linksOf: LinksOf = ({ hello: { role, nodeId } }) => {
     const other = role === 'node' ? nodeId : role === 'router' ? ROUTER : CLIENT;
     return {
-      inward: (deliver) => {
+      inbound: (deliver) => {
         if (other === CLIENT) onClient();
-        network.send(other, own, deliver);
+        network.send(other, serverId, deliver);
       },
-      outward: (deliver) => network.send(own, other, deliver),
+      outbound: (deliver) => network.send(serverId, other, deliver),
     };
   };
   const { keyValue, topology, control, replication, admin } = services;
   const all: { -readonly [Name in keyof Services]: Services[Name] } = {};
   if (keyValue)
     all.keyValue = {
-      onStream: (peer, end) => stream(ways(peer), end, (to) => keyValue.onStream(peer, to)),
+      onStream: (peer, end) => interceptStream(linksOf(peer), end, (to) => keyValue.onStream(peer, to)),
     };
   if (topology)
-    all.topology = { onWatch: (peer, end) => stream(ways(peer), end, (to) => topology.onWatch(peer, to)) };
+    all.topology = {
+      onWatch: (peer, end) => interceptStream(linksOf(peer), end, (to) => topology.onWatch(peer, to)),
+    };
   if (control)
     all.control = {
-      onAttach: (peer, opening, end) => stream(ways(peer), end, (to) => control.onAttach(peer, opening, to)),
+      onAttach: (peer, opening, end) =>
+        interceptStream(linksOf(peer), end, (to) => control.onAttach(peer, opening, to)),
     };
   if (replication)
     all.replication = {
-      onSubscribe: (peer, end) => stream(ways(peer), end, (to) => replication.onSubscribe(peer, to)),
+      onSubscribe: (peer, end) =>
+        interceptStream(linksOf(peer), end, (to) => replication.onSubscribe(peer, to)),
     };
-  if (admin) all.admin = calls(ways, admin);
+  if (admin) all.admin = interceptAdmin(linksOf, admin);
   return all;
 }

@@ -23,10 +23,10 @@ function onSignal(signal: NodeJS.Signals): void {
 }
 onSignal.ofRingkeep = true;
 
-function listen(how: 'prependListener' | 'off'): void {
+function setListeners(method: 'prependListener' | 'off'): void {
   const events: NodeJS.EventEmitter = realProcess;
-  events[how]('exit', abandonAll);
-  for (const signal of SIGNALS) events[how](signal, onSignal);
+  events[method]('exit', abandonAll);
+  for (const signal of SIGNALS) events[method](signal, onSignal);
 }
 
 export class LeakDetector {
@@ -39,34 +39,34 @@ export class LeakDetector {
     this.#removeFiles = removeFiles;
     this.#timer = setTimeout(() => {
       // The test waits for a program of its own.
-      if (realProcess.getActiveResourcesInfo().includes('ProcessWrap')) return this.used();
+      if (realProcess.getActiveResourcesInfo().includes('ProcessWrap')) return this.markUsed();
       clearTimeout(this.#timer);
-      this.#tell(`is still open, and was not used for ${UNUSED_MS / 1_000} s`);
+      this.#warn(`is still open, and was not used for ${UNUSED_MS / 1_000} s`);
     }, UNUSED_MS).unref();
-    if (open.add(this).size === 1) listen('prependListener');
+    if (open.add(this).size === 1) setListeners('prependListener');
   }
 
-  used(): void {
+  markUsed(): void {
     this.#timer.refresh();
   }
 
-  closed(): void {
+  markClosed(): void {
     clearTimeout(this.#timer);
-    if (open.delete(this) && open.size === 0) listen('off');
+    if (open.delete(this) && open.size === 0) setListeners('off');
   }
 
   /** The process ends. */
   abandon(): void {
-    this.closed();
+    this.markClosed();
     this.#removeFiles();
-    this.#tell('is still open at the end of the process');
+    this.#warn('is still open at the end of the process');
   }
 
-  #tell(what: string): void {
+  #warn(problem: string): void {
     try {
       writeSync(
         2,
-        `ringkeep/testing: a cluster ${what}; is \`await cluster.close()\` missing?\n${this.#describe()}\n`,
+        `ringkeep/testing: a cluster ${problem}; is \`await cluster.close()\` missing?\n${this.#describe()}\n`,
       );
     } catch {
       // Nobody reads it any more.

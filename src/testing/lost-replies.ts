@@ -9,17 +9,17 @@ function isWrite({ sequence, operation, condition }: Request): boolean {
   return sequence > 0 && !(operation === 'touch' && (condition?.version ?? 0) > 0);
 }
 
-function refuseRun({ id }: Request): Reply {
+function rejectCoalesced({ id }: Request): Reply {
   const failure = toFailure(new RingkeepError('BATCH_TOO_LARGE', 'no runs before loseNextReply() is done'));
   return { id, end: true, result: 'failure', failure };
 }
 
 export class LostReplies {
   /** The losses to come. */
-  orders: { readonly key: Uint8Array | null; readonly retried: boolean }[] = [];
+  pendingLosses: { readonly key: Uint8Array | null; readonly retried: boolean }[] = [];
 
   /** Returns the sessions of a server, with losses for those of clients. */
-  before(handler: KeyValueHandler): KeyValueHandler {
+  wrap(handler: KeyValueHandler): KeyValueHandler {
     return {
       onStream: (peer, connection) => {
         if (peer.hello.role === 'router') return handler.onStream(peer, connection);
@@ -29,17 +29,17 @@ export class LostReplies {
           get bufferedBytes() {
             return connection.bufferedBytes;
           },
-          reply: (replies) => connection.reply(replies.map((reply) => this.#pass(reply, writes))),
-          tellRouters: (routers) => connection.tellRouters?.(routers),
+          reply: (replies) => connection.reply(replies.map((reply) => this.#filterReply(reply, writes))),
+          sendRouters: (routers) => connection.sendRouters?.(routers),
           goaway: () => connection.goaway(),
           fail: (error) => connection.fail(error),
           close: () => connection.close(),
         });
         return {
           onRequests: (requests) => {
-            if (this.orders.length === 0) return sink.onRequests(requests);
+            if (this.pendingLosses.length === 0) return sink.onRequests(requests);
             // One call is to lose its reply: refused runs come again as single writes.
-            connection.reply(requests.filter(({ batch }) => batch?.run).map(refuseRun));
+            connection.reply(requests.filter(({ batch }) => batch?.run).map(rejectCoalesced));
             const others = requests.filter(({ batch }) => !batch?.run);
             for (const write of others.filter(isWrite)) writes.set(write.id, write);
             sink.onRequests(others);
@@ -52,17 +52,17 @@ export class LostReplies {
     };
   }
 
-  #pass(reply: Reply, writes: Map<number, Request>): Reply {
+  #filterReply(reply: Reply, writes: Map<number, Request>): Reply {
     const write = writes.get(reply.id);
     writes.delete(reply.id);
     if (write === undefined || reply.receipt?.conditionFailed !== false) return reply;
     const items = write.batch?.items ?? [write];
-    const order = this.orders.find(
+    const loss = this.pendingLosses.find(
       ({ key }) => key === null || items.some((item) => bytesEqual(item.key, key)),
     );
-    if (order === undefined) return reply;
-    this.orders = this.orders.filter((other) => other !== order);
-    const details = order.retried ? {} : { retryAfterMs: REQUEST_TIMEOUT_MS_MAX + 1 };
+    if (loss === undefined) return reply;
+    this.pendingLosses = this.pendingLosses.filter((other) => other !== loss);
+    const details = loss.retried ? {} : { retryAfterMs: REQUEST_TIMEOUT_MS_MAX + 1 };
     const error = new RingkeepError(
       'DEADLINE_EXCEEDED',
       'the reply was lost by loseNextReply()',

@@ -6,8 +6,8 @@ import {
   assertOutside,
   BatchTimes,
   closedError,
-  type LevelStoreFigures,
-  NO_VIEWS,
+  EMPTY_VIEW_STATS,
+  type LevelStoreStats,
   type NodeStore,
   type Page,
   type PageRange,
@@ -50,9 +50,9 @@ export class MemoryStore implements NodeStore {
   #isOpen = true;
 
   /** Empty, or with what an earlier one has synced. */
-  constructor(before?: MemoryStore) {
+  constructor(previous?: MemoryStore) {
     this.#synced =
-      before === undefined ? new BTree<string, StoreRow>(undefined, simpleComparator) : before.#synced;
+      previous === undefined ? new BTree<string, StoreRow>(undefined, simpleComparator) : previous.#synced;
     this.#sorted = this.#synced.clone();
   }
 
@@ -62,7 +62,7 @@ export class MemoryStore implements NodeStore {
 
   write(batch: readonly StoreWrite[], done: Callback): void {
     for (const range of this.#clearing) assertOutside(batch, range);
-    this.#answer(done, () => {
+    this.#complete(done, () => {
       let bytes = 0;
       for (const write of batch) {
         bytes += write.key.length + (write.value?.length ?? 0);
@@ -73,7 +73,7 @@ export class MemoryStore implements NodeStore {
   }
 
   get(key: Uint8Array, done: Callback<Uint8Array | undefined>): void {
-    this.#answer(done, () => this.getSync(key));
+    this.#complete(done, () => this.getSync(key));
   }
 
   getSync(key: Uint8Array): Uint8Array | undefined {
@@ -82,16 +82,16 @@ export class MemoryStore implements NodeStore {
   }
 
   getMany(keys: readonly Uint8Array[], done: Callback<(Uint8Array | undefined)[]>): void {
-    this.#answer(done, () => keys.map((key) => this.getSync(key)));
+    this.#complete(done, () => keys.map((key) => this.getSync(key)));
   }
 
   openView(done: Callback<StoreView>): void {
-    this.#answer<StoreView>(done, () => {
+    this.#complete<StoreView>(done, () => {
       const rows = this.#rows.clone();
       let isOpen = true;
       return {
         isRevoked: false,
-        read: (range, read) => this.#answer(read, () => pageOf(rows, range), isOpen),
+        read: (range, read) => this.#complete(read, () => pageOf(rows, range), isOpen),
         close: () => {
           isOpen = false;
         },
@@ -104,19 +104,19 @@ export class MemoryStore implements NodeStore {
     this.#clearing.add(range);
     setImmediate(() => {
       this.#clearing.delete(range);
-      this.#answer(done, () => void this.#rows.deleteRange(toLatin1(from), toLatin1(to), false));
+      this.#complete(done, () => void this.#rows.deleteRange(toLatin1(from), toLatin1(to), false));
     });
   }
 
   sync(done: Callback): void {
-    this.#answer(done, () => {
+    this.#complete(done, () => {
       this.#synced = this.#rows.clone();
     });
   }
 
   /** Without a sync: the next start replays the WAL. */
   close(done: Callback): void {
-    this.#answer(done, () => {
+    this.#complete(done, () => {
       this.#isOpen = false;
     });
   }
@@ -136,9 +136,9 @@ export class MemoryStore implements NodeStore {
   /** Nothing is ever lost. */
   async forgetLost(): Promise<void> {}
 
-  stats(): LevelStoreFigures {
+  stats(): LevelStoreStats {
     const tables = { level0Files: 0, tableBytes: 0, deepestBytes: 0, tableBytesWritten: 0 };
-    return { ...tables, ...this.#batches.figures, ...NO_VIEWS, queuedBytes: 0 };
+    return { ...tables, ...this.#batches.stats, ...EMPTY_VIEW_STATS, queuedBytes: 0 };
   }
 
   get #rows(): Rows {
@@ -150,7 +150,7 @@ export class MemoryStore implements NodeStore {
     return this.#sorted;
   }
 
-  #answer<T>(done: Callback<T>, work: () => T, isAllowed = true): void {
+  #complete<T>(done: Callback<T>, work: () => T, isAllowed = true): void {
     if (this.#isOpen && isAllowed) process.nextTick(done, null, work());
     else process.nextTick(done, closedError());
   }

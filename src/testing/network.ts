@@ -26,7 +26,7 @@ export class Network {
     return this.#paused.has(party);
   }
 
-  connects(one: string, other: string): boolean {
+  canReach(one: string, other: string): boolean {
     const [a, b] = [this.#groups.get(one), this.#groups.get(other)];
     return !this.isPaused(one) && !this.isPaused(other) && (a === undefined || b === undefined || a === b);
   }
@@ -34,11 +34,11 @@ export class Network {
   /** Delivers within the call while nothing is in the way. */
   send(from: string, to: string, deliver: () => void): void {
     const name = `${from} ${to}`;
-    const known = this.#routes.get(name);
-    if (known === undefined && this.connects(from, to) && this.#delayMs(from, to) === 0) return deliver();
-    const route = known ?? { from, to, waiting: [] };
+    const existing = this.#routes.get(name);
+    if (existing === undefined && this.canReach(from, to) && this.#delayMs(from, to) === 0) return deliver();
+    const route = existing ?? { from, to, waiting: [] };
     route.waiting.push({ sentAt: performance.now(), deliver });
-    if (known !== undefined) return;
+    if (existing !== undefined) return;
     this.#routes.set(name, route);
     this.#pump(name, route);
   }
@@ -46,18 +46,18 @@ export class Network {
   setPaused(party: string, isPaused: boolean): void {
     if (isPaused) this.#paused.add(party);
     else this.#paused.delete(party);
-    this.#changed();
+    this.#pumpAll();
   }
 
   /** `groups`: the number of each party's. */
   split(groups: ReadonlyMap<string, number>): void {
     this.#groups = groups;
-    this.#changed();
+    this.#pumpAll();
   }
 
   slow(party: string, ms: number): void {
     this.#delays.set(party, ms);
-    this.#changed();
+    this.#pumpAll();
   }
 
   /** Pauses go on. */
@@ -70,14 +70,14 @@ export class Network {
     return (this.#delays.get(from) ?? 0) + (this.#delays.get(to) ?? 0);
   }
 
-  #changed(): void {
+  #pumpAll(): void {
     for (const [name, route] of this.#routes) this.#pump(name, route);
   }
 
   #pump(name: string, route: Route): void {
     const { from, to, waiting } = route;
     clearTimeout(route.timer);
-    if (!this.connects(from, to)) return;
+    if (!this.canReach(from, to)) return;
     while (waiting.length > 0) {
       const leftMs = waiting[0]!.sentAt + this.#delayMs(from, to) - performance.now();
       if (leftMs > 0) {

@@ -4,13 +4,13 @@ import { RingkeepError } from '../common/errors.ts';
 import type { Log } from '../common/log.ts';
 import { createRandom } from '../common/random.ts';
 import { type RunningNode, startNode } from '../node/node.ts';
-import type { NodeInside, NodeMemory, NodeSurroundings } from '../node/shell/index.ts';
+import type { InMemoryStorage, NodeInternals, NodeTestHooks } from '../node/shell/index.ts';
 import type { Services } from '../wire/protocol/index.ts';
 import type { TestNode } from './api.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { MemoryStore } from './memory-store.ts';
 import type { Network } from './network.ts';
-import type { SteeredClock } from './steered-clock.ts';
+import type { TestClock } from './steered-clock.ts';
 
 export const ANY_PORT = '127.0.0.1:0';
 
@@ -25,21 +25,21 @@ const SIZES = {
 };
 
 /** What a node has from its cluster. */
-export interface NodeHome {
+export interface NodeContext {
   readonly router: string;
   /** Null: in memory. */
   readonly directory: string | null;
   readonly common: { readonly log: Log; readonly httpListen?: string };
-  readonly clock: SteeredClock;
+  readonly clock: TestClock;
   readonly network: Network;
   intercept(id: string, services: Services): Services;
   /** Carries out an order of the test, behind the earlier ones. */
-  order(step: () => unknown): Promise<void>;
+  enqueue(step: () => unknown): Promise<void>;
   settle(): Promise<void>;
   failed(id: string, error: Error): void;
 }
 
-function createMemory(): NodeMemory {
+function createMemory(): InMemoryStorage {
   let store: MemoryStore | undefined;
   return {
     disk: new MemoryDisk(),
@@ -55,96 +55,96 @@ export class LocalNode implements TestNode {
   readonly directory: string | null;
   address = ANY_PORT;
   httpAddress: string | null = null;
-  readonly #home: NodeHome;
-  readonly #surroundings: NodeSurroundings;
+  readonly #context: NodeContext;
+  readonly #hooks: NodeTestHooks;
   #running: RunningNode | null = null;
-  #inside: NodeInside | undefined;
+  #internals: NodeInternals | undefined;
   #isDiskFull = false;
 
-  constructor(id: string, seed: number, home: NodeHome) {
+  constructor(id: string, seed: number, context: NodeContext) {
     this.id = id;
-    this.directory = home.directory && join(home.directory, id);
-    this.#home = home;
+    this.directory = context.directory && join(context.directory, id);
+    this.#context = context;
     const random = createRandom(seed);
-    this.#surroundings = {
+    this.#hooks = {
       memory: this.directory === null ? createMemory() : undefined,
-      wall: home.clock.wall,
+      wallClock: context.clock.wall,
       seed: () => random.integer(2 ** 32),
-      isPaused: () => home.network.isPaused(id),
+      isPaused: () => context.network.isPaused(id),
       isDiskFull: () => this.#isDiskFull,
-      intercept: (services) => home.intercept(id, services),
-      opened: (inside) => {
-        this.#inside = inside;
-        inside.checkSpace();
+      intercept: (services) => context.intercept(id, services),
+      onOpen: (internals) => {
+        this.#internals = internals;
+        internals.checkSpace();
       },
     };
   }
 
   /** While it runs. */
-  get runner(): NodeInside['runner'] | undefined {
-    return this.#inside?.runner;
+  get runner(): NodeInternals['runner'] | undefined {
+    return this.#internals?.runner;
   }
 
   kill(): Promise<void> {
-    return this.#home.order(() => this.end());
+    return this.#context.enqueue(() => this.stop());
   }
 
   restart(): Promise<void> {
-    return this.#mend(() => this.end().then(() => this.start()));
+    return this.#recover(() => this.stop().then(() => this.start()));
   }
 
   pause(): Promise<void> {
-    return this.#home.order(() => this.#home.network.setPaused(this.id, this.#running !== null));
+    return this.#context.enqueue(() => this.#context.network.setPaused(this.id, this.#running !== null));
   }
 
   resume(): Promise<void> {
-    return this.#mend(() => this.#home.network.setPaused(this.id, false));
+    return this.#recover(() => this.#context.network.setPaused(this.id, false));
   }
 
   fillDisk(): Promise<void> {
-    return this.#home.order(() => this.#setDiskFull(true));
+    return this.#context.enqueue(() => this.#setDiskFull(true));
   }
 
   freeDisk(): Promise<void> {
-    return this.#mend(() => this.#setDiskFull(false));
+    return this.#recover(() => this.#setDiskFull(false));
   }
 
   /** At the address that it had, unless somebody has taken that since. */
   async start(): Promise<void> {
     const { id } = this;
-    const { common, router, clock, failed } = this.#home;
+    const { common, router, clock, failed } = this.#context;
     const options = { ...SIZES, ...common, id, dataDirectory: this.directory ?? '', routers: [router] };
-    const startAt = (listen: string) => startNode({ ...options, listen, surroundings: this.#surroundings });
+    const startAt = (listen: string) => startNode({ ...options, listen, hooks: this.#hooks });
     this.#running = await startAt(this.address).catch((error: unknown) => {
       if (error instanceof RingkeepError && error.code === 'ADDRESS_IN_USE') return startAt(ANY_PORT);
       throw error;
     });
     this.address = this.#running.address;
     this.httpAddress = this.#running.httpAddress;
-    clock.steer(this.address);
+    clock.register(this.address);
     void this.#running.failed.then((error) => failed(id, error));
   }
 
-  async end(): Promise<void> {
+  async stop(): Promise<void> {
     await this.#running?.kill();
     this.#running = null;
-    this.#inside = undefined;
-    this.#home.network.setPaused(this.id, false);
+    this.#internals = undefined;
+    this.#context.network.setPaused(this.id, false);
   }
 
-  async endFaults(): Promise<void> {
-    this.#home.network.setPaused(this.id, false);
+  async clearFaults(): Promise<void> {
+    this.#context.network.setPaused(this.id, false);
     if (this.#isDiskFull) this.#setDiskFull(false);
     if (this.#running === null) await this.start();
   }
 
   #setDiskFull(isFull: boolean): void {
     this.#isDiskFull = isFull;
-    this.#inside?.checkSpace();
+    this.#internals?.checkSpace();
   }
 
-  async #mend(step: () => unknown): Promise<void> {
-    await this.#home.order(step);
-    await this.#home.settle();
+  async #recover(step: () => unknown): Promise<void> {
+    await this.#context.enqueue(step);
+    await this.#context.settle();
   }
 }

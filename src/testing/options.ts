@@ -1,7 +1,7 @@
 /** Checks what a test asks for, and fills in the defaults. */
 import { randomInt } from 'node:crypto';
 import { inspect } from 'node:util';
-import { checkNames } from '../client/calls/index.ts';
+import { checkOptionNames } from '../client/calls/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { PARTITIONS_MAX, REPLICATION_FACTOR_DEFAULT, REPLICATION_FACTOR_MAX } from '../common/limits.ts';
 import { LOG_LEVELS } from '../common/log.ts';
@@ -26,44 +26,49 @@ const NAMES = new Set<keyof Settings>([
 ]);
 
 /** Throws RingkeepError INVALID_ARGUMENT. */
-export function refuse(text: string): never {
+export function throwInvalid(text: string): never {
   throw new RingkeepError('INVALID_ARGUMENT', text);
 }
 
 /** Returns a whole number within bounds, or refuses it. */
-export function whole(name: string, value: number, min: number, max: number): number {
+export function checkInteger(name: string, value: number, min: number, max: number): number {
   if (Number.isInteger(value) && value >= min && value <= max) return value;
-  return refuse(`${name} is a whole number from ${min} to ${max}, not ${inspect(value)}`);
+  return throwInvalid(`${name} is a whole number from ${min} to ${max}, not ${inspect(value)}`);
 }
 
 /** Returns a span of time, or refuses it. */
-export function span(call: string, ms: number, max: number): number {
+export function checkDurationMs(call: string, ms: number, max: number): number {
   if (typeof ms === 'number' && ms >= 0 && ms <= max) return Math.ceil(ms);
-  return refuse(`${call} takes milliseconds from 0 to ${max}, not ${inspect(ms)}`);
+  return throwInvalid(`${call} takes milliseconds from 0 to ${max}, not ${inspect(ms)}`);
 }
 
-function oneOf<const T>(name: string, value: T, known: readonly T[]): T {
-  return known.includes(value)
+function checkOneOf<const T>(name: string, value: T, allowed: readonly T[]): T {
+  return allowed.includes(value)
     ? value
-    : refuse(`${name} is one of ${known.join(', ')}, not ${inspect(value)}`);
+    : throwInvalid(`${name} is one of ${allowed.join(', ')}, not ${inspect(value)}`);
 }
 
 /** @throws RingkeepError INVALID_ARGUMENT */
 export function checkOptions(options: ClusterOptions): Settings {
-  checkNames('startCluster', options, NAMES);
-  const nodes = whole('nodes', options.nodes ?? 1, 1, NODES_MAX);
+  checkOptionNames('startCluster', options, NAMES);
+  const nodes = checkInteger('nodes', options.nodes ?? 1, 1, NODES_MAX);
   const { replicationFactor = Math.min(nodes, REPLICATION_FACTOR_DEFAULT) } = options;
-  if (whole('replicationFactor', replicationFactor, 1, REPLICATION_FACTOR_MAX) > nodes)
-    refuse(`a replicationFactor of ${replicationFactor} needs as many nodes, not ${nodes}`);
+  if (checkInteger('replicationFactor', replicationFactor, 1, REPLICATION_FACTOR_MAX) > nodes)
+    throwInvalid(`a replicationFactor of ${replicationFactor} needs as many nodes, not ${nodes}`);
   return {
     nodes,
     replicationFactor,
-    partitions: whole('partitions', options.partitions ?? Math.max(PARTITIONS_MIN, nodes), 1, PARTITIONS_MAX),
-    storage: oneOf('storage', options.storage ?? 'memory', ['memory', 'disk']),
-    seed: whole('seed', options.seed ?? randomInt(2 ** 32), 0, Number.MAX_SAFE_INTEGER),
-    ack: oneOf('ack', options.ack ?? 'quorum', ['leader', 'quorum', 'all']),
-    port: whole('port', options.port ?? 0, 0, 65_535),
-    logLevel: oneOf('logLevel', options.logLevel ?? 'silent', LOG_LEVELS),
-    metrics: oneOf('metrics', options.metrics ?? false, [true, false]),
+    partitions: checkInteger(
+      'partitions',
+      options.partitions ?? Math.max(PARTITIONS_MIN, nodes),
+      1,
+      PARTITIONS_MAX,
+    ),
+    storage: checkOneOf('storage', options.storage ?? 'memory', ['memory', 'disk']),
+    seed: checkInteger('seed', options.seed ?? randomInt(2 ** 32), 0, Number.MAX_SAFE_INTEGER),
+    ack: checkOneOf('ack', options.ack ?? 'quorum', ['leader', 'quorum', 'all']),
+    port: checkInteger('port', options.port ?? 0, 0, 65_535),
+    logLevel: checkOneOf('logLevel', options.logLevel ?? 'silent', LOG_LEVELS),
+    metrics: checkOneOf('metrics', options.metrics ?? false, [true, false]),
   };
 }

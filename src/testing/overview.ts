@@ -6,17 +6,17 @@ import { type Network, ROUTER } from './network.ts';
 import type { LocalNode } from './node.ts';
 
 /** A partition that takes writes. */
-export interface Led {
+export interface ServingPartition {
   readonly runner: CoreRunner;
   readonly leadership: Leader;
   readonly salting: Salting;
 }
 
-export class Overview {
+export class ClusterMonitor {
   /** The node that was named last, by partition. */
   readonly leaders: string[] = [];
   readonly #records = new Map<number, PartitionRecord>();
-  readonly #known = new Map<string, NodeRecord>();
+  readonly #nodeRecords = new Map<string, NodeRecord>();
   readonly #nodes: ReadonlyMap<string, LocalNode>;
   readonly #network: Network;
 
@@ -25,8 +25,8 @@ export class Overview {
     this.#network = network;
   }
 
-  take(change: Topology): void {
-    for (const node of change.nodes) this.#known.set(node.id, node);
+  applyTopology(change: Topology): void {
+    for (const node of change.nodes) this.#nodeRecords.set(node.id, node);
     for (const record of change.records) {
       this.#records.set(record.partition, record);
       if (record.leader !== null) this.leaders[record.partition] = record.leader.node;
@@ -34,24 +34,25 @@ export class Overview {
   }
 
   /** The partitions whose leaders can commit. */
-  led(): Led[] {
-    return [...this.#records.values()].flatMap((record) => this.#ledOf(record) ?? []);
+  servingPartitions(): ServingPartition[] {
+    return [...this.#records.values()].flatMap((record) => this.#servingPartitionOf(record) ?? []);
   }
 
   /** What is still to come, in words; null: nothing. */
-  missing(): string | null {
+  unsettledReason(): string | null {
     if (this.#records.size === 0) return 'the cluster is not formed';
     for (const [id, { runner }] of this.#nodes) {
-      const known = this.#known.get(id);
-      if (known?.membership === 'NODE_GONE') continue;
+      const nodeRecord = this.#nodeRecords.get(id);
+      if (nodeRecord?.membership === 'NODE_GONE') continue;
       if (!this.#reaches(ROUTER, id)) {
-        if (known?.alive) return `the router does not miss ${id}`;
-      } else if (!known?.alive || known.boot !== runner?.core.options.boot) return `${id} is not attached`;
+        if (nodeRecord?.alive) return `the router does not miss ${id}`;
+      } else if (!nodeRecord?.alive || nodeRecord.boot !== runner?.core.options.boot)
+        return `${id} is not attached`;
     }
-    const open = [...this.#records.values()].find(
-      (record) => this.#ledOf(record) === null && this.#getsLeader(record),
+    const leaderless = [...this.#records.values()].find(
+      (record) => this.#servingPartitionOf(record) === null && this.#willGetLeader(record),
     );
-    return open === undefined ? null : `partition ${open.partition} has no leader`;
+    return leaderless === undefined ? null : `partition ${leaderless.partition} has no leader`;
   }
 
   #runnerOf(id: string): CoreRunner | undefined {
@@ -59,35 +60,35 @@ export class Overview {
   }
 
   #reaches(from: string, id: string): boolean {
-    return this.#runnerOf(id) !== undefined && this.#network.connects(from, id);
+    return this.#runnerOf(id) !== undefined && this.#network.canReach(from, id);
   }
 
-  #writesFor(from: string, id: string): boolean {
+  #canWriteTo(from: string, id: string): boolean {
     return this.#reaches(from, id) && !this.#runnerOf(id)!.core.diskFull;
   }
 
   #hasQuorum(from: string, { voters }: PartitionRecord): boolean {
-    return voters.filter(({ node }) => this.#writesFor(from, node)).length >= quorumSize(voters.length);
+    return voters.filter(({ node }) => this.#canWriteTo(from, node)).length >= quorumSize(voters.length);
   }
 
   #canCommit(id: string, record: PartitionRecord): boolean {
-    return this.#writesFor(id, id) && this.#hasQuorum(id, record);
+    return this.#canWriteTo(id, id) && this.#hasQuorum(id, record);
   }
 
   /** Not for certain where the router still hears of a leader that cannot commit. */
-  #getsLeader(record: PartitionRecord): boolean {
+  #willGetLeader(record: PartitionRecord): boolean {
     const id = record.leader?.node ?? '';
     return this.#hasQuorum(ROUTER, record) && (!this.#reaches(ROUTER, id) || this.#canCommit(id, record));
   }
 
-  #ledOf(record: PartitionRecord): Led | null {
+  #servingPartitionOf(record: PartitionRecord): ServingPartition | null {
     const { leader, established, partition, epoch } = record;
     if (leader === null || !established || !this.#canCommit(leader.node, record)) return null;
     const runner = this.#runnerOf(leader.node)!;
-    const led = runner.core.leadershipOf(partition);
-    if (led === null) return null;
-    const { leader: leadership, salting } = led;
-    const serves = leadership.epoch === epoch && leadership.serving && leadership.pauseTarget === '';
-    return serves && leadership.hasQuorumContact() ? { runner, leadership, salting } : null;
+    const serving = runner.core.leadershipOf(partition);
+    if (serving === null) return null;
+    const { leader: leadership, salting } = serving;
+    const isServing = leadership.epoch === epoch && leadership.serving && leadership.pauseTarget === '';
+    return isServing && leadership.hasQuorumContact() ? { runner, leadership, salting } : null;
   }
 }

@@ -1,40 +1,40 @@
 /** The time of one cluster and of its clients' leases: real time, plus what a test has let pass. */
-import { type LeaseClock, processLeaseClock, steeredClocks } from '../client/features/index.ts';
+import { type LeaseClock, processLeaseClock, testClocks } from '../client/features/index.ts';
 
 interface Timer {
   readonly at: number;
   readonly run: () => void | Promise<void>;
 }
 
-export class SteeredClock implements LeaseClock {
+export class TestClock implements LeaseClock {
   leaps = 0;
   /** What timers have begun and not ended: renewals. */
-  underWay = 0;
-  #aheadMs = 0;
+  runningCallbacks = 0;
+  #offsetMs = 0;
   /** With what cancels the real timer of each. */
   readonly #timers = new Map<Timer, () => void>();
 
   /** Ms since 1970. */
-  readonly wall = (): number => Date.now() + this.#aheadMs;
+  readonly wall = (): number => Date.now() + this.#offsetMs;
 
   now(): number {
-    return performance.now() + this.#aheadMs;
+    return performance.now() + this.#offsetMs;
   }
 
   after(ms: number, run: Timer['run']): () => void {
     const timer = { at: this.now() + ms, run };
-    this.#set(timer);
+    this.#schedule(timer);
     return () => this.#cancel(timer);
   }
 
   /** Clients of this address go by it from now on. */
-  steer(address: string): void {
-    steeredClocks().set(address, this).set(address.replace('127.0.0.1', 'localhost'), this);
+  register(address: string): void {
+    testClocks().set(address, this).set(address.replace('127.0.0.1', 'localhost'), this);
   }
 
   /** Moves on, and runs what is due then. */
-  leap(ms: number): void {
-    this.#aheadMs += ms;
+  advance(ms: number): void {
+    this.#offsetMs += ms;
     this.leaps++;
     this.#runUntil(this.now());
   }
@@ -45,7 +45,7 @@ export class SteeredClock implements LeaseClock {
   }
 
   close(): void {
-    for (const [address, clock] of steeredClocks()) if (clock === this) steeredClocks().delete(address);
+    for (const [address, clock] of testClocks()) if (clock === this) testClocks().delete(address);
     this.endLeases();
   }
 
@@ -54,11 +54,11 @@ export class SteeredClock implements LeaseClock {
     for (const timer of [...this.#timers.keys()].sort((a, b) => b.at - a.at)) {
       if (!this.#cancel(timer)) continue;
       if (timer.at <= time) void this.#run(timer);
-      else this.#set(timer);
+      else this.#schedule(timer);
     }
   }
 
-  #set(timer: Timer): void {
+  #schedule(timer: Timer): void {
     this.#timers.set(
       timer,
       processLeaseClock.after(timer.at - this.now(), () => this.#run(timer)),
@@ -72,7 +72,7 @@ export class SteeredClock implements LeaseClock {
 
   async #run(timer: Timer): Promise<void> {
     this.#timers.delete(timer);
-    this.underWay++;
-    await Promise.resolve(timer.run()).finally(() => this.underWay--);
+    this.runningCallbacks++;
+    await Promise.resolve(timer.run()).finally(() => this.runningCallbacks--);
   }
 }

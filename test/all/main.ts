@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { delimiter, join, relative } from 'node:path';
 import { parseArgs } from 'node:util';
-import { table } from '../../src/cli/shared/output.ts';
+import { formatTable } from '../../src/cli/shared/output.ts';
 import { stateOf, TestRecord } from './record.ts';
 import { obstacleOf, SUITES, type Suite } from './suites.ts';
 
@@ -69,7 +69,7 @@ const chosen = SUITES.filter((suite) =>
   positionals.length > 0 ? positionals.includes(suite.name) : !hasPassed(suite),
 );
 if (values.list !== true) for (const suite of chosen) run(suite);
-console.log(table([['SUITE', 'RESULT', 'SECONDS', 'SEED', ''], ...SUITES.map(rowOf)]));
+console.log(formatTable([['SUITE', 'RESULT', 'SECONDS', 'SEED', ''], ...SUITES.map(rowOf)]));
 const passed = SUITES.filter(hasPassed).length;
 console.log(
   `${passed} of ${SUITES.length} suites have passed for ${state}; see ${relative(ROOT, record.path)}`,

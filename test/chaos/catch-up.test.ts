@@ -20,8 +20,8 @@ it('catches up after a split in which it missed 100 MB', { timeout: 600_000 }, a
   const client = connect(cluster.url);
   onTestFinished(() => client.destroy());
   const lonely = cluster.node('n3');
-  cluster.links!.change(cluster.links!.around(lonely.name), { cut: true });
-  await cluster.whenServed(lonely);
+  cluster.links!.setShape(cluster.links!.flowsAround(lonely.name), { cut: true });
+  await cluster.waitForFailover(lonely);
 
   const value = Buffer.alloc(VALUE_BYTES, 'behind');
   const count = Math.floor(BEHIND_BYTES / VALUE_BYTES);

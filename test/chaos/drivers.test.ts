@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { DRIVERS } from '../../lab/chaos/faults/drivers.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
-import type { General } from '../../lab/chaos/verdict.ts';
+import type { GeneralGuarantee } from '../../lab/chaos/verdict.ts';
 import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { forceFloodRefusal } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';
@@ -14,12 +14,12 @@ import { requireFault } from '../support/programs.ts';
 const TIMEOUT_MS = 420_000;
 const SIZE = { nodes: [1, 2, 3] };
 /** The guarantees that every run exercises. */
-const ALWAYS: readonly General[] = ['G2', 'G4', 'session', 'stale', 'ranges', 'recovery'];
+const ALWAYS: readonly GeneralGuarantee[] = ['G2', 'G4', 'session', 'stale', 'ranges', 'recovery'];
 
 /** What a run of one fault has to show beyond that. */
 interface Expectation {
   readonly seed?: number;
-  readonly held?: readonly General[];
+  readonly held?: readonly GeneralGuarantee[];
   readonly proof?: RegExp;
   /** Part of the reason of the ruling on G8. */
   readonly damage?: string;
@@ -71,7 +71,7 @@ describe('takes effect and breaks no guarantee:', () => {
         const args = ['--faults', kind, '--rounds', '1', '--seed', `${seed}`];
         const { faults, rulings } = await chaos(args, TIMEOUT_MS - 10_000);
         expect(faults).toMatchObject([{ kind, problem: '', proof: expect.stringMatching(proof) }]);
-        const rulingOn = (wanted: General) => rulings.find(({ guarantee }) => guarantee === wanted)!;
+        const rulingOn = (wanted: GeneralGuarantee) => rulings.find(({ guarantee }) => guarantee === wanted)!;
         for (const ruling of [...ALWAYS, ...held].map(rulingOn))
           expect(ruling.result, `${ruling.guarantee}: ${ruling.reason}`).toBe('held');
         expect(rulingOn('G8').reason).toContain(damage);

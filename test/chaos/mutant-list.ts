@@ -2,8 +2,8 @@
  * Deliberate bugs that a run of `ringkeep chaos` must catch. They show that its workloads notice a violation, which test/mutants/
  * does not. G3, G8 and ranges need none: lab/chaos/breaches.test.ts and lab/check/watch-check.test.ts test their checks directly.
  */
-import type { General } from '../../lab/chaos/verdict.ts';
-import { theOne } from '../mutants/edits.ts';
+import type { GeneralGuarantee } from '../../lab/chaos/verdict.ts';
+import { expectOne } from '../mutants/edits.ts';
 import { MUTANTS } from '../mutants/list.ts';
 import type { Bug } from '../mutants/mutant.ts';
 
@@ -17,14 +17,14 @@ export interface ChaosMutant {
 }
 
 function named(name: string): Bug {
-  return theOne(
+  return expectOne(
     MUTANTS.filter((mutant) => mutant.name === name),
     `the mutant "${name}"`,
   );
 }
 
 /** By the line of the report that has to say `broken`. */
-export const CHAOS_MUTANTS: Readonly<Partial<Record<General, ChaosMutant>>> = {
+export const CHAOS_MUTANTS: Readonly<Partial<Record<GeneralGuarantee, ChaosMutant>>> = {
   G1: {
     bug: named('a write is acknowledged at quorum when its leader has it'),
     faults: 'split-one',

@@ -10,7 +10,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import { checkHistory } from '../../lab/check/check.ts';
 import { partitionOf } from '../../src/common/hash.ts';
-import { ROOT, readSources, splicesOf } from '../mutants/edits.ts';
+import { computeSplices, ROOT, readSources } from '../mutants/edits.ts';
 import { forceFloodRefusal } from '../support/chaos-run.ts';
 import { runProgram } from '../support/command.ts';
 import { mutate } from '../support/typescript-source.mjs';
@@ -39,7 +39,7 @@ async function buildOf(mutant: ChaosMutant): Promise<{ program: string; folder: 
     await cp(join(ROOT, part), join(folder, part), { recursive: true });
   await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
   const sources = readSources('code', 'src');
-  const splices = splicesOf(mutant.bug.edits, sources);
+  const splices = computeSplices(mutant.bug.edits, sources);
   for (const file of new Set(splices.map((splice) => splice.file))) {
     const source = sources.get(file)!;
     const built = join(folder, file.replace(/^src/, 'dist').replace(/\.ts$/, '.js'));

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { ChaosEvent } from '../../lab/chaos/run.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
-import type { ShownStatus } from '../../src/cli/admin/status.ts';
+import type { StatusSummary } from '../../src/cli/admin/status.ts';
 import { connect } from '../../src/client/index.ts';
 import { forceFloodRefusal, startChaos } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';
@@ -46,8 +46,8 @@ async function rowsOf(up: UpCluster): Promise<Map<string, unknown>> {
   return rows;
 }
 
-async function statusOf(up: UpCluster): Promise<ShownStatus> {
-  return JSON.parse((await up.run(['status', '--json'])).stdout) as ShownStatus;
+async function statusOf(up: UpCluster): Promise<StatusSummary> {
+  return JSON.parse((await up.run(['status', '--json'])).stdout) as StatusSummary;
 }
 
 function eventsOf(stderr: string): ChaosEvent[] {

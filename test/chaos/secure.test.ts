@@ -43,9 +43,9 @@ it('works on a running secure cluster, and repeats no token', { timeout: TIMEOUT
   onTestFinished(() => cluster.stop());
   await cluster.start();
   await cluster.whenHealthy();
-  const authority = cluster.authority!;
+  const authority = cluster.ca!;
   const rights = ['read', 'write', 'watch', 'administer'] as const;
-  await authority.enrol(cluster.router.address, [{ rights, keyspace: null, prefix: '' }]);
+  await authority.createWorkloadUser(cluster.router.address, [{ rights, keyspace: null, prefix: '' }]);
   const token = authority.access.token as string;
   const [html, history] = [join(cluster.directory, 'page'), join(cluster.directory, 'history')];
   const what = ['--faults', 'slow-reader', '--rounds', '1', '--html', html, '--history', history, '--json'];

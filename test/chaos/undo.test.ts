@@ -1,15 +1,15 @@
 /** Faults of clocks and limits leave nothing behind when they are undone. drivers.test.ts runs them under load. */
 import { readFile } from 'node:fs/promises';
 import { expect, it } from 'vitest';
-import { clockOffsetMs } from '../../lab/chaos/faults/clocks.ts';
+import { measureClockOffsetMs } from '../../lab/chaos/faults/clocks.ts';
 import { DRIVERS } from '../../lab/chaos/faults/drivers.ts';
-import { passThrough } from '../support/faults.ts';
-import { type ClusterProcess, HEALTHY_MS, startCluster } from '../support/processes.ts';
+import { injectAndRecover } from '../support/faults.ts';
+import { type ClusterProcess, HEALTHY_TIMEOUT_MS, startCluster } from '../support/processes.ts';
 
 /** Injects a fault into a cluster of one node, undoes it, and returns the node. */
 async function nodeAfter(kind: string): Promise<ClusterProcess> {
   const cluster = await startCluster({ nodes: 1, partitions: 1 });
-  await passThrough(cluster, DRIVERS.find((driver) => driver.kind === kind)!, { holdMs: 0 });
+  await injectAndRecover(cluster, DRIVERS.find((driver) => driver.kind === kind)!, { holdMs: 0 });
   return cluster.nodes[0]!;
 }
 
@@ -19,8 +19,8 @@ async function descriptorLimitOf(pid: number): Promise<number> {
 
 it.each(['clock-forward', 'clock-rate'])('the clock is right again after %s', async (kind) => {
   const node = await nodeAfter(kind);
-  const offsetMs = async (): Promise<number> => Math.abs(await clockOffsetMs(node));
-  await expect.poll(offsetMs, { timeout: HEALTHY_MS }).toBeLessThan(1_500);
+  const offsetMs = async (): Promise<number> => Math.abs(await measureClockOffsetMs(node));
+  await expect.poll(offsetMs, { timeout: HEALTHY_TIMEOUT_MS }).toBeLessThan(1_500);
 });
 
 it('the limit is restored after no-descriptors', async () => {

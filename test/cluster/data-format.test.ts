@@ -3,17 +3,17 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { EXPIRY_PROTOCOL, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
-import { Site, soon } from '../support/routers.ts';
+import { InProcessCluster, soon } from '../support/routers.ts';
 
 const HELD = { protocolMax: UNGATED_PROTOCOL };
 const SHORT_LOG = { walRetentionBytes: 65_536, walSegmentBytes: 65_536, checkpointBytes: 65_536 };
 
-function formatOf(site: Site, node: string): number {
+function formatOf(site: InProcessCluster, node: string): number {
   return JSON.parse(readFileSync(join(site.directory, node, 'FORMAT'), 'utf8').split('\n')[0]!).format;
 }
 
 /** Starts or restarts the router, and waits until the gate is at its highest protocol version. */
-async function setGate(site: Site, gate: number): Promise<void> {
+async function setGate(site: InProcessCluster, gate: number): Promise<void> {
   await site.routers.get('r1')?.stop();
   await site.router('r1', { protocolMax: gate });
   if (site.nodes.size === 0) await site.startNodes(['r1']);
@@ -21,15 +21,15 @@ async function setGate(site: Site, gate: number): Promise<void> {
 }
 
 /** Appends entries of protocol 6 to all partitions. */
-async function writeConditionally(site: Site): Promise<void> {
+async function writeConditionally(site: InProcessCluster): Promise<void> {
   const client = site.client('r1');
   for (let at = 0; at < 16; at++) await client.put(`key:${at}`, at, { ifAbsent: true });
 }
 
 it('rises on a node that receives entries of protocol 6 without having seen the gate', async () => {
-  const site = new Site();
+  const site = new InProcessCluster();
   await setGate(site, UNGATED_PROTOCOL);
-  await site.settled('r1');
+  await site.waitUntilSettled('r1');
   await site.nodes.get('n3')!.stop();
   await setGate(site, EXPIRY_PROTOCOL);
   await soon(() => expect([formatOf(site, 'n1'), formatOf(site, 'n2')]).toEqual([2, 2]));
@@ -44,9 +44,9 @@ it('rises on a node that receives entries of protocol 6 without having seen the 
 });
 
 it('falls on a node that is held at protocol 5 only once these entries have left its log', async () => {
-  const site = new Site();
+  const site = new InProcessCluster();
   await setGate(site, EXPIRY_PROTOCOL);
-  await site.settled('r1');
+  await site.waitUntilSettled('r1');
   await writeConditionally(site);
   await setGate(site, UNGATED_PROTOCOL);
   const client = site.client('r1');

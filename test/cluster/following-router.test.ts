@@ -4,14 +4,14 @@ import type { Topology } from '../../src/common/topology.ts';
 import type { RouterOptions } from '../../src/router/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
 import { keyOf } from '../support/fixtures/router.ts';
-import { CLIENT, Site, soon } from '../support/routers.ts';
-import { SecureSite } from '../support/secure.ts';
+import { CLIENT, InProcessCluster, soon } from '../support/routers.ts';
+import { SecureCluster } from '../support/secure.ts';
 
 it('serves, passes orders on, leads a new node to the controller, and goes on without it', async () => {
-  const site = new Site();
+  const site = new InProcessCluster();
   await site.router('r1');
   await site.startNodes(['r1']);
-  await site.settled('r1');
+  await site.waitUntilSettled('r1');
   expect((await site.status('r1')).topology!.routers).toEqual([]);
   await site.router('r2', { topology: site.url('r1') });
   const routers = async (at: string) =>
@@ -44,7 +44,7 @@ it('serves, passes orders on, leads a new node to the controller, and goes on wi
 
   await site.router('r1');
   await site.kill('n1');
-  expect(await site.settled('r2', 'n1')).toBe('r1');
+  expect(await site.waitUntilSettled('r2', 'n1')).toBe('r1');
   await site.routers.get('r2')!.stop();
   await soon(async () => expect((await site.status('r1')).topology!.routers).toMatchObject([{ id: 'r1' }]));
 });
@@ -57,7 +57,7 @@ it.each(['open', 'secure'])(
       const lost = { ...first!, epoch: first!.epoch + 5, leader: null, established: false };
       return { ...rest, records: [lost, ...others] };
     };
-    const surroundings: RouterOptions['surroundings'] = {
+    const hooks: RouterOptions['hooks'] = {
       ...{ seed: 1, inMemory: false, onTopology: () => {} },
       intercept: (services) => ({
         ...services,
@@ -69,11 +69,11 @@ it.each(['open', 'secure'])(
         },
       }),
     };
-    const site = kind === 'secure' ? await SecureSite.prepare() : new Site();
-    const options = site instanceof SecureSite ? { security: { certs: site.certs } } : {};
-    await site.router('r1', { surroundings, ...options });
+    const site = kind === 'secure' ? await SecureCluster.prepare() : new InProcessCluster();
+    const options = site instanceof SecureCluster ? { security: { certs: site.certs } } : {};
+    await site.router('r1', { hooks, ...options });
     await site.startNodes(['r1'], undefined, options);
-    await site.settled('r1');
+    await site.waitUntilSettled('r1');
     const whole = (await site.status('r1')).topology!;
     const key = keyOf(0);
     await site.client('r1').put(key, 'before');

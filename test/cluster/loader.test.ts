@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { Loader } from '../../src/client/features/index.ts';
+import { BulkLoader } from '../../src/client/features/index.ts';
 import { CODEC_TAGS, connect, type RingkeepClient, type RingkeepError } from '../../src/client/index.ts';
-import { RUN_PROTOCOL } from '../../src/common/limits.ts';
+import { COALESCING_PROTOCOL } from '../../src/common/limits.ts';
 import { silentLog } from '../../src/common/log.ts';
 import { startNode } from '../../src/node/node.ts';
 import { startRouter } from '../../src/router/index.ts';
@@ -16,7 +16,7 @@ const KEYS = Array.from({ length: 1_000 }, (_, at) => `k${at}`);
 /** Loads each key with what `textOf` gives; resolves with the code of each failure, by key. */
 async function load(client: RingkeepClient, textOf = (key: string) => key, ttlMs = 0): Promise<object> {
   await client.ready();
-  const loader = new Loader(client.context);
+  const loader = new BulkLoader(client.context);
   const failures: Record<string, string> = {};
   const put = (key: string) =>
     new Promise<void>((resolve) => {
@@ -82,7 +82,7 @@ it('fails only the value that a run is refused for', async () => {
 });
 
 it.each(['node', 'router'])('writes one by one where a %s knows no runs', async (which) => {
-  const old = { protocolMax: RUN_PROTOCOL - 1 };
+  const old = { protocolMax: COALESCING_PROTOCOL - 1 };
   const client = await (which === 'node' ? oneNode(old) : oneNode({}, old));
   expect(await load(client)).toEqual({});
   expect(await client.getMany(KEYS)).toEqual(KEYS);

@@ -5,7 +5,7 @@ import type { RingkeepClient } from '../../src/client/index.ts';
 import { KeyvRingkeep } from '../../src/keyv/index.ts';
 import { RingkeepLevel } from '../../src/level/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
-import { endOf } from '../support/fixtures/client-fixtures.ts';
+import { failureCodeOf } from '../support/fixtures/client-fixtures.ts';
 
 let cluster: OperatedCluster;
 let db: RingkeepClient;
@@ -19,7 +19,7 @@ afterAll(() => cluster?.close());
 it('deleteMany tells of each key, and takes no text for a list', async () => {
   await db.putMany(['a', 'b', 'c'].map((key) => [key, 1]));
   for (const wrong of ['abc', undefined, Buffer.from('c')])
-    expect(await endOf(db.deleteMany(wrong as never))).toBe('INVALID_ARGUMENT not_applied');
+    expect(await failureCodeOf(db.deleteMany(wrong as never))).toBe('INVALID_ARGUMENT not_applied');
   expect((await db.deleteMany(['a', '', 'absent', 'b'])).map(({ ok }) => ok)).toEqual([
     true,
     false,
@@ -34,8 +34,8 @@ it('clear deletes what has its prefix in its keyspace, and nothing without a pre
   const keys = [...Array.from({ length: 2_100 }, (_, at) => `p:${at}`), Buffer.from('p:\xff', 'latin1')];
   await Promise.all([db.put('p:1', 1), ...[...keys, 'p', 'p;'].map((key) => space.put(key, 1))]);
   for (const wrong of [undefined, null, [], {}])
-    expect(await endOf(space.clear(wrong as never))).toBe('INVALID_ARGUMENT not_applied');
-  expect(await endOf(space.clear('', { signal: AbortSignal.abort() }))).toBe('CANCELLED not_applied');
+    expect(await failureCodeOf(space.clear(wrong as never))).toBe('INVALID_ARGUMENT not_applied');
+  expect(await failureCodeOf(space.clear('', { signal: AbortSignal.abort() }))).toBe('CANCELLED not_applied');
   expect(await space.clear('p:')).toBe(keys.length);
   expect(await space.clear('')).toBe(2);
   expect(await space.count()).toBe(0);
@@ -45,8 +45,8 @@ it('clear deletes what has its prefix in its keyspace, and nothing without a pre
 it('clear that fails does not say not_applied once a part is gone', async () => {
   await db.put('s:plain', 1);
   await db.admin.saltCounter('s:salted', { copies: 1 });
-  expect(await endOf(db.clear('s:'))).toBe('COUNTER_SALTED unknown');
-  expect(await endOf(db.clear('s:'))).toBe('COUNTER_SALTED not_applied');
+  expect(await failureCodeOf(db.clear('s:'))).toBe('COUNTER_SALTED unknown');
+  expect(await failureCodeOf(db.clear('s:'))).toBe('COUNTER_SALTED not_applied');
 });
 
 it('takes dates and bytes of another realm, and reads them back as such', async () => {
@@ -57,7 +57,7 @@ it('takes dates and bytes of another realm, and reads them back as such', async 
   expect(await db.get('AB')).toStrictEqual(own);
   expect(await db.count(bytes, { gte: bytes, lte: bytes })).toBe(1);
   for (const code of ['new Map()', 'new Uint16Array(1)', 'new (class extends Date {})()'])
-    expect(await endOf(db.put('AB', runInNewContext(code)))).toBe('INVALID_ARGUMENT not_applied');
+    expect(await failureCodeOf(db.put('AB', runInNewContext(code)))).toBe('INVALID_ARGUMENT not_applied');
 
   const raw = db.keyspace('raw', { codec: 'bytes' });
   await raw.batch([{ type: 'put', key: bytes, value: bytes }]);

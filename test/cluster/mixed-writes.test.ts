@@ -28,7 +28,7 @@ it('every kind of write keeps its promise across killed and paused leaders', {
   }
   await cluster.settle();
   await load.stop();
-  expect(load.breaches).toEqual([]);
+  expect(load.violations).toEqual([]);
   // Every kind was there, all the time.
   expect(Math.min(...load.counts.values())).toBeGreaterThan(50);
   expect(load.counts.size).toBe(9);

@@ -7,9 +7,15 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
-import { eventually, ledBy, type OperatedCluster, openCluster } from '../support/cluster.ts';
+import { eventually, type OperatedCluster, openCluster, partitionsLedBy } from '../support/cluster.ts';
 import { keysOf } from '../support/generators/load.ts';
-import { nameOf, openingWrite, type RawReply, type RawRequest, RawSession } from '../support/raw-session.ts';
+import {
+  describeReply,
+  openingWrite,
+  type RawReply,
+  type RawRequest,
+  RawSession,
+} from '../support/raw-session.ts';
 
 const PARTITIONS = 12;
 const KILLS = 3;
@@ -107,7 +113,7 @@ async function sendAgain(
     try {
       const reply = await session.send({ ...request, attempt: 1 });
       if (reply !== 'ended' && reply.receipt) return { reply, node: leader.node };
-      return missing(nameOf(reply));
+      return missing(describeReply(reply));
     } finally {
       session.close();
     }
@@ -120,7 +126,7 @@ it('answers a request that is sent again to the next leader with its first resul
   const cluster = await openCluster({ partitions: PARTITIONS });
   const topology = await cluster.topology();
   const victim = await cluster.busiest();
-  const partition = ledBy(topology, victim.id)[0]!;
+  const partition = partitionsLedBy(topology, victim.id)[0]!;
   const clientId = randomBytes(16);
   const session = new RawSession(victim.address, clientId);
   const [counterKey = '', valueKey = ''] = keysOf(partition, PARTITIONS, 2, 'once');
@@ -150,7 +156,7 @@ it('answers a request that is sent again to the next leader with its first resul
   await victim.kill();
 
   for (const { request, first } of sent) {
-    if (first === 'ended' || !first.receipt) expect.fail(`the first attempt: ${nameOf(first)}`);
+    if (first === 'ended' || !first.receipt) expect.fail(`the first attempt: ${describeReply(first)}`);
     const { reply, node } = await sendAgain(cluster, clientId, partition, request);
     expect(node).not.toBe(victim.id);
     const { version, counter } = first.receipt;

@@ -1,12 +1,12 @@
 /** An orderly restart of the router that has the controller is a planned change (G7): it must not replace any leader. */
 import { expect, it } from 'vitest';
-import { Site } from '../support/routers.ts';
+import { InProcessCluster } from '../support/routers.ts';
 
 it('stops the controller before it can notice that the router has closed the streams of the nodes', async () => {
-  const site = new Site();
+  const site = new InProcessCluster();
   const router = await site.router('r1');
   await site.startNodes(['r1']);
-  await site.settled('r1');
+  await site.waitUntilSettled('r1');
   await router.stop();
   const events = site.lines.filter(({ by }) => by === 'r1').map(({ event }) => event);
   const duringShutdown = events.slice(events.indexOf('router_stopping'));

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import type { Transport } from '../../src/client/engine/dialer.ts';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
-import { RUN_PROTOCOL } from '../../src/common/limits.ts';
+import { COALESCING_PROTOCOL } from '../../src/common/limits.ts';
 import { silentLog } from '../../src/common/log.ts';
 import { startNode } from '../../src/node/node.ts';
 import { startRouter } from '../../src/router/index.ts';
@@ -146,7 +146,7 @@ it('many calls at once are served by a node of protocol 4, through a router that
     ...common,
     id: 'n1',
     routers: [router.address],
-    protocolMax: RUN_PROTOCOL - 1,
+    protocolMax: COALESCING_PROTOCOL - 1,
     walReserveBytes: 0,
     dataDirectory: join(directory, 'n1'),
   });

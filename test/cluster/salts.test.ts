@@ -3,7 +3,7 @@
  * written and a node dies, and how it is shown. How much faster anything is is not looked at.
  */
 import { expect, it } from 'vitest';
-import type { ShownSalt } from '../../src/cli/admin/shown-salts.ts';
+import type { SaltSummary } from '../../src/cli/admin/shown-salts.ts';
 import type { SaltedKey } from '../../src/client/index.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { eventually, type OperatedCluster, openCluster } from '../support/cluster.ts';
@@ -26,8 +26,8 @@ async function metric({ httpAddress }: { httpAddress: string | null }, name: str
 const saltedReads = (cluster: OperatedCluster): Promise<number> =>
   metric(cluster, 'ringkeep_router_salted_reads_total');
 
-async function saltsOf(cluster: OperatedCluster): Promise<readonly ShownSalt[]> {
-  return (JSON.parse(await ok(cluster.run(['status', '--json']))) as { salts: ShownSalt[] }).salts;
+async function saltsOf(cluster: OperatedCluster): Promise<readonly SaltSummary[]> {
+  return (JSON.parse(await ok(cluster.run(['status', '--json']))) as { salts: SaltSummary[] }).salts;
 }
 
 /** Who writes a number, one greater each time, and who reads it; all of them until they are stopped. */
@@ -85,7 +85,7 @@ class Traffic {
   }
 }
 
-async function allHeld(cluster: OperatedCluster): Promise<ShownSalt> {
+async function allHeld(cluster: OperatedCluster): Promise<SaltSummary> {
   return eventually('copies that answer', async (missing) => {
     const [salted] = await saltsOf(cluster);
     const isHeld = salted?.copies.every(({ held }) => held);

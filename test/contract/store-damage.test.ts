@@ -48,7 +48,7 @@ class Bench {
     return openLevelStore(this.folder, {
       disk: new NodeDisk(this.#root),
       path: 'store',
-      mends: true,
+      repairsDamage: true,
       ...options,
     });
   }
@@ -56,7 +56,7 @@ class Bench {
   /** A store that looks at its files only when it is synced, and the LevelDB below it. */
   async openUnwatched() {
     const opened = vi.spyOn(Level.prototype, 'open');
-    const store = await this.open({ followMs: NEVER_MS, checkIntervalMs: NEVER_MS });
+    const store = await this.open({ refreshMs: NEVER_MS, checkIntervalMs: NEVER_MS });
     const level = opened.mock.contexts[0] as { compactRange(from: Buffer, to: Buffer): Promise<void> };
     opened.mockRestore();
     return { store, level };
@@ -146,7 +146,7 @@ describe('the reader of the store', () => {
         cacheBytes: 30_000,
         indexCacheBytes: 9_000,
       };
-      const store = await bench.open({ ...sizes, followMs: 1 });
+      const store = await bench.open({ ...sizes, refreshMs: 1 });
       // With a disk that seems slow, other threads read.
       let now = 0;
       if (seed === 3) vi.spyOn(performance, 'now').mockImplementation(() => (now += 1));
@@ -195,7 +195,7 @@ describe('a damaged store', { timeout: 180_000 }, () => {
       const lost = await bench.expectRight(what);
       losses.push(lost);
       if (!what.endsWith('.ldb')) expect(lost, what).toBe(0);
-      const store = await bench.open({ mends: false });
+      const store = await bench.open({ repairsDamage: false });
       expect(
         KEYS.filter((key) => isIn(store.checked.lost, key)),
         what,
@@ -218,7 +218,7 @@ describe('a damaged store', { timeout: 180_000 }, () => {
       const bench = new Bench(5);
       await bench.fill();
       bench.flip(0, at);
-      await expect(bench.open({ mends: false })).rejects.toMatchObject({ code: 'EIO' });
+      await expect(bench.open({ repairsDamage: false })).rejects.toMatchObject({ code: 'EIO' });
       expect(await bench.expectRight()).toBe(0);
     },
   );

@@ -5,7 +5,7 @@ import { createRandom } from '../../src/common/random.ts';
 import type { NodeRecord, PartitionRecord } from '../../src/common/topology.ts';
 import type { StoreChange, StoreEntry, StoreKey } from '../../src/router/controller/state/store-entries.ts';
 import type {
-  CasAnswer,
+  CasResult,
   StoreCommit,
   StoreState,
   TopologyStore,
@@ -71,7 +71,7 @@ function promised<T>(start: (done: (error: RingkeepError | null, result?: T) => 
   });
 }
 export const cas = (store: TopologyStore, ...changes: StoreChange[]) =>
-  new Promise<CasAnswer>((resolve) => store.compareAndSwap(changes, resolve));
+  new Promise<CasResult>((resolve) => store.compareAndSwap(changes, resolve));
 export const load = (store: TopologyStore) => promised<StoreState>((done) => store.load(done));
 export const read = (store: TopologyStore, ...keys: StoreKey[]) =>
   promised<readonly StoreEntry[]>((done) => store.read(keys, done));

@@ -14,7 +14,7 @@ import type { StoreEntry } from '../../src/router/controller/state/store-entries
 import { isDamage, openEmbeddedTopologyStore } from '../../src/router/store/embedded-topology-store.ts';
 import type { StoreCommit, TopologyStore } from '../../src/router/store/topology-store.ts';
 import {
-  type Fate,
+  type CasOutcome,
   SimTopologyStore,
   type SimTopologyStoreOptions,
 } from '../sim/servers/sim-topology-store.ts';
@@ -254,9 +254,13 @@ describe('EmbeddedTopologyStore on disk', () => {
 });
 
 describe('SimTopologyStore faults', () => {
-  const withFate = (fate: Fate) => {
+  const withFate = (fate: CasOutcome) => {
     const { world, schedule } = selfRunningWorld(9);
-    const store = new SimTopologyStore({ schedule, random: () => world.random.next(), fate: () => fate });
+    const store = new SimTopologyStore({
+      schedule,
+      random: () => world.random.next(),
+      chooseOutcome: () => fate,
+    });
     return { world, store };
   };
 
@@ -276,9 +280,13 @@ describe('SimTopologyStore faults', () => {
   );
 
   it('drops a late write whose key has moved on', async () => {
-    let fate: Fate = 'applied-late';
+    let fate: CasOutcome = 'applied-late';
     const { world, schedule } = selfRunningWorld(9);
-    const store = new SimTopologyStore({ schedule, random: () => world.random.next(), fate: () => fate });
+    const store = new SimTopologyStore({
+      schedule,
+      random: () => world.random.next(),
+      chooseOutcome: () => fate,
+    });
     const late = cas(store, node('a', 0));
     fate = 'normal';
     expect(await cas(store, node('a', 0, 500))).toMatchObject({ status: 'ok' });

@@ -9,7 +9,7 @@ import { connect } from '../../src/client/index.ts';
 import { compiledCodecs, helloCodec } from '../../src/wire/codecs/compiled-codecs.ts';
 import { methods } from '../../src/wire/codecs/services.ts';
 import { parseAddress } from '../../src/wire/dial/address.ts';
-import { frameOf, PREFACES } from '../../src/wire/dial/frames.ts';
+import { encodeFrame, PREFACES } from '../../src/wire/dial/frames.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import { putRequest } from '../support/fixtures/wire.ts';
 import { delimited } from '../support/generators/cut-messages.ts';
@@ -182,7 +182,7 @@ function sendFramesUntilClosed(address: string, messages: readonly Buffer[]): Pr
   return new Promise((resolve) => {
     const socket = connectTcp(parseAddress(address));
     socket.on('error', () => {}).on('close', () => resolve());
-    socket.resume().write(Buffer.concat([Buffer.from(PREFACES.session), ...messages.map(frameOf)]));
+    socket.resume().write(Buffer.concat([Buffer.from(PREFACES.session), ...messages.map(encodeFrame)]));
   });
 }
 

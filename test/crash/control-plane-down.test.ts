@@ -13,9 +13,9 @@ import {
   ClusterProcess,
   eventually,
   freePort,
-  HEALTHY_MS,
-  ledBy,
+  HEALTHY_TIMEOUT_MS,
   type ProcessCluster,
+  partitionsLedBy,
   prepareCluster,
   startCluster,
 } from '../support/processes.ts';
@@ -34,11 +34,11 @@ const clients: RingkeepClient[] = [];
 
 function direct(cluster: ProcessCluster): RingkeepClient {
   const endpoints = cluster.nodes.map(({ address }) => address);
-  return opened(connect({ endpoints, mode: 'direct' }, { requestTimeoutMs: HEALTHY_MS }));
+  return opened(connect({ endpoints, mode: 'direct' }, { requestTimeoutMs: HEALTHY_TIMEOUT_MS }));
 }
 
 function routed(cluster: ProcessCluster): RingkeepClient {
-  return opened(connect(cluster.url, { requestTimeoutMs: HEALTHY_MS }));
+  return opened(connect(cluster.url, { requestTimeoutMs: HEALTHY_TIMEOUT_MS }));
 }
 
 function opened(client: RingkeepClient): RingkeepClient {
@@ -70,7 +70,7 @@ async function expectAll(client: RingkeepClient, value: string): Promise<void> {
 async function busiest(cluster: ProcessCluster): Promise<ClusterProcess> {
   const topology = await cluster.topology();
   return [...cluster.nodes].sort(
-    (a, b) => ledBy(topology, b.name).length - ledBy(topology, a.name).length,
+    (a, b) => partitionsLedBy(topology, b.name).length - partitionsLedBy(topology, a.name).length,
   )[0]!;
 }
 

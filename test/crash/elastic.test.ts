@@ -36,7 +36,7 @@ it('3 nodes become 5 and 3 again under load, and nobody notices', { timeout: 400
     async (missing) => (await votes(cluster)).n5 || missing('none'),
     MOVES_MS,
   );
-  const grown = await cluster.whenMoved(MOVES_MS);
+  const grown = await cluster.waitForMoves(MOVES_MS);
   await cluster.whenHealthy();
   const five = await votes(cluster);
   console.log(`5 nodes: ${JSON.stringify(five)}; ${grown.moves.length} moves, ${grown.reason}`);
@@ -45,14 +45,14 @@ it('3 nodes become 5 and 3 again under load, and nobody notices', { timeout: 400
 
   for (const replicationFactor of [5, 3]) {
     await cluster.moves({ order: 'MOVES_CONFIGURE', settings: grown.settings!, replicationFactor });
-    await cluster.whenMoved(MOVES_MS);
+    await cluster.waitForMoves(MOVES_MS);
     const { records } = await cluster.topology();
     for (const { voters } of records) expect(voters).toHaveLength(replicationFactor);
   }
 
   await drain(cluster, 'n1');
   await drain(cluster, 'n2');
-  await cluster.whenMoved(MOVES_MS);
+  await cluster.waitForMoves(MOVES_MS);
   await cluster.whenHealthy();
   expect(await votes(cluster)).toEqual({ n1: 0, n2: 0, n3: 12, n4: 12, n5: 12 });
   for (const name of ['n1', 'n2']) await cluster.retire(cluster.node(name));
@@ -61,7 +61,7 @@ it('3 nodes become 5 and 3 again under load, and nobody notices', { timeout: 400
   await expectEqualReplicas(cluster, PARTITIONS);
   await load.verify();
   console.log(load.summary());
-  expect(load.breaches).toEqual([]);
+  expect(load.violations).toEqual([]);
   expect([...load.failures.keys()]).toEqual([]);
 });
 
@@ -83,12 +83,12 @@ it('every move ends though its source, its target and the controller are killed,
     await victim.start();
   }
   await cluster.whenHealthy(MOVES_MS);
-  await cluster.whenMoved(MOVES_MS);
+  await cluster.waitForMoves(MOVES_MS);
   await drain(cluster, 'n3');
   await delay(600);
   // It does not answer during its drain, and never again.
   await cluster.node('n3').kill('SIGKILL');
-  await cluster.whenMoved(MOVES_MS);
+  await cluster.waitForMoves(MOVES_MS);
   const left = await votes(cluster);
   console.log(`without n3: ${JSON.stringify(left)}`);
   expect(left.n3).toBe(0);
@@ -98,5 +98,5 @@ it('every move ends though its source, its target and the controller are killed,
   await expectEqualReplicas(cluster, PARTITIONS);
   await load.verify();
   console.log(load.summary());
-  expect(load.breaches).toEqual([]);
+  expect(load.violations).toEqual([]);
 });

@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, type RingkeepClient, type RingkeepError } from '../../src/client/index.ts';
-import { eventually, HEALTHY_MS, startCluster } from '../support/processes.ts';
+import { eventually, HEALTHY_TIMEOUT_MS, startCluster } from '../support/processes.ts';
 
 const PARTITIONS = 4;
 const VALUES = 20_000;
@@ -28,7 +28,7 @@ function describeError({ code, outcome, message }: RingkeepError): string {
 
 it('removes a herd of expired values, and fails no other write', { timeout: 300_000 }, async () => {
   const cluster = await startCluster({ partitions: PARTITIONS });
-  const client = connect(cluster.url, { requestTimeoutMs: HEALTHY_MS });
+  const client = connect(cluster.url, { requestTimeoutMs: HEALTHY_TIMEOUT_MS });
   onTestFinished(() => client.destroy());
   const batches = Array.from({ length: VALUES / KEYS_PER_CALL }, (_, batch) =>
     Array.from({ length: KEYS_PER_CALL }, (_, at) => `herd-${batch}-${at}`),

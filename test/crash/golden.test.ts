@@ -4,8 +4,8 @@
  * manifest names is read, and the replicas agree.
  */
 import { expect, it, onTestFinished } from 'vitest';
-import type { ShownScrubs } from '../../src/cli/admin/scrub.ts';
-import type { ShownStatus } from '../../src/cli/admin/status.ts';
+import type { ScrubSummary } from '../../src/cli/admin/scrub.ts';
+import type { StatusSummary } from '../../src/cli/admin/status.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
@@ -52,7 +52,7 @@ async function expectAll(client: RingkeepClient, golden: Golden): Promise<void> 
 async function expectScrubAgrees(cluster: ProcessCluster, golden: Golden): Promise<void> {
   const { status, stdout, stderr } = await runCommand(['scrub', '--json', '--url', cluster.url]);
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
-  const shown = JSON.parse(stdout) as ShownScrubs;
+  const shown = JSON.parse(stdout) as ScrubSummary;
   expect(shown).toMatchObject({ counts: { agreed: golden.partitions }, bad: 0 });
   expect(shown.rows).toBeGreaterThan(golden.entries.filter(({ absent }) => absent !== true).length);
 }
@@ -66,7 +66,7 @@ async function expectNobodyCondemned(cluster: ProcessCluster): Promise<void> {
 function shownProtocols(cluster: ProcessCluster): Promise<unknown[]> {
   return eventually('all nodes are attached', async (missing) => {
     const { stdout } = await runCommand(['status', '--json', '--url', cluster.url]);
-    const { protocol, nodes } = JSON.parse(stdout) as ShownStatus;
+    const { protocol, nodes } = JSON.parse(stdout) as StatusSummary;
     const all = [protocol, ...nodes.map((node) => node.protocol)];
     return all.includes(null) ? missing(JSON.stringify(all)) : all;
   });
@@ -130,12 +130,13 @@ it.each(GOLDEN.filter(({ protocol }) => protocol < PROTOCOL_MAX))(
     const leaves = new Map(
       cluster.processes.map((process) => [
         process,
-        process.surround((launch) => ({ ...launch, args: [...launch.args, ...older] })),
+        process.wrapLaunch((launch) => ({ ...launch, args: [...launch.args, ...older] })),
       ]),
     );
     await cluster.start();
     await cluster.whenHealthy();
-    for (const process of cluster.processes) expect(await cluster.protocolOf(process)).toBe(golden.protocol);
+    for (const process of cluster.processes)
+      expect(await cluster.fetchProtocol(process)).toBe(golden.protocol);
     expect(await peerProtocols(cluster)).toEqual(Array(6).fill(golden.protocol));
     const client = open(cluster);
     await expectAll(client, golden);
@@ -156,7 +157,7 @@ it.each(GOLDEN.filter(({ protocol }) => protocol < PROTOCOL_MAX))(
     for (const process of [...cluster.nodes, cluster.router]) {
       leaves.get(process)?.();
       await restart(process, cluster);
-      expect(await cluster.protocolOf(process)).toBe(PROTOCOL_MAX);
+      expect(await cluster.fetchProtocol(process)).toBe(PROTOCOL_MAX);
       if (process.name !== 'n2') continue;
       // Half way: who is through, and who is not.
       expect(new Set(await peerProtocols(cluster))).toEqual(new Set([golden.protocol, PROTOCOL_MAX]));
@@ -170,7 +171,7 @@ it.each(GOLDEN.filter(({ protocol }) => protocol < PROTOCOL_MAX))(
     await load.stop();
     await load.verify({ leaderWrites: true });
     console.log(load.summary());
-    expect(load.breaches).toEqual([]);
+    expect(load.violations).toEqual([]);
     expect([...load.failures, ...load.readFailures]).toEqual([]);
 
     expect(await shownProtocols(cluster)).toEqual(Array(4).fill(PROTOCOL_MAX));

@@ -28,5 +28,5 @@ it('keeps every acknowledged write when all processes are killed at once', { tim
   await load.stop();
   await load.verify();
   console.log(load.summary());
-  expect(load.breaches).toEqual([]);
+  expect(load.violations).toEqual([]);
 });

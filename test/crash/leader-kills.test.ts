@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { Topology } from '../../src/common/topology.ts';
 import { Load } from '../support/generators/load.ts';
-import { eventually, ledBy, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually, type ProcessCluster, partitionsLedBy, startCluster } from '../support/processes.ts';
 
 const KILLS = Number(process.env.RINGKEEP_KILLS ?? 10);
 const PARTITIONS = 48;
@@ -30,7 +30,7 @@ async function failovers(load: Load, before: Topology, affected: readonly number
 }
 
 function victimOf(cluster: ProcessCluster, topology: Topology) {
-  const led = cluster.nodes.map((node) => ({ node, partitions: ledBy(topology, node.name) }));
+  const led = cluster.nodes.map((node) => ({ node, partitions: partitionsLedBy(topology, node.name) }));
   return led.reduce((most, next) => (next.partitions.length > most.partitions.length ? next : most));
 }
 
@@ -68,6 +68,6 @@ it(`loses no acknowledged write over ${KILLS} kills of the busiest leader`, {
     `failover over all kills: p50 ${quantile(all, 0.5)} ms, max ${quantile(all, 1)} ms (goals 1500, 4000); ` +
       load.summary(),
   );
-  expect(load.breaches).toEqual([]);
+  expect(load.violations).toEqual([]);
   expect(load.writes).toBeGreaterThan(0);
 });

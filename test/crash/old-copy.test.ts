@@ -60,7 +60,7 @@ it('takes an old copy of a directory for a lost one, and loses nothing', { timeo
   await load.stop();
   await load.verify();
   console.log(load.summary());
-  expect(load.breaches).toEqual([]);
+  expect(load.violations).toEqual([]);
   expect(await client.get('before')).toBe(1);
   expect(await client.get('after')).toBe(2);
   await expectEqualReplicas(cluster, PARTITIONS);

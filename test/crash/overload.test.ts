@@ -11,7 +11,7 @@ import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { type FloodReport, LARGE_KEY } from '../support/flood.ts';
-import { eventually, HEALTHY_MS, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually, HEALTHY_TIMEOUT_MS, type ProcessCluster, startCluster } from '../support/processes.ts';
 import { requireLinux } from '../support/programs.ts';
 
 const LOADER = pathToFileURL(join(import.meta.dirname, '../support/typescript-loader.mjs')).href;
@@ -113,7 +113,7 @@ class OrdinaryClients {
 
   constructor(cluster: ProcessCluster) {
     this.#clients = Array.from({ length: CLIENTS }, () =>
-      connect(cluster.url, { requestTimeoutMs: HEALTHY_MS }),
+      connect(cluster.url, { requestTimeoutMs: HEALTHY_TIMEOUT_MS }),
     );
     this.#lanes = this.#clients.flatMap((client, c) =>
       Array.from({ length: LANES }, (_, lane) => this.#run(client, `ordinary ${c} ${lane}`)),

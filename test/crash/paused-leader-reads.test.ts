@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { connect, type ReadLevel, type RingkeepClient } from '../../src/client/index.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { keysOf } from '../support/generators/load.ts';
-import { HEALTHY_MS, ledBy, startCluster, whenSpread } from '../support/processes.ts';
+import { HEALTHY_TIMEOUT_MS, partitionsLedBy, startCluster, whenSpread } from '../support/processes.ts';
 
 const PARTITIONS = 12;
 const KEYS = 20;
@@ -17,10 +17,12 @@ async function setUp(mode: 'direct' | 'routed') {
   const topology = await whenSpread(cluster);
   const leader = cluster.node('n1');
   const endpoints = mode === 'direct' ? cluster.nodeAddresses : [cluster.router.address];
-  const client = connect({ endpoints, mode }, { requestTimeoutMs: HEALTHY_MS });
+  const client = connect({ endpoints, mode }, { requestTimeoutMs: HEALTHY_TIMEOUT_MS });
   onTestFinished(() => client.destroy());
   const keysIn = (count: number, prefix: string): string[] =>
-    ledBy(topology, leader.name).flatMap((partition) => keysOf(partition, PARTITIONS, count, prefix));
+    partitionsLedBy(topology, leader.name).flatMap((partition) =>
+      keysOf(partition, PARTITIONS, count, prefix),
+    );
   const [quiet, written] = [keysIn(KEYS, 'quiet'), keysIn(2, 'written')];
   await Promise.all([...quiet, ...written].map((key) => client.put(key, 'before', { ack: 'all' })));
   return { cluster, leader, client, quiet, written };

@@ -9,8 +9,8 @@ import type { Topology } from '../../src/common/topology.ts';
 import type { AckName } from '../../src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { keysOf, Load } from '../support/generators/load.ts';
-import { eventually, ledBy, type ProcessCluster, startCluster } from '../support/processes.ts';
-import { nameOf, openingWrite, type RawReply, RawSession } from '../support/raw-session.ts';
+import { eventually, type ProcessCluster, partitionsLedBy, startCluster } from '../support/processes.ts';
+import { describeReply, openingWrite, type RawReply, RawSession } from '../support/raw-session.ts';
 
 const PARTITIONS = 12;
 const PAUSE_MS = 10_000;
@@ -33,7 +33,7 @@ async function openSessions(address: string, partitions: readonly number[]) {
       sequence: 1,
       put: { value: Buffer.from('before'), codec: 1, ttlMs: 0 },
     });
-    expect(nameOf(reply)).toBe('receipt');
+    expect(describeReply(reply)).toBe('receipt');
     times.set(partition, sessionTime);
   }
   return { session, times };
@@ -72,7 +72,7 @@ function queue(session: RawSession, times: ReadonlyMap<number, number>): Queued[
 
 function whenMoved(cluster: ProcessCluster, before: Topology, node: string): Promise<Topology> {
   const epochs = new Map(before.records.map(({ partition, epoch }) => [partition, epoch]));
-  const affected = new Set(ledBy(before, node));
+  const affected = new Set(partitionsLedBy(before, node));
   return eventually('other leaders', async (missing) => {
     const topology = await cluster.topology();
     const still = topology.records.filter(
@@ -90,8 +90,8 @@ it('acknowledges and serves nothing after a pause in which it was deposed', {
   const load = new Load({ url: cluster.url, partitions: PARTITIONS, writers: 4, acks: ['quorum', 'all'] });
   await load.start();
   const before = await cluster.whenHealthy();
-  const victim = cluster.nodes.find(({ name }) => ledBy(before, name).length > 0)!;
-  const affected = ledBy(before, victim.name);
+  const victim = cluster.nodes.find(({ name }) => partitionsLedBy(before, name).length > 0)!;
+  const affected = partitionsLedBy(before, victim.name);
   const { session, times } = await openSessions(victim.address, affected);
 
   victim.signal('SIGSTOP');
@@ -111,8 +111,10 @@ it('acknowledges and serves nothing after a pause in which it was deposed', {
   session.close();
   const epochs = new Map(moved.records.map(({ partition, epoch }) => [partition, epoch]));
   const served = replies.filter(({ reply }) => reply === 'ended' || !reply.failure);
-  expect(served.map(({ what, partition, reply }) => `${what} on ${partition}: ${nameOf(reply)}`)).toEqual([]);
-  const names = replies.map(({ what, reply }) => `${what}: ${nameOf(reply)}`);
+  expect(
+    served.map(({ what, partition, reply }) => `${what} on ${partition}: ${describeReply(reply)}`),
+  ).toEqual([]);
+  const names = replies.map(({ what, reply }) => `${what}: ${describeReply(reply)}`);
   console.log(`after the pause: ${[...new Set(names)].sort().join('; ')}`);
   for (const partition of affected) expect(epochs.get(partition)).toBeGreaterThan(0);
 
@@ -120,5 +122,5 @@ it('acknowledges and serves nothing after a pause in which it was deposed', {
   await load.stop();
   await load.verify();
   console.log(load.summary());
-  expect(load.breaches).toEqual([]);
+  expect(load.violations).toEqual([]);
 });

@@ -37,7 +37,7 @@ it('restarts every node without an error or a loss at any level', { timeout: 300
   console.log(load.summary());
   const unplanned = await cluster.router.logged('planned_change_became_unplanned');
   console.log(`${unplanned.length} planned changes became unplanned`);
-  expect(load.breaches).toEqual([]);
+  expect(load.violations).toEqual([]);
   // Writes at `all` wait for the node that restarts. On a machine on which that takes longer than a request may, they end.
   if (slowestMs > REQUEST_TIMEOUT_MS) load.failures.delete('ACK_NOT_REACHED applied');
   expect([...load.failures, ...load.readFailures]).toEqual([]);

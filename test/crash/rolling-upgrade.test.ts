@@ -4,7 +4,7 @@
  */
 import { expect, it, onTestFinished } from 'vitest';
 import { EARLIER_PROTOCOLS, UPGRADE_FAULTS } from '../../lab/chaos/faults/upgrades.ts';
-import type { ShownScrubs } from '../../src/cli/admin/scrub.ts';
+import type { ScrubSummary } from '../../src/cli/admin/scrub.ts';
 import { connect } from '../../src/client/index.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { createRandom } from '../../src/common/random.ts';
@@ -12,8 +12,8 @@ import { runCommand } from '../support/command.ts';
 import { makeValues } from '../support/damage.ts';
 import {
   eventually,
-  ledBy,
   type ProcessCluster,
+  partitionsLedBy,
   prepareCluster,
   startCluster,
   whenSpread,
@@ -24,7 +24,7 @@ const TIMEOUT_MS = 240_000;
 const [upgrade] = UPGRADE_FAULTS;
 
 async function expectPresent(cluster: ProcessCluster): Promise<void> {
-  for (const process of cluster.processes) expect(await cluster.protocolOf(process)).toBe(PROTOCOL_MAX);
+  for (const process of cluster.processes) expect(await cluster.fetchProtocol(process)).toBe(PROTOCOL_MAX);
 }
 
 it('leaves every process at the present version when it is broken off', { timeout: TIMEOUT_MS }, async () => {
@@ -33,7 +33,7 @@ it('leaves every process at the present version when it is broken off', { timeou
   const context = { cluster, random, holdMs: 60_000, partitions: PARTITIONS, keyspace: '' };
   const fault = await upgrade!.inject(context);
   await eventually('a node of an earlier version', async (missing) => {
-    const found = await cluster.protocolOf(cluster.node('n2')).catch(() => 0);
+    const found = await cluster.fetchProtocol(cluster.node('n2')).catch(() => 0);
     return EARLIER_PROTOCOLS.includes(found) ? true : missing(`${found}`);
   });
   await fault.undo();
@@ -54,7 +54,7 @@ it('scrubs between versions by interval, and on demand as far as leaders know of
     nodeFlags: ['--scrub-interval-ms', '1000'],
   });
   const older = cluster.node('n1');
-  older.surround((launch) => ({ ...launch, args: [...launch.args, '--protocol-max', '1'] }));
+  older.wrapLaunch((launch) => ({ ...launch, args: [...launch.args, '--protocol-max', '1'] }));
   await cluster.start();
   const topology = await whenSpread(cluster);
   const client = connect(cluster.url);
@@ -62,9 +62,9 @@ it('scrubs between versions by interval, and on demand as far as leaders know of
   const results = await client.putMany(makeValues(), { ack: 'all', timeoutMs: 60_000 });
   expect(results.filter(({ ok }) => !ok)).toEqual([]);
 
-  const unasked = ledBy(topology, older.name);
+  const unasked = partitionsLedBy(topology, older.name);
   const { status, stdout } = await runCommand(['scrub', '--json', '--url', cluster.url]);
-  const shown = JSON.parse(stdout) as ShownScrubs;
+  const shown = JSON.parse(stdout) as ScrubSummary;
   expect(status).toBe(3);
   expect(shown.counts).toMatchObject({ agreed: PARTITIONS - unasked.length, unavailable: unasked.length });
   for (const { partition, state, reason } of shown.partitions) {

@@ -4,12 +4,12 @@
  */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import type { ShownScrubs } from '../../src/cli/admin/scrub.ts';
+import type { ScrubSummary } from '../../src/cli/admin/scrub.ts';
 import { connect } from '../../src/client/index.ts';
 import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import { runCommand } from '../support/command.ts';
-import { keysOfPartitions, makeValues, rotRows, votersOn } from '../support/damage.ts';
+import { corruptRows, keysOfPartitions, makeValues, votersOn } from '../support/damage.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
 
@@ -28,10 +28,10 @@ async function setUp(): Promise<{ cluster: ProcessCluster; values: Map<string, s
 async function scrub(
   cluster: ProcessCluster,
   ...args: string[]
-): Promise<{ status: number | null; shown: ShownScrubs }> {
+): Promise<{ status: number | null; shown: ScrubSummary }> {
   const { status, stdout, stderr } = await runCommand(['scrub', '--json', '--url', cluster.url, ...args]);
   expect(stderr).toBe('');
-  return { status, shown: JSON.parse(stdout) as ShownScrubs };
+  return { status, shown: JSON.parse(stdout) as ScrubSummary };
 }
 
 it('finds a flipped bit, waits for the repair, and finds nothing afterwards', {
@@ -49,7 +49,7 @@ it('finds a flipped bit, waits for the repair, and finds nothing afterwards', {
   await expectEqualReplicas(cluster, PARTITIONS);
   await victim.kill('SIGTERM');
   const keys = keysOfPartitions(PARTITIONS, values, [1, 3]);
-  expect(await rotRows(join(victim.data, 'store'), values, keys)).toEqual(keys);
+  expect(await corruptRows(join(victim.data, 'store'), values, keys)).toEqual(keys);
   const before = await votersOn(cluster, victim);
   await victim.start();
   await cluster.whenHealthy();

@@ -3,7 +3,7 @@
  * The start repairs the misplaced versions, and a scrub repairs the deletion that n1 has lost.
  */
 import { expect, it, onTestFinished } from 'vitest';
-import type { ShownScrubs } from '../../src/cli/admin/scrub.ts';
+import type { ScrubSummary } from '../../src/cli/admin/scrub.ts';
 import { connect } from '../../src/client/index.ts';
 import { runCommand } from '../support/command.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
@@ -22,7 +22,7 @@ it('repairs misplaced versions at the start, and a lost deletion by a scrub', as
 
   const scrub = async () => {
     const { status, stdout } = await runCommand(['scrub', '--json', '--url', cluster.url]);
-    return { status, ...(JSON.parse(stdout) as ShownScrubs) };
+    return { status, ...(JSON.parse(stdout) as ScrubSummary) };
   };
   const found = { status: 1, repaired: 1, partitions: [{ state: 'differs', differing: [{ node: 'n1' }] }] };
   expect(await scrub()).toMatchObject(found);

@@ -114,5 +114,5 @@ it('fills a wiped node by snapshots before it votes, and loses nothing', { timeo
   await putBulk(client, 4);
   await expectBulk(client, 4);
   console.log(load.summary());
-  expect(load.breaches).toEqual([]);
+  expect(load.violations).toEqual([]);
 });

@@ -1,11 +1,11 @@
 /** What is written before the damage, and every kind of operation held against it afterwards. A wrong answer throws. */
-import { deepStrictEqual as same } from 'node:assert';
-import { exportPieces } from '../../src/cli/import-export/export-pages.ts';
+import { deepStrictEqual as assertEqual } from 'node:assert';
+import { exportChunks } from '../../src/cli/import-export/export-pages.ts';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import type { LostRange } from '../../src/common/damage.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import type { Random } from '../../src/common/random.ts';
-import { PARTITIONS, WHOLE_MS } from './inner-cluster.ts';
+import { PARTITIONS, RECOVERY_TIMEOUT_MS } from './inner-cluster.ts';
 
 export type Model = Map<string, unknown>;
 
@@ -35,7 +35,7 @@ export async function writeRound(
 async function increment(db: RingkeepClient, model: Model, key: string): Promise<void> {
   const { value } = await db.increment(key, 3);
   model.set(key, Number(model.get(key) ?? 0) + 3);
-  same(value, model.get(key), `increment of ${key}`);
+  assertEqual(value, model.get(key), `increment of ${key}`);
 }
 
 /** A batch that holds only if every key of a tag is there, or absent, as it should be; and conditions that must fail. */
@@ -45,44 +45,48 @@ async function checkConditions(db: RingkeepClient, model: Model, tag: string): P
     (key) => ({ type: 'check', key, ...(model.has(key) ? { ifExists: true } : { ifAbsent: true }) }) as const,
   );
   const key = counterOf(tag);
-  same((await db.batch([...checks, { type: 'increment', key }])).applied, true, `batch of ${tag}`);
+  assertEqual((await db.batch([...checks, { type: 'increment', key }])).applied, true, `batch of ${tag}`);
   model.set(key, Number(model.get(key)) + 1);
   await Promise.all([
     increment(db, model, key),
-    ...keys.slice(0, 4).map((one) => checkCondition(db, model, one)),
+    ...keys.slice(0, 4).map((other) => checkCondition(db, model, other)),
   ]);
 }
 
 async function checkCondition(db: RingkeepClient, model: Model, key: string): Promise<void> {
   const { applied } = await db.put(key, 'wrong', model.has(key) ? { ifAbsent: true } : { ifExists: true });
-  same(applied, false, `condition on ${key}`);
+  assertEqual(applied, false, `condition on ${key}`);
 }
 
 async function checkRanges(db: RingkeepClient, model: Model): Promise<void> {
   const [scanned, exported] = [new Map(), new Map()];
   for await (const { key, value } of db.scan()) scanned.set(key, value);
-  same(scanned, model, 'scan');
-  same(await db.count(), model.size, 'count');
-  for await (const { bytes } of exportPieces(db, { keyspace: '', withKeys: true }))
+  assertEqual(scanned, model, 'scan');
+  assertEqual(await db.count(), model.size, 'count');
+  for await (const { bytes } of exportChunks(db, { keyspace: '', withKeys: true }))
     for (const { key, value } of String(bytes)
       .trim()
       .split('\n')
       .map((line) => JSON.parse(line)))
       exported.set(key, value);
-  same(exported, model, 'export');
+  assertEqual(exported, model, 'export');
   const watched = new Map();
-  const signal = AbortSignal.timeout(WHOLE_MS);
+  const signal = AbortSignal.timeout(RECOVERY_TIMEOUT_MS);
   for await (const { key, value } of db.watch('', { snapshot: true, signal }))
     if (watched.set(key, value).size === model.size) break;
-  same(watched, model, `watch, with ${watched.size} keys${signal.aborted ? ' when the time was over' : ''}`);
+  assertEqual(
+    watched,
+    model,
+    `watch, with ${watched.size} keys${signal.aborted ? ' when the time was over' : ''}`,
+  );
 }
 
 /** Every answer is right, and nothing fails. */
 export async function checkAll(db: RingkeepClient, model: Model): Promise<void> {
   const levels = [{}, { read: 'quorum' }, { read: 'stale', maxStalenessMs: 500 }] as const;
-  const gets = levels.map(async (level, which) => {
-    const keys = KEYS.filter((_, at) => which === 0 || at % 5 === which);
-    same(
+  const gets = levels.map(async (level, levelIndex) => {
+    const keys = KEYS.filter((_, at) => levelIndex === 0 || at % 5 === levelIndex);
+    assertEqual(
       await db.getMany(keys, level),
       keys.map((key) => model.get(key)),
       `gets ${JSON.stringify(level)}`,
@@ -92,7 +96,7 @@ export async function checkAll(db: RingkeepClient, model: Model): Promise<void> 
   await Promise.all(TAGS.map((tag) => checkConditions(db, model, tag)));
 }
 
-function isNamed(lost: readonly LostRange[], key: string): boolean {
+function isReportedLost(lost: readonly LostRange[], key: string): boolean {
   const partition = partitionOf(Buffer.from(key), PARTITIONS);
   const has = ({ from, to }: LostRange) =>
     (from === null || atob(from.key) <= key) && (to === null || key < atob(to.key));
@@ -107,17 +111,17 @@ export async function checkRefusals(
 ): Promise<string[]> {
   const codeOf = (error: { code: string }): string => error.code;
   const check = async (key: string): Promise<void> => {
-    const refusal = isNamed(lost, key) ? 'DAMAGED' : undefined;
-    same(await db.get(key).catch(codeOf), refusal ?? model.get(key), `get of ${key}`);
-    same(await checkCondition(db, model, key).catch(codeOf), refusal, `condition on ${key}`);
+    const refusal = isReportedLost(lost, key) ? 'DAMAGED' : undefined;
+    assertEqual(await db.get(key).catch(codeOf), refusal ?? model.get(key), `get of ${key}`);
+    assertEqual(await checkCondition(db, model, key).catch(codeOf), refusal, `condition on ${key}`);
   };
   await Promise.all(EVERY_KEY.map(check));
-  same(
+  assertEqual(
     await db.count().catch(codeOf),
     lost.every(({ internal }) => internal) ? model.size : 'DAMAGED',
     'count',
   );
-  return EVERY_KEY.filter((key) => isNamed(lost, key));
+  return EVERY_KEY.filter((key) => isReportedLost(lost, key));
 }
 
 /** Writes keys again as they were, as from a backup. */

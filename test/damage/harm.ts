@@ -3,11 +3,11 @@ import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pick } from '../../lab/chaos/faults/fault.ts';
-import { bitIn, TABLE_PARTS } from '../../lab/chaos/faults/table-parts.ts';
+import { pickBit, TABLE_PARTS } from '../../lab/chaos/faults/table-parts.ts';
 import type { Random } from '../../src/common/random.ts';
 
 const PAGE = 4096;
-const WAYS = ['bit', 'bit', 'bit', 'zeroed page', 'old page', 'cut short', 'missing'] as const;
+const CORRUPTION_MODES = ['bit', 'bit', 'bit', 'zeroed page', 'old page', 'cut short', 'missing'] as const;
 /** Paths below the directory of a node, or of the router. */
 const FILES = {
   table: /^store\/\d+\.ldb$/,
@@ -22,7 +22,7 @@ const FILES = {
 type FileKind = keyof typeof FILES;
 
 /** Where damage may be done. */
-export interface Scene {
+export interface CorruptionContext {
   readonly directory: string;
   /** A copy of it from an earlier time, which old pages come from. */
   readonly earlier: string;
@@ -32,7 +32,7 @@ export interface Scene {
 }
 
 /** What was done. */
-export interface Harm {
+export interface Corruption {
   /** The line of the summary that it is counted in. */
   readonly kind: string;
   readonly path: string;
@@ -50,44 +50,44 @@ function filesOf(directory: string, kind: FileKind): string[] {
 }
 
 /** Null: this attempt would change nothing. */
-function attempt(scene: Scene, random: Random): Harm | null {
+function tryCorrupt(context: CorruptionContext, random: Random): Corruption | null {
   const kind = random.next() < 0.55 ? 'table' : pick(random, Object.keys(FILES) as FileKind[]);
-  const owner = kind === 'topology store' ? 'router' : scene.victim;
-  const files = filesOf(join(scene.directory, owner), kind);
+  const owner = kind === 'topology store' ? 'router' : context.victim;
+  const files = filesOf(join(context.directory, owner), kind);
   if (files.length === 0) return null;
-  const [path, way] = [pick(random, files), pick(random, WAYS)];
+  const [path, mode] = [pick(random, files), pick(random, CORRUPTION_MODES)];
   const bytes = fs.readFileSync(path);
   const used = bytes.findLastIndex((byte) => byte !== 0) + 1 || bytes.length;
-  const part = kind === 'table' && way === 'bit' ? pick(random, TABLE_PARTS) : null;
+  const part = kind === 'table' && mode === 'bit' ? pick(random, TABLE_PARTS) : null;
   const bit =
-    part === null ? { at: random.integer(used), mask: 1 << random.integer(8) } : bitIn(bytes, part, random);
+    part === null ? { at: random.integer(used), mask: 1 << random.integer(8) } : pickBit(bytes, part, random);
   if (bit === null) return null;
   const { at, mask } = bit;
-  const takesEnd = way === 'cut short' || (way.endsWith('page') && at > used - 2 * PAGE);
-  if (scene.sparesLogEnd && kind === 'WAL segment' && path === files.at(-1) && takesEnd) return null;
-  if (way === 'missing') fs.rmSync(path);
-  else if (way === 'cut short') fs.truncateSync(path, at);
-  else if (way === 'bit') overwrite(path, at, Buffer.of(bytes[at]! ^ mask));
+  const destroysEnd = mode === 'cut short' || (mode.endsWith('page') && at > used - 2 * PAGE);
+  if (context.sparesLogEnd && kind === 'WAL segment' && path === files.at(-1) && destroysEnd) return null;
+  if (mode === 'missing') fs.rmSync(path);
+  else if (mode === 'cut short') fs.truncateSync(path, at);
+  else if (mode === 'bit') overwrite(path, at, Buffer.of(bytes[at]! ^ mask));
   else {
     const from = at - (at % PAGE);
     const page = Buffer.alloc(Math.min(PAGE, bytes.length - from));
-    if (way === 'old page')
-      earlierBytes(scene, path, filesOf(join(scene.earlier, owner), kind), random)
+    if (mode === 'old page')
+      earlierBytes(context, path, filesOf(join(context.earlier, owner), kind), random)
         .subarray(from)
         .copy(page);
     if (page.equals(bytes.subarray(from, from + PAGE))) return null;
     overwrite(path, from, page);
   }
   return {
-    kind: kind === 'table' ? `table: ${part === null ? way : `bit in ${part}`}` : kind,
-    path: `${way}: ${path}`,
+    kind: kind === 'table' ? `table: ${part === null ? mode : `bit in ${part}`}` : kind,
+    path: `${mode}: ${path}`,
     at,
   };
 }
 
 /** What the file has held earlier, or else one of its kind. */
 function earlierBytes(
-  { directory, earlier }: Scene,
+  { directory, earlier }: CorruptionContext,
   path: string,
   ofKind: readonly string[],
   random: Random,
@@ -105,11 +105,11 @@ function overwrite(path: string, at: number, bytes: Buffer): void {
 }
 
 /** Damages one file. */
-export function harm(scene: Scene, random: Random): Harm {
+export function corruptFile(context: CorruptionContext, random: Random): Corruption {
   for (;;) {
     try {
-      const done = attempt(scene, random);
-      if (done !== null) return done;
+      const corruption = tryCorrupt(context, random);
+      if (corruption !== null) return corruption;
     } catch (error) {
       // A node that runs has just removed it.
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { missingIn } from '../../lab/chaos/cluster/health.ts';
+import { findHealthProblem } from '../../lab/chaos/cluster/health.ts';
 import { ClusterProcess, freePort } from '../../lab/chaos/cluster/process.ts';
 import { damageIn } from '../../src/cli/admin/shown-damage.ts';
 import { statusAt } from '../../src/cli/shared/connection.ts';
@@ -16,13 +16,13 @@ import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 
 export const PARTITIONS = 3;
-export const WHOLE_MS = 30_000;
+export const RECOVERY_TIMEOUT_MS = 30_000;
 const SIZES = { walSegmentBytes: 65_536, checkpointBytes: 65_536, walRetentionBytes: 65_536 };
 const HELLO = makeHello({ role: 'client' });
 
-type Member = Pick<RunningNode, 'address' | 'stop' | 'failed'>;
+type SupervisedNode = Pick<RunningNode, 'address' | 'stop' | 'failed'>;
 
-export class InnerCluster {
+export class InProcessCluster {
   /** Warnings and worse, of all starts. */
   readonly lines: string[] = [];
   readonly directory: string;
@@ -32,7 +32,7 @@ export class InnerCluster {
     level: 'warn',
     destination: { write: (line) => this.lines.push(line.trim()) },
   });
-  readonly #nodes = new Map<string, Promise<Member>>();
+  readonly #nodes = new Map<string, Promise<SupervisedNode>>();
   #router: RunningRouter | null = null;
 
   constructor(directory: string, nodes: number) {
@@ -45,7 +45,7 @@ export class InnerCluster {
   }
 
   /** `apart` runs in a process of its own, which damage may end. */
-  async start(apart?: string): Promise<void> {
+  async start(spawnedNode?: string): Promise<void> {
     const shape = { partitions: PARTITIONS, replicationFactor: this.names.length };
     this.#router = await startRouter({
       ...shape,
@@ -53,31 +53,32 @@ export class InnerCluster {
       listen: '127.0.0.1:0',
       log: this.#log,
     });
-    for (const id of this.names) this.#keep(id, () => (id === apart ? this.#spawn(id) : this.#startNode(id)));
+    for (const id of this.names)
+      this.#supervise(id, () => (id === spawnedNode ? this.#spawn(id) : this.#startNode(id)));
     await Promise.all(this.#nodes.values());
   }
 
-  #keep(id: string, start: () => Promise<Member>, before?: Member): void {
-    const started = Promise.resolve(before?.stop(0)).then(start);
+  #supervise(id: string, start: () => Promise<SupervisedNode>, previous?: SupervisedNode): void {
+    const started = Promise.resolve(previous?.stop(0)).then(start);
     this.#nodes.set(id, started);
-    const watch = async (node: Member): Promise<void> => {
+    const watch = async (node: SupervisedNode): Promise<void> => {
       this.#log.warn('ended', { node: id, error: await node.failed });
-      if (this.#nodes.get(id) === started) this.#keep(id, start, node);
+      if (this.#nodes.get(id) === started) this.#supervise(id, start, node);
     };
     // Who asks for the node is told why it has not started.
     started.then(watch, () => {});
   }
 
-  #startNode(id: string): Promise<Member> {
-    const places = {
+  #startNode(id: string): Promise<SupervisedNode> {
+    const locations = {
       dataDirectory: join(this.directory, id),
       listen: '127.0.0.1:0',
       routers: [this.#router!.address],
     };
-    return startNode({ ...SIZES, ...places, id, walReserveBytes: 131_072, log: this.#log });
+    return startNode({ ...SIZES, ...locations, id, walReserveBytes: 131_072, log: this.#log });
   }
 
-  async #spawn(id: string): Promise<Member> {
+  async #spawn(id: string): Promise<SupervisedNode> {
     const sizes = Object.entries(SIZES).map(
       ([name, bytes]) => `--${name.replace(/[A-Z]/g, '-$&').toLowerCase()}=${bytes}`,
     );
@@ -92,7 +93,7 @@ export class InnerCluster {
     ];
     const node = new ClusterProcess(id, `127.0.0.1:${await freePort()}`, this.directory, args);
     const failed = new Promise<Error>((resolve) => {
-      node.onOwnEnd = (how) => resolve(new Error(how));
+      node.onUnexpectedExit = (how) => resolve(new Error(how));
     });
     await node.start();
     const stop = async (): Promise<void> => {
@@ -110,34 +111,36 @@ export class InnerCluster {
   }
 
   async damageOf(id: string): Promise<DamageReport> {
-    return damageIn(await statusAt((await this.#nodes.get(id)!).address, WHOLE_MS))!;
+    return damageIn(await statusAt((await this.#nodes.get(id)!).address, RECOVERY_TIMEOUT_MS))!;
   }
 
-  async giveUp(id: string, partitions: readonly number[]): Promise<void> {
-    await grpcConnector.giveUp((await this.#nodes.get(id)!).address, HELLO, partitions, WHOLE_MS);
+  async abandonLostKeys(id: string, partitions: readonly number[]): Promise<void> {
+    await grpcConnector.giveUp((await this.#nodes.get(id)!).address, HELLO, partitions, RECOVERY_TIMEOUT_MS);
   }
 
   /** Resolves when all partitions are led, no replica is damaged or being filled, and all have equal rows. Rejects at `until`. */
-  async whenWhole(until = performance.now() + WHOLE_MS): Promise<void> {
+  async waitUntilHealthy(deadline = performance.now() + RECOVERY_TIMEOUT_MS): Promise<void> {
     for (; ; await delay(200)) {
-      const missing = await this.#missing().catch(String);
-      if (performance.now() > until) throw new Error(`not whole in time: ${missing}`);
+      const missing = await this.#findProblem().catch(String);
+      if (performance.now() > deadline) throw new Error(`not whole in time: ${missing}`);
       if (missing === null) return;
     }
   }
 
-  async #missing(): Promise<string | null> {
+  async #findProblem(): Promise<string | null> {
     const nodes = await Promise.all(this.#nodes.values());
-    const topology = (await statusAt(this.#router!.address, WHOLE_MS)).topology!;
-    const here = topology.nodes.filter(
+    const topology = (await statusAt(this.#router!.address, RECOVERY_TIMEOUT_MS)).topology!;
+    const aliveNodes = topology.nodes.filter(
       ({ address, alive }) => alive && nodes.some((node) => node.address === address),
     );
-    if (here.length < nodes.length) return 'a node is away';
-    const missing = missingIn(topology, new Map(here.map(({ id, boot }) => [id, boot])), null);
+    if (aliveNodes.length < nodes.length) return 'a node is away';
+    const missing = findHealthProblem(topology, new Map(aliveNodes.map(({ id, boot }) => [id, boot])), null);
     if (missing !== null) return missing;
     for (const { partition, voters } of topology.records) {
       const hashes = await Promise.all(
-        nodes.map(({ address }) => grpcConnector.hashPartition(address, HELLO, partition, WHOLE_MS)),
+        nodes.map(({ address }) =>
+          grpcConnector.hashPartition(address, HELLO, partition, RECOVERY_TIMEOUT_MS),
+        ),
       );
       if (
         !hashes.every(

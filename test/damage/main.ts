@@ -9,22 +9,22 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { table } from '../../src/cli/shared/output.ts';
-import { COURSES, Lane, type Outcome, type Trial } from './trial.ts';
+import { formatTable } from '../../src/cli/shared/output.ts';
+import { type Outcome, SCENARIOS, type Trial, TrialRunner } from './trial.ts';
 
 const QUICK = ['--at-rest=1..24', '--running=1..6', '--alone=1..12'];
-const NAMES = Object.keys(COURSES) as Trial['course'][];
+const SCENARIO_NAMES = Object.keys(SCENARIOS) as Trial['course'][];
 const options = Object.fromEntries(
-  [...NAMES, 'jobs', 'lanes', 'job', 'root'].map((name) => [name, { type: 'string' } as const]),
+  [...SCENARIO_NAMES, 'jobs', 'lanes', 'job', 'root'].map((name) => [name, { type: 'string' } as const]),
 );
-const given = process.argv.slice(2);
-const args = NAMES.some((name) => name in parseArgs({ args: given, options }).values)
-  ? given
-  : [...QUICK, ...given];
+const argv = process.argv.slice(2);
+const args = SCENARIO_NAMES.some((name) => name in parseArgs({ args: argv, options }).values)
+  ? argv
+  : [...QUICK, ...argv];
 const { values } = parseArgs({ args, options });
 const jobs = Number(values.jobs ?? Math.min(4, availableParallelism()));
 
-const trials = NAMES.flatMap((course): Trial[] => {
+const trials = SCENARIO_NAMES.flatMap((course): Trial[] => {
   const seeds = values[course];
   if (seeds === undefined) return [];
   const [first = 0, last = first] = seeds.split('..').map(Number);
@@ -32,48 +32,52 @@ const trials = NAMES.flatMap((course): Trial[] => {
   return Array.from({ length: last - first + 1 }, (_, at) => ({ course, seed: first + at }));
 });
 
-async function work(job: number, root: string): Promise<number> {
+async function runWorker(job: number, root: string): Promise<number> {
   const queue = trials.filter((_, at) => at % jobs === job).values();
-  const run = async (lane: Lane): Promise<void> => {
+  const run = async (runner: TrialRunner): Promise<void> => {
     for (const trial of queue) {
-      const outcome = await lane.run(trial);
+      const outcome = await runner.run(trial);
       await new Promise((sent) => process.send!(outcome, sent));
     }
   };
   await Promise.all(
-    Array.from({ length: Number(values.lanes ?? 2) }, (_, at) => run(new Lane(join(root, `${job}-${at}`)))),
+    Array.from({ length: Number(values.lanes ?? 2) }, (_, at) =>
+      run(new TrialRunner(join(root, `${job}-${at}`))),
+    ),
   );
   return 0;
 }
 
-function summary(outcomes: readonly Outcome[]): string {
+function formatSummary(outcomes: readonly Outcome[]): string {
   const lineOf = ({ course, kind }: Outcome): string => `${course}, ${kind}`;
   const rows = [...new Set(outcomes.map(lineOf))].sort().map((line) => {
-    const those = outcomes.filter((outcome) => lineOf(outcome) === line);
+    const matching = outcomes.filter((outcome) => lineOf(outcome) === line);
     const counts = (['kind', 'found', 'ended', 'failure'] as const).map(
-      (field) => `${those.filter((one) => one[field]).length}`,
+      (field) => `${matching.filter((outcome) => outcome[field]).length}`,
     );
-    return [line, ...counts, `${(Math.max(...those.map(({ wholeMs }) => wholeMs)) / 1_000).toFixed(1)} s`];
+    return [line, ...counts, `${(Math.max(...matching.map(({ wholeMs }) => wholeMs)) / 1_000).toFixed(1)} s`];
   });
-  return table([['', 'TRIALS', 'TOLD', 'NODE ENDED', 'FAILED', 'SLOWEST UNTIL WHOLE'], ...rows]);
+  return formatTable([['', 'TRIALS', 'TOLD', 'NODE ENDED', 'FAILED', 'SLOWEST UNTIL WHOLE'], ...rows]);
 }
 
-async function lead(): Promise<number> {
+async function runCoordinator(): Promise<number> {
   const root = mkdtempSync(join(tmpdir(), 'ringkeep-damage-'));
   const outcomes: Outcome[] = [];
-  const take = (outcome: Outcome): void => {
+  const onOutcome = (outcome: Outcome): void => {
     const { course, seed, kind, failure } = outcome;
     if (failure !== null)
       console.log(`FAILED (${kind}): npm run test:damage -- --${course} ${seed}\n${failure}\n`);
     if (outcomes.push(outcome) % 100 === 0) console.log(`${outcomes.length} of ${trials.length}`);
   };
   const start = (job: number) =>
-    fork(import.meta.filename, [...args, `--job=${job}`, `--root=${root}`]).on('message', take);
+    fork(import.meta.filename, [...args, `--job=${job}`, `--root=${root}`]).on('message', onOutcome);
   await Promise.all(Array.from({ length: jobs }, (_, job) => once(start(job), 'close')));
   rmSync(root, { recursive: true, force: true });
   const failed = trials.length - outcomes.filter(({ failure }) => failure === null).length;
-  console.log(`${summary(outcomes)}\ndamage: ${trials.length} trials, ${failed} failed`);
+  console.log(`${formatSummary(outcomes)}\ndamage: ${trials.length} trials, ${failed} failed`);
   return failed === 0 ? 0 : 1;
 }
 
-process.exit(await (values.root === undefined ? lead() : work(Number(values.job), values.root)));
+process.exit(
+  await (values.root === undefined ? runCoordinator() : runWorker(Number(values.job), values.root)),
+);

@@ -8,14 +8,14 @@ import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { checkDatabase } from '../../src/common/tables/table-check.ts';
 import { checkAll, checkRefusals, type Model, restore, writeRound } from './answers.ts';
-import { dropCaches, type Harm, harm } from './harm.ts';
-import { InnerCluster, WHOLE_MS } from './inner-cluster.ts';
+import { type Corruption, corruptFile, dropCaches } from './harm.ts';
+import { InProcessCluster, RECOVERY_TIMEOUT_MS } from './inner-cluster.ts';
 
 /** The courses, with their nodes. All but `running` damage a cluster that has stopped or, with odd seeds, crashed. */
-export const COURSES = { 'at-rest': 3, running: 3, alone: 1 } as const;
+export const SCENARIOS = { 'at-rest': 3, running: 3, alone: 1 } as const;
 
 export interface Trial {
-  readonly course: keyof typeof COURSES;
+  readonly course: keyof typeof SCENARIOS;
   readonly seed: number;
 }
 
@@ -32,14 +32,14 @@ export interface Outcome extends Trial {
 /** Longer than a node takes to see that a checkpoint is due. */
 const CHECKPOINT_MS = 800;
 
-async function whileUp(
-  cluster: InnerCluster,
+async function withRunningCluster(
+  cluster: InProcessCluster,
   use: (db: RingkeepClient) => Promise<void>,
-  apart?: string,
+  spawnedNode?: string,
 ): Promise<void> {
   try {
-    await cluster.start(apart);
-    const db = connect(cluster.url, { requestTimeoutMs: WHOLE_MS });
+    await cluster.start(spawnedNode);
+    const db = connect(cluster.url, { requestTimeoutMs: RECOVERY_TIMEOUT_MS });
     await use(db).finally(() => db.destroy());
   } finally {
     await cluster.stop();
@@ -48,19 +48,19 @@ async function whileUp(
 
 /** Leaves `stopped`, `crashed` and `earlier` in a directory; resolves with what the first two hold. */
 async function prepare(directory: string, nodes: number): Promise<Model> {
-  const cluster = new InnerCluster(join(directory, 'stopped'), nodes);
+  const cluster = new InProcessCluster(join(directory, 'stopped'), nodes);
   const copyTo = (name: string): void =>
     cpSync(cluster.directory, join(directory, name), { recursive: true });
   const random = createRandom(1);
   const model: Model = new Map();
   for (const [round, share] of [1, 0.6, 0.15].entries()) {
-    await whileUp(cluster, async (db) => {
-      await cluster.whenWhole();
+    await withRunningCluster(cluster, async (db) => {
+      await cluster.waitUntilHealthy();
       // What the last round writes is in no table of a crashed node.
       await delay(CHECKPOINT_MS);
       await writeRound(db, model, random, share);
       await delay(2 * CHECKPOINT_MS);
-      await cluster.whenWhole();
+      await cluster.waitUntilHealthy();
       if (round === 2) copyTo('crashed');
     });
     if (round === 0) copyTo('earlier');
@@ -69,7 +69,7 @@ async function prepare(directory: string, nodes: number): Promise<Model> {
 }
 
 /** Runs trials one after the other. Each lane prepares clusters of its own: copies of one would take each other's nodes for theirs. */
-export class Lane {
+export class TrialRunner {
   readonly #root: string;
   readonly #models = new Map<number, Model>();
 
@@ -78,59 +78,59 @@ export class Lane {
   }
 
   async run({ course, seed }: Trial): Promise<Outcome> {
-    const nodes = COURSES[course];
+    const nodes = SCENARIOS[course];
     const prepared = join(this.#root, `${nodes}`);
     if (!this.#models.has(nodes)) this.#models.set(nodes, await prepare(prepared, nodes));
     const model = new Map(this.#models.get(nodes));
     const random = createRandom(seed);
-    const cluster = new InnerCluster(join(this.#root, 'trial'), nodes);
+    const cluster = new InProcessCluster(join(this.#root, 'trial'), nodes);
     const { directory, lines } = cluster;
     const hasCrashed = seed % 2 === 1;
     cpSync(join(prepared, hasCrashed ? 'crashed' : 'stopped'), directory, { recursive: true });
     const victim = pick(random, cluster.names);
     const damage = () =>
-      harm(
+      corruptFile(
         { directory, earlier: join(prepared, 'earlier'), victim, sparesLogEnd: nodes === 1 && hasCrashed },
         random,
       );
-    let done: Harm | null = course === 'running' ? null : damage();
-    let [began, wholeMs] = [performance.now(), 0];
-    const judge = async (db: RingkeepClient): Promise<void> => {
+    let corruption: Corruption | null = course === 'running' ? null : damage();
+    let [startedAt, wholeMs] = [performance.now(), 0];
+    const verify = async (db: RingkeepClient): Promise<void> => {
       await checkAll(db, model);
-      await cluster.whenWhole(began + WHOLE_MS);
-      wholeMs = Math.max(wholeMs, performance.now() - began);
+      await cluster.waitUntilHealthy(startedAt + RECOVERY_TIMEOUT_MS);
+      wholeMs = Math.max(wholeMs, performance.now() - startedAt);
     };
-    const first = async (db: RingkeepClient): Promise<void> => {
-      if (course === 'alone') await giveUpAndRestore(cluster, db, model);
-      if (course !== 'running') return judge(db);
-      await cluster.whenWhole();
-      done = damage();
-      began = performance.now();
+    const firstPhase = async (db: RingkeepClient): Promise<void> => {
+      if (course === 'alone') await abandonAndRestore(cluster, db, model);
+      if (course !== 'running') return verify(db);
+      await cluster.waitUntilHealthy();
+      corruption = damage();
+      startedAt = performance.now();
       dropCaches(directory);
       // Flushes, and compactions that read the damage, before any read does.
       for (let round = 0; round < (seed % 3 === 0 ? 4 : 0); round++)
         await writeRound(db, model, random, 0.8).then(() => delay(CHECKPOINT_MS));
-      await judge(db);
-      await whenTablesAreWhole(join(directory, victim, 'store'));
-      await judge(db);
+      await verify(db);
+      await waitForIntactTables(join(directory, victim, 'store'));
+      await verify(db);
     };
-    const both = async (): Promise<null> => {
-      await whileUp(cluster, first, course === 'running' ? victim : undefined);
-      began = performance.now();
-      return whileUp(cluster, judge).then(() => null);
+    const runBothPhases = async (): Promise<null> => {
+      await withRunningCluster(cluster, firstPhase, course === 'running' ? victim : undefined);
+      startedAt = performance.now();
+      return withRunningCluster(cluster, verify).then(() => null);
     };
-    const failure = await both().catch((error) =>
-      [`${done?.path} at ${done?.at}`, String(error), ...lines.slice(-25)].join('\n'),
+    const failure = await runBothPhases().catch((error) =>
+      [`${corruption?.path} at ${corruption?.at}`, String(error), ...lines.slice(-25)].join('\n'),
     );
     rmSync(directory, { recursive: true, maxRetries: 3 });
     const has = (pattern: RegExp): boolean => lines.some((line) => pattern.test(line));
     const found = has(/damage_found|wal_problem|record_rebuilt/);
-    return { course, seed, kind: done?.kind ?? 'none', found, ended: has(/"ended"/), wholeMs, failure };
+    return { course, seed, kind: corruption?.kind ?? 'none', found, ended: has(/"ended"/), wholeMs, failure };
   }
 }
 
 /** Also where no read has met the damage. */
-async function whenTablesAreWhole(store: string): Promise<void> {
+async function waitForIntactTables(store: string): Promise<void> {
   await eventually(
     'whole tables',
     (missing) =>
@@ -138,17 +138,17 @@ async function whenTablesAreWhole(store: string): Promise<void> {
         () => true,
         (error) => missing(String(error)),
       ),
-    WHOLE_MS,
+    RECOVERY_TIMEOUT_MS,
   );
 }
 
-async function giveUpAndRestore(cluster: InnerCluster, db: RingkeepClient, model: Model): Promise<void> {
-  await cluster.whenWhole();
+async function abandonAndRestore(cluster: InProcessCluster, db: RingkeepClient, model: Model): Promise<void> {
+  await cluster.waitUntilHealthy();
   const { lost } = await cluster.damageOf('n1');
-  const named = await checkRefusals(db, model, lost);
-  await cluster.giveUp(
+  const lostKeys = await checkRefusals(db, model, lost);
+  await cluster.abandonLostKeys(
     'n1',
     lost.map(({ partition }) => partition),
   );
-  await restore(db, model, named);
+  await restore(db, model, lostKeys);
 }

@@ -8,10 +8,10 @@ import { DISK_CALL_FAULTS } from '../../lab/chaos/faults/disk-calls.ts';
 import type { FaultDriver } from '../../lab/chaos/faults/fault.ts';
 import { connect } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
-import { faultTest, passThrough, underLoad } from '../support/faults.ts';
+import { faultTest, injectAndRecover, underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { keysOf } from '../support/generators/load.ts';
-import { type ClusterProcess, eventually, ledBy, startCluster } from '../support/processes.ts';
+import { type ClusterProcess, eventually, partitionsLedBy, startCluster } from '../support/processes.ts';
 
 const PARTITIONS = 6;
 
@@ -39,7 +39,7 @@ for (const kind of ['fsync-fails', 'write-fails', 'short-write']) {
         for (const seed of [1, 2]) {
           const pids = new Map(cluster.nodes.map((node) => [node.name, node.pid]));
           let target = '';
-          const proof = await passThrough(cluster, driverOf(kind), {
+          const proof = await injectAndRecover(cluster, driverOf(kind), {
             seed,
             holdMs: 500,
             during: async (fault) => {
@@ -67,7 +67,7 @@ faultTest(
     await underLoad(cluster, PARTITIONS, async () => {
       const pids = cluster.nodes.map(({ pid }) => pid);
       for (const seed of [1, 2])
-        expect(await passThrough(cluster, driverOf('slow-disk'), { seed })).toContain('held for');
+        expect(await injectAndRecover(cluster, driverOf('slow-disk'), { seed })).toContain('held for');
       expect(cluster.nodes.map(({ pid }) => pid)).toEqual(pids);
     });
     for (const node of cluster.nodes) await expectUntouched(node);
@@ -87,7 +87,7 @@ faultTest(
       await underLoad(cluster, PARTITIONS, async () => {
         const pids = cluster.nodes.map(({ pid }) => pid);
         const during = async ({ target }: { target: string }): Promise<void> => {
-          const led = ledBy(await cluster.topology(), target);
+          const led = partitionsLedBy(await cluster.topology(), target);
           expect(led.length).toBeGreaterThan(0);
           for (const partition of led) {
             const write = client.put(keys[partition]!, 'refused', { timeoutMs: 1_500 });
@@ -101,9 +101,9 @@ faultTest(
             // Linearizable, at the leader that takes no writes.
             expect(await client.get(keys[partition]!)).toBe(`first of ${keys[partition]}`);
           }
-          expect(ledBy(await cluster.topology(), target)).toEqual(led);
+          expect(partitionsLedBy(await cluster.topology(), target)).toEqual(led);
         };
-        await passThrough(cluster, driverOf('disk-full'), { during });
+        await injectAndRecover(cluster, driverOf('disk-full'), { during });
         await eventually('writes everywhere', async (missing) => {
           const results = await Promise.allSettled(keys.map((key) => client.put(key, `second of ${key}`)));
           const failed = results.filter(({ status }) => status === 'rejected');

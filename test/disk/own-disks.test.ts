@@ -4,12 +4,12 @@
  */
 import { afterEach, expect } from 'vitest';
 import { fullDiskFault, powerCutFaults } from '../../lab/chaos/faults/own-disks.ts';
-import { missingPowerDisk, missingTmpfsDisk, PowerDisk, TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
+import { missingPowerCutDisk, missingTmpfsDisk, PowerCutDisk, TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
 import { connect } from '../../src/client/index.ts';
-import { faultTest, passThrough, underLoad } from '../support/faults.ts';
+import { faultTest, injectAndRecover, underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { keysOf } from '../support/generators/load.ts';
-import { eventually, ledBy, type ProcessCluster, prepareCluster } from '../support/processes.ts';
+import { eventually, type ProcessCluster, partitionsLedBy, prepareCluster } from '../support/processes.ts';
 
 const PARTITIONS = 6;
 const MIB = 1024 * 1024;
@@ -36,17 +36,17 @@ async function startOn<T extends { close(): Promise<void> }>(
 }
 
 faultTest(
-  missingPowerDisk(),
+  missingPowerCutDisk(),
   'loses nothing acknowledged when the power of one node, and of all nodes, is cut',
   async () => {
-    const { cluster, disks } = await startOn((path) => PowerDisk.mount(path, 512 * MIB));
+    const { cluster, disks } = await startOn((path) => PowerCutDisk.mount(path, 512 * MIB));
     const [one, all] = powerCutFaults(disks);
     await underLoad(
       cluster,
       PARTITIONS,
       async () => {
         for (const driver of [one!, all!, one!, all!, all!]) {
-          const proof = await passThrough(cluster, driver, { holdMs: 200 });
+          const proof = await injectAndRecover(cluster, driver, { holdMs: 200 });
           expect(proof).toContain('what was not is gone');
         }
       },
@@ -67,9 +67,9 @@ faultTest(
       for (const key of keys) await client.put(key, `first of ${key}`);
       await underLoad(cluster, PARTITIONS, async () => {
         const pids = cluster.nodes.map(({ pid }) => pid);
-        await passThrough(cluster, fullDiskFault(disks), {
+        await injectAndRecover(cluster, fullDiskFault(disks), {
           during: async ({ target }) => {
-            const led = ledBy(await cluster.topology(), target);
+            const led = partitionsLedBy(await cluster.topology(), target);
             expect(led.length).toBeGreaterThan(0);
             for (const partition of led) {
               const write = client.put(keys[partition]!, 'refused', { timeoutMs: 1_500 });

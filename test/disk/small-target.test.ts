@@ -64,7 +64,7 @@ faultTest(
         for (let partition = 0; partition < PARTITIONS; partition += 1)
           await client.put(keysOf(partition, PARTITIONS, 1, 'beside')[0]!, 'taken');
         await rm(ballast);
-        await cluster.whenMoved(MOVES_MS);
+        await cluster.waitForMoves(MOVES_MS);
         const { records } = await cluster.topology();
         const votes = records.filter(({ voters }) => voters.some(({ node }) => node === 'n4'));
         expect(votes.length).toBeGreaterThanOrEqual(3);

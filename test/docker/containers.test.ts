@@ -12,7 +12,7 @@ import { ComposeCluster, type ComposeContainer } from '../support/compose.ts';
 import { buildImage } from '../support/docker-image.ts';
 import { REPEATS } from '../support/faults.ts';
 import { keysOf, Load } from '../support/generators/load.ts';
-import { freePort, ledBy } from '../support/processes.ts';
+import { freePort, partitionsLedBy } from '../support/processes.ts';
 
 const COMPOSE = fileURLToPath(new URL('../../deploy/compose.yaml', import.meta.url));
 const IMAGE = 'ringkeep:test';
@@ -59,7 +59,7 @@ describe('containers of deploy/compose.yaml', () => {
 
   /** The node that leads most partitions at present. */
   function foremost(topology: Topology): { victim: ComposeContainer; led: number[] } {
-    const [most] = NODES.map((name) => ({ name, led: ledBy(topology, name) })).sort(
+    const [most] = NODES.map((name) => ({ name, led: partitionsLedBy(topology, name) })).sort(
       (a, b) => b.led.length - a.led.length,
     );
     return { victim: cluster.container(most!.name), led: most!.led };
@@ -114,7 +114,7 @@ describe('containers of deploy/compose.yaml', () => {
       ({ partitions } = await cluster.whenHealthy());
       load = new Load({
         ...{ url: cluster.url, partitions },
-        ...{ writers: 4, readers: 2, keysPerLane: 1, sharedKeys: 4, paceMs: 150 },
+        ...{ writers: 4, readers: 2, keysPerWorker: 1, sharedKeys: 4, paceMs: 150 },
       });
       await load.start();
     });
@@ -155,7 +155,7 @@ describe('containers of deploy/compose.yaml', () => {
       const { status, tookMs } = await stopped;
       console.log(`${victim.name} ended by itself in ${Math.round(tookMs)} ms`);
       expect(status).toBe(0);
-      expect((await victim.logged()).map(({ event }) => event)).toContain('node_stopped');
+      expect((await victim.logEvents()).map(({ event }) => event)).toContain('node_stopped');
       await victim.docker.start();
       await cluster.whenHealthy();
     });
@@ -163,7 +163,7 @@ describe('containers of deploy/compose.yaml', () => {
     it('goes on after the router was restarted, and after it was killed', { repeats: REPEATS }, async () => {
       const router = cluster.container('router');
       const ended = async () =>
-        (await router.logged()).filter(({ event }) => event === 'router_stopped').length;
+        (await router.logEvents()).filter(({ event }) => event === 'router_stopped').length;
       const before = await ended();
       const all = Array.from({ length: partitions }, (_, partition) => partition);
       await router.docker.restart();
@@ -180,7 +180,7 @@ describe('containers of deploy/compose.yaml', () => {
       await load.stop();
       await load.verify();
       console.log(load.summary());
-      expect(load.breaches).toEqual([]);
+      expect(load.violations).toEqual([]);
       expect(load.writes).toBeGreaterThan(0);
     });
   });

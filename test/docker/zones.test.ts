@@ -11,7 +11,7 @@ import type { Topology } from '../../src/common/topology.ts';
 import { ComposeCluster, readCompose } from '../support/compose.ts';
 import { buildImage, ensureEtcd } from '../support/docker-image.ts';
 import { keysOf, Load } from '../support/generators/load.ts';
-import { eventually, freePort, ledBy } from '../support/processes.ts';
+import { eventually, freePort, partitionsLedBy } from '../support/processes.ts';
 
 const COMPOSE = fileURLToPath(new URL('../../deploy/compose/compose.yaml', import.meta.url));
 const IMAGE = 'ringkeep:test';
@@ -122,7 +122,7 @@ describe('containers of deploy/compose/', () => {
       const { partitions, nodes } = await whenWhole();
       load = new Load({
         ...{ url: cluster.url, direct: nodes.map(({ clientAddress }) => clientAddress), partitions },
-        ...{ writers: 4, readers: 2, keysPerLane: 1, sharedKeys: 4, paceMs: 150 },
+        ...{ writers: 4, readers: 2, keysPerWorker: 1, sharedKeys: 4, paceMs: 150 },
       });
       await load.start();
     });
@@ -130,7 +130,9 @@ describe('containers of deploy/compose/', () => {
     it("goes on when the controller's container is killed, and then a node's", async () => {
       const topology = await whenWhole();
       const router = cluster.container(topology.routers.find(({ controller }) => controller)!.id);
-      const node = cluster.container(topology.nodes.find(({ id }) => ledBy(topology, id).length > 0)!.id);
+      const node = cluster.container(
+        topology.nodes.find(({ id }) => partitionsLedBy(topology, id).length > 0)!.id,
+      );
       await router.docker.kill();
       await node.docker.kill();
       await writeEverywhere(topology, `${router.name} and ${node.name} killed`);
@@ -153,7 +155,7 @@ describe('containers of deploy/compose/', () => {
       await load.stop();
       await load.verify();
       console.log(load.summary());
-      expect(load.breaches).toEqual([]);
+      expect(load.violations).toEqual([]);
       expect(load.writes).toBeGreaterThan(0);
     });
   });

@@ -6,7 +6,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { ShownStatus } from '../../src/cli/admin/status.ts';
+import type { StatusSummary } from '../../src/cli/admin/status.ts';
 import { runCommand } from '../support/command.ts';
 import { ClusterProcess, eventually, freePort } from '../support/processes.ts';
 
@@ -44,9 +44,9 @@ it('tells where an advertised address leads nowhere, or to another node', async 
   const lost = await node('n2', second, '--advertise', nowhere);
   const confused = await node('n3', third, '--advertise', first);
 
-  const status = async (): Promise<ShownStatus> => {
+  const status = async (): Promise<StatusSummary> => {
     const { stdout } = await runCommand(['status', '--json', '--url', `ringkeep://${at}`]);
-    return JSON.parse(stdout) as ShownStatus;
+    return JSON.parse(stdout) as StatusSummary;
   };
   const { addressTroubles } = await eventually('both are found out', async (missing) => {
     const now = await status();

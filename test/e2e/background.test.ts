@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { PROGRAM } from '../../src/cli/up/child.ts';
-import { pidIn } from '../../src/cli/up/layout.ts';
+import { readPid } from '../../src/cli/up/layout.ts';
 import { connect } from '../../src/client/index.ts';
 import { runCommand } from '../support/command.ts';
 import { eventually } from '../support/processes.ts';
@@ -81,7 +81,7 @@ it('stops by itself when its directory is deleted', { timeout: TEST_MS }, async 
 
 it('takes the cluster with it when its start is interrupted', { timeout: TEST_MS }, async () => {
   const command = spawn(process.execPath, [PROGRAM, ...UP], { cwd, stdio: 'ignore' });
-  pids = [await eventually('the pid of up', () => pidIn(data))];
+  pids = [await eventually('the pid of up', () => readPid(data))];
   command.kill('SIGINT');
   expect(await once(command, 'close')).toEqual([130, null]);
   expect(pids.filter(isRunning)).toEqual([]);

@@ -33,8 +33,8 @@ it('measures a running one as a user who is no administrator', { timeout: TIMEOU
   onTestFinished(() => cluster.stop());
   await cluster.start();
   await cluster.whenHealthy();
-  const authority = cluster.authority!;
-  await authority.enrol(cluster.router.address, [
+  const authority = cluster.ca!;
+  await authority.createWorkloadUser(cluster.router.address, [
     { rights: ['read', 'write'], keyspace: null, prefix: 'user' },
   ]);
   const [token, RINGKEEP_CA] = [authority.access.token as string, authority.files.ca];

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
-import type { BenchmarkDocument, ShownRun } from '../../bench/report/document.ts';
+import type { BenchmarkDocument, RunJson } from '../../bench/report/document.ts';
 import { runCommand } from '../support/command.ts';
 import { eventually } from '../support/processes.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
@@ -33,7 +33,7 @@ async function bench(...args: string[]): Promise<BenchmarkDocument> {
 }
 
 /** Every operation that was started is accounted for, in every way in which it is shown. */
-function expectSums({ counts, latency, byKind, failedLatency, failures, series }: ShownRun): void {
+function expectSums({ counts, latency, byKind, failedLatency, failures, series }: RunJson): void {
   const sum = (values: readonly number[]) => values.reduce((all, one) => all + one, 0);
   expect(counts.started).toBeGreaterThan(0);
   expect(counts.succeeded + counts.failed + counts.abandoned).toBe(counts.started);

@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { type CommandResult, runCommand, runProgram } from '../support/command.ts';
-import { eventually, ledBy, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually, type ProcessCluster, partitionsLedBy, startCluster } from '../support/processes.ts';
 
 const EXAMPLE = fileURLToPath(new URL('../../examples/apt-catalogue.mjs', import.meta.url));
 const RECORDS_MIN = 1_000;
@@ -142,12 +142,15 @@ describe('a package catalogue', () => {
       await untilCommitted(cluster, 0.2);
       const topology = await cluster.topology();
       const [busiest] = [...cluster.nodes].sort(
-        (a, b) => ledBy(topology, b.name).length - ledBy(topology, a.name).length,
+        (a, b) => partitionsLedBy(topology, b.name).length - partitionsLedBy(topology, a.name).length,
       );
       await busiest!.kill('SIGKILL');
       const ended = await Promise.race([importing, cluster.topology()]);
       expect(ended, 'the import went on while the node was killed').toHaveProperty('records');
-      expectComplete(`import with ${ledBy(topology, busiest!.name).length} leaders killed`, await importing);
+      expectComplete(
+        `import with ${partitionsLedBy(topology, busiest!.name).length} leaders killed`,
+        await importing,
+      );
       await expectExported(cluster);
       await busiest!.start();
       await cluster.whenHealthy();

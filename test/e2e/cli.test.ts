@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { ShownStatus } from '../../src/cli/admin/status.ts';
+import type { StatusSummary } from '../../src/cli/admin/status.ts';
 import { eventually, type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { type CommandResult, runCommand } from '../support/command.ts';
 import { requireLinux } from '../support/programs.ts';
@@ -210,7 +210,7 @@ describe('scan and watch', () => {
 
 describe('status', () => {
   it('has the shape that scripts rely on', async () => {
-    const status = JSON.parse(ok(await cluster.run(['status', '--json']))) as ShownStatus;
+    const status = JSON.parse(ok(await cluster.run(['status', '--json']))) as StatusSummary;
     expect(
       status.nodes.map(({ id, address, pid, alive, reason }) => ({ id, address, pid, alive, reason })),
     ).toEqual(
@@ -230,7 +230,7 @@ describe('status', () => {
   it('has what storage costs, as every node says of itself', async () => {
     ok(await cluster.run(['put', 'stored', 'x'.repeat(100), '--ack', 'all']));
     const nodes = await eventually('every node to have the write in its store', async (missing) => {
-      const status = JSON.parse(ok(await cluster.run(['status', '--json']))) as ShownStatus;
+      const status = JSON.parse(ok(await cluster.run(['status', '--json']))) as StatusSummary;
       const applied = status.nodes.every(
         ({ storage }) => storage !== null && storage.clientBytes > 100 && storage.batchBytes > 100,
       );

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { silentLog } from '../../src/common/log.ts';
 import { type RunningNode, startNode } from '../../src/node/node.ts';
-import { type RouterFigures, type RunningRouter, startRouter } from '../../src/router/index.ts';
+import { type RouterStats, type RunningRouter, startRouter } from '../../src/router/index.ts';
 import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import type { StatusReply } from '../../src/wire/protocol/messages.ts';
@@ -92,7 +92,7 @@ describe('a router with three nodes', () => {
     const now = await untilStatus('three leaders', (told) => served(told) && leaders(told).size === 3);
     expect(now.topology?.clusterId).toBe(router.clusterId);
     expect(now.replicas).toHaveLength(PARTITIONS);
-    const figures = JSON.parse(now.json) as RouterFigures;
+    const figures = JSON.parse(now.json) as RouterStats;
     expect(figures).toMatchObject({ mode: 'active', waitingFor: '', unavailable: [] });
   });
 

@@ -8,8 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import type { MovesDocument } from '../../bench/moves/document.ts';
-import type { ShownMoves } from '../../src/cli/admin/shown-moves.ts';
-import type { ShownStatus } from '../../src/cli/admin/status.ts';
+import type { MovesSummary } from '../../src/cli/admin/shown-moves.ts';
+import type { StatusSummary } from '../../src/cli/admin/status.ts';
 import { connect } from '../../src/client/index.ts';
 import { openCluster } from '../support/cluster.ts';
 import { type CommandResult, runCommand, runProgram } from '../support/command.ts';
@@ -36,12 +36,12 @@ async function ok(running: Promise<CommandResult>): Promise<string> {
   return stdout;
 }
 
-async function movesOf(up: Commands, ...args: string[]): Promise<ShownMoves> {
-  return JSON.parse(await ok(up.run([...args, '--json']))) as ShownMoves;
+async function movesOf(up: Commands, ...args: string[]): Promise<MovesSummary> {
+  return JSON.parse(await ok(up.run([...args, '--json']))) as MovesSummary;
 }
 
-async function statusOf(up: Commands): Promise<ShownStatus> {
-  return JSON.parse(await ok(up.run(['status', '--json']))) as ShownStatus;
+async function statusOf(up: Commands): Promise<StatusSummary> {
+  return JSON.parse(await ok(up.run(['status', '--json']))) as StatusSummary;
 }
 
 async function votesOf(up: Commands): Promise<Record<string, number>> {
@@ -87,7 +87,7 @@ describe('ringkeep scale', () => {
     await ok(runCommand(['scale', '--nodes', '5', '--data', data]));
     const { nodes, moves } = JSON.parse(
       await ok(runCommand(['scale', '--nodes', '3', '--data', data, '--json'])),
-    ) as { nodes: number; moves: ShownMoves };
+    ) as { nodes: number; moves: MovesSummary };
     expect(nodes).toBe(3);
     expect(moves.state).toBe('done');
     expect(await votesOf(up)).toEqual({ n1: 6, n2: 6, n3: 6 });
@@ -173,8 +173,10 @@ describe('a node that is drained', () => {
       const votes = await votesOf(up);
       return votes.n3 === 0 && votes.n1 === 4 && votes.n2 === 4 ? true : missing(JSON.stringify(votes));
     });
-    const { replicationFactor, moves } = JSON.parse(await ok(up.run(['status', '--json']))) as ShownStatus & {
-      moves: ShownMoves;
+    const { replicationFactor, moves } = JSON.parse(
+      await ok(up.run(['status', '--json'])),
+    ) as StatusSummary & {
+      moves: MovesSummary;
     };
     expect({ replicationFactor, stuck: moves.stuck }).toEqual({ replicationFactor: 2, stuck: [] });
   });

@@ -13,7 +13,13 @@ import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { runCommand } from '../support/command.ts';
 import { openClient, until } from '../support/fixtures/wire.ts';
 import { startCluster } from '../support/processes.ts';
-import { nameOf, openingWrite, type RawReply, type RawRequest, RawSession } from '../support/raw-session.ts';
+import {
+  describeReply,
+  openingWrite,
+  type RawReply,
+  type RawRequest,
+  RawSession,
+} from '../support/raw-session.ts';
 import { cleanUp, isRunning, startUp, type UpCluster } from '../support/up-cluster.ts';
 
 const TOO_LARGE_KEY = 'KEY_TOO_LARGE not_applied';
@@ -71,7 +77,7 @@ class Prober {
   async write(request: RawRequest): Promise<string> {
     this.#sequence += 1;
     const numbered = { ...request, sequence: this.#sequence, lowWater: this.#sequence, attempt: 1 };
-    return nameOf((await openingWrite(this.session, numbered)).reply);
+    return describeReply((await openingWrite(this.session, numbered)).reply);
   }
 
   put(key: Uint8Array, value: Uint8Array, fields: Partial<Request> = {}): Promise<string> {
@@ -85,7 +91,7 @@ class Prober {
   /** Length of the value of a key; -1: it is absent; else what was answered. */
   async length(key: Uint8Array): Promise<number | string> {
     const reply = await this.get(key);
-    if (reply === 'ended' || !reply.value) return nameOf(reply);
+    if (reply === 'ended' || !reply.value) return describeReply(reply);
     return reply.value.found ? reply.value.value.length : -1;
   }
 }
@@ -133,8 +139,8 @@ describe('keys, keyspaces and values', () => {
       for (const keyspace of names) {
         expect(await prober.put(key(1), key(2), { keyspace })).toBe('receipt');
         expect(await prober.put(key(1), key(2), { keyspace: `${keyspace}k` })).toBe(INVALID);
-        expect(nameOf(await prober.get(key(1), keyspace))).toBe('value');
-        expect(nameOf(await prober.get(key(1), `${keyspace}k`))).toBe(INVALID);
+        expect(describeReply(await prober.get(key(1), keyspace))).toBe('value');
+        expect(describeReply(await prober.get(key(1), `${keyspace}k`))).toBe(INVALID);
       }
       expect(await prober.put(key(1), key(2), { keyspace: '' })).toBe('receipt');
     });
@@ -307,7 +313,7 @@ describe('times', () => {
         level: 'READ_STALE',
         maxStalenessMs: limits.STALENESS_MS_MAX,
       } as const;
-      expect(nameOf(await prober.session.send({ operation: 'get', key: key(1), get }))).toBe('value');
+      expect(describeReply(await prober.session.send({ operation: 'get', key: key(1), get }))).toBe('value');
     });
   });
 });
@@ -338,7 +344,8 @@ async function readTogether(address: string, count: number): Promise<Record<stri
   const { session } = new Prober(address);
   const reads = Array.from({ length: count }, (_, at) => ({ ...BLANK, id: 1 + at, get: LINEARIZABLE_GET }));
   const counts: Record<string, number> = {};
-  for (const name of (await session.sendTogether(reads)).map(nameOf)) counts[name] = (counts[name] ?? 0) + 1;
+  for (const name of (await session.sendTogether(reads)).map(describeReply))
+    counts[name] = (counts[name] ?? 0) + 1;
   session.close();
   return counts;
 }
@@ -362,7 +369,7 @@ describe('messages and streams', () => {
       const full = Array.from({ length: 15 }, (_, n) => make(n + 1));
       const message = messageOf(limits.MESSAGE_BYTES_MAX + extra, full, make(16));
       const replies = await prober.session.sendTogether(message);
-      expect(new Set(replies.map(nameOf))).toEqual(new Set([verdict]));
+      expect(new Set(replies.map(describeReply))).toEqual(new Set([verdict]));
       prober.session.close();
       const reader = new Prober(address);
       expect(await reader.length(keyOf(1))).toBe(extra === 0 ? limits.VALUE_BYTES_MAX : -1);

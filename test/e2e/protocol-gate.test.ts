@@ -5,8 +5,8 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import type { ShownScrubs } from '../../src/cli/admin/scrub.ts';
-import type { ShownStatus } from '../../src/cli/admin/status.ts';
+import type { ScrubSummary } from '../../src/cli/admin/scrub.ts';
+import type { StatusSummary } from '../../src/cli/admin/status.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { EXPIRY_PROTOCOL, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
 import { runCommand } from '../support/command.ts';
@@ -55,7 +55,7 @@ class MixedCluster {
     this.cluster = cluster;
     const program = join(project, 'node_modules/ringkeep/bin/ringkeep.js');
     for (const member of cluster.processes)
-      member.surround((launch) => {
+      member.wrapLaunch((launch) => {
         const build = this.#builds.get(member) ?? first;
         return {
           ...launch,
@@ -78,7 +78,7 @@ class MixedCluster {
   }
 
   async restart(member: ClusterProcess, build: Build): Promise<void> {
-    await member.end();
+    await member.terminate();
     this.#builds.set(member, build);
     await member.start();
   }
@@ -90,7 +90,7 @@ class MixedCluster {
 
   async gate(): Promise<number | null> {
     const { stdout } = await runCommand(['status', '--json', '--url', this.cluster.url]);
-    return (JSON.parse(stdout) as ShownStatus).protocolGate;
+    return (JSON.parse(stdout) as StatusSummary).protocolGate;
   }
 
   async whenGate(wanted: number): Promise<void> {
@@ -120,7 +120,7 @@ class MixedCluster {
   async expectAgreement(): Promise<void> {
     await this.write();
     const { stdout } = await runCommand(['scrub', '--json', '--url', this.cluster.url]);
-    expect((JSON.parse(stdout) as ShownScrubs).counts).toMatchObject({ agreed: PARTITIONS });
+    expect((JSON.parse(stdout) as ScrubSummary).counts).toMatchObject({ agreed: PARTITIONS });
     for (const node of this.cluster.nodes)
       for (const event of ['scrub_differs', 'replica_damaged', 'node_failed'])
         expect(await node.logged(event), `${node.name} ${event}`).toEqual([]);
@@ -221,7 +221,7 @@ it('serves again after the old build was tried on all nodes without the steps', 
   const mixed = await MixedCluster.start([]);
   const { cluster } = mixed;
   await mixed.client.put('key', 'value', { ifAbsent: true, ack: 'all' });
-  await Promise.all(cluster.processes.map((member) => member.end()));
+  await Promise.all(cluster.processes.map((member) => member.terminate()));
   await mixed.restart(cluster.router, 'old');
   for (const node of cluster.nodes) {
     await expect(mixed.restart(node, 'old')).rejects.toThrow('ended before it was ready');

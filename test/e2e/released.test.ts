@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { RUN_PROTOCOL } from '../../src/common/limits.ts';
+import { COALESCING_PROTOCOL } from '../../src/common/limits.ts';
 import { underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { type ClusterProcess, prepareCluster } from '../support/processes.ts';
@@ -95,7 +95,7 @@ describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
     const cluster = await prepareCluster({ partitions: PARTITIONS });
     const old = new Set<ClusterProcess>([cluster.router, cluster.node('n1'), cluster.node('n2')]);
     for (const member of cluster.processes)
-      member.surround((launch) =>
+      member.wrapLaunch((launch) =>
         old.has(member)
           ? { ...launch, args: launch.args.with(0, join(released, 'bin/ringkeep.js')) }
           : launch,
@@ -122,12 +122,12 @@ describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
     const cluster = await prepareCluster({ partitions: PARTITIONS });
     let isBack = false;
     for (const member of cluster.processes)
-      member.surround((launch) =>
+      member.wrapLaunch((launch) =>
         isBack ? { ...launch, args: launch.args.with(0, join(released, 'bin/ringkeep.js')) } : launch,
       );
     // This holds the protocol gate down. Going back from a raised gate is in protocol-gate.test.ts.
-    cluster.router.surround((launch) =>
-      isBack ? launch : { ...launch, args: [...launch.args, '--protocol-max', `${RUN_PROTOCOL}`] },
+    cluster.router.wrapLaunch((launch) =>
+      isBack ? launch : { ...launch, args: [...launch.args, '--protocol-max', `${COALESCING_PROTOCOL}`] },
     );
     await cluster.start();
     await cluster.whenHealthy();
@@ -138,7 +138,9 @@ describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
     await cluster.start();
     await cluster.whenHealthy();
     for (const build of [released, ROOT]) await burst(build, cluster.url, 'direct', 'runs', 'read');
-    expect(await burst(ROOT, cluster.url, 'routed', 'runs', 'write')).toBe(`${protocol >= RUN_PROTOCOL}\n`);
+    expect(await burst(ROOT, cluster.url, 'routed', 'runs', 'write')).toBe(
+      `${protocol >= COALESCING_PROTOCOL}\n`,
+    );
     await expectEqualReplicas(cluster, PARTITIONS);
   });
 

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { shellWord } from '../../src/cli/shared/wording.ts';
+import { shellQuote } from '../../src/cli/shared/wording.ts';
 import { runCommand, runProgram } from '../support/command.ts';
 import { requirePackages } from '../support/programs.ts';
 
@@ -105,6 +105,6 @@ describe.each([
       '{"a":1,"b":2}',
       '#é!',
     ];
-    expect(await linesOf([shell, '-c', `printf '%s\\n' ${words.map(shellWord).join(' ')}`])).toEqual(words);
+    expect(await linesOf([shell, '-c', `printf '%s\\n' ${words.map(shellQuote).join(' ')}`])).toEqual(words);
   });
 });

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { ShownStatus } from '../../src/cli/admin/status.ts';
+import type { StatusSummary } from '../../src/cli/admin/status.ts';
 import type { Plan } from '../../src/cli/upgrade/plan.ts';
 import { runCommand } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
@@ -21,7 +21,7 @@ async function ok(up: UpCluster, ...args: string[]): Promise<string> {
   return stdout;
 }
 
-async function statusOf(up: UpCluster): Promise<ShownStatus> {
+async function statusOf(up: UpCluster): Promise<StatusSummary> {
   return JSON.parse(await ok(up, 'status', '--json'));
 }
 
@@ -108,7 +108,7 @@ describe('with etcd', () => {
     expect(text).toMatch(/^n1 .* up$/m);
     await ok(up, 'put', 'k', '7');
     expect((await up.run(['upgrade', 'check', 'n1'])).status).toBe(1);
-    await etcd.revive();
+    await etcd.startMembers();
     await up.end('SIGTERM');
 
     const second = await runCommand(['up', '--ephemeral', '--port', '0', '--topology', store]);

@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { ShownStatus } from '../../src/cli/admin/status.ts';
+import type { StatusSummary } from '../../src/cli/admin/status.ts';
 import type { Plan } from '../../src/cli/upgrade/plan.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { VERSION } from '../../src/common/version.ts';
@@ -23,9 +23,9 @@ async function startReleased() {
   const old = new Set<ClusterProcess>(cluster.processes);
   const program = join(project, 'node_modules/ringkeep/bin/ringkeep.js');
   for (const node of cluster.nodes)
-    node.surround((launch) => ({ ...launch, args: [...launch.args, '--zone', ZONES[node.name]!] }));
+    node.wrapLaunch((launch) => ({ ...launch, args: [...launch.args, '--zone', ZONES[node.name]!] }));
   for (const member of cluster.processes)
-    member.surround((launch) =>
+    member.wrapLaunch((launch) =>
       old.has(member) ? { ...launch, args: launch.args.with(0, program) } : launch,
     );
   await cluster.start();
@@ -45,7 +45,7 @@ describe.each(RELEASES)('from $commit', (release) => {
     const before = await plan();
     expect(before).toMatchObject({ state: 'ready', warnings: [expect.stringContaining('the only router')] });
     expect(before.steps.map(({ version }) => version)).toEqual(Array(4).fill(release.version));
-    const { routers } = JSON.parse((await run('status', '--json')).stdout) as ShownStatus;
+    const { routers } = JSON.parse((await run('status', '--json')).stdout) as StatusSummary;
     const { address, pid } = cluster.router;
     expect(routers).toMatchObject([
       { id: 'router', address, pid, controller: true, store: 'embedded', protocol: release.protocol },
@@ -62,7 +62,7 @@ describe.each(RELEASES)('from $commit', (release) => {
         expect(old.delete(member), `${stdout} is named once`).toBe(true);
         expect(cluster.processes.every(({ ready }) => ready)).toBe(true);
         taken.push(member.name);
-        expect(await member.end()).toBe('');
+        expect(await member.terminate()).toBe('');
         // The plan is asked again at once: it is the one that has to wait.
         starts.push(member.start());
       }
@@ -83,7 +83,7 @@ describe.each(RELEASES)('from $commit', (release) => {
     const { cluster, run } = await startReleased();
     const n3 = cluster.node('n3');
     await n3.kill('SIGKILL');
-    await cluster.whenServed(n3);
+    await cluster.waitForFailover(n3);
     expect(await run('upgrade', 'plan')).toMatchObject({
       status: 1,
       stdout: expect.stringMatching(

@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { WaitsDocument } from '../../bench/waits/table.ts';
-import type { ShownStatus } from '../../src/cli/admin/status.ts';
+import type { StatusSummary } from '../../src/cli/admin/status.ts';
 import { PROGRAM } from '../../src/cli/up/child.ts';
-import { readRunning, wantNodes } from '../../src/cli/up/layout.ts';
+import { readRunning, requestScale } from '../../src/cli/up/layout.ts';
 import { eventually, type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { runProgram } from '../support/command.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
@@ -89,11 +89,12 @@ describe('scale', () => {
 
   it('names a node that an interrupted one has drained, and forgets one that it has ended', async () => {
     const up = await startUp(['--ephemeral', '--port', '0', '--nodes', '2', '--replication-factor', '1']);
-    const nodes = async () => (JSON.parse((await up.run(['status', '--json'])).stdout) as ShownStatus).nodes;
+    const nodes = async () =>
+      (JSON.parse((await up.run(['status', '--json'])).stdout) as StatusSummary).nodes;
     expect(await up.run(['drain', 'n2'])).toMatchObject({ status: 0 });
     const { stderr } = await up.run(['scale', '--nodes', '2', '--data', up.ready.data]);
     expect(stderr).toContain('n2 is drained, and gets no replicas before `ringkeep drain n2 --undo`');
-    wantNodes(up.ready.data, 1);
+    requestScale(up.ready.data, 1);
     await eventually('n2 has ended', async (missing) => !(await nodes())[1]!.alive || missing('it runs'));
     await eventually('up has noted it', (missing) => readRunning(up.ready.data).nodes === 1 || missing('no'));
     expect(await up.run(['scale', '--nodes', '1', '--data', up.ready.data])).toMatchObject({ status: 0 });

@@ -8,7 +8,7 @@ import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RouterOptions } from '../../src/router/index.ts';
 import { runCommand } from '../support/command.ts';
 import { makeCertificates, TestEtcd } from '../support/etcd.ts';
-import { Site, soon } from '../support/routers.ts';
+import { InProcessCluster, soon } from '../support/routers.ts';
 
 const USER = { user: 'ringkeep', password: 'sesame' };
 let etcd: TestEtcd;
@@ -32,17 +32,17 @@ describe('an etcd with TLS and users', () => {
   });
 
   it('lets a router in that has the rights for its prefix, also when its token is gone', async () => {
-    const site = new Site();
+    const site = new InProcessCluster();
     await site.router('r1', { topology: urlOf('ours'), etcd: { ...etcd.tls, ...USER } });
     await site.startNodes(['r1']);
-    await site.settled('r1');
+    await site.waitUntilSettled('r1');
     // That ends all tokens of the user.
     await etcd.ctl('--user=root:root', 'user', 'grant-role', 'ringkeep', 'ringkeep');
     await etcd.kill(etcd.members[0]!);
     await soon(() => expect(site.logged('controller_stopped')).not.toEqual([]));
-    await etcd.revive();
+    await etcd.startMembers();
     await site.kill('n1');
-    await site.settled('r1', 'n1');
+    await site.waitUntilSettled('r1', 'n1');
     expect(JSON.stringify([site.lines, await site.status('r1')])).not.toContain(USER.password);
   });
 
@@ -53,7 +53,7 @@ describe('an etcd with TLS and users', () => {
   ])('ends the start of a router with %s', async (_, prefix, user, message) => {
     // A call may take a third of the lease; one that is late is no refusal.
     const access = { ...etcd.tls, ...user, leaseSeconds: 30 };
-    const start = new Site().router('r1', { topology: urlOf(prefix), etcd: access });
+    const start = new InProcessCluster().router('r1', { topology: urlOf(prefix), etcd: access });
     await expect(start).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
       message: expect.stringMatching(message),
@@ -61,7 +61,7 @@ describe('an etcd with TLS and users', () => {
   });
 
   it('is not trusted under another authority, which the router says while it waits', async () => {
-    const site = new Site();
+    const site = new InProcessCluster();
     const { ca } = await makeCertificates(site.directory, 'stranger');
     await site.router('r1', { topology: urlOf('ours'), etcd: { ...etcd.tls, ...USER, ca } });
     const { waitingFor, storeTrouble } = await site.status('r1');
@@ -70,7 +70,7 @@ describe('an etcd with TLS and users', () => {
   });
 
   it('is not trusted with the certificate of another address', async () => {
-    const site = new Site();
+    const site = new InProcessCluster();
     const { ca, cert, key } = await makeCertificates(site.directory, 'ours', '127.0.0.9');
     const server = createServer({ cert: readFileSync(cert), key: readFileSync(key) }).listen(0, '127.0.0.1');
     onTestFinished(() => void server.close());

@@ -4,20 +4,20 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { runCommand } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
-import { Site, soon } from '../support/routers.ts';
+import { InProcessCluster, soon } from '../support/routers.ts';
 
 let etcd: TestEtcd;
 
-async function startSite(): Promise<Site> {
-  const site = new Site();
+async function startSite(): Promise<InProcessCluster> {
+  const site = new InProcessCluster();
   await site.router('r1');
   await site.startNodes(['r1']);
-  await site.settled('r1');
-  await site.balanced('r1');
+  await site.waitUntilSettled('r1');
+  await site.waitUntilBalanced('r1');
   return site;
 }
 
-async function move(site: Site, at: string, to: string, ...flags: string[]) {
+async function move(site: InProcessCluster, at: string, to: string, ...flags: string[]) {
   const { stdout, stderr } = await runCommand([
     'topology',
     'move',
@@ -63,9 +63,9 @@ describe('topology move', () => {
 
     // Started as before the move, it goes to etcd all the same.
     await site.routers.get('r1')!.stop();
-    expect(await site.settled('r2')).toBe('r2');
+    expect(await site.waitUntilSettled('r2')).toBe('r2');
     await site.router('r1');
-    await site.settled('r1');
+    await site.waitUntilSettled('r1');
     expect(await move(site, 'r1', 'embedded')).toMatchObject({ state: 'moved', from: url, router: 'r2' });
     await soon(async () =>
       expect((await site.status('r1')).routers.map(({ store }) => store)).toEqual([
@@ -73,13 +73,13 @@ describe('topology move', () => {
         'embedded',
       ]),
     );
-    expect(await site.settled('r1')).toBe('r2');
+    expect(await site.waitUntilSettled('r1')).toBe('r2');
     expect(await move(site, 'r1', url)).toMatchObject({ state: 'moved', router: 'r2' });
-    await site.settled('r1');
+    await site.waitUntilSettled('r1');
     for (const end of ends) await end();
     expect((await site.status('r1')).topology!.records).toEqual(records);
     await site.kill('n1');
-    await site.settled('r1', 'n1');
+    await site.waitUntilSettled('r1', 'n1');
   });
 
   it('is refused before it begins, with the cause', async () => {
@@ -106,7 +106,7 @@ describe('topology move', () => {
       await site.kill('r1');
       expect(await interrupted).toHaveProperty('error');
       await site.router('r1');
-      await site.settled('r1');
+      await site.waitUntilSettled('r1');
       expect(await move(site, 'r1', to)).toMatchObject({ state: 'moved', from });
     }
     expect(await site.client('r1').get('key')).toBe('value');
@@ -123,7 +123,7 @@ describe('topology move', () => {
     await site.router('r2', { topology: url });
     expect((await site.status('r2')).waitingFor).toMatch(/another router is moving the topology into etcd/);
     await site.router('r1');
-    await site.settled('r1');
+    await site.waitUntilSettled('r1');
     expect(await headOf(url)).not.toContain('arriving');
   });
 
@@ -132,20 +132,20 @@ describe('topology move', () => {
     await move(site, 'r1', url);
     await site.router('r2', { topology: url });
     await site.routers.get('r1')!.stop();
-    await site.settled('r2');
+    await site.waitUntilSettled('r2');
     await site.kill('n1');
-    await site.settled('r2', 'n1');
+    await site.waitUntilSettled('r2', 'n1');
     await site.client('r2').put('key', 'value');
     const pointer = join(site.directory, 'r1/TOPOLOGY-AT');
     expect(existsSync(pointer)).toBe(true);
     rmSync(pointer);
     await site.router('r1');
     await soon(() => expect(site.logged('second_router')).not.toEqual([]));
-    expect(await site.settled('r2', 'n1')).toBe('r2');
+    expect(await site.waitUntilSettled('r2', 'n1')).toBe('r2');
     await Promise.all([site.kill('r1'), site.kill('r2')]);
     await site.router('r1');
     await soon(() => expect(site.logged('record_rebuilt')).not.toEqual([]));
-    expect(await site.settled('r1', 'n1')).toBe('r1');
+    expect(await site.waitUntilSettled('r1', 'n1')).toBe('r1');
     expect(await site.client('r1').get('key')).toBe('value');
   });
 });

@@ -8,7 +8,7 @@ import { runCommand } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
 import { expectGolden, goldenDirectory, unpackGolden } from '../support/golden.ts';
 import { BEFORE_GATE } from '../support/releases.ts';
-import { Site, soon } from '../support/routers.ts';
+import { InProcessCluster, soon } from '../support/routers.ts';
 import { INSTALL_MS, makeProject } from '../support/user-project.ts';
 
 const GOLDEN = goldenDirectory<{ etcd: Record<string, string> }>('151c5b3-etcd');
@@ -23,8 +23,8 @@ function stored(key: string) {
 const prefixOf = (url: string): string => `/${url.split('/').at(-1)}`;
 
 /** Unpacks the nodes' directories, and puts the topology below a new prefix, whose URL is `topology`. */
-async function restore(): Promise<{ site: Site; topology: string }> {
-  const [site, topology] = [new Site(), etcd.freshUrl()];
+async function restore(): Promise<{ site: InProcessCluster; topology: string }> {
+  const [site, topology] = [new InProcessCluster(), etcd.freshUrl()];
   await unpackGolden(GOLDEN, site.directory);
   for (const [key, value] of Object.entries(GOLDEN.etcd))
     await etcd.ctl('put', prefixOf(topology) + key, value);
@@ -32,8 +32,8 @@ async function restore(): Promise<{ site: Site; topology: string }> {
 }
 
 /** Expects the controller `router` to serve the stored cluster: the same store, settings, nodes, replicas and data. */
-async function expectTakenOver(site: Site, router: string, url: string): Promise<void> {
-  await soon(async () => expect(await site.settled(router)).toBe(router));
+async function expectTakenOver(site: InProcessCluster, router: string, url: string): Promise<void> {
+  await soon(async () => expect(await site.waitUntilSettled(router)).toBe(router));
   await soon(async () => expect((await site.status(router)).topology?.protocolGate).toBe(EXPIRY_PROTOCOL));
   const topology = (await site.status(router)).topology!;
   const { clusterId, partitions, replicationFactor, acks } = stored('cluster');
@@ -65,12 +65,12 @@ describe('a topology of 151c5b3 in etcd', () => {
     const { site, topology } = await restore();
     for (const id of ['r1', 'r2']) await site.router(id, { topology });
     await site.startNodes(['r1', 'r2']);
-    const first = await site.settled('r1');
+    const first = await site.waitUntilSettled('r1');
     await expectTakenOver(site, first, topology);
 
     const second = first === 'r1' ? 'r2' : 'r1';
     await Promise.all([site.kill(first), site.kill('n1')]);
-    await site.settled(second, 'n1');
+    await site.waitUntilSettled(second, 'n1');
     await expectGolden(site.client(second), GOLDEN, 'linearizable');
     expect(await site.client(second).increment('visits')).toMatchObject({ value: 43 });
   });
@@ -82,7 +82,7 @@ describe('a topology of 151c5b3 in etcd', () => {
     const flags = ['router', '--id', 'r1', '--topology', topology];
     const old = new ClusterProcess('r1', `127.0.0.1:${await freePort()}`, site.directory, flags);
     const program = join(project, 'node_modules/ringkeep/bin/ringkeep.js');
-    old.surround((launch) => ({ ...launch, args: launch.args.with(0, program) }));
+    old.wrapLaunch((launch) => ({ ...launch, args: launch.args.with(0, program) }));
     onTestFinished(async () => void (await old.kill()));
     await old.start();
     await soon(async () =>
@@ -90,7 +90,7 @@ describe('a topology of 151c5b3 in etcd', () => {
     );
     await site.router('r2', { topology });
     await site.startNodes([], undefined, { routers: [old.address, site.address('r2')] });
-    expect(await site.settled('r2')).toBe('r1');
+    expect(await site.waitUntilSettled('r2')).toBe('r1');
     await expectGolden(site.client('r2'), GOLDEN, 'linearizable');
 
     await old.kill();

@@ -3,25 +3,25 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { EtcdKeys } from '../../src/router/store/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
-import { EtcdClient, parseEtcdUrl, put, rangeBelow } from '../../src/wire/etcd/index.ts';
+import { EtcdClient, parseEtcdUrl, put, readPrefix } from '../../src/wire/etcd/index.ts';
 import { TestEtcd } from '../support/etcd.ts';
-import { CLIENT, Site, soon } from '../support/routers.ts';
+import { CLIENT, InProcessCluster, soon } from '../support/routers.ts';
 
 let etcd: TestEtcd;
 
 /** r1 is the controller. The nodes are told of r2 alone, and find r1 through it. */
-async function startSite(leaseSeconds?: number): Promise<{ site: Site; topology: string }> {
-  const [site, topology] = [new Site(), etcd.freshUrl()];
+async function startSite(leaseSeconds?: number): Promise<{ site: InProcessCluster; topology: string }> {
+  const [site, topology] = [new InProcessCluster(), etcd.freshUrl()];
   await site.router('r1', { topology, zone: 'a', etcd: { leaseSeconds } });
   await soon(() => expect(site.logged('controller_started')).toHaveLength(1));
   await site.router('r2', { topology, zone: 'b', etcd: { leaseSeconds } });
   await site.startNodes(['r2']);
-  expect(await site.settled('r2')).toBe('r1');
-  await site.balanced('r1');
+  expect(await site.waitUntilSettled('r2')).toBe('r1');
+  await site.waitUntilBalanced('r1');
   return { site, topology };
 }
 
-async function epochs(site: Site, router: string): Promise<number[]> {
+async function epochs(site: InProcessCluster, router: string): Promise<number[]> {
   return (await site.status(router)).topology!.records.map(({ epoch }) => epoch);
 }
 
@@ -59,7 +59,7 @@ describe('routers with etcd', () => {
     const [before, end] = [await epochs(site, 'r1'), site.load('r2')];
     await site.routers.get('r1')!.stop();
     await soon(() => expect(site.logged('controller_started').at(-1)).toMatchObject({ by: 'r2' }), 5_000);
-    expect(await site.settled('r2')).toBe('r2');
+    expect(await site.waitUntilSettled('r2')).toBe('r2');
     await end();
     expect(await epochs(site, 'r2')).toEqual(before);
     expect((await site.status('r2')).routers.map(({ id }) => id)).toEqual(['r2']);
@@ -69,24 +69,24 @@ describe('routers with etcd', () => {
     const { site, topology } = await startSite();
     const end = site.load('r2');
     await Promise.all([site.kill('r1'), site.kill('n1')]);
-    expect(await site.settled('r2', 'n1')).toBe('r2');
+    expect(await site.waitUntilSettled('r2', 'n1')).toBe('r2');
     await end();
     const termOf = (id: string) =>
       Number(site.logged('controller_started').find(({ by }) => by === id)!.term);
     expect(termOf('r2')).toBeGreaterThan(termOf('r1'));
     await site.router('r1', { topology });
-    expect(await site.settled('r1', 'n1')).toBe('r2');
+    expect(await site.waitUntilSettled('r1', 'n1')).toBe('r2');
   });
 
   it('are found by nodes that know only routers which have gone', async () => {
     const { site, topology } = await startSite();
     await Promise.all([site.kill('r1'), site.kill('r2'), site.kill('n1')]);
     await site.router('r3', { topology });
-    expect(await site.settled('r3', 'n1')).toBe('r3');
+    expect(await site.waitUntilSettled('r3', 'n1')).toBe('r3');
   });
 
   it('give the seat up when they cannot read the store, and say what to do', async () => {
-    const [site, topology] = [new Site(), etcd.freshUrl()];
+    const [site, topology] = [new InProcessCluster(), etcd.freshUrl()];
     const prefix = `/${topology.split('/').at(-1)}`;
     await etcd.ctl('put', `${prefix}/store/entry/cluster`, 'mine');
     await site.router('r1', { topology });
@@ -101,13 +101,13 @@ describe('routers with etcd', () => {
   });
 
   it('leave the seat to one that hears the nodes', async () => {
-    const [site, topology] = [new Site(), etcd.freshUrl()];
+    const [site, topology] = [new InProcessCluster(), etcd.freshUrl()];
     // Nobody listens where it says that it is.
     await site.router('deaf', { topology, advertise: '127.0.0.1:1' });
     await soon(() => expect(site.logged('controller_started')).toHaveLength(1));
     await site.router('r2', { topology });
     await site.startNodes(['r2']);
-    expect(await site.settled('r2')).toBe('r2');
+    expect(await site.waitUntilSettled('r2')).toBe('r2');
     expect(site.logged('controller_stopped')).toContainEqual(
       expect.objectContaining({ by: 'deaf', reason: 'it resigns' }),
     );
@@ -116,7 +116,7 @@ describe('routers with etcd', () => {
   it('serve while etcd has no quorum, also one that starts then, and fail over once it is back', async () => {
     const { site, topology } = await startSite();
     const end = site.load('r1');
-    onTestFinished(() => etcd.revive());
+    onTestFinished(() => etcd.startMembers());
     await etcd.kill(...etcd.members.slice(1));
     await soon(async () => expect((await site.status('r2')).waitingFor).toMatch(/^a controller \(etcd at /));
     const order = grpcConnector.setAck(site.address('r2'), CLIENT, { keyspace: '', ack: 'ACK_ALL' }, 3_000);
@@ -126,26 +126,26 @@ describe('routers with etcd', () => {
     await site.client('r2').put('key', 'value');
     await end();
     await site.kill('n1');
-    await etcd.revive();
-    await site.settled('r2', 'n1');
+    await etcd.startMembers();
+    await site.waitUntilSettled('r2', 'n1');
     expect(await site.client('r2').get('key')).toBe('value');
   });
 
   it('follow a new controller that they are told of, not the last one that etcd has listed to them', async () => {
-    const [site, topology] = [new Site(), etcd.freshUrl()];
+    const [site, topology] = [new InProcessCluster(), etcd.freshUrl()];
     const leader = await etcd.leader();
     const only = etcd.members.find((member) => member !== leader)!;
     await site.router('r1', { topology });
     await soon(() => expect(site.logged('controller_started')).toHaveLength(1));
     await site.router('r2', { topology: topology.replace(/\/\/[^/]+/, `//${only.address}`) });
     await site.startNodes(['r2']);
-    expect(await site.settled('r2')).toBe('r1');
-    onTestFinished(() => etcd.revive());
+    expect(await site.waitUntilSettled('r2')).toBe('r1');
+    onTestFinished(() => etcd.startMembers());
     await etcd.kill(only);
     await soon(async () => expect((await site.status('r2')).storeTrouble).not.toBe(''));
     await site.router('r3', { topology });
     await site.kill('r1');
-    await soon(async () => expect(await site.settled('r3')).toBe('r3'));
+    await soon(async () => expect(await site.waitUntilSettled('r3')).toBe('r3'));
     const ids = async () => (await site.status('r3')).routers.map(({ id }) => id);
     // Without a lease, the controller knows of r2 only as one that follows it.
     await soon(async () => expect(await ids()).toEqual(['r2', 'r3']));
@@ -158,11 +158,11 @@ describe('routers with etcd', () => {
     const { site } = await startSite();
     const restore = await etcd.backup();
     await site.kill('n1');
-    await site.settled('r1', 'n1');
+    await site.waitUntilSettled('r1', 'n1');
     const [db, before] = [site.client('r1'), await epochs(site, 'r1')];
     const keys = Array.from({ length: 20 }, (_, n) => `key-${n}`);
     await Promise.all(keys.map((key) => db.put(key, key)));
-    onTestFinished(() => etcd.revive());
+    onTestFinished(() => etcd.startMembers());
     await etcd.kill(...etcd.members);
     await site.kill('n2');
     await restore();
@@ -173,7 +173,7 @@ describe('routers with etcd', () => {
       expect.stringMatching(action),
     );
     await site.startNodes(['r1'], ['n2']);
-    await site.settled('r2', 'n1');
+    await site.waitUntilSettled('r2', 'n1');
     expect(await Promise.all(keys.map((key) => db.get(key)))).toEqual(keys);
     for (const [partition, epoch] of (await epochs(site, 'r1')).entries())
       expect(epoch).toBeGreaterThanOrEqual(before[partition]!);
@@ -184,16 +184,16 @@ describe('routers with etcd', () => {
     const client = new EtcdClient(parseEtcdUrl(topology));
     onTestFinished(() => client.close());
     const { found } = await client.txn(
-      { success: [rangeBelow(new EtcdKeys(client.url.prefix).store)] },
+      { success: [readPrefix(new EtcdKeys(client.url.prefix).store)] },
       5_000,
     );
     await site.kill('n1');
-    await site.settled('r1', 'n1');
+    await site.waitUntilSettled('r1', 'n1');
     await client.txn({ success: found.map(({ key, value }) => put(key, value)) }, 5_000);
     // The other router may notice it too.
     await soon(() => expect(site.logged('etcd_went_back').filter(({ by }) => by === 'r1')).toHaveLength(1));
     await soon(() => expect(site.logged('record_rebuilt')).not.toEqual([]));
-    await site.settled('r2', 'n1');
+    await site.waitUntilSettled('r2', 'n1');
   });
 
   it('rebuild the topology from the nodes when all keys are deleted', async () => {
@@ -202,7 +202,7 @@ describe('routers with etcd', () => {
     await site.client('r1').put('key', 'value');
     await etcd.ctl('del', '--prefix', `/${topology.split('/').at(-1)}/`);
     await soon(() => expect(site.logged('cluster_record_rebuilt')).toMatchObject([{ clusterId }]));
-    await site.settled('r2');
+    await site.waitUntilSettled('r2');
     expect(await site.client('r2').get('key')).toBe('value');
   });
 });

@@ -8,7 +8,7 @@ import { CONTROLLER_DEFAULTS } from '../../src/router/controller/state/options.t
 import type { StoreChange, StoreEntry } from '../../src/router/controller/state/store-entries.ts';
 import { type EtcdTopologyStoreOptions, openEtcdTopologyStore } from '../../src/router/store/index.ts';
 import type { StoreCommit } from '../../src/router/store/topology-store.ts';
-import { EtcdClient, parseEtcdUrl, put, rangeBelow } from '../../src/wire/etcd/index.ts';
+import { EtcdClient, parseEtcdUrl, put, readPrefix } from '../../src/wire/etcd/index.ts';
 import {
   cas,
   cluster,
@@ -138,7 +138,7 @@ describe('EtcdTopologyStore', () => {
       expect([...(await load(await open(client))).entries.values()]).toEqual(
         expect.arrayContaining(changes.slice(-3).map(({ entry }) => entry)),
       );
-      const { found } = await client.txn({ success: [rangeBelow(client.url.prefix)] }, TIMEOUT_MS);
+      const { found } = await client.txn({ success: [readPrefix(client.url.prefix)] }, TIMEOUT_MS);
       const sizes = found.map(({ key, value }) => key.length + value.length);
       const bytes = { value: Math.max(...sizes), all: sizes.reduce((sum, size) => sum + size) };
       console.log(
@@ -152,7 +152,7 @@ describe('EtcdTopologyStore', () => {
 
   it('lets calls that wait go before a mark', async () => {
     const store = await open();
-    const [answer, { entries }] = await Promise.all([cas(store, node('a', 0)), store.mark()]);
+    const [answer, { entries }] = await Promise.all([cas(store, node('a', 0)), store.rewriteHead()]);
     expect([answer.status, entries.size]).toEqual(['ok', 1]);
   });
 
@@ -185,7 +185,7 @@ describe('EtcdTopologyStore', () => {
     for (const [n, member] of etcd.members.entries()) {
       await etcd.kill(member);
       await soon(async () => expect((await cas(store, partition(n, 0))).status).not.toBe('unknown'));
-      await etcd.revive();
+      await etcd.startMembers();
     }
     expect((await soon(() => load(store))).entries.size).toBe(3);
   });

@@ -1,8 +1,8 @@
 /** Files as `import` reads them, and values as `put -` does. */
 import { readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
-import { shown } from '../../src/cli/import-export/export-row.ts';
-import { beginReading, type ReadingOptions } from '../../src/cli/import-export/formats.ts';
+import { formatRowValue } from '../../src/cli/import-export/export-row.ts';
+import { openReader, type ReaderOptions } from '../../src/cli/import-export/formats.ts';
 import { encodeInput } from '../../src/cli/keys/input-value.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { chunksOf, oneOf, type Target } from './target.ts';
@@ -19,7 +19,7 @@ function golden(format: number): string {
   return readFileSync(new URL(`../golden/exports/format-${format}.jsonl`, import.meta.url), 'utf8');
 }
 
-function files(texts: readonly string[], options: ReadingOptions): Target {
+function files(texts: readonly string[], options: ReaderOptions): Target {
   return {
     samples: () => [
       ...texts.map((text) => Buffer.from(text)),
@@ -27,12 +27,12 @@ function files(texts: readonly string[], options: ReadingOptions): Target {
       Buffer.from(`\ufeff${texts.at(-1)}`, 'utf16le'),
     ],
     async read(bytes) {
-      const { lines, rowOf } = await beginReading(chunksOf(bytes), options);
+      const { lines, rowOf } = await openReader(chunksOf(bytes), options);
       const refusals: RingkeepError[] = [];
       for await (const line of lines) {
         try {
           const row = rowOf(line);
-          if (row !== null) JSON.parse(shown(row).source);
+          if (row !== null) JSON.parse(formatRowValue(row).source);
         } catch (error) {
           // An import gives up at that many as well.
           if (!(error instanceof RingkeepError) || refusals.push(error) > 100) throw error;

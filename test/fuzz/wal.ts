@@ -9,14 +9,14 @@ import { RingkeepError } from '../../src/common/errors.ts';
 import { dumpWal } from '../../src/node/wal/dump.ts';
 import {
   byteView,
-  getSafe,
+  finishHeader,
+  getUint64,
   HEADER_BYTES,
   paddedLength,
-  sealHeader,
   segmentSeed,
 } from '../../src/node/wal/record.ts';
 import { SEGMENT_HEADER_BYTES, segmentNumber } from '../../src/node/wal/segment.ts';
-import { Machine, meta, SALT } from '../support/fixtures/wal-machine.ts';
+import { meta, SALT, WalMachine } from '../support/fixtures/wal-machine.ts';
 import type { Target } from './target.ts';
 
 /** Gives a file, whose bytes are Latin-1 text here, another form. */
@@ -48,7 +48,7 @@ const sealed: Form = (name, contents) => {
     record.writeUInt32LE(text.length - HEADER_BYTES, 56);
     record.writeUInt32LE(crc32c(record.subarray(HEADER_BYTES)), 60);
     const target = byteView(record);
-    sealHeader(target, 0, getSafe(target.view, 40), seed, file.length);
+    finishHeader(target, 0, getUint64(target.view, 40), seed, file.length);
     file += record.toString('latin1');
   }
   return file;
@@ -56,7 +56,7 @@ const sealed: Form = (name, contents) => {
 
 /** One log at four ages: young, truncated, without its head and so with copies, and after a snapshot and a drop. */
 function samples(form: Form): Buffer[] {
-  const machine = new Machine(1, { segmentBytes: 900, aheadBytes: 16 });
+  const machine = new WalMachine(1, { segmentBytes: 900, aheadBytes: 16 });
   const { wal } = machine.open();
   const taken: Buffer[] = [];
   const take = (): void => {
@@ -92,8 +92,8 @@ function samples(form: Form): Buffer[] {
   return taken;
 }
 
-function recoverAndRead(machine: Machine): readonly string[] {
-  const { replicas, entries, restEntries, problems } = machine.open();
+function recoverAndRead(machine: WalMachine): readonly string[] {
+  const { replicas, entries, suffixEntries: restEntries, problems } = machine.open();
   for (const { partition } of replicas) {
     Array.from(entries(partition, 0));
     Array.from(restEntries(partition, 0));
@@ -103,13 +103,13 @@ function recoverAndRead(machine: Machine): readonly string[] {
 }
 
 function read(form: Form, bytes: Buffer): void {
-  const machine = new Machine(1, { reserveBytes: 64 });
+  const machine = new WalMachine(1, { reserveBytes: 64 });
   const parts = bytes.toString('latin1').split(/<<(MANIFEST|\d{12}\.wal)>>/);
   const files = new Map<string, Buffer>();
   for (let at = 1; at < parts.length; at += 2)
     files.set(`wal/${parts[at]}`, bytesOf(form(parts[at]!, parts[at + 1]!)));
   machine.disk.makeDirectorySync('wal');
-  machine.disk.putBack(files);
+  machine.disk.restore(files);
   for (const line of dumpWal(machine.disk, 'wal')) {
     dumpText(line);
     JSON.stringify(line);

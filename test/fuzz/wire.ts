@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { loadSync } from '@grpc/proto-loader';
 import fc from 'fast-check';
 import { RingkeepError } from '../../src/common/errors.ts';
-import { checkClient, checkRequest, handleOf, partitionFor } from '../../src/node/core/admission.ts';
+import { checkClient, checkRequest, createHandle, partitionFor } from '../../src/node/core/admission.ts';
 import { decodeEntry, encodeEntry, UnknownEntryError } from '../../src/node/core/state/entry.ts';
 import { checkForwarded } from '../../src/router/proxy/proxy.ts';
 import { compiledCodecs, failureCodec } from '../../src/wire/codecs/compiled-codecs.ts';
@@ -81,7 +81,7 @@ function admit(hello: Hello | null, asked: readonly Request[]): void {
     sent(null, one);
     if (problem !== null) throw problem;
     partitionFor(one, NODE.partitions);
-    handleOf(1, one, 0, NODE.valueBytesMax);
+    createHandle(1, one, 0, NODE.valueBytesMax);
   }
 }
 

@@ -7,7 +7,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'a write is acknowledged at quorum when its leader has it',
     breaks: ['G1', 6],
     edits: [
-      { in: 'WritePath.take', variable: 'early', to: '$ || (isBlind(command) && id.sessionTime > 0)' },
+      { in: 'WritePath.submit', variable: 'acksEarly', to: '$ || (isBlind(command) && id.sessionTime > 0)' },
       { in: 'WritePath.succeed', first: "if (durability === 'leader') durability = arguments[0].ack" },
     ],
     simulation: 'splits',
@@ -23,7 +23,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'writes at leader that are lost are not counted',
     breaks: ['G3'],
-    edits: [{ in: 'Follower.noteLost', returns: 'undefined' }],
+    edits: [{ in: 'Follower.logLostWrites', returns: 'undefined' }],
     test: 'counts as lost what it acknowledged itself as leader',
   },
   {
@@ -43,7 +43,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     breaks: ['G4'],
     edits: [
       {
-        in: 'OperationRunner.follow',
+        in: 'OperationRunner.applyDecision',
         call: 'park',
         to: 'operation.sequence !== 0 && this.#windows.renew(operation), $',
       },
@@ -60,7 +60,9 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'what sub-counters have come to is added before all are closed',
     breaks: ['G4', 11],
-    edits: [{ in: 'HomeCounters.fold', read: 'partitions.length', to: 'Math.max(1, salted.finals.size)' }],
+    edits: [
+      { in: 'HomeCounters.fold', read: 'partitions.length', to: 'Math.max(1, salted.finalValues.size)' },
+    ],
     test: 'goes on at the next leader, which finds a closed sub-counter',
   },
   {
@@ -75,7 +77,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'a router tells a write whose connection broke that it was not applied',
     breaks: ['G5', 11],
-    edits: [{ in: 'Dispatcher.lost', call: 'isWrite', to: 'false' }],
+    edits: [{ in: 'Dispatcher.onLost', call: 'isWrite', to: 'false' }],
     test: 'leaves a sent write unknown and a read not applied when its connection breaks',
   },
   {
@@ -87,7 +89,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'any version will do for a condition on one',
     breaks: ['G2'],
-    edits: [{ in: 'holds', read: 'condition.version', to: 'current.version' }],
+    edits: [{ in: 'conditionHolds', read: 'condition.version', to: 'current.version' }],
     test: 'decides and stores what a simple model says',
   },
   {
@@ -118,10 +120,10 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'what is refused with OVERLOADED is handed on all the same',
     breaks: ['G9'],
     edits: [
-      { in: 'ServedRequests.dispatch', call: 'overloaded', to: 'accepted.push(request), $' },
+      { in: 'ServerRequestStream.dispatch', call: 'overloaded', to: 'accepted.push(request), $' },
       {
         in: 'StreamAdmission.resume',
-        call: 'late.push',
+        call: 'expired.push',
         to: '$, resumed.requests.push({ ...request, timeLeftMs: 0 })',
       },
     ],
@@ -130,7 +132,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'a direct client does not turn to nodes for the topology',
     breaks: ['G10'],
-    edits: [{ in: 'DirectRoutes.taken', call: 'addresses', to: '[]' }],
+    edits: [{ in: 'DirectRoutes.onTopology', call: 'addresses', to: '[]' }],
     test: 'goes on when all routers are gone',
   },
 ];

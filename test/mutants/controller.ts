@@ -34,7 +34,7 @@ export const CONTROLLER_MUTANTS: readonly Mutant[] = [
     breaks: ['G1', 8],
     edits: [
       {
-        in: 'setsFor',
+        in: 'nextVoterSets',
         first: 'if (sameSet(voters, record.previousVoters)) record = { ...record, led: false }',
       },
     ],
@@ -49,13 +49,13 @@ export const CONTROLLER_MUTANTS: readonly Mutant[] = [
   {
     name: 'a rebuild needs one replica of each set that is named',
     breaks: ['G1', 8],
-    edits: [{ in: 'find', variable: 'have', to: '$ > 0 ? Infinity : 0' }],
+    edits: [{ in: 'findVoterSets', variable: 'have', to: '$ > 0 ? Infinity : 0' }],
     test: 'stays fenced, and says for whom it waits',
   },
   {
     name: 'epochs are reserved over a record that was found before its voters are heard',
     breaks: ['G1', 3],
-    edits: [{ in: 'compareFound', call: 'missingOf', to: "''" }],
+    edits: [{ in: 'checkLoadedRecord', call: 'missingReports', to: "''" }],
     test: 'reserves nothing over what it remembers',
   },
   {
@@ -68,10 +68,10 @@ export const CONTROLLER_MUTANTS: readonly Mutant[] = [
     name: 'a planned change asks the old leader neither to pause nor for what it has',
     breaks: ['G7'],
     edits: [
-      { in: 'prepare', read: 'prepareMs', to: '0' },
+      { in: 'stepPrepare', read: 'prepareMs', to: '0' },
       {
         in: 'sendSeals',
-        call: 'sealedReplicas',
+        call: 'replicasToSeal',
         to: '$.filter(({ id }) => id !== state.change?.leader.replica)',
       },
       { in: 'awaitsOldLeader', returns: 'false' },

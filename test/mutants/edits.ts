@@ -46,8 +46,8 @@ export function readSources(kind: 'code' | 'tests', ...folders: string[]): Sourc
 }
 
 /** Returns the only one that was found; throws otherwise. */
-export function theOne<T>(found: readonly T[], what: string): T {
-  if (found.length !== 1) throw new Error(`${what} is there ${found.length} times, not once`);
+export function expectOne<T>(found: readonly T[], description: string): T {
+  if (found.length !== 1) throw new Error(`${description} is there ${found.length} times, not once`);
   return found[0]!;
 }
 
@@ -56,19 +56,20 @@ export function parse(file: string, text: string): ts.SourceFile {
   return ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true);
 }
 
-function bodiesOf(name: string, sources: Sources): ts.Block[] {
+function findBodies(name: string, sources: Sources): ts.Block[] {
   const [outer, member] = name.split('.');
   // Parsing all files would take seconds.
-  const declares = new RegExp(`(?:class|function\\*?)\\s+${outer}\\b`);
+  const declarationPattern = new RegExp(`(?:class|function\\*?)\\s+${outer}\\b`);
   return [...sources]
-    .filter(([, text]) => declares.test(text))
+    .filter(([, text]) => declarationPattern.test(text))
     .flatMap(([file, text]) => [...parse(file, text).statements])
     .flatMap((node): ts.Node[] => {
       if (member === undefined)
         return ts.isFunctionDeclaration(node) && node.name?.text === outer ? [node] : [];
       if (!ts.isClassDeclaration(node) || node.name?.text !== outer) return [];
       return node.members.filter(
-        (one) => (ts.isConstructorDeclaration(one) ? 'constructor' : nameOf(one.name)) === member,
+        (candidate) =>
+          (ts.isConstructorDeclaration(candidate) ? 'constructor' : nameOf(candidate.name)) === member,
       );
     })
     .flatMap((node) => node.getChildren().filter(ts.isBlock));
@@ -98,7 +99,7 @@ function isAssigned(node: ts.Node): boolean {
   return kind >= ts.SyntaxKind.FirstAssignment && kind <= ts.SyntaxKind.LastAssignment;
 }
 
-function expressionsOf(edit: Extract<Edit, { to: string }>, body: ts.Block): ts.Node[] {
+function findExpressions(edit: Extract<Edit, { to: string }>, body: ts.Block): ts.Node[] {
   const nodes = descendants(body);
   if ('read' in edit) {
     return nodes
@@ -116,16 +117,16 @@ function expressionsOf(edit: Extract<Edit, { to: string }>, body: ts.Block): ts.
 }
 
 /** Says what these edits replace in these sources. */
-export function splicesOf(edits: readonly Edit[], sources: Sources): Splice[] {
+export function computeSplices(edits: readonly Edit[], sources: Sources): Splice[] {
   return edits.flatMap((edit) => {
-    const what = `the place of ${JSON.stringify(edit)}`;
+    const description = `the place of ${JSON.stringify(edit)}`;
     // Functions of several files may share a name: the one that has the place is meant.
-    const hasPlace = (body: ts.Block): boolean => !('to' in edit) || expressionsOf(edit, body).length > 0;
-    const body = theOne(bodiesOf(edit.in, sources).filter(hasPlace), what);
+    const hasTarget = (body: ts.Block): boolean => !('to' in edit) || findExpressions(edit, body).length > 0;
+    const body = expectOne(findBodies(edit.in, sources).filter(hasTarget), description);
     const file = body.getSourceFile().fileName;
     if ('to' in edit) {
-      const found = expressionsOf(edit, body);
-      return ('read' in edit ? found : [theOne(found, what)]).map((node) => {
+      const found = findExpressions(edit, body);
+      return ('read' in edit ? found : [expectOne(found, description)]).map((node) => {
         const text = `(${edit.to.replaceAll('$', () => `(${node.getText()})`)})`;
         return { file, start: node.getStart(), end: node.end, text };
       });

@@ -6,7 +6,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'a write sees a value that has expired',
     breaks: ['G2'],
-    edits: [{ in: 'withoutExpired', returns: 'values' }],
+    edits: [{ in: 'hideExpired', returns: 'values' }],
     test: 'takes the key if it asks for an absent one',
   },
   {

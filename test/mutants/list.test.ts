@@ -6,9 +6,9 @@ import { describe, expect, it } from 'vitest';
 import { CHAOS_MUTANTS } from '../chaos/mutant-list.ts';
 import { runProgram } from '../support/command.ts';
 import { mutate } from '../support/typescript-source.mjs';
-import { type Edit, parse, ROOT, readSources, splicesOf } from './edits.ts';
+import { computeSplices, type Edit, parse, ROOT, readSources } from './edits.ts';
 import { MUTANTS } from './list.ts';
-import { fileOfTest } from './trials.ts';
+import { findTestFile } from './trials.ts';
 
 const SOURCES = readSources('code', 'src');
 const GUARANTEES = readFileSync(join(ROOT, 'docs/GUARANTEES.md'), 'utf8');
@@ -21,7 +21,7 @@ function reprint(text: string): string {
 }
 
 function edited(text: string, ...edits: Edit[]): string {
-  return mutate(text, join(ROOT, 'moved.ts'), splicesOf(edits, new Map([['moved.ts', text]])));
+  return mutate(text, join(ROOT, 'moved.ts'), computeSplices(edits, new Map([['moved.ts', text]])));
 }
 
 /** Asks vitest which files `npm test` runs. */
@@ -42,7 +42,7 @@ describe('every mutant', () => {
   it('finds its places in what is tested, and the same ones in a file that is moved and laid out anew', () => {
     for (const { name, edits } of BUGS) {
       for (const edit of edits) {
-        const { file } = splicesOf([edit], SOURCES)[0]!;
+        const { file } = computeSplices([edit], SOURCES)[0]!;
         expect(file, name).not.toMatch(/\/(chaos|check)\//);
         const text = SOURCES.get(file)!;
         expect(reprint(edited(reprint(text), edit)), name).toBe(reprint(edited(text, edit)));
@@ -51,7 +51,7 @@ describe('every mutant', () => {
   });
 
   it('finds its unit test', () => {
-    for (const mutant of MUTANTS) if ('test' in mutant) expect(() => fileOfTest(mutant.test)).not.toThrow();
+    for (const mutant of MUTANTS) if ('test' in mutant) expect(() => findTestFile(mutant.test)).not.toThrow();
   });
 });
 
@@ -74,7 +74,7 @@ describe('there is a mutant', () => {
   it('for each guarantee that a test of CI catches', async () => {
     expect(readFileSync(join(ROOT, '.ci/run'), 'utf8')).toMatch(/^suite .* npm test /m);
     const files = await filesOfNpmTest();
-    const caught = MUTANTS.filter((mutant) => 'test' in mutant && files.includes(fileOfTest(mutant.test)));
+    const caught = MUTANTS.filter((mutant) => 'test' in mutant && files.includes(findTestFile(mutant.test)));
     const covered = caught.flatMap(({ breaks }) => breaks.map(String));
     expect(GUARANTEES.match(GUARANTEE)!.filter((guarantee) => !covered.includes(guarantee))).toEqual([]);
   });

@@ -8,20 +8,20 @@ import { EXPIRY_MUTANTS } from './expiry.ts';
 import type { Mutant } from './mutant.ts';
 import { READ_MUTANTS } from './reads.ts';
 import { REPLICATION_MUTANTS } from './replication.ts';
-import { REST_MUTANTS } from './rest.ts';
-import { RUN_MUTANTS } from './runs.ts';
-import { SEAT_MUTANTS } from './seats.ts';
+import { QUIESCENCE_MUTANTS } from './rest.ts';
+import { COALESCING_MUTANTS } from './runs.ts';
+import { ELECTION_MUTANTS } from './seats.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
 
 /** Every mutant that a unit test or the simulation catches. */
 export const MUTANTS: readonly Mutant[] = [
   ...REPLICATION_MUTANTS,
   ...CONTROLLER_MUTANTS,
-  ...SEAT_MUTANTS,
+  ...ELECTION_MUTANTS,
   ...STORAGE_MUTANTS,
   ...CLIENT_MUTANTS,
   ...READ_MUTANTS,
-  ...RUN_MUTANTS,
-  ...REST_MUTANTS,
+  ...COALESCING_MUTANTS,
+  ...QUIESCENCE_MUTANTS,
   ...EXPIRY_MUTANTS,
 ];

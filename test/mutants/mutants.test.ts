@@ -6,7 +6,7 @@
 import { afterAll, describe, expect, it } from 'vitest';
 import type { Run } from './child.ts';
 import { MUTANTS } from './list.ts';
-import { runSimulations, TRIAL_MS, UnitTrials } from './trials.ts';
+import { runSimulations, TRIAL_TIMEOUT_MS, UnitTrials } from './trials.ts';
 
 /** A mutant that survives so many has lost its check, or needs a unit test. */
 const SEEDS = 60;
@@ -14,7 +14,7 @@ const SEEDS = 60;
 const units = new UnitTrials();
 afterAll(() => units.close());
 
-describe('is caught:', { timeout: TRIAL_MS }, () => {
+describe('is caught:', { timeout: TRIAL_TIMEOUT_MS }, () => {
   const catches = new Map<string, Run>();
 
   for (const mutant of MUTANTS) {
@@ -35,10 +35,10 @@ describe('is caught:', { timeout: TRIAL_MS }, () => {
 
   afterAll(async () => {
     expect(await runSimulations([...catches.values()], /./, []), 'without a mutant').toEqual([]);
-  }, TRIAL_MS);
+  }, TRIAL_TIMEOUT_MS);
 });
 
-describe('is no catch:', { timeout: TRIAL_MS }, () => {
+describe('is no catch:', { timeout: TRIAL_TIMEOUT_MS }, () => {
   it.each([
     ['a syntax error', ')'],
     ['a name that is not there', 'nowhere()'],

@@ -6,33 +6,33 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'a read is served without the confirmation of a quorum',
     breaks: ['G2', 'G6', 10],
-    edits: [{ in: 'ReadIndex.settle', read: 'quorum', to: '0' }],
+    edits: [{ in: 'ReadIndex.tryCompleteRound', read: 'quorum', to: '0' }],
     simulation: 'isolation',
     reason: /invariant 10/,
   },
   {
     name: 'a quorum read is answered by one voter',
     breaks: ['G2', 10],
-    edits: [{ in: 'QuorumReads.settle', call: 'quorumSize', to: '1' }],
+    edits: [{ in: 'QuorumReads.tryCompleteRound', call: 'quorumSize', to: '1' }],
     test: 'count no voter that has promised another configuration',
   },
   {
     name: 'a quorum read does not wait until what was found is decided',
     breaks: ['G2', 10],
-    edits: [{ in: 'QuorumReads.settle', read: 'read.newest', to: '0' }],
+    edits: [{ in: 'QuorumReads.tryCompleteRound', read: 'read.requiredIndex', to: '0' }],
     simulation: 'splits',
     reason: /invariant 10/,
   },
   {
     name: 'a session read does not wait for what the session has seen',
     breaks: ['session'],
-    edits: [{ in: 'LocalReads.endSession', read: 'decidedIndex', to: 'Infinity' }],
+    edits: [{ in: 'LocalReads.tryCompleteSession', read: 'decidedIndex', to: 'Infinity' }],
     test: 'waits for what it has not decided, and is sent elsewhere',
   },
   {
     name: 'a session is not told that its early write is lost',
     breaks: ['session'],
-    edits: [{ in: 'LocalReads.judge', call: 'epochs.epochAt', to: 'epoch' }],
+    edits: [{ in: 'LocalReads.checkMark', call: 'epochs.epochAt', to: 'epoch' }],
     test: 'is told that a write is lost if another one is in its place',
   },
   {
@@ -45,7 +45,11 @@ export const READ_MUTANTS: readonly Mutant[] = [
     name: 'the bound of a stale read is told in seconds',
     breaks: ['stale', 12],
     edits: [
-      { in: 'Freshness.ageMs', read: 'this.at', to: 'Number.isFinite($) ? now - (now - $) / 1_000 : $' },
+      {
+        in: 'Freshness.ageMs',
+        read: 'this.freshAsOf',
+        to: 'Number.isFinite($) ? now - (now - $) / 1_000 : $',
+      },
     ],
     test: 'is not known before it has decided what its leader',
   },
@@ -53,8 +57,8 @@ export const READ_MUTANTS: readonly Mutant[] = [
     name: 'a write of a salted key does not wait for its copies',
     breaks: ['G2', 12],
     edits: [
-      { in: 'HomeCopies.holds', returns: 'false' },
-      { in: 'HomeCopies.appended', call: 'assert', to: 'undefined' },
+      { in: 'HomeCopies.intercept', returns: 'false' },
+      { in: 'HomeCopies.onAppended', call: 'assert', to: 'undefined' },
     ],
     simulation: 'plain',
     reason: /invariant 1[02]/,
@@ -62,7 +66,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'a copy is installed under any token',
     breaks: ['G2', 12],
-    edits: [{ in: 'HeldCopies.install', read: 'held.token', to: 'order.token' }],
+    edits: [{ in: 'HeldCopies.install', read: 'held.token', to: 'copyRequest.token' }],
     test: 'is not installed by an order that was overtaken',
   },
   {
@@ -102,14 +106,14 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'the near cache waits for its watch to report its own writes',
     breaks: [12],
-    edits: [{ in: 'CacheState.wrote', returns: 'undefined' }],
+    edits: [{ in: 'CacheState.recordWrite', returns: 'undefined' }],
     simulation: 'plain',
     reason: /after its own write/,
   },
   {
     name: 'a watch passes over one entry in ten',
     breaks: ['ranges'],
-    edits: [{ in: 'Watches.add', call: 'changesOf', to: 'index % 10 === 0 ? [] : $' }],
+    edits: [{ in: 'Watches.addChanges', call: 'changesOf', to: 'index % 10 === 0 ? [] : $' }],
     simulation: 'plain',
     reason: /watch:/,
   },

@@ -16,7 +16,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
   {
     name: 'a conflicting entry is kept',
     breaks: ['G1', 2],
-    edits: [{ in: 'Follower.takeEntries', variable: 'known', to: 'head.epoch' }],
+    edits: [{ in: 'Follower.appendEntries', variable: 'localEpoch', to: 'head.epoch' }],
     simulation: 'splits',
     reason: /invariant [27]:/,
   },
@@ -40,7 +40,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
   {
     name: 'a learner counts for the quorum',
     breaks: ['G1', 4],
-    edits: [{ in: 'Leader.advanceCommit', read: 'votes', to: 'true' }],
+    edits: [{ in: 'Leader.advanceCommit', read: 'isVoter', to: 'true' }],
     simulation: 'repairs',
     reason: /invariant 4: .*hold it durably/,
   },
@@ -54,7 +54,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
   {
     name: 'all is acknowledged when some voter has the write',
     breaks: ['G5'],
-    edits: [{ in: 'Leader.matchOfAll', returns: 'this.replica.log.commitIndex' }],
+    edits: [{ in: 'Leader.minVoterMatch', returns: 'this.replica.log.commitIndex' }],
     simulation: 'splits',
     reason: /acknowledges all .* only .* hold it durably/,
   },
@@ -94,7 +94,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
   {
     name: 'lost appends are not sent again',
     breaks: [13],
-    edits: [{ in: 'Leader.tick', call: 'sendIdle', to: 'undefined' }],
+    edits: [{ in: 'Leader.tick', call: 'sendHeartbeat', to: 'undefined' }],
     simulation: 'splits',
     reason: /not within/,
   },
@@ -103,7 +103,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     breaks: ['recovery'],
     edits: [
       {
-        in: 'Follower.takeEntries',
+        in: 'Follower.appendEntries',
         call: 'decodeEntry',
         to: "index % 100 === 0 ? { ...$, command: { kind: 'tick' } } : $",
       },

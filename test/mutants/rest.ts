@@ -2,7 +2,7 @@
 import type { Mutant } from './mutant.ts';
 
 /** A part of list.ts. */
-export const REST_MUTANTS: readonly Mutant[] = [
+export const QUIESCENCE_MUTANTS: readonly Mutant[] = [
   {
     name: 'replicas at rest miss the beat',
     breaks: [13],
@@ -12,13 +12,13 @@ export const REST_MUTANTS: readonly Mutant[] = [
   {
     name: 'a leader rests before it has told its commit',
     breaks: [13],
-    edits: [{ in: 'Leader.isAtRest', read: 'commitSent', to: 'Infinity' }],
+    edits: [{ in: 'Leader.isQuiescent', read: 'commitSent', to: 'Infinity' }],
     test: 'is woken by a write, and rests again only when',
   },
   {
     name: 'a leader rests beside a follower that cannot wake it',
     breaks: [12],
-    edits: [{ in: 'Leader.isAtRest', call: 'speaks', to: 'true' }],
+    edits: [{ in: 'Leader.isQuiescent', call: 'supports', to: 'true' }],
     test: 'is not at rest as the leader of a node of protocol 4',
   },
   {
@@ -30,13 +30,13 @@ export const REST_MUTANTS: readonly Mutant[] = [
   {
     name: 'the controller rests while a node is silent',
     breaks: [13],
-    edits: [{ in: 'NodeRegistry.isCalm', returns: 'true' }],
+    edits: [{ in: 'NodeRegistry.isStable', returns: 'true' }],
     test: 'finds a silent node dead as soon as one that is awake',
   },
   {
     name: 'frames are read behind a closed gate',
     breaks: ['G9'],
-    edits: [{ in: 'ServedFrames.close', returns: 'undefined' }],
+    edits: [{ in: 'FramedServerCall.close', returns: 'undefined' }],
     test: 'stops reading frames of a caller that reads no replies',
   },
 ];

@@ -2,71 +2,71 @@
 import type { Mutant } from './mutant.ts';
 
 /** A part of list.ts. */
-export const RUN_MUTANTS: readonly Mutant[] = [
+export const COALESCING_MUTANTS: readonly Mutant[] = [
   {
     name: 'a run falls apart while its outcome is unknown',
     breaks: ['G4', 11],
-    edits: [{ in: 'fateOf', read: 'maybeApplied', to: 'false' }],
+    edits: [{ in: 'decideSplit', read: 'maybeApplied', to: 'false' }],
     test: 'and that is refused then is found by an inquiry',
   },
   {
     name: 'a run falls apart when its answer is lost',
     breaks: ['G4', 11],
-    edits: [{ in: 'fateOf', first: "if (arguments[1].outcome === 'unknown') return 'apart'" }],
+    edits: [{ in: 'decideSplit', first: "if (arguments[1].outcome === 'unknown') return 'apart'" }],
     test: 'is sent again whole, under its sequence',
   },
   {
     name: 'the receipt of an inquiry is taken for that of its run',
     breaks: ['G1', 'G5'],
-    edits: [{ in: 'replyFor', read: 'items.length', to: '0' }],
+    edits: [{ in: 'replyForMember', read: 'items.length', to: '0' }],
     test: 'falls apart only behind an inquiry',
   },
   {
     name: 'a run counts as applied when its inquiry is',
     breaks: ['G5'],
-    edits: [{ in: 'judge', read: 'isInquiry', to: 'false' }],
+    edits: [{ in: 'decideRetry', read: 'isProbe', to: 'false' }],
     test: 'is not taken for applied because its inquiry is',
   },
   {
     name: 'an inquiry gives up at a key that cannot be checked',
     breaks: ['G5'],
-    edits: [{ in: 'fateOf', variable: 'isOfKey', to: 'false' }],
+    edits: [{ in: 'decideSplit', variable: 'isKeyError', to: 'false' }],
     test: 'is inquired after by another key',
   },
   {
     name: 'the calls of a run that falls apart lose the time that a burst has given it',
     breaks: ['G5'],
-    edits: [{ in: 'OperationRunner.goAlone', read: 'deadline', to: 'call.deadline' }],
+    edits: [{ in: 'OperationRunner.sendAlone', read: 'deadline', to: 'call.deadline' }],
     test: 'leaves its calls the time that a burst has given it',
   },
   {
     name: 'a client puts a key into a run twice',
     breaks: ['G2'],
-    edits: [{ in: 'Group.take', call: 'hashOfKey', to: '2 * this.calls.length' }],
+    edits: [{ in: 'Group.tryAdd', call: 'hashOfKey', to: '2 * this.calls.length' }],
     test: 'never have a key twice in a run',
   },
   {
     name: 'one signal cancels the calls of another',
     breaks: ['G5'],
-    edits: [{ in: 'Group.take', read: 'spec.signal', to: 'signal' }],
+    edits: [{ in: 'Group.tryAdd', read: 'spec.signal', to: 'signal' }],
     test: 'go apart if they differ in their',
   },
   {
     name: 'runs are sent to whoever speaks protocol 4',
     breaks: ['G5'],
-    edits: [{ in: 'Lane.takesRuns', returns: 'true' }],
+    edits: [{ in: 'RequestPipeline.supportsCoalescing', returns: 'true' }],
     test: 'go one by one to whoever speaks protocol 4',
   },
   {
     name: 'a router hands runs to a node of protocol 4',
     breaks: ['G5'],
-    edits: [{ in: 'sinceProtocol', first: 'if (arguments[0].batch) return 1' }],
+    edits: [{ in: 'requiredProtocol', first: 'if (arguments[0].batch) return 1' }],
     test: 'hands no run to a node of protocol 4',
   },
   {
     name: 'a node takes a run with a key of another partition',
     breaks: ['G1', 'G2'],
-    edits: [{ in: 'strays', returns: 'false' }],
+    edits: [{ in: 'hasCrossPartitionKey', returns: 'false' }],
     test: 'is refused with a key of another partition',
   },
   {
@@ -78,7 +78,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   {
     name: 'a lost run counts as one write',
     breaks: ['G3'],
-    edits: [{ in: 'Follower.noteLost', call: 'keyCommands', to: '[entry]' }],
+    edits: [{ in: 'Follower.logLostWrites', call: 'keyCommands', to: '[entry]' }],
     test: 'counts as all of its writes',
   },
   {
@@ -87,7 +87,8 @@ export const RUN_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         in: 'ReplicaDriver.dispatch',
-        first: 'if (request.gets) return readRun(this.replica, this.leadership.salting, handle, request)',
+        first:
+          'if (request.gets) return readCoalescedGets(this.replica, this.leadership.salting, handle, request)',
       },
     ],
     test: 'is not answered by a leader that no quorum confirms',
@@ -95,19 +96,19 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   {
     name: 'a run of gets shows a part of a salted counter',
     breaks: ['G2', 10],
-    edits: [{ in: 'readRun', variable: 'counterAt', to: '-1' }],
+    edits: [{ in: 'readCoalescedGets', variable: 'firstCounter', to: '-1' }],
     test: 'is answered only up to a salted counter',
   },
   {
     name: 'the answer to a run of gets has any length',
     breaks: ['G9'],
-    edits: [{ in: 'readRun', read: 'value.length', to: '0' }],
+    edits: [{ in: 'readCoalescedGets', read: 'value.length', to: '0' }],
     test: 'is answered only until its values are long',
   },
   {
     name: 'a value that is kept known stays as it was fetched',
     breaks: ['G2'],
-    edits: [{ in: 'Machine.keepNeeded', call: 'bases.set', to: 'undefined' }],
+    edits: [{ in: 'Machine.refreshFetched', call: 'fetched.set', to: 'undefined' }],
     test: 'keeps a value known while undecided entries need it',
   },
   {

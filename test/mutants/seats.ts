@@ -2,7 +2,7 @@
 import type { Mutant } from './mutant.ts';
 
 /** A part of list.ts. */
-export const SEAT_MUTANTS: readonly Mutant[] = [
+export const ELECTION_MUTANTS: readonly Mutant[] = [
   {
     name: 'a write to etcd names no term',
     breaks: [14],
@@ -12,7 +12,7 @@ export const SEAT_MUTANTS: readonly Mutant[] = [
   {
     name: 'a lease is counted from the answer, not from the question',
     breaks: [15],
-    edits: [{ in: 'Candidacy.observe', first: 'askedAt = now' }],
+    edits: [{ in: 'Candidacy.observe', first: 'renewSentAt = now' }],
     simulation: 'seats',
     reason: /invariant 15/,
   },
@@ -32,7 +32,7 @@ export const SEAT_MUTANTS: readonly Mutant[] = [
   {
     name: 'a deaf controller never resigns',
     breaks: [13],
-    edits: [{ in: 'Candidacy.observe', variable: 'isOutdone', to: 'false' }],
+    edits: [{ in: 'Candidacy.observe', variable: 'isOutranked', to: 'false' }],
     test: 'passes the seat on from a controller that reaches etcd and no node',
   },
   {

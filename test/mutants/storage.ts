@@ -13,8 +13,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'the head of the WAL goes before the copies of its entries are durable',
     breaks: ['G1', 5],
     edits: [
-      { in: 'WalWriter.cutHead', read: 'lsn', to: '0' },
-      { in: 'WalWriter.cutHead', call: 'firstNeeded', to: 'cut.segment' },
+      { in: 'WalWriter.finishHeadTruncation', read: 'lsn', to: '0' },
+      { in: 'WalWriter.finishHeadTruncation', call: 'firstNeededSegment', to: 'truncation.segment' },
     ],
     test: 'at any event between the call and the end of the cut loses nothing',
   },
@@ -28,7 +28,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'a summary stands for a segment above the checkpoint',
     breaks: ['G1', 9],
-    edits: [{ in: 'replaySummaries', call: 'firstNeeded', to: 'number' }],
+    edits: [{ in: 'replaySummaries', call: 'firstNeededSegment', to: 'number' }],
     test: 'finds damage above the checkpoint before the start has ended',
   },
   {
@@ -40,7 +40,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'damage behind a summary is not told',
     breaks: [9],
-    edits: [{ in: 'Summaries.settle', read: 'damaged', to: '() => {}' }],
+    edits: [{ in: 'SummaryWriter.reconcile', read: 'damaged', to: '() => {}' }],
     test: 'finds damage below the checkpoint while it runs',
   },
   {
@@ -66,7 +66,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: ['G4', 11],
     edits: [
       {
-        in: 'SnapshotReceiver.look',
+        in: 'SnapshotReceiver.inspectRow',
         call: 'DedupTable.decode',
         to: '{ ...$, dedup: new DedupTable(dedupLimits(this.#host.options)) }',
       },
@@ -78,7 +78,11 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'the deduplication table is lost at a restart',
     breaks: ['G4', 11],
     edits: [
-      { in: 'ReplicaSet.restore', call: 'readState', to: '{ ...$, dedup: blankState(this.#limits).dedup }' },
+      {
+        in: 'ReplicaSet.restore',
+        call: 'readState',
+        to: '{ ...$, dedup: initialState(this.#limits).dedup }',
+      },
     ],
     simulation: 'crashes',
     reason: /at \d+ has|invariant 6|invariant 11/,
@@ -86,7 +90,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'any run of a node may create a replica id',
     breaks: ['G1', 9],
-    edits: [{ in: 'mayCreateReplica', call: 'parseReplicaId', to: '$ && { ...run, node: $.node }' }],
+    edits: [{ in: 'mayCreateReplica', call: 'parseReplicaId', to: '$ && { ...start, node: $.node }' }],
     simulation: 'repairs',
     reason: /invariant 9: .* is used again/,
   },
@@ -117,7 +121,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'the payload of a record of the WAL is not checked',
     breaks: ['G8'],
-    edits: [{ in: 'payloadIntact', returns: 'true' }],
+    edits: [{ in: 'isPayloadIntact', returns: 'true' }],
     test: 'any flipped bit is seen, and in the payload',
   },
   {
@@ -142,7 +146,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'a block of a table is read whatever its checksum is',
     breaks: ['G8'],
-    edits: [{ in: 'checksumOf', call: 'masked', to: 'checksum' }],
+    edits: [{ in: 'verifyBlockChecksum', call: 'maskCrc', to: 'checksum' }],
     test: 'does not take over what a compaction has made of a damaged key',
   },
 ];

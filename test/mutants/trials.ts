@@ -12,19 +12,19 @@ import { createVitest, type Vitest } from 'vitest/node';
 import { FROM_SOURCE } from '../support/from-source.ts';
 import { mutate, type Splice, transpile } from '../support/typescript-source.mjs';
 import type { FailedRun, Run } from './child.ts';
-import { type Edit, ROOT, readSources, splicesOf, theOne } from './edits.ts';
+import { computeSplices, type Edit, expectOne, ROOT, readSources } from './edits.ts';
 
 /** A trial that makes no progress is ended after this. */
-export const TRIAL_MS = 240_000;
+export const TRIAL_TIMEOUT_MS = 240_000;
 const LOADER = pathToFileURL(join(ROOT, 'test/support/typescript-loader.mjs')).href;
 const CHILD = join(import.meta.dirname, 'child.ts');
-const NO_CATCH = /ReferenceError|SyntaxError|TypeError|is not defined|is not a function|Test timed out/;
+const BROKEN_MUTANT = /ReferenceError|SyntaxError|TypeError|is not defined|is not a function|Test timed out/;
 const SOURCES = readSources('code', 'src');
 const TESTS = readSources('tests', 'src', 'test/sim', 'test/contract', 'test/store', 'test/etcd');
 
 /** Finds the one file that has a unit test of this title. */
-export function fileOfTest(title: string): string {
-  return theOne(
+export function findTestFile(title: string): string {
+  return expectOne(
     [...TESTS].filter(([, text]) => text.includes(title)),
     `a file with the test "${title}"`,
   )[0];
@@ -36,13 +36,13 @@ export async function runSimulations(
   until: RegExp,
   edits: readonly Edit[],
 ): Promise<FailedRun[]> {
-  const splices = splicesOf(edits, SOURCES);
+  const splices = computeSplices(edits, SOURCES);
   // Made here, where the compiler is loaded once for all children.
   for (const { file } of splices) await transpile(mutate(SOURCES.get(file)!, join(ROOT, file), splices));
   const args = ['--import', LOADER, CHILD, JSON.stringify({ runs, until: until.source })];
   const env = { ...process.env, RINGKEEP_MUTANT: JSON.stringify(splices) };
-  const { stdout } = await promisify(execFile)(process.execPath, args, { env, timeout: TRIAL_MS });
-  if (NO_CATCH.test(stdout)) throw new Error(`no catch: ${stdout}`);
+  const { stdout } = await promisify(execFile)(process.execPath, args, { env, timeout: TRIAL_TIMEOUT_MS });
+  if (BROKEN_MUTANT.test(stdout)) throw new Error(`no catch: ${stdout}`);
   return JSON.parse(stdout);
 }
 
@@ -74,11 +74,11 @@ export class UnitTrials {
   /** Returns the errors of the test: none if it passes. */
   async run(title: string, edits: readonly Edit[]): Promise<string[]> {
     const vitest = await this.#vitest;
-    const splices = splicesOf(edits, SOURCES);
+    const splices = computeSplices(edits, SOURCES);
     for (const { file } of [...this.#splices, ...splices]) vitest.invalidateFile(join(ROOT, file));
     this.#splices = splices;
     vitest.setGlobalTestNamePattern(title.replace(/[^\w ]/g, '\\$&'));
-    const specification = vitest.getRootProject().createSpecification(join(ROOT, fileOfTest(title)));
+    const specification = vitest.getRootProject().createSpecification(join(ROOT, findTestFile(title)));
     await vitest.runTestSpecifications([specification]);
     const module = specification.testModule;
     const results = [...(module?.children.allTests() ?? [])].map((test) => test.result());
@@ -88,7 +88,7 @@ export class UnitTrials {
       .flatMap((result) => result.errors ?? [])
       .flatMap((error) => (error.cause ? [error, error.cause] : [error]))
       .map(({ name, message }) => `${name}: ${message}`);
-    if (errors.some((error) => NO_CATCH.test(error))) throw new Error(`no catch: ${errors.join('\n')}`);
+    if (errors.some((error) => BROKEN_MUTANT.test(error))) throw new Error(`no catch: ${errors.join('\n')}`);
     return errors;
   }
 

@@ -8,10 +8,10 @@ import { kernelLinkFaults } from '../../lab/chaos/faults/kernel-links.ts';
 import { Namespaces } from '../../lab/chaos/os/namespaces.ts';
 import { connect } from '../../src/client/index.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
-import { faultTest, passThrough, underLoad } from '../support/faults.ts';
+import { faultTest, injectAndRecover, underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { keysOf } from '../support/generators/load.ts';
-import { eventually, ledBy, type ProcessCluster, prepareCluster } from '../support/processes.ts';
+import { eventually, type ProcessCluster, partitionsLedBy, prepareCluster } from '../support/processes.ts';
 import { RawSession } from '../support/raw-session.ts';
 
 const PARTITIONS = 6;
@@ -29,7 +29,7 @@ async function startApart(): Promise<{ cluster: ProcessCluster; network: Namespa
   const opened = await Namespaces.open(NAMES);
   network = opened;
   const cluster = await prepareCluster({ partitions: PARTITIONS, hosts: (name) => opened.host(name) });
-  for (const process of cluster.processes) process.surround(opened.launcher(process.name));
+  for (const process of cluster.processes) process.wrapLaunch(opened.launcher(process.name));
   await cluster.start();
   await cluster.whenHealthy();
   return { cluster, network: opened };
@@ -46,7 +46,7 @@ faultTest(
     const { cluster, network: opened } = await startApart();
     await underLoad(cluster, PARTITIONS, async () => {
       for (const [at, driver] of kernelLinkFaults(opened).entries()) {
-        const proof = await passThrough(cluster, driver, { seed: at + 1, holdMs: 2_500 });
+        const proof = await injectAndRecover(cluster, driver, { seed: at + 1, holdMs: 2_500 });
         expect(proof).toMatch(/^[1-9]\d* packets/);
         await expectNoRules(opened);
       }
@@ -66,12 +66,12 @@ faultTest(
     try {
       for (const key of keys) await client.put(key, 'before');
       const split = kernelLinkFaults(opened).find(({ kind }) => kind === 'split-one')!;
-      await passThrough(cluster, split, {
+      await injectAndRecover(cluster, split, {
         during: async ({ target, cutOff }) => {
           const [lonely] = cutOff as [string];
           expect(target.startsWith(lonely)).toBe(true);
           await eventually('leaders elsewhere', async (say) => {
-            const led = ledBy(await cluster.topology(), lonely).length;
+            const led = partitionsLedBy(await cluster.topology(), lonely).length;
             return led === 0 ? true : say(`${led}`);
           });
           for (const key of keys) await client.put(key, 'meanwhile');

@@ -10,14 +10,14 @@ import type { StreamLimits } from '../../src/wire/server/bounds.ts';
 import { createServer } from '../../src/wire/server/index.ts';
 import { IDENTITY, recorder, until } from '../support/fixtures/wire.ts';
 import { CLIENT } from '../support/routers.ts';
-import { outcomeOf, pemsOf, SecureSite } from '../support/secure.ts';
+import { outcomeOf, pemsOf, SecureCluster } from '../support/secure.ts';
 
 /** Listens as n1, whose only user is the first one. A status is answered after `beforeStatus`. */
 async function serve(limits: Partial<StreamLimits>, beforeStatus?: Promise<void>) {
-  const site = await SecureSite.prepare();
+  const site = await SecureCluster.prepare();
   const guard = new ClusterGuard({ certs: site.certs }, { role: 'node', name: 'n1' }, undefined, silentLog);
   onTestFinished(() => guard.close());
-  guard.follow(null);
+  guard.applyPolicy(null);
   const status = async () => {
     await beforeStatus;
     return { topology: null, nodes: [], replicas: [], json: '' };

@@ -11,18 +11,18 @@ import { grpcConnector } from '../../src/wire/dial/index.ts';
 import type { SecurityOptions } from '../../src/wire/guard/index.ts';
 import { makeHello } from '../../src/wire/protocol/index.ts';
 import { CLIENT, soon } from '../support/routers.ts';
-import { HTTP, httpGet, LOOPBACK, outcomeOf, pemsOf, SecureSite } from '../support/secure.ts';
+import { HTTP, httpGet, LOOPBACK, outcomeOf, pemsOf, SecureCluster } from '../support/secure.ts';
 
 const DAY_MS = 24 * 3_600_000;
 const NODES = ['n1', 'n2', 'n3'];
 
 it('warns of a certificate near its end, and takes up renewed files without a failed operation', async () => {
-  const site = await SecureSite.prepare();
+  const site = await SecureCluster.prepare();
   await issue(site.certs, { role: 'node', name: 'n1', hosts: LOOPBACK, days: 29 });
   const security = { certs: site.certs };
   await site.router('r1', { security });
   await site.startNodes(['r1'], NODES, { security, ...HTTP });
-  await site.settled('r1');
+  await site.waitUntilSettled('r1');
   const daysLeft = async (): Promise<number[]> => {
     const { nodes, json } = await site.connector().adminStatus(site.address('r1'), CLIENT, 3_000);
     const all = [...nodes.sort((a, b) => a.id.localeCompare(b.id)), JSON.parse(json)];
@@ -56,7 +56,7 @@ it('warns of a certificate near its end, and takes up renewed files without a fa
 });
 
 it('goes from open to secure, one process after the other, while clients go on', async () => {
-  const site = await SecureSite.prepare();
+  const site = await SecureCluster.prepare();
   await site.router('r1');
   await site.startNodes(['r1']);
   const plainUrl = `ringkeep://${site.address('r1')}`;
@@ -123,7 +123,7 @@ it('goes from open to secure, one process after the other, while clients go on',
 });
 
 it('listens beyond loopback with TLS alone, and else only with --insecure, which it tells', async () => {
-  const site = await SecureSite.prepare();
+  const site = await SecureCluster.prepare();
   const start = (options: object) => site.router('r1', { listen: '0.0.0.0:0', ...options });
   const security = { certs: site.certs };
   for (const options of [{}, { security: { ...security, allowPlain: true } }])

@@ -7,14 +7,14 @@ import { expect, it, onTestFinished } from 'vitest';
 import { issue } from '../../src/cli/certs/index.ts';
 import { requireLinux, requirePackages } from '../support/programs.ts';
 import { soon } from '../support/routers.ts';
-import { LOOPBACK, SecureSite } from '../support/secure.ts';
+import { LOOPBACK, SecureCluster } from '../support/secure.ts';
 import { ShellUser } from '../support/shell-user.ts';
 import { ROOT } from '../support/user-project.ts';
 
 const PASSWORD = 'correct horse ünd';
 
 async function start() {
-  const [site, admin] = [await SecureSite.start(), new ShellUser()];
+  const [site, admin] = [await SecureCluster.start(), new ShellUser()];
   const at = `--url ${site.url('r1')} --tls-ca ${site.certs}/ca.crt`;
   await admin.ok(`context set own --url ${site.url('r1')} --certs .`, {
     cwd: site.certs,
@@ -139,7 +139,9 @@ it('asks for a password without showing it', async () => {
   }
   expect(await closed).toEqual([0, null]);
   expect(shown).not.toContain('horse');
-  expect(await site.order({ order: 'whoami' }, { username: 'ada', password: PASSWORD })).toMatchObject({
+  expect(
+    await site.accessCommand({ order: 'whoami' }, { username: 'ada', password: PASSWORD }),
+  ).toMatchObject({
     user: 'ada',
   });
 });
@@ -147,7 +149,7 @@ it('asks for a password without showing it', async () => {
 it('prints no credentials of a URL', async () => {
   const { site, admin } = await start();
   const url = `ringkeeps://ada:hunter2hunter2@${site.address('r1')}`;
-  await site.order({ order: 'addUser', name: 'ada', password: 'hunter2hunter2', roles: [] });
+  await site.accessCommand({ order: 'addUser', name: 'ada', password: 'hunter2hunter2', roles: [] });
   const said = [await admin.ok(`whoami --url ${url}`), await admin.refused(`context set other --url ${url}`)];
   expect(said[0]).toMatch(/User +ada/);
   await site.kill('r1');

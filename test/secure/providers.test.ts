@@ -5,12 +5,12 @@ import type { AddressInfo } from 'node:net';
 import { exportJWK, exportSPKI, generateKeyPair, type JWTPayload, SignJWT, UnsecuredJWT } from 'jose';
 import { expect, it, onTestFinished } from 'vitest';
 import { soon } from '../support/routers.ts';
-import { outcomeOf, SecureSite } from '../support/secure.ts';
+import { outcomeOf, SecureCluster } from '../support/secure.ts';
 
 const seconds = (fromNow: number): number => Math.floor(Date.now() / 1_000) + fromNow;
 
 async function startBoth() {
-  const site = await SecureSite.start();
+  const site = await SecureCluster.start();
   const pairs = {
     rsa: await generateKeyPair('RS256'),
     ec: await generateKeyPair('ES256'),
@@ -40,7 +40,7 @@ async function startBoth() {
     ...{ algorithms: ['RS256'], clockSkewSeconds: 30, userClaim: 'sub', groupsClaim: 'groups' },
     groups: [{ group: 'staff', role: 'readers' }],
   };
-  await site.order(provider);
+  await site.accessCommand(provider);
   const claims = (more: JWTPayload = {}) => ({
     iss: issuer,
     aud: 'ringkeep',
@@ -63,7 +63,7 @@ async function startBoth() {
 it('gives a user the roles of mapped groups and their own, at routers and nodes', async () => {
   const { site, sign, get, provider } = await startBoth();
   const token = await sign();
-  expect(await site.order({ order: 'whoami' }, { token })).toMatchObject({
+  expect(await site.accessCommand({ order: 'whoami' }, { token })).toMatchObject({
     user: 'sso:ada',
     by: 'provider',
     roles: ['readers'],
@@ -74,11 +74,11 @@ it('gives a user the roles of mapped groups and their own, at routers and nodes'
   expect(await get(sign({ sub: 'admin', groups: [] }))).toMatch(
     /^PERMISSION_DENIED: no role of user sso:admin/,
   );
-  await site.order({ ...provider, groups: [] });
+  await site.accessCommand({ ...provider, groups: [] });
   expect(await outcomeOf(direct.get('k'))).toMatch(/^PERMISSION_DENIED/);
-  await site.order({ order: 'addUser', name: 'sso:ada', password: null, roles: ['admin'] });
+  await site.accessCommand({ order: 'addUser', name: 'sso:ada', password: null, roles: ['admin'] });
   await direct.put('k', 1);
-  await site.order({ order: 'removeProvider', name: 'sso' });
+  await site.accessCommand({ order: 'removeProvider', name: 'sso' });
   expect(await outcomeOf(direct.get('k'))).toMatch(/^UNAUTHENTICATED: the token's issuer is no provider/);
 });
 

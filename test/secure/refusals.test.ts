@@ -6,13 +6,13 @@ import { connect as connectPlainly, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { connect as connectSecurely } from 'node:tls';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { initAuthority, issue } from '../../src/cli/certs/index.ts';
+import { initCa, issue } from '../../src/cli/certs/index.ts';
 import { connect } from '../../src/client/index.ts';
 import { HANDSHAKES_MAX, HELLO_TIMEOUT_MS } from '../../src/common/limits.ts';
-import { frameOf, PREFACES, parseAddress, protocolOptions } from '../../src/wire/dial/index.ts';
+import { encodeFrame, PREFACES, parseAddress, protocolOptions } from '../../src/wire/dial/index.ts';
 import { type Connector, type Hello, makeHello } from '../../src/wire/protocol/index.ts';
-import { CLIENT, Site, soon } from '../support/routers.ts';
-import { httpGet, LOOPBACK, outcomeOf, pemsOf, SecureSite } from '../support/secure.ts';
+import { CLIENT, InProcessCluster, soon } from '../support/routers.ts';
+import { httpGet, LOOPBACK, outcomeOf, pemsOf, SecureCluster } from '../support/secure.ts';
 import { ROOT, runIn } from '../support/user-project.ts';
 
 const ALL = { rights: ['read', 'write'], keyspace: null, prefix: '' } as const;
@@ -37,7 +37,7 @@ function subscribe(connector: Connector, address: string, hello: Hello): Promise
 
 describe('plain text and TLS', () => {
   it('are told apart, by frames, gRPC and HTTP', async () => {
-    const [secure, open] = [await SecureSite.start(), new Site()];
+    const [secure, open] = [await SecureCluster.start(), new InProcessCluster()];
     await open.router('r1');
     const toTls = /^TLS_FAILED: this port speaks TLS, not plain text/;
     expect(await ready(`ringkeep://${secure.address('r1')}`)).toMatch(toTls);
@@ -60,7 +60,7 @@ describe('plain text and TLS', () => {
   });
 
   it('is 1.3, and 1.2 only by option', async () => {
-    const site = await SecureSite.prepare();
+    const site = await SecureCluster.prepare();
     await site.router('r1', { security: { certs: site.certs } });
     await site.router('r2', { security: { certs: site.certs, tlsMin: '1.2' } });
     const spoken = async (at: string, maxVersion: 'TLSv1.2' | 'TLSv1.3') => {
@@ -73,14 +73,14 @@ describe('plain text and TLS', () => {
     };
     expect([await spoken('r1', 'TLSv1.3'), await spoken('r2', 'TLSv1.2')]).toEqual(['TLSv1.3', 'TLSv1.2']);
     expect(await spoken('r1', 'TLSv1.2')).toMatch(/PROTOCOL_VERSION/);
-    await site.audited(
+    await site.waitForAuditLine(
       'r1',
       ({ call, reason }) => call === 'handshake' && /UNSUPPORTED_PROTOCOL/.test(String(reason)),
     );
   });
 
   it('agrees on no slow exchange of keys', async () => {
-    const site = await SecureSite.start();
+    const site = await SecureCluster.start();
     const socket = connectSecurely({
       ...parseAddress(site.address('r1')),
       ca: site.ca,
@@ -95,12 +95,12 @@ describe('plain text and TLS', () => {
 
 describe('a certificate', () => {
   it('of a caller counts only if it is verified, and for whom it names', async () => {
-    const site = await SecureSite.start();
+    const site = await SecureCluster.start();
     const other = join(site.directory, 'other');
-    await initAuthority(other);
+    await initCa(other);
     for (const role of ['user', 'node'] as const)
       await issue(other, { role, name: role === 'user' ? 'admin' : 'n2' });
-    await site.order({ order: 'addUser', name: 'old', password: null, roles: ['admin'] });
+    await site.accessCommand({ order: 'addUser', name: 'old', password: null, roles: ['admin'] });
     await issue(site.certs, { role: 'user', name: 'old', days: -1 });
     await issue(site.certs, { role: 'user', name: 'unknown' });
     await issue(site.certs, { role: 'etcd', name: 'admin' });
@@ -124,7 +124,10 @@ describe('a certificate', () => {
       /^UNAUTHENTICATED: .*that of etcd admin/,
     );
     const withToken = { ...showing(other, 'user', 'admin'), ...(await site.user('ada')) };
-    expect(await site.order({ order: 'whoami' }, withToken)).toMatchObject({ user: 'ada', by: 'token' });
+    expect(await site.accessCommand({ order: 'whoami' }, withToken)).toMatchObject({
+      user: 'ada',
+      by: 'token',
+    });
 
     const asN2 = (access: object) =>
       subscribe(site.connector(access), site.address('n1'), makeHello({ role: 'node', nodeId: 'n2' }));
@@ -144,16 +147,16 @@ describe('a certificate', () => {
   });
 
   it('of a server is refused if it is of another authority, host or node, or has run out', async () => {
-    const site = await SecureSite.start();
+    const site = await SecureCluster.start();
     const other = join(site.directory, 'other');
-    await initAuthority(other);
+    await initCa(other);
     await issue(other, { role: 'user', name: 'admin' });
     const tls = site.admin.tls as object;
     const stranger = { tls: pemsOf(other, 'user', 'admin') };
     expect(await ready(site.url('r1'), stranger)).toMatch(
       /^TLS_FAILED: .*is of another authority: name the cluster's ca.crt/,
     );
-    expect(await outcomeOf(site.order({ order: 'whoami' }, stranger))).toMatch(
+    expect(await outcomeOf(site.accessCommand({ order: 'whoami' }, stranger))).toMatch(
       /^TLS_FAILED: .*is of another authority/,
     );
     expect(await ready(site.url('r1'), { tls: { ...tls, servername: 'db.example' } })).toMatch(
@@ -182,9 +185,9 @@ describe('a certificate', () => {
   });
 
   it('that is not its own keeps a process from starting', async () => {
-    const site = await SecureSite.prepare();
+    const site = await SecureCluster.prepare();
     const other = join(site.directory, 'other');
-    await initAuthority(other);
+    await initCa(other);
     const file = (name: string) => join(site.certs, name);
     const start = (security: object, id = 'n1') =>
       outcomeOf(
@@ -209,12 +212,12 @@ describe('a certificate', () => {
 
 describe('a cluster serves on', () => {
   it('during a thousand wrong passwords, of which it hashes a few', { timeout: 300_000 }, async () => {
-    const site = await SecureSite.start();
+    const site = await SecureCluster.start();
     const ada = await site.user('ada', ALL);
     for (const name of ['bob', 'eve'])
-      await site.order({ order: 'addUser', name, password: 'correct horse', roles: ['ada'] });
+      await site.accessCommand({ order: 'addUser', name, password: 'correct horse', roles: ['ada'] });
     const as = (username: string, password: string) =>
-      outcomeOf(site.order({ order: 'whoami' }, { username, password }));
+      outcomeOf(site.accessCommand({ order: 'whoami' }, { username, password }));
     expect([await as('bob', 'correct horse'), await as('eve', 'correct horse')]).toEqual([
       'allowed',
       'allowed',
@@ -241,7 +244,7 @@ describe('a cluster serves on', () => {
   });
 
   it('beside strangers who send much, or stay', async () => {
-    const site = await SecureSite.start();
+    const site = await SecureCluster.start();
     const where = parseAddress(site.address('r1'));
     // Each of these records would be an object of its own. The last one is cut off, so a server that decodes them gives no answer.
     const records = Buffer.alloc(16_000_000, Buffer.from('3a00', 'hex')).fill(0x7f, 15_999_999);
@@ -250,7 +253,7 @@ describe('a cluster serves on', () => {
     attach.write(
       Buffer.concat([
         Buffer.from(PREFACES.attach),
-        frameOf(Buffer.concat([Buffer.from('3280c8d007', 'hex'), records])),
+        encodeFrame(Buffer.concat([Buffer.from('3280c8d007', 'hex'), records])),
       ]),
     );
     let said = '';
@@ -281,7 +284,7 @@ describe('a cluster serves on', () => {
   });
 
   it('beside half-open handshakes, and closes them', async () => {
-    const site = await SecureSite.start();
+    const site = await SecureCluster.start();
     const open = new Set<Socket>();
     onTestFinished(() => open.forEach((socket) => void socket.destroy()));
     const where = parseAddress(site.address('r1'));
@@ -310,7 +313,7 @@ describe('a cluster serves on', () => {
 
 describe('a token in a URL', () => {
   it('signs in, and is in no message and no log', async () => {
-    const site = await SecureSite.start();
+    const site = await SecureCluster.start();
     const { token } = await site.user('ada', ALL);
     const [address, tls] = [site.address('r1'), { ca: site.ca }];
     for (const url of [`ringkeeps://${token}@${address}`, `ringkeeps://${address}?token=${token}`])
@@ -338,7 +341,7 @@ describe('a token in a URL', () => {
           5_000,
         ),
     );
-    await site.audited('r1', ({ call }) => call === 'Admin/MoveTopology');
+    await site.waitForAuditLine('r1', ({ call }) => call === 'Admin/MoveTopology');
     const written = page.text + site.audit('r1') + JSON.stringify(site.lines);
     for (const secret of [token.slice(20), 'hunter2']) expect(written).not.toContain(secret);
   });

@@ -9,7 +9,7 @@ import { certificateFiles } from '../../src/common/disk/certificate-files.ts';
 import { runCommand } from '../support/command.ts';
 import { expectGolden, goldenDirectory, unpackGolden } from '../support/golden.ts';
 import { BEFORE_GATE } from '../support/releases.ts';
-import { outcomeOf, pemsOf, SecureSite } from '../support/secure.ts';
+import { outcomeOf, pemsOf, SecureCluster } from '../support/secure.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
 import { INSTALL_MS, makeProject, runIn } from '../support/user-project.ts';
 
@@ -50,7 +50,7 @@ function asAdmin(url: string, certs: string): string[] {
 }
 
 /** Expects every stored credential to have the rights that it had, at a router or directly at a node. */
-async function expectRights(site: SecureSite, at: string, mode: 'routed' | 'direct'): Promise<void> {
+async function expectRights(site: SecureCluster, at: string, mode: 'routed' | 'direct'): Promise<void> {
   const outcomes = async (access: object): Promise<string[]> => {
     const db = site.client(at, { mode, ...access });
     const calls = [db.get('user:1'), db.put('user:new', 1), db.keyspace('texts').get('plain')];
@@ -69,7 +69,7 @@ async function expectRights(site: SecureSite, at: string, mode: 'routed' | 'dire
 }
 
 it('keeps data, users, roles, tokens, providers, rates and the audit log', async () => {
-  const site = new SecureSite();
+  const site = new SecureCluster();
   await unpackGolden(GOLDEN, site.directory);
   const holders = [['router', 'router'], ['user', 'carol'], ...GOLDEN.nodes.map((name) => ['node', name])];
   for (const args of [['init'], ...holders]) await runReleased('certs', ...args, '--dir', site.certs);
@@ -79,7 +79,7 @@ it('keeps data, users, roles, tokens, providers, rates and the audit log', async
   const security = { certs: site.certs };
   await site.router('router', { security });
   await site.startNodes(['router'], [...GOLDEN.nodes], { security });
-  await site.settled('router');
+  await site.waitUntilSettled('router');
   await expectGolden(site.client('router'), GOLDEN, 'linearizable');
   const admin = asAdmin(site.url('router'), site.certs);
   for (const [name, listed] of Object.entries(GOLDEN.lists))
@@ -87,11 +87,14 @@ it('keeps data, users, roles, tokens, providers, rates and the audit log', async
   await expectRights(site, 'router', 'routed');
   await expectRights(site, 'n1', 'direct');
 
-  await site.order({ order: 'revokeRole', name: 'app', role: 'backup' }, site.admin, 'router');
+  await site.accessCommand({ order: 'revokeRole', name: 'app', role: 'backup' }, site.admin, 'router');
   expect(await outcomeOf(site.client('router', { token: tokens.lasting }).get('user:1'))).toMatch(
     /^PERMISSION_DENIED/,
   );
-  await site.audited('router', ({ change }) => (change as { order?: string })?.order === 'revokeRole');
+  await site.waitForAuditLine(
+    'router',
+    ({ change }) => (change as { order?: string })?.order === 'revokeRole',
+  );
   expect(site.audit('router').slice(0, audit.length)).toBe(audit);
   const scrub = JSON.parse(await runPresent('scrub', '--json', ...admin));
   expect(scrub).toMatchObject({ counts: { agreed: GOLDEN.partitions }, bad: 0 });

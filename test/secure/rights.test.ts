@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import type { Grant } from '../../src/common/access/index.ts';
 import type { Topology } from '../../src/common/topology.ts';
 import { CLIENT, soon } from '../support/routers.ts';
-import { outcomeOf, SecureSite } from '../support/secure.ts';
+import { outcomeOf, SecureCluster } from '../support/secure.ts';
 
 const OWN: Grant = { rights: ['read', 'write', 'watch'], keyspace: 'shop', prefix: 'ada/' };
 const DENIED = /^PERMISSION_DENIED: no role of user ada gives the right/;
@@ -22,7 +22,7 @@ async function keysOf(rows: AsyncIterable<{ key: unknown }>): Promise<unknown[]>
 
 describe.each(MODES)('a %s client', (mode, at) => {
   it('has its prefix in its keyspace, and nothing else', async () => {
-    const site = await SecureSite.start();
+    const site = await SecureCluster.start();
     await site.client('r1').keyspace('shop').put('bob/1', 'his');
     const locks = ['@lock:{ada/', '@fence:{ada/'].map((prefix) => ({ ...OWN, prefix }));
     const client = site.client(at, { mode, ...(await site.user('ada', OWN, ...locks)) });
@@ -60,7 +60,7 @@ describe.each(MODES)('a %s client', (mode, at) => {
   });
 
   it('loses an open watch with its right, and keeps the others', async () => {
-    const site = await SecureSite.start();
+    const site = await SecureCluster.start();
     const shop = site.client(at, { mode, ...(await site.user('ada', OWN)) }).keyspace('shop');
     const watch = shop.watch('ada/');
     await watch.ready();
@@ -72,7 +72,9 @@ describe.each(MODES)('a %s client', (mode, at) => {
     );
     await shop.put('ada/before', 1);
     await soon(() => expect(seen).toEqual(['ada/before']));
-    expect(await site.order({ order: 'disallow', role: 'ada', ...OWN, rights: ['watch'] })).toMatchObject({
+    expect(
+      await site.accessCommand({ order: 'disallow', role: 'ada', ...OWN, rights: ['watch'] }),
+    ).toMatchObject({
       behind: [],
     });
     await shop.put('ada/after', 1);
@@ -81,13 +83,13 @@ describe.each(MODES)('a %s client', (mode, at) => {
   });
 
   it('is refused once its token is revoked, its password changed or its user removed', async () => {
-    const site = await SecureSite.start();
+    const site = await SecureCluster.start();
     const { token } = await site.user('ada', OWN);
     const byPassword = { username: 'ada', password: 'correct horse' };
-    await site.order({ order: 'setPassword', name: 'ada', password: byPassword.password });
-    const login = (await site.order({ order: 'login', ttlMs: 60_000 }, byPassword)).token!.secret;
-    const other = (await site.order({ order: 'createToken', user: 'ada', ttlMs: null, note: '' })).token!
-      .secret;
+    await site.accessCommand({ order: 'setPassword', name: 'ada', password: byPassword.password });
+    const login = (await site.accessCommand({ order: 'login', ttlMs: 60_000 }, byPassword)).token!.secret;
+    const other = (await site.accessCommand({ order: 'createToken', user: 'ada', ttlMs: null, note: '' }))
+      .token!.secret;
     const clients = [{ token }, byPassword, { token: login }, { token: other }].map((access) =>
       site.client(at, { mode, ...access }),
     );
@@ -97,22 +99,23 @@ describe.each(MODES)('a %s client', (mode, at) => {
       );
     const [yes, no] = ['allowed', 'UNAUTHENTICATED'];
     expect(await codes()).toEqual([yes, yes, yes, yes]);
-    await site.order({ order: 'revokeToken', id: token.slice(3, 19) });
+    await site.accessCommand({ order: 'revokeToken', id: token.slice(3, 19) });
     expect(await codes()).toEqual([no, yes, yes, yes]);
-    await site.order({ order: 'setPassword', name: 'ada', password: 'battery staple' });
+    await site.accessCommand({ order: 'setPassword', name: 'ada', password: 'battery staple' });
     expect(await codes()).toEqual([no, no, no, yes]);
-    await site.order({ order: 'removeUser', name: 'ada' });
-    await site.order({ order: 'addUser', name: 'ada', password: null, roles: ['ada'] });
+    await site.accessCommand({ order: 'removeUser', name: 'ada' });
+    await site.accessCommand({ order: 'addUser', name: 'ada', password: null, roles: ['ada'] });
     expect((await codes())[3]).toBe(no);
   });
 
   it('goes from one token to the next without a failed or a repeated write', async () => {
-    const site = await SecureSite.start();
+    const site = await SecureCluster.start();
     await site.user('ada', OWN);
     const made: string[] = [];
     const token = async () => {
       made.push(
-        (await site.order({ order: 'createToken', user: 'ada', ttlMs: 2_500, note: '' })).token!.secret,
+        (await site.accessCommand({ order: 'createToken', user: 'ada', ttlMs: 2_500, note: '' })).token!
+          .secret,
       );
       return made.at(-1)!;
     };
@@ -131,7 +134,7 @@ describe.each(MODES)('a %s client', (mode, at) => {
 
 describe('the policy', () => {
   it('is told to no user, however mighty', async () => {
-    const site = await SecureSite.start();
+    const site = await SecureCluster.start();
     await site.user('ada', OWN);
     for (const at of ['r1', 'n1']) {
       const watched = await new Promise<Topology>((onTopology, onEnd) => {
@@ -146,30 +149,30 @@ describe('the policy', () => {
       for (const topology of [watched, (await site.status(at)).topology!])
         expect(topology).toMatchObject({ partitions: 4, access: null });
     }
-    expect(JSON.stringify(await site.order({ order: 'show' }))).not.toMatch(/hash|scrypt|rk_/);
+    expect(JSON.stringify(await site.accessCommand({ order: 'show' }))).not.toMatch(/hash|scrypt|rk_/);
   });
 
   it('takes all changes that are made at once, at two routers', async () => {
-    const site = await SecureSite.start();
+    const site = await SecureCluster.start();
     await site.router('r2', { security: { certs: site.certs }, topology: site.url('r1') });
-    await site.settled('r2');
+    await site.waitUntilSettled('r2');
     const names = ['a', 'b', 'c', 'd', 'e', 'f'];
     const answers = await Promise.all(
-      names.map((name, n) => site.order({ order: 'addRole', name }, site.admin, `r${1 + (n % 2)}`)),
+      names.map((name, n) => site.accessCommand({ order: 'addRole', name }, site.admin, `r${1 + (n % 2)}`)),
     );
     expect(answers.flatMap(({ behind }) => behind)).toEqual([]);
     for (const at of ['r1', 'r2'])
       expect(
-        (await site.order({ order: 'show' }, site.admin, at)).roles.map(({ name }) => name).sort(),
+        (await site.accessCommand({ order: 'show' }, site.admin, at)).roles.map(({ name }) => name).sort(),
       ).toEqual([...names, 'admin'].sort());
   });
 
   it('holds at a node that starts without a router, and reaches it through the other nodes', async () => {
-    const site = await SecureSite.prepare();
+    const site = await SecureCluster.prepare();
     const security = { certs: site.certs };
     await site.router('r1', { security });
     await site.startNodes(['r1'], undefined, { security });
-    await site.settled('r1');
+    await site.waitUntilSettled('r1');
     const ada = await site.user('ada', OWN);
     const signIn = () => outcomeOf(site.client('n3', { mode: 'direct', ...ada }).ready());
     await soon(() =>
@@ -182,21 +185,21 @@ describe('the policy', () => {
     await site.startNodes([], ['n3'], { security, routers: [nowhere], peers: new Map([['r1', nowhere]]) });
     expect(await signIn()).toBe('allowed');
     await site.router('r1', { security, peers: new Map([['n3', nowhere]]) });
-    await site.settled('r1', 'n3');
-    expect(await site.order({ order: 'removeUser', name: 'ada' })).toMatchObject({ behind: ['n3'] });
+    await site.waitUntilSettled('r1', 'n3');
+    expect(await site.accessCommand({ order: 'removeUser', name: 'ada' })).toMatchObject({ behind: ['n3'] });
     await soon(async () => expect(await signIn()).toMatch(/^UNAUTHENTICATED/));
   });
 
   it.each(['lost', 'put back'])('comes back from the nodes where the topology store was %s', async (fate) => {
-    const site = await SecureSite.start();
+    const site = await SecureCluster.start();
     const options = { security: { certs: site.certs } };
     const [store, backup] = [join(site.directory, 'r1'), join(site.directory, 'backup')];
     const ada = await site.user('ada', OWN);
     await site.routers.get('r1')!.stop(0);
     cpSync(store, backup, { recursive: true });
     await site.router('r1', options);
-    await site.settled('r1');
-    await site.order({ order: 'removeUser', name: 'ada' });
+    await site.waitUntilSettled('r1');
+    await site.accessCommand({ order: 'removeUser', name: 'ada' });
     const bob = await site.user('bob', OWN);
     await site.routers.get('r1')!.stop(0);
     rmSync(store, { recursive: true });
@@ -209,14 +212,14 @@ describe('the policy', () => {
 
 describe('the audit log', () => {
   it('has who changed rights, members and settings, and what was refused, but no secret and no value', async () => {
-    const site = await SecureSite.start();
+    const site = await SecureCluster.start();
     const ada = await site.user('ada', OWN);
-    await site.order({ order: 'setPassword', name: 'ada', password: 'correct horse' });
+    await site.accessCommand({ order: 'setPassword', name: 'ada', password: 'correct horse' });
     await site.connector().setAck(site.address('r1'), CLIENT, { keyspace: 'shop', ack: 'ACK_ALL' }, 5_000);
     await site
       .connector()
       .moves(site.address('r1'), CLIENT, { order: 'MOVES_MEMBERSHIP', node: 'n3' }, 5_000);
-    await outcomeOf(site.order({ order: 'removeUser', name: 'admin' }));
+    await outcomeOf(site.accessCommand({ order: 'removeUser', name: 'admin' }));
     await outcomeOf(site.client('r1', ada).put('k', 'a secret value'));
     await outcomeOf(site.client('r1', { username: 'correct horse', password: 'ada' }).ready());
     await outcomeOf(site.client('r1', { username: 'ada', password: 'wrong horse' }).ready());

@@ -4,11 +4,11 @@ import { Client, credentials, Metadata, type MethodDefinition, status as Status 
 import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation } from 'grpc-health-check';
 import { expect, it, onTestFinished } from 'vitest';
-import { ORDER_NAMES, type OrderName, type Right } from '../../src/common/access/index.ts';
-import { CALLS, ORDERS, type Rule } from '../../src/wire/guard/table.ts';
+import { POLICY_REQUEST_NAMES, type PolicyRequestName, type Right } from '../../src/common/access/index.ts';
+import { CALLS, type CallRule, ORDERS } from '../../src/wire/guard/table.ts';
 import { packageDefinition } from '../../src/wire/server/standard-services.ts';
 import { CLIENT } from '../support/routers.ts';
-import { httpGet, outcomeOf, pemsOf, SecureSite } from '../support/secure.ts';
+import { httpGet, outcomeOf, pemsOf, SecureCluster } from '../support/secure.ts';
 import { ROOT } from '../support/user-project.ts';
 
 type Method = MethodDefinition<
@@ -50,7 +50,7 @@ function allMethods(): Method[] {
 const nameOf = ({ path }: Method): string => path.slice(path.lastIndexOf('.') + 1);
 
 function expected(call: string, who: Who): Verdict {
-  const rule: Rule | undefined = CALLS[call];
+  const rule: CallRule | undefined = CALLS[call];
   if (rule === undefined) throw new Error(`${call} is not in the table`);
   if (rule.user === 'nothing') return 'allowed';
   // There nothing but the certificate is looked at.
@@ -109,7 +109,7 @@ function callBy(client: Client, method: Method, { token }: Who): Promise<Verdict
     .then((code) => verdictOf(nameOf(method), code));
 }
 
-async function everybody(site: SecureSite): Promise<Record<string, Who>> {
+async function everybody(site: SecureCluster): Promise<Record<string, Who>> {
   const user = async (name: string, rights: Right[], keyspace: string | null = null): Promise<Who> => ({
     ...{ kind: 'user', rights, ofKeyspace: keyspace !== null },
     ...(await site.user(name, ...(rights.length > 0 ? [{ rights, keyspace, prefix: '' }] : []))),
@@ -134,7 +134,7 @@ async function everybody(site: SecureSite): Promise<Record<string, Who>> {
 }
 
 it('answers every call and page, at routers and at nodes, as the table says for each caller', async () => {
-  const site = await SecureSite.start();
+  const site = await SecureCluster.start();
   const [found, wanted, served] = [
     {} as Record<string, Verdict>,
     {} as Record<string, Verdict>,
@@ -173,12 +173,12 @@ it('answers every call and page, at routers and at nodes, as the table says for 
 });
 
 it('takes from a user who does not administer only the orders of the table, and only about that user', async () => {
-  const site = await SecureSite.start();
+  const site = await SecureCluster.start();
   const byToken = await site.user('ada', { rights: ['administer'], keyspace: KEYSPACE, prefix: '' });
   const byPassword = { username: 'ada', password: 'correct horse' };
-  await site.order({ order: 'setPassword', name: 'ada', password: byPassword.password });
+  await site.accessCommand({ order: 'setPassword', name: 'ada', password: byPassword.password });
   const grant = { role: 'ada', rights: ['read'], keyspace: null, prefix: '' };
-  const about = (user: string): Record<OrderName, object> => ({
+  const about = (user: string): Record<PolicyRequestName, object> => ({
     show: {},
     whoami: {},
     can: { user, operation: 'get', keyspace: '', key: 'k' },
@@ -202,16 +202,20 @@ it('takes from a user who does not administer only the orders of the table, and 
     setPassword: { name: user, password: byPassword.password },
     logout: {},
   });
-  const taken = async (user: string, access: object, orders: readonly OrderName[]): Promise<string[]> => {
+  const taken = async (
+    user: string,
+    access: object,
+    orders: readonly PolicyRequestName[],
+  ): Promise<string[]> => {
     const names = [];
     for (const order of orders) {
-      const outcome = await outcomeOf(site.order({ order, ...about(user)[order] } as never, access));
+      const outcome = await outcomeOf(site.accessCommand({ order, ...about(user)[order] } as never, access));
       if (outcome === 'allowed') names.push(order);
       else expect(outcome, order).toMatch(/^PERMISSION_DENIED/);
     }
     return names.sort();
   };
-  const others = ORDER_NAMES.filter((order) => order !== 'logout');
+  const others = POLICY_REQUEST_NAMES.filter((order) => order !== 'logout');
   expect(await taken('admin', byPassword, others)).toEqual(['login', 'whoami']);
   expect(await taken('ada', byPassword, others)).toEqual(
     Object.keys(ORDERS)
@@ -219,7 +223,9 @@ it('takes from a user who does not administer only the orders of the table, and 
       .sort(),
   );
   expect(await taken('ada', byToken, [...others, 'logout'])).toEqual(['can', 'logout', 'whoami']);
-  expect(await outcomeOf(site.order({ order: 'whoami' }, byToken))).toMatch(/^UNAUTHENTICATED: .*revoked/);
+  expect(await outcomeOf(site.accessCommand({ order: 'whoami' }, byToken))).toMatch(
+    /^UNAUTHENTICATED: .*revoked/,
+  );
 });
 
 it('is in the manual as it is in the code', () => {

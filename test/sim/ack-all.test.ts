@@ -11,7 +11,7 @@ import { Operation } from '../../src/client/engine/operation.ts';
 import { RETRY_DEFAULTS } from '../../src/client/engine/retry-policy.ts';
 import { OperationRunner } from '../../src/client/engine/runner.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
-import { Bench } from '../support/fixtures/sim-bench.ts';
+import { SimBench } from '../support/fixtures/sim-bench.ts';
 import { simClock } from './sim-clock.ts';
 
 const TIMEOUT_MS = 1_500;
@@ -22,7 +22,7 @@ const KEY = Buffer.from('k');
 type Call = Pick<OperationSpec, 'kind' | 'resultOf'> & Partial<OperationSpec>;
 
 /** Connects a routed client. The function returns a call's result or error, and fails if the call outlasts its deadline. */
-function connectTo(bench: Bench): (call: Call) => unknown {
+function connectTo(bench: SimBench): (call: Call) => unknown {
   const { world, sessions, routers } = bench.cluster;
   const runner = new OperationRunner({
     mode: 'routed',
@@ -65,7 +65,7 @@ it.each([1, 2, 3])(
   'a write at all with a voter down ends as ACK_NOT_REACHED, with a receipt of what was reached (seed %i)',
   (seed) => {
     // A slow clock or a delayed message would make the answer late, and the write rightly `unknown`. The paused voter is not replaced.
-    const bench = new Bench(3, seed, { clockRate: 1, moves: { lostAfterSeconds: 0 } });
+    const bench = new SimBench(3, seed, { clockRate: 1, moves: { lostAfterSeconds: 0 } });
     vi.spyOn(bench.cluster.network, 'delay').mockReturnValue(1);
     const run = connectTo(bench);
     expect(run(put('before'))).toMatchObject({ durability: 'all' });

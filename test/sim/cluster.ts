@@ -5,13 +5,13 @@
 
 import { partitionOf } from '../../src/common/hash.ts';
 import {
+  COALESCING_PROTOCOL,
   HEARTBEAT_MS,
   MESSAGE_BYTES_TARGET,
   PROTOCOL_MAX,
-  PULSE_MS,
-  RUN_PROTOCOL,
   SESSION_SEQUENCES_MAX,
   SESSIONS_MAX,
+  SLOW_TICK_MS,
   SUSPECT_FLOOR_MS,
 } from '../../src/common/limits.ts';
 import {
@@ -30,11 +30,11 @@ import { GhostPartition } from './checks/ghost.ts';
 import { Invariants } from './checks/invariants.ts';
 import { RangeChecks } from './checks/range-checks.ts';
 import { RowChecks } from './checks/row-checks.ts';
-import { SeatChecks } from './checks/seat-checks.ts';
+import { ElectionChecks } from './checks/seat-checks.ts';
 import { EQUAL_PREFIX, MIXED_PREFIX } from './checks/spread-checks.ts';
 import { CacheClient, hasNearCache } from './clients/cache-client.ts';
 import { RangeReaders } from './clients/range-readers.ts';
-import { isSalted, Salter } from './clients/salter.ts';
+import { hasSalting, Salter } from './clients/salter.ts';
 import { TAGGED_COUNTERS, TAGGED_KEYS } from './clients/sim-batch.ts';
 import { ACKS, SimClient } from './clients/sim-client.ts';
 import { SimRoutedClient } from './clients/sim-routed-client.ts';
@@ -46,7 +46,7 @@ import { SimController } from './servers/sim-controller.ts';
 import { SimEtcd } from './servers/sim-etcd.ts';
 import { SimNode } from './servers/sim-node.ts';
 import { SimRouter } from './servers/sim-router.ts';
-import { type Fate, SimTopologyStore } from './servers/sim-topology-store.ts';
+import { type CasOutcome, SimTopologyStore } from './servers/sim-topology-store.ts';
 import { nodeServer, SimSessions } from './sim-streams.ts';
 import { Versions } from './versions.ts';
 import type { World } from './world.ts';
@@ -73,7 +73,7 @@ export interface ClusterShape {
 }
 
 /** Numbers that a test sets; the others are drawn from the seed. */
-export interface ClusterNumbers {
+export interface ClusterOverrides {
   readonly core?: Partial<NodeCoreOptions>;
   readonly moves?: Partial<MoveSettings>;
   /** The speed of every node's clock. Absent: each differs by up to 5 %. */
@@ -86,14 +86,18 @@ export interface ClusterNumbers {
 const DEFAULT_ACKS = ['quorum', 'leader', 'all'] as const;
 
 /** Part of the seeds with one or two copies: of those the nemesis takes no replica, except one of two by `rot`. */
-const FEW_COPIES = 0.08;
+const FEW_REPLICAS_CHANCE = 0.08;
 
 /** Draws nodes and copies. */
-function drawCopies(
+function drawReplication(
   world: World,
   fixed: Partial<ClusterShape>,
 ): { nodes: number; replicationFactor: number } {
-  if (fixed.nodes === undefined && fixed.replicationFactor === undefined && world.chance(FEW_COPIES)) {
+  if (
+    fixed.nodes === undefined &&
+    fixed.replicationFactor === undefined &&
+    world.chance(FEW_REPLICAS_CHANCE)
+  ) {
     world.count('few copies');
     const nodes = world.pick([1, 2, 2, 3, 4]);
     return { nodes, replicationFactor: Math.min(nodes, world.pick([1, 2])) };
@@ -120,10 +124,10 @@ export function drawLease(world: World): Partial<ClusterShape> {
 /** Draws the shape of a cluster. */
 export function drawShape(world: World, fixed: Partial<ClusterShape>): ClusterShape {
   return {
-    ...drawCopies(world, fixed),
+    ...drawReplication(world, fixed),
     spares: world.pick([0, 1, 1, 2]),
     zones: world.pick([1, 1, 2, 3]),
-    partitions: world.pick(isSalted(world) ? [2, 3, 4] : [1, 2, 3]),
+    partitions: world.pick(hasSalting(world) ? [2, 3, 4] : [1, 2, 3]),
     controllers: world.pick([1, 2]),
     clients: world.pick([2, 3]),
     routedClients: world.pick([0, 1, 1, 2]),
@@ -141,7 +145,7 @@ export class Cluster {
   readonly shape: ClusterShape;
   readonly network: Network;
   /** How the network is when nothing ails it. */
-  readonly calm: NetworkProfile;
+  readonly baseProfile: NetworkProfile;
   readonly ghosts: readonly GhostPartition[];
   readonly invariants: Invariants;
   readonly rows: RowChecks;
@@ -163,20 +167,20 @@ export class Cluster {
   /** What the topology store held at every moment, the first time first. */
   readonly backups: StoreState[] = [];
   /** While true, the topology store leaves the outcome of many writes unknown. */
-  storeUnsure = false;
+  isStoreFlaky = false;
   readonly salter: Salter;
   readonly versions: Versions;
   readonly readers = new RangeReaders();
   /** Null in most seeds. */
   cacheClient: CacheClient | null = null;
-  private readonly numbers: ClusterNumbers;
+  private readonly overrides: ClusterOverrides;
 
-  constructor(world: World, shape: ClusterShape, numbers: ClusterNumbers = {}) {
-    this.numbers = numbers;
+  constructor(world: World, shape: ClusterShape, overrides: ClusterOverrides = {}) {
+    this.overrides = overrides;
     this.world = world;
-    this.floorMs = numbers.hasProductionTimeouts ? SUSPECT_FLOOR_MS : world.pick([60, 150, 300, 700]);
+    this.floorMs = overrides.hasProductionTimeouts ? SUSPECT_FLOOR_MS : world.pick([60, 150, 300, 700]);
     this.shape = shape;
-    this.calm = {
+    this.baseProfile = {
       delayMsMin: 0.2,
       delayMsMax: world.between(1, 6),
       breakChance: 0,
@@ -184,7 +188,7 @@ export class Cluster {
       dropChance: 0.01,
       duplicateChance: 0.02,
     };
-    this.network = new Network(world, this.calm);
+    this.network = new Network(world, this.baseProfile);
     const limits = {
       windowMs: shape.sessionWindowMs,
       sequencesMax: SESSION_SEQUENCES_MAX,
@@ -195,36 +199,37 @@ export class Cluster {
       (_, partition) => new GhostPartition(world, partition, new DedupTable(limits)),
     );
     this.versions = new Versions(world);
-    for (const ghost of this.ghosts) ghost.onEntry = (where, entry) => this.versions.committed(where, entry);
+    for (const ghost of this.ghosts)
+      ghost.onEntry = (where, entry) => this.versions.onCommitted(where, entry);
     this.invariants = new Invariants(world, this.ghosts);
     this.rows = new RowChecks(world, this.ghosts);
     this.checks = new ClientChecks(world, this.ghosts, this.invariants);
     this.store = new SimTopologyStore({
       schedule: (delayMs, run) => world.schedule(delayMs, run),
       random: () => world.random.next(),
-      fate: () =>
-        this.storeUnsure ? world.pick<Fate>(['normal', 'lost', 'applied', 'applied-late']) : 'normal',
-      committed: ({ entries }) => this.stored(entries),
+      chooseOutcome: () =>
+        this.isStoreFlaky ? world.pick<CasOutcome>(['normal', 'lost', 'applied', 'applied-late']) : 'normal',
+      committed: ({ entries }) => this.onStoreCommit(entries),
     });
     const { leaseMs } = shape;
     this.etcd =
-      leaseMs === undefined ? null : new SimEtcd(this.network, this.store, leaseMs, () => this.storeUnsure);
+      leaseMs === undefined ? null : new SimEtcd(this.network, this.store, leaseMs, () => this.isStoreFlaky);
     this.workload = {
       partitions: shape.partitions,
       keys: [...keysFor('k', 2, shape.partitions), ...TAGGED_KEYS],
       counters: [...keysFor('n', 1, shape.partitions), ...TAGGED_COUNTERS],
-      spread: isSalted(world)
+      saltedCounters: hasSalting(world)
         ? [
             ...keysFor(EQUAL_PREFIX, 1, shape.partitions).slice(0, 2),
             ...keysFor(MIXED_PREFIX, 1, shape.partitions).slice(0, 1),
           ]
         : [],
       concurrency: 8,
-      thinkMs: world.pick(isSalted(world) ? [1, 2, 4] : [2, 4, 8]),
+      thinkMs: world.pick(hasSalting(world) ? [1, 2, 4] : [2, 4, 8]),
       // A key that is written all the time has no copies.
-      reads: isSalted(world) ? 0.93 : 0.35,
-      hot: isSalted(world) ? 0.6 : 0,
-      linearizable: isSalted(world) ? 0.8 : 0.4,
+      reads: hasSalting(world) ? 0.93 : 0.35,
+      hot: hasSalting(world) ? 0.6 : 0,
+      linearizable: hasSalting(world) ? 0.8 : 0.4,
       timeoutMs: 3_000,
       defaultAck: DEFAULT_ACKS[world.seed % DEFAULT_ACKS.length]!,
     };
@@ -238,17 +243,18 @@ export class Cluster {
     this.sessions = new SimSessions(this.network);
     this.routers = this.makeRouters();
     this.salter = new Salter(world, this.nodes, this.workload);
-    if (isSalted(world)) watchCopies(this);
+    if (hasSalting(world)) watchCopies(this);
   }
 
   /** The topology store has taken these entries. */
-  private stored(entries: readonly StoreEntry[]): void {
+  private onStoreCommit(entries: readonly StoreEntry[]): void {
     this.backups.push(this.store.state());
     for (const { value } of entries) {
-      if ('clusterId' in value) this.versions.gateStored(value.protocolGate ?? 0, this.nodeRecords.values());
+      if ('clusterId' in value)
+        this.versions.onGateStored(value.protocolGate ?? 0, this.nodeRecords.values());
       if ('run' in value) this.nodeRecords.set(value.id, value);
       if (!('partition' in value)) continue;
-      this.invariants.recordWritten(value);
+      this.invariants.onRecordWritten(value);
       for (const listener of [...this.recordListeners]) listener(value);
     }
   }
@@ -291,17 +297,17 @@ export class Cluster {
   /** Lets the topology store answer, and surely. */
   healStore(): void {
     this.store.unavailable = false;
-    this.storeUnsure = false;
+    this.isStoreFlaky = false;
   }
 
   /** Crashes all controllers and puts the topology store back; what was on its way to it never arrives. */
   restoreStore(backup: StoreState): void {
     for (const controller of this.controllers) controller.crash();
-    this.putStoreBack(backup);
+    this.restoreEntries(backup);
   }
 
   /** Puts the entries of the topology store back, and tells the checks. */
-  putStoreBack(backup: StoreState): void {
+  restoreEntries(backup: StoreState): void {
     this.store.restore(backup);
     this.nodeRecords.clear();
     const records = new Map<number, PartitionRecord>();
@@ -310,7 +316,7 @@ export class Cluster {
       if ('partition' in value) records.set(value.partition, value);
     }
     for (const { partition } of this.ghosts)
-      this.invariants.storeRestored(partition, records.get(partition) ?? null);
+      this.invariants.onStoreRestored(partition, records.get(partition) ?? null);
   }
 
   /**
@@ -353,9 +359,9 @@ export class Cluster {
       saltReadsPerSecond: 0,
       requestsMax: 10_000,
       requestBytesMax: 10_000_000,
-      ...this.numbers.core,
+      ...this.overrides.core,
     };
-    const around = {
+    const deps = {
       world,
       invariants,
       rows,
@@ -366,15 +372,15 @@ export class Cluster {
       core,
       segmentBytes: world.pick([600, 4_096]),
       // As in the product, well below the silence that counts as death.
-      pulseMs: Math.max(HEARTBEAT_MS, (PULSE_MS * this.floorMs) / SUSPECT_FLOOR_MS),
-      clockRate: this.numbers.clockRate,
+      slowTickMs: Math.max(HEARTBEAT_MS, (SLOW_TICK_MS * this.floorMs) / SUSPECT_FLOOR_MS),
+      clockRate: this.overrides.clockRate,
       stopNode: (node: SimNode) => this.stopNode(node, 'process'),
       // Slower than a round among the voters: what a decision needs is not there when a read is confirmed.
       storeReadMs: world.pick([0.2, 0.2, 0.2, 0.2, 4, 30]),
     };
     const count = shape.nodes + shape.spares;
-    const placeOf = (at: number) => ({ zone: `z${at % shape.zones}`, joins: at >= shape.nodes });
-    return Array.from({ length: count }, (_, at) => new SimNode(`n${at + 1}`, placeOf(at), around));
+    const placementOf = (at: number) => ({ zone: `z${at % shape.zones}`, joins: at >= shape.nodes });
+    return Array.from({ length: count }, (_, at) => new SimNode(`n${at + 1}`, placementOf(at), deps));
   }
 
   private makeRouters(): SimRouter[] {
@@ -382,16 +388,16 @@ export class Cluster {
     const inFlightMax = world.pick([3, 20, 2_048]);
     for (const [at, node] of this.nodes.entries()) {
       // In every fifth seed, every other node knows no runs.
-      const protocolMax = world.seed % 5 === 0 && at % 2 === 1 ? RUN_PROTOCOL - 1 : PROTOCOL_MAX;
+      const protocolMax = world.seed % 5 === 0 && at % 2 === 1 ? COALESCING_PROTOCOL - 1 : PROTOCOL_MAX;
       sessions.add(nodeServer(world, node, inFlightMax, shape.partitions, protocolMax));
     }
     // Sometimes so tight that requests are refused.
     const limits = world.chance(0.2) ? { requestsMax: 12, nodeRequestsMax: 6 } : {};
     const sources = { nodes: this.nodes, routers: () => this.routers };
-    const around = { world, sessions, limits, inFlightMax: world.pick([4, 2_048]), ...sources };
+    const deps = { world, sessions, limits, inFlightMax: world.pick([4, 2_048]), ...sources };
     return this.controllers.map((controller, at) => {
-      const router = new SimRouter(`r${at + 1}`, controller, around);
-      controller.housemate = router;
+      const router = new SimRouter(`r${at + 1}`, controller, deps);
+      controller.router = router;
       sessions.add(router);
       return router;
     });
@@ -408,7 +414,7 @@ export class Cluster {
       // Sometimes so soon that nodes are replaced that only restart.
       lostAfterSeconds: world.pick([0, 0.5, 5]),
       automatic: world.chance(0.8),
-      ...this.numbers.moves,
+      ...this.overrides.moves,
     };
     const bootstrap = { initialNodes, partitions, replicationFactor, ack, moves };
     // Mostly quicker than in production, so that a run sees many failovers; sometimes hasty, so that they are needless.
@@ -423,7 +429,7 @@ export class Cluster {
       resendMs: world.between(20, 100),
       resendMsMax: 400,
       sealGraceMs: world.pick([0, 10, 150]),
-      ledMs: world.between(200, 1_500),
+      leadTimeoutMs: world.between(200, 1_500),
       establishMs: world.between(200, 3_000),
       // Sometimes so soon that new voters are given up although they had a leader.
       reconfigureMs: world.chance(0.3) ? world.between(30, 300) : world.between(500, 5_000),
@@ -433,17 +439,17 @@ export class Cluster {
       planBackoffMsMax: 2_000,
       balanceAfterMs: world.between(300, 3_000),
       loadSteadyMs: world.between(100, 2_000),
-      loadLeast: 1,
+      loadGainMin: 1,
       settleMs: world.between(20, 500),
       planEveryMs: world.between(20, 200),
       storeRetryMs: world.between(50, 500),
-      restAfterMs: world.between(30, 300),
+      quiesceAfterMs: world.between(30, 300),
     };
-    const options = this.numbers.hasProductionTimeouts ? {} : drawn;
-    const leasing = etcd && { etcd, checks: new SeatChecks(world, etcd) };
+    const options = this.overrides.hasProductionTimeouts ? {} : drawn;
+    const leasing = etcd && { etcd, checks: new ElectionChecks(world, etcd) };
     const protocolMax = () => this.versions.startController(etcd !== null || shape.controllers === 1);
-    const around = { world, control, store, leasing, bootstrap, options, protocolMax };
-    return Array.from({ length: shape.controllers }, (_, at) => new SimController(`c${at + 1}`, around));
+    const deps = { world, control, store, leasing, bootstrap, options, protocolMax };
+    return Array.from({ length: shape.controllers }, (_, at) => new SimController(`c${at + 1}`, deps));
   }
 }
 

@@ -71,7 +71,7 @@ it.each([1, 2])('of several partitions take turns (seed %i)', { timeout: 120_000
   world.run(world.now + 1_000);
   fill(cluster, source);
   for (const target of targets) target.start();
-  const isMoved = (): boolean => controllers[0]!.rebalance()?.state === 'done' && moved() > 0;
+  const isMoved = (): boolean => controllers[0]!.planStatus()?.state === 'done' && moved() > 0;
   const moved = (): number => records().filter((record) => record!.voters[0]!.node !== source.id).length;
   const begunAt = world.now;
   world.run(world.now + 200_000, isMoved);

@@ -5,9 +5,9 @@
 import { describe, expect, it } from 'vitest';
 import * as limits from '../../src/common/limits.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
-import { Bench, told } from '../support/fixtures/sim-bench.ts';
-import type { Wish } from './checks/client-checks.ts';
-import { DEFAULT_READ, SINGLE, type WorkloadClient } from './clients/workload.ts';
+import { SimBench, summarizeReply } from '../support/fixtures/sim-bench.ts';
+import type { OperationSpec } from './checks/client-checks.ts';
+import { DEFAULT_READ, SINGLE_KEY, type WorkloadClient } from './clients/workload.ts';
 import { Cluster, drawShape } from './cluster.ts';
 import type { SimNode } from './servers/sim-node.ts';
 import { World } from './world.ts';
@@ -30,10 +30,10 @@ const SHAPE = {
   ...{ nodes: 3, spares: 0, zones: 3, partitions: 1, replicationFactor: 3 },
   ...{ controllers: 1, datagrams: false, sessionWindowMs: 600_000 },
 };
-const OPERATION = { ack: 'quorum', condition: null, ttlMs: 0, ...DEFAULT_READ, ...SINGLE } as const;
+const OPERATION = { ack: 'quorum', condition: null, ttlMs: 0, ...DEFAULT_READ, ...SINGLE_KEY } as const;
 
 /** A formed cluster, and a client with the production engine that has written one key. */
-class Scene {
+class Scenario {
   readonly cluster: Cluster;
   private readonly client: WorkloadClient;
 
@@ -53,7 +53,7 @@ class Scene {
   }
 
   /** Repeats an operation for `durationMs`, and returns the longest time that one took. Each has to succeed. */
-  longestWait(wish: Wish, durationMs: number): number {
+  longestWait(wish: OperationSpec, durationMs: number): number {
     const { world } = this.cluster;
     let longestMs = 0;
     for (const end = world.now + durationMs; world.now < end; world.run(world.now + 10)) {
@@ -72,64 +72,64 @@ class Scene {
     return this.longestWait({ ...OPERATION, kind: 'put', key: this.cluster.workload.keys[1]! }, 4_000);
   }
 
-  longestRead(level: Wish['level']): number {
+  longestRead(level: OperationSpec['level']): number {
     return this.longestWait({ ...OPERATION, kind: 'get', key: this.cluster.workload.keys[0]!, level }, 4_000);
   }
 }
 
 const LOSSES = {
-  'cut off': ({ cluster, leader }: Scene): void => {
+  'cut off': ({ cluster, leader }: Scenario): void => {
     for (const { id } of [...cluster.nodes, ...cluster.controllers, ...cluster.routers]) {
       if (id === leader.id) continue;
       cluster.network.cut(id, leader.id);
       cluster.network.cut(leader.id, id);
     }
   },
-  paused: ({ leader }: Scene): void => leader.pause(),
+  paused: ({ leader }: Scenario): void => leader.pause(),
 };
 
 describe.each(SEEDS)('seed %i', (seed) => {
   describe.each(['direct', 'routed'] as const)('a %s client', (mode) => {
     describe.each(Object.entries(LOSSES))('whose leader is %s', (_, lose) => {
       it(`waits at most ${WRITE_MS_MAX[mode]} ms for a write`, () => {
-        const scene = new Scene(seed, mode);
-        const { leader } = scene;
-        lose(scene);
-        expect(scene.longestWrite()).toBeLessThanOrEqual(WRITE_MS_MAX[mode]);
-        expect(scene.leader).not.toBe(leader);
+        const scenario = new Scenario(seed, mode);
+        const { leader } = scenario;
+        lose(scenario);
+        expect(scenario.longestWrite()).toBeLessThanOrEqual(WRITE_MS_MAX[mode]);
+        expect(scenario.leader).not.toBe(leader);
       });
 
       it.each(['quorum', 'stale'] as const)('waits at most 200 ms for a %s read of an idle key', (level) => {
-        const scene = new Scene(seed, mode);
-        lose(scene);
-        expect(scene.longestRead(level)).toBeLessThanOrEqual(200);
+        const scenario = new Scenario(seed, mode);
+        lose(scenario);
+        expect(scenario.longestRead(level)).toBeLessThanOrEqual(200);
       });
     });
   });
 
   it.each([0, 1])('a write takes at most 1 s when router %i of two is killed', (index) => {
-    const scene = new Scene(seed, 'routed', { controllers: 2, leaseMs: 2_000 });
-    scene.cluster.controllers[index]!.crash();
-    expect(scene.longestWrite()).toBeLessThanOrEqual(1_000);
+    const scenario = new Scenario(seed, 'routed', { controllers: 2, leaseMs: 2_000 });
+    scenario.cluster.controllers[index]!.crash();
+    expect(scenario.longestWrite()).toBeLessThanOrEqual(1_000);
   });
 });
 
 /** Writes `count` keys at the leader, `together` at a time. `ttlOf` returns the time to live of the next ones. */
-function load(bench: Bench, count: number, together: number, value: string, ttlOf = () => 0): string[] {
+function load(bench: SimBench, count: number, together: number, value: string, ttlOf = () => 0): string[] {
   const keys = Array.from({ length: count }, (_, at) => `key-${at}`);
   for (let from = 0; from < count; from += together) {
     const writes = keys
       .slice(from, from + together)
       .map((key) => bench.startPut(value, bench.leader, ttlOf(), key));
     bench.until('the writes', () => writes.every(({ reply }) => reply !== null));
-    expect(new Set(writes.map(({ reply }) => told(reply!)))).toEqual(new Set(['receipt']));
+    expect(new Set(writes.map(({ reply }) => summarizeReply(reply!)))).toEqual(new Set(['receipt']));
   }
   return keys;
 }
 
 // Partitions catch up independently, so this is 100 MB over the six partitions of a chaos run.
 it('a follower that is 17 MB behind catches up within 10 s', () => {
-  const bench = new Bench(3, 1, PRODUCTION);
+  const bench = new SimBench(3, 1, PRODUCTION);
   const [away] = bench.followers as [SimNode];
   bench.isolate(away);
   const before = bench.lastIndex(away);
@@ -142,7 +142,7 @@ it('a follower that is 17 MB behind catches up within 10 s', () => {
 
 it('a partition removes 250 expired values a second or more, and no write waits 500 ms for that', () => {
   const count = 1_000;
-  const bench = new Bench(3, 1, PRODUCTION);
+  const bench = new SimBench(3, 1, PRODUCTION);
   const dueAt = bench.now + 30_000;
   const keys = load(bench, count, 1, 'v', () => Math.round(dueAt - bench.now));
   expect(bench.read(bench.leader, LINEARIZABLE_GET, keys[0])).toBe('v');
@@ -150,10 +150,10 @@ it('a partition removes 250 expired values a second or more, and no write waits 
   while (bench.now < dueAt + (count / 250) * 1_000) {
     const write = bench.startPut('other');
     bench.until('another write', () => write.reply !== null, 500);
-    expect(told(write.reply!)).toBe('receipt');
+    expect(summarizeReply(write.reply!)).toBe('receipt');
     bench.run(50);
   }
-  const reads = keys.map((key) => bench.ask(bench.leader, { key: Buffer.from(key) }));
+  const reads = keys.map((key) => bench.send(bench.leader, { key: Buffer.from(key) }));
   bench.until('the reads', () => reads.every(({ reply }) => reply !== null));
-  expect(new Set(reads.map(({ reply }) => told(reply!)))).toEqual(new Set(['absent']));
+  expect(new Set(reads.map(({ reply }) => summarizeReply(reply!)))).toEqual(new Set(['absent']));
 });

@@ -4,7 +4,7 @@
  */
 import { expect, it } from 'vitest';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
-import { Bench } from '../support/fixtures/sim-bench.ts';
+import { SimBench } from '../support/fixtures/sim-bench.ts';
 
 const TTL_MS = 6_000;
 /** What looking, proposing and committing take, the simulation's slow ticks included, ms. */
@@ -15,7 +15,7 @@ const RATE = 0.05;
 it.each([1, 2, 3, 4, 5, 6, 7, 8])(
   'another leader shifts the end of a value by the skew at most (seed %i)',
   (seed) => {
-    const bench = new Bench(3, seed);
+    const bench = new SimBench(3, seed);
     const first = bench.leader;
     bench.put('living', TTL_MS);
     const writtenAt = bench.now;

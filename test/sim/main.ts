@@ -9,7 +9,7 @@ import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { type SimulationOptions, simulate } from './run.ts';
 import { onlyFaults, shrink } from './shrink.ts';
-import { Summary, shortfalls } from './summary.ts';
+import { findCoverageGaps, Summary } from './summary.ts';
 import { SimulationFailure } from './world.ts';
 
 type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
@@ -57,8 +57,8 @@ function runOptions(): SimulationOptions {
   } catch (error) {
     return usage((error as Error).message);
   }
-  const kept = keep?.split(',').filter((place) => place !== '');
-  if (kept?.some((place) => !/^\d+$/.test(place))) usage(`--keep takes numbers, not ${keep}`);
+  const kept = keep?.split(',').filter((index) => index !== '');
+  if (kept?.some((index) => !/^\d+$/.test(index))) usage(`--keep takes numbers, not ${keep}`);
   if (kept !== undefined) options.keepFaults = new Set(kept.map(Number));
   if (clients !== undefined && !(Number(clients) >= 1)) usage(`--clients takes a number, not ${clients}`);
   if (clients !== undefined) options.shape = { clients: Number(clients) };
@@ -68,7 +68,7 @@ function runOptions(): SimulationOptions {
   return options;
 }
 
-function range(): Task {
+function seedRange(): Task {
   if (values.seed !== undefined) {
     const seed = Number(values.seed);
     if (!Number.isSafeInteger(seed)) usage(`--seed takes a number, not ${values.seed}`);
@@ -91,12 +91,12 @@ function runSeed(seed: number): Report {
   } catch (error) {
     if (!(error instanceof SimulationFailure)) throw error;
     const smaller = values.keep === undefined ? shrink(seed, options) : null;
-    const what =
+    const shrinkReport =
       smaller === null
         ? ''
         : `\nshrunk in ${smaller.tries} runs to ${smaller.keepFaults.length} faults (${smaller.keepFaults.join(' ')}) ` +
           `and ${smaller.clients} clients:\n${smaller.failure.message}`;
-    return { kind: 'failed', seed, text: `${error.message}${what}` };
+    return { kind: 'failed', seed, text: `${error.message}${shrinkReport}` };
   }
 }
 
@@ -109,7 +109,7 @@ function serve(): void {
 }
 
 /** Hands the seeds to child processes until they, or the minutes, are used up. */
-async function spread(seeds: Task, jobs: number, untilMs: number): Promise<Summary> {
+async function runInChildren(seeds: Task, jobs: number, untilMs: number): Promise<Summary> {
   const summary = new Summary();
   let next = seeds.from;
   const work = (child: ChildProcess, done: () => void): void => {
@@ -146,7 +146,7 @@ async function spread(seeds: Task, jobs: number, untilMs: number): Promise<Summa
 async function main(): Promise<void> {
   if (values.child) return serve();
   runOptions();
-  const seeds = range();
+  const seeds = seedRange();
   const startedAt = performance.now();
   const minutes = values.minutes === undefined ? Number.POSITIVE_INFINITY : Number(values.minutes);
   if (!(minutes > 0)) usage(`--minutes takes a number, not ${values.minutes}`);
@@ -163,14 +163,14 @@ async function main(): Promise<void> {
   } else {
     const jobs = Math.min(Number(values.jobs ?? availableParallelism()), seeds.to - seeds.from + 1);
     if (!(jobs >= 1)) usage(`--jobs takes a number, not ${values.jobs}`);
-    summary = await spread(seeds, jobs, startedAt + minutes * 60_000);
+    summary = await runInChildren(seeds, jobs, startedAt + minutes * 60_000);
   }
   const seconds = (performance.now() - startedAt) / 1_000;
   process.stdout.write(`${summary.describe()}\n`);
   const isPlain = values.faults === undefined && values.keep === undefined && !values.leased;
-  const missing = isPlain ? shortfalls(summary) : [];
+  const missing = isPlain ? findCoverageGaps(summary) : [];
   for (const text of missing) process.stdout.write(`${text}\n`);
-  process.stdout.write(`${summary.line(seconds)}\n`);
+  process.stdout.write(`${summary.formatLine(seconds)}\n`);
   // A range drawn at random may miss a rare path by chance, so only the fixed ranges fail for that.
   const lacksCoverage = missing.length > 0 && seeds.from === 1;
   process.exitCode = summary.failures.length > 0 || lacksCoverage ? 1 : 0;

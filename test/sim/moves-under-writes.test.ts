@@ -3,7 +3,7 @@
  * snapshot whose following entries were gone by the time it is installed would be followed by another one, for ever.
  */
 import { expect, it } from 'vitest';
-import { describeKey, judge } from './checks/history.ts';
+import { checkHistory, describeKey } from './checks/history.ts';
 import { Cluster, drawShape } from './cluster.ts';
 import { World } from './world.ts';
 
@@ -21,7 +21,7 @@ const MOVES = { bytesPerSecond: 150, perNode: 2, automatic: true, lostAfterSecon
 const LIMIT_MS = 60_000;
 
 /** Runs a cluster until `done`. */
-function reach(cluster: Cluster, what: string, done: () => boolean, limitMs: number): void {
+function runUntil(cluster: Cluster, what: string, done: () => boolean, limitMs: number): void {
   const world: World = cluster.world;
   world.run(world.now + limitMs, done);
   world.check(done(), () => `${what}: not within ${limitMs} ms`);
@@ -35,21 +35,21 @@ it.each([1, 2])('come to their end while clients write (seed %i)', (seed) => {
   for (const node of nodes.slice(0, SHAPE.nodes)) node.start();
   controller.start();
   const records = () => ghosts.map(({ partition }) => invariants.record(partition));
-  reach(cluster, 'formed', () => records().every((record) => record?.established === true), 10_000);
+  runUntil(cluster, 'formed', () => records().every((record) => record?.established === true), 10_000);
   for (let at = 1; at <= SHAPE.clients; at += 1) cluster.addClient(`u${at}`, 2);
   world.run(world.now + 1_000);
   const before = checks.history.length;
   const begunAt = world.now;
   nodes[3]!.start();
   const isMoved = (): boolean =>
-    controller.rebalance()?.state === 'done' &&
+    controller.planStatus()?.state === 'done' &&
     records().some((record) => record!.voters.some(({ node }) => node === 'n4'));
-  reach(cluster, 'the moves have ended', isMoved, LIMIT_MS);
+  runUntil(cluster, 'the moves have ended', isMoved, LIMIT_MS);
   expect(world.counts.get('node snapshot_installed')).toBeGreaterThan(0);
   // It did take so long, and clients were served meanwhile.
   const seconds = (world.now - begunAt) / 1_000;
   expect(checks.history.length - before).toBeGreaterThan(10 * seconds);
   for (const client of cluster.clients) client.stop();
-  reach(cluster, 'all ended', () => cluster.clients.every(({ open }) => open === 0), 20_000);
-  expect(judge(checks.history).map(describeKey)).toEqual([]);
+  runUntil(cluster, 'all ended', () => cluster.clients.every(({ open }) => open === 0), 20_000);
+  expect(checkHistory(checks.history).map(describeKey)).toEqual([]);
 });

@@ -152,7 +152,7 @@ export class Network {
   }
 
   /** Ends one cut of a direction. */
-  mend(from: string, to: string): void {
+  repair(from: string, to: string): void {
     const name = `${from}>${to}`;
     const left = (this.cuts.get(name) ?? 0) - 1;
     if (left > 0) this.cuts.set(name, left);

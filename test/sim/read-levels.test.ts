@@ -1,14 +1,20 @@
 /** What docs/CONSISTENCY.md says of each level of reads beside its guarantee: who answers while the network is split or voters are away. */
 import { describe, expect, it } from 'vitest';
 import { LINEARIZABLE_GET, QUORUM_GET } from '../../src/wire/protocol/reads.ts';
-import { type Asked, Bench, STALE, session, told } from '../support/fixtures/sim-bench.ts';
+import {
+  type PendingRequest,
+  SimBench,
+  STALE,
+  session,
+  summarizeReply,
+} from '../support/fixtures/sim-bench.ts';
 import type { SimNode } from './servers/sim-node.ts';
 
 const OTHER = 'other';
 
 describe('while a follower is cut off', () => {
   it('it answers session reads of what it has, and stale ones with a bound that grows and is true; no others', () => {
-    const bench = new Bench();
+    const bench = new SimBench();
     const [away] = bench.followers as [SimNode];
     const seen = bench.decided(away);
     bench.isolate(away);
@@ -30,7 +36,7 @@ describe('while a follower is cut off', () => {
   });
 
   it('the others answer at every level', () => {
-    const bench = new Bench();
+    const bench = new SimBench();
     const [away, other] = bench.followers as [SimNode, SimNode];
     bench.isolate(away);
     bench.put('second');
@@ -43,7 +49,7 @@ describe('while a follower is cut off', () => {
   });
 
   it('one that was started since then knows no bound', () => {
-    const bench = new Bench();
+    const bench = new SimBench();
     const [away] = bench.followers as [SimNode];
     bench.isolate(away);
     bench.stop(away);
@@ -53,7 +59,7 @@ describe('while a follower is cut off', () => {
   });
 
   it('two stale reads may show the new value and then the old one, each within its bound', () => {
-    const bench = new Bench();
+    const bench = new SimBench();
     const [away, other] = bench.followers as [SimNode, SimNode];
     bench.isolate(away);
     bench.put('second');
@@ -63,8 +69,8 @@ describe('while a follower is cut off', () => {
 });
 
 describe('while the leader is cut off', () => {
-  function afterFailover(): { bench: Bench; old: SimNode; seen: number } {
-    const bench = new Bench();
+  function afterFailover(): { bench: SimBench; old: SimNode; seen: number } {
+    const bench = new SimBench();
     const old = bench.leader;
     const seen = bench.decided(old);
     bench.isolate(old);
@@ -102,8 +108,8 @@ describe('while the leader is cut off', () => {
 
 describe('while there is no leader', () => {
   /** The leader is gone, and so is the controller; with `pending`, the followers hold a write that nobody has decided. */
-  function leaderless(pending: boolean): { bench: Bench; followers: SimNode[] } {
-    const bench = new Bench();
+  function leaderless(pending: boolean): { bench: SimBench; followers: SimNode[] } {
+    const bench = new SimBench();
     const { followers, leader } = bench;
     for (const controller of bench.cluster.controllers) controller.crash();
     if (pending) {
@@ -119,26 +125,26 @@ describe('while there is no leader', () => {
   it('quorum reads of a key that nobody writes are answered at once', () => {
     const { bench, followers } = leaderless(true);
     for (const node of followers) {
-      const asked = bench.ask(node, { get: QUORUM_GET, key: Buffer.from(OTHER) });
+      const asked = bench.send(node, { get: QUORUM_GET, key: Buffer.from(OTHER) });
       bench.run(200);
       // Absent, and the voters tell how far they are altogether: as far as what is pending they need not be.
-      expect(told(asked.reply!)).toBe('absent');
+      expect(summarizeReply(asked.reply!)).toBe('absent');
     }
     const { bench: idle, followers: both } = leaderless(false);
     for (const node of both) {
-      const asked = idle.ask(node, { get: QUORUM_GET });
+      const asked = idle.send(node, { get: QUORUM_GET });
       idle.run(200);
-      expect(told(asked.reply!)).toBe('first');
+      expect(summarizeReply(asked.reply!)).toBe('first');
     }
   });
 
   it('quorum reads of a key with a write under way wait for its end, some 600 ms at one voter', () => {
     const { bench, followers } = leaderless(true);
     const start = bench.now;
-    const asked = followers.map((node) => bench.ask(node, { get: QUORUM_GET }));
+    const asked = followers.map((node) => bench.send(node, { get: QUORUM_GET }));
     bench.until('their answers', () => asked.every(({ reply }) => reply !== null));
     for (const { reply, at } of asked) {
-      expect(told(reply!)).toBe('UNAVAILABLE');
+      expect(summarizeReply(reply!)).toBe('UNAVAILABLE');
       expect(at - start).toBeGreaterThan(500);
       expect(at - start).toBeLessThan(800);
     }
@@ -159,13 +165,13 @@ describe('while there is no leader', () => {
 
 describe('while voters are changed', () => {
   it('quorum reads are sent away or answered, and never show an older value', () => {
-    const bench = new Bench(4);
+    const bench = new SimBench(4);
     const { cluster } = bench;
     const record = cluster.invariants.record(0)!;
     const spare = cluster.nodes.find(({ id }) => !record.voters.some(({ node }) => node === id))!;
     const leaving = record.voters.find(({ node }) => node !== bench.leader.id)!;
     const staying = bench.voters.filter(({ id }) => id !== leaving.node);
-    const asked: Asked[] = [];
+    const asked: PendingRequest[] = [];
     expect(cluster.controllers[0]!.moveVoter(0, leaving.id, spare.id)).toBe(true);
     const isMoved = (): boolean => {
       const now = cluster.invariants.record(0)!;
@@ -173,18 +179,20 @@ describe('while voters are changed', () => {
     };
     // Often enough to meet the moments between the two configurations, however short they are.
     while (!isMoved()) {
-      asked.push(...staying.map((node) => bench.ask(node, { get: QUORUM_GET })));
+      asked.push(...staying.map((node) => bench.send(node, { get: QUORUM_GET })));
       bench.run(5);
     }
     bench.until('their answers', () => asked.every(({ reply }) => reply !== null));
-    expect(new Set(asked.map(({ reply }) => told(reply!)))).toEqual(new Set(['first', 'UNAVAILABLE']));
+    expect(new Set(asked.map(({ reply }) => summarizeReply(reply!)))).toEqual(
+      new Set(['first', 'UNAVAILABLE']),
+    );
     bench.until('an answer again', () => bench.read(spare, QUORUM_GET) === 'first');
   });
 });
 
 describe('with nothing wrong', () => {
   it('every voter answers at every level but the default one, which is the leader’s', () => {
-    const bench = new Bench();
+    const bench = new SimBench();
     bench.put('second');
     for (const node of bench.voters) {
       expect(bench.read(node, QUORUM_GET)).toBe('second');
@@ -195,7 +203,7 @@ describe('with nothing wrong', () => {
 
   // Two of them, and the time to the next; the simulation's nodes look at their clocks less often than real ones.
   it('the bound of stale reads without writes is that of the heartbeats, some half a second at most', () => {
-    const bench = new Bench();
+    const bench = new SimBench();
     let most = 0;
     for (let times = 0; times < 100; times += 1) {
       for (const node of bench.followers) most = Math.max(most, bench.bound(node));
@@ -206,10 +214,10 @@ describe('with nothing wrong', () => {
   });
 
   it('linearizable reads that wait at the same time share a round of questions', () => {
-    const bench = new Bench();
+    const bench = new SimBench();
     const count = (): number => bench.cluster.world.counts.get('peer append') ?? 0;
     const before = count();
-    const asked = Array.from({ length: 100 }, () => bench.ask(bench.leader, {}));
+    const asked = Array.from({ length: 100 }, () => bench.send(bench.leader, {}));
     bench.until('their answers', () => asked.every(({ reply }) => reply !== null));
     expect(count() - before).toBeLessThan(10);
   });

@@ -8,10 +8,10 @@ import { partitionOf } from '../../src/common/hash.ts';
 import { MOVE_BYTES_MIN } from '../../src/common/limits.ts';
 import type { PartitionRecord } from '../../src/common/topology.ts';
 import { isMember } from '../../src/router/controller/state/index.ts';
-import { describeKey, judge } from './checks/history.ts';
-import { isRanged } from './clients/range-readers.ts';
+import { checkHistory, describeKey } from './checks/history.ts';
+import { hasRangeReaders } from './clients/range-readers.ts';
 import type { WorkloadClient } from './clients/workload.ts';
-import { DEFAULT_READ, SINGLE } from './clients/workload.ts';
+import { DEFAULT_READ, SINGLE_KEY } from './clients/workload.ts';
 import { Cluster, type ClusterShape, drawLease, drawShape, isLeased } from './cluster.ts';
 import { type FaultWeights, Nemesis, type PlannedFault, planFaults, weightsOf } from './faults/nemesis.ts';
 import { SimulationFailure, World } from './world.ts';
@@ -48,7 +48,7 @@ export interface SimulationResult {
 /** With a lease, as many faults are spread over so much more time: a takeover takes its own. */
 const LEASED_STRETCH = 1.6;
 /** After healing, the router that has the seat is the only controller within so many leases, and a second. */
-const SEAT_LEASES = 3;
+const ELECTION_LEASES = 3;
 /** A new cluster serves within this. */
 const FORMATION_MS = 10_000;
 /** After healing, every partition takes a write within this (docs/internals/protocol.md, invariant 13). */
@@ -108,7 +108,7 @@ function run(
   world.trace(`shape ${JSON.stringify(cluster.shape)}`);
   for (const node of cluster.nodes.slice(0, cluster.shape.nodes)) node.start();
   for (const controller of cluster.controllers) controller.start();
-  reach(cluster, FORMATION_MS, 'the cluster is formed', () => isEstablished(cluster));
+  runUntil(cluster, FORMATION_MS, 'the cluster is formed', () => isEstablished(cluster));
   const { clients, routedClients } = cluster.shape;
   // Without a routed client, the first one is the production engine in direct mode: every seed has runs.
   for (let at = 1; at <= clients; at += 1)
@@ -126,23 +126,23 @@ function run(
   requireController(cluster);
   requireProgress(cluster);
   settle(cluster);
-  cluster.checks.spread.finish();
+  cluster.checks.counterChecks.finish();
   cluster.checks.checkPutsOnce();
-  for (const key of judge(cluster.checks.history)) world.check(false, () => describeKey(key));
-  world.counts.set('operation lost', cluster.checks.lost().length);
+  for (const key of checkHistory(cluster.checks.history)) world.check(false, () => describeKey(key));
+  world.counts.set('operation lost', cluster.checks.lostWrites().length);
   world.trace(`end after ${world.events} events`);
 }
 
 function requireController(cluster: Cluster): void {
   const { etcd, controllers } = cluster;
   if (etcd === null) return;
-  reach(
+  runUntil(
     cluster,
-    SEAT_LEASES * etcd.leaseMs + 1_000,
+    ELECTION_LEASES * etcd.leaseMs + 1_000,
     'invariant 13: one router is the controller again',
     () => {
       const active = controllers.filter(({ isActive }) => isActive);
-      return active.length === 1 && active[0]!.id === etcd.keys.seat?.router;
+      return active.length === 1 && active[0]!.id === etcd.keys.electionKey?.router;
     },
   );
 }
@@ -155,7 +155,7 @@ function requireProgress(cluster: Cluster): void {
   const start = world.now;
   const attempt = (probe: WorkloadClient, key: string, partition: number): void => {
     probe.run(
-      { kind: 'put', key, ack: 'quorum', condition: null, ttlMs: 0, ...DEFAULT_READ, ...SINGLE },
+      { kind: 'put', key, ack: 'quorum', condition: null, ttlMs: 0, ...DEFAULT_READ, ...SINGLE_KEY },
       (applied) => {
         if (applied) done.add(`${probe.id} ${partition}`);
         else if (world.now - start < RECOVERY_MS) world.schedule(50, () => attempt(probe, key, partition));
@@ -165,22 +165,22 @@ function requireProgress(cluster: Cluster): void {
   // Salted counters can be read, as far as they can be.
   const read = new Set<string>();
   const readCounter = (key: string): void => {
-    const wish = { kind: 'get', key, ack: 'quorum', condition: null, ttlMs: 0 } as const;
-    probes[0]!.run({ ...wish, ...DEFAULT_READ, ...SINGLE, level: 'session' }, (found) => {
+    const spec = { kind: 'get', key, ack: 'quorum', condition: null, ttlMs: 0 } as const;
+    probes[0]!.run({ ...spec, ...DEFAULT_READ, ...SINGLE_KEY, level: 'session' }, (found) => {
       if (found) read.add(key);
       else if (world.now - start < RECOVERY_MS) world.schedule(50, () => readCounter(key));
     });
   };
-  for (const key of workload.spread) readCounter(key);
+  for (const key of workload.saltedCounters) readCounter(key);
   for (const [at, key] of workload.keys.entries()) {
     if (at >= shape.partitions * 2) break;
     for (const probe of probes) attempt(probe, key, partitionOf(Buffer.from(key), shape.partitions));
   }
-  reach(
+  runUntil(
     cluster,
     RECOVERY_MS,
     'invariant 13: every partition takes writes again',
-    () => done.size === shape.partitions * probes.length && read.size === workload.spread.length,
+    () => done.size === shape.partitions * probes.length && read.size === workload.saltedCounters.length,
   );
 }
 
@@ -190,26 +190,27 @@ function settle(cluster: Cluster): void {
   const world: World = cluster.world;
   for (const client of clients) client.stop();
   cluster.salter.stop();
-  reach(cluster, SETTLE_MS, 'all operations end', () => clients.every(({ open }) => open === 0));
-  if (isRanged(world)) endReaders(cluster);
+  runUntil(cluster, SETTLE_MS, 'all operations end', () => clients.every(({ open }) => open === 0));
+  if (hasRangeReaders(world)) endReaders(cluster);
   // Each request got its one last reply, and none is counted any more.
-  reach(cluster, ROUTERS_MS, 'no router holds anything', () => cluster.routers.every(({ idle }) => idle));
-  reach(cluster, SETTLE_MS, 'what is due has ended', () => !isLate(cluster));
+  runUntil(cluster, ROUTERS_MS, 'no router holds anything', () => cluster.routers.every(({ idle }) => idle));
+  runUntil(cluster, SETTLE_MS, 'what is due has ended', () => !hasOverdueExpiry(cluster));
   // At the rate that some clusters copy with, a long log would take minutes. An operator may change it amid a copy.
-  let isOrdered = false;
-  reach(cluster, SETTLE_MS, 'every move has ended', () => {
+  let isConfigured = false;
+  runUntil(cluster, SETTLE_MS, 'every move has ended', () => {
     const { controller, etcd } = cluster;
     // The order is lost with a controller run.
-    if (etcd !== null) isOrdered = controller?.topology()?.moves?.bytesPerSecond === MOVE_BYTES_MIN;
-    if (!isOrdered) controller?.order((core) => core.moves.configure({ bytesPerSecond: MOVE_BYTES_MIN }));
-    isOrdered = true;
+    if (etcd !== null) isConfigured = controller?.topology()?.moves?.bytesPerSecond === MOVE_BYTES_MIN;
+    if (!isConfigured)
+      controller?.command((core) => core.moves.configure({ bytesPerSecond: MOVE_BYTES_MIN }));
+    isConfigured = true;
     return isBalanced(cluster);
   });
-  reach(cluster, SETTLE_MS, 'every voter applies everything', () => isLevel(cluster));
-  const copies = cluster.nodes.filter(({ directory }) => directory.isOldCopy).map(({ id }) => id);
+  runUntil(cluster, SETTLE_MS, 'every voter applies everything', () => isCaughtUp(cluster));
+  const oldCopies = cluster.nodes.filter(({ directory }) => directory.isOldCopy).map(({ id }) => id);
   world.check(
-    copies.length === 0,
-    () => `invariant 9: nobody has noticed the old copy on ${copies.join(' ')}`,
+    oldCopies.length === 0,
+    () => `invariant 9: nobody has noticed the old copy on ${oldCopies.join(' ')}`,
   );
   let pending = 0;
   for (const node of cluster.nodes) {
@@ -217,12 +218,12 @@ function settle(cluster: Cluster): void {
       const generation = cluster.invariants.durableLog(node.id, report.partition)?.meta?.generation;
       if (report.state === 'damaged' || generation === undefined) continue;
       pending += 1;
-      cluster.rows.copy(node.id, node.store, report.partition, generation, () => {
+      cluster.rows.readAndCheckCopy(node.id, node.store, report.partition, generation, () => {
         pending -= 1;
       });
     }
   }
-  reach(cluster, 5_000, 'all copies are read', () => pending === 0);
+  runUntil(cluster, 5_000, 'all copies are read', () => pending === 0);
   world.check(pending === 0, () => `${pending} copies were not read`);
 }
 
@@ -232,10 +233,10 @@ function endReaders(cluster: Cluster): void {
   const committed = ghosts.map(({ length }) => length);
   readers.finish(committed);
   const limitMs = SETTLE_MS + Math.max(...committed) * WATCHED_ENTRY_MS;
-  reach(cluster, limitMs, 'watches are told everything', () => readers.open === 0);
+  runUntil(cluster, limitMs, 'watches are told everything', () => readers.open === 0);
 }
 
-function reach(cluster: Cluster, limitMs: number, what: string, until: () => boolean): void {
+function runUntil(cluster: Cluster, limitMs: number, description: string, until: () => boolean): void {
   const world: World = cluster.world;
   const limit = world.now + limitMs;
   // Checked on a timer, so that it costs nothing per event.
@@ -246,7 +247,7 @@ function reach(cluster: Cluster, limitMs: number, what: string, until: () => boo
   };
   poll();
   world.run(limit, () => reached);
-  world.check(reached, () => `${what}: not within ${limitMs} ms\n${describeCluster(cluster)}`);
+  world.check(reached, () => `${description}: not within ${limitMs} ms\n${describeCluster(cluster)}`);
 }
 
 function isEstablished(cluster: Cluster): boolean {
@@ -254,12 +255,12 @@ function isEstablished(cluster: Cluster): boolean {
 }
 
 /** Whether a value is still there although its time has passed by every clock, and by more than what is allowed. */
-function isLate({ nodes, ghosts }: Cluster): boolean {
+function hasOverdueExpiry({ nodes, ghosts }: Cluster): boolean {
   const clock = Math.min(...nodes.map(({ wallMs }) => wallMs)) - EXPIRY_LATE_MS;
-  return ghosts.some((ghost) => ghost.hasOlder(clock));
+  return ghosts.some((ghost) => ghost.hasExpiredBefore(clock));
 }
 
-function isLevel(cluster: Cluster): boolean {
+function isCaughtUp(cluster: Cluster): boolean {
   return cluster.ghosts.every(({ partition, length }) => {
     const record = cluster.invariants.record(partition);
     if (record === null || !record.established) return false;
@@ -279,14 +280,14 @@ function isLevel(cluster: Cluster): boolean {
  */
 function isBalanced(cluster: Cluster): boolean {
   const { controller: running, ghosts, invariants, nodeRecords } = cluster;
-  const status = running?.rebalance();
+  const status = running?.planStatus();
   const topology = running?.topology();
   if (!status || !topology || status.state === 'running' || status.state === 'aborting') return false;
   const records = ghosts.map(({ partition }) => invariants.record(partition));
   if (records.some((record) => record === null || !record.established || record.learners.length > 0))
     return false;
   if (status.state === 'aborted' || topology.moves?.automatic === false) return true;
-  if (running!.preview() > 0) return false;
+  if (running!.plannedMoveCount() > 0) return false;
   const stuck = new Set(status.stuck.map(({ partition, node }) => `${partition} ${node}`));
   const members = topology.nodes.filter(isMember).map(({ id }) => id);
   const hasWantedVoters = ({ voters }: PartitionRecord): boolean =>
@@ -305,7 +306,7 @@ function isBalanced(cluster: Cluster): boolean {
 
 function describeCluster(cluster: Cluster): string {
   const lines = [...cluster.controllers, ...cluster.routers].map((process) => process.describe());
-  if (cluster.etcd !== null) lines.push(`etcd: seat ${JSON.stringify(cluster.etcd.keys.seat)}`);
+  if (cluster.etcd !== null) lines.push(`etcd: seat ${JSON.stringify(cluster.etcd.keys.electionKey)}`);
   for (const { partition, length } of cluster.ghosts) {
     lines.push(
       `p${partition}: ${length} committed, record ${JSON.stringify(cluster.invariants.record(partition))}`,

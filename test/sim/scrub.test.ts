@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { partitionOf } from '../../src/common/hash.ts';
 import { encodeValue, storeKey, TABLE_VALUES, userKey } from '../../src/node/core/state/layout.ts';
 import type { PartitionScrub } from '../../src/wire/protocol/messages.ts';
-import { DEFAULT_READ, SINGLE } from './clients/workload.ts';
+import { DEFAULT_READ, SINGLE_KEY } from './clients/workload.ts';
 import { Cluster, drawShape } from './cluster.ts';
 import type { SimNode } from './servers/sim-node.ts';
 import { World } from './world.ts';
@@ -40,7 +40,7 @@ function prepare(role: 'leader' | 'follower'): { cluster: Cluster; target: Targe
   const client = cluster.addClient('writer', 0);
   let written = false;
   client.run(
-    { kind: 'put', key: name, ack: 'all', condition: null, ttlMs: 0, ...DEFAULT_READ, ...SINGLE },
+    { kind: 'put', key: name, ack: 'all', condition: null, ttlMs: 0, ...DEFAULT_READ, ...SINGLE_KEY },
     (applied) => {
       written = applied;
     },
@@ -83,7 +83,7 @@ function diverge(cluster: Cluster, target: Target): void {
     expiresAt: 0,
     value: Buffer.from('other'),
   };
-  cluster.invariants.tainted(target.node.id);
+  cluster.invariants.markTainted(target.node.id);
   target.node.store.write([{ key: target.key, value: encodeValue(target.row, other) }], () => {});
 }
 
@@ -98,7 +98,7 @@ describe('the scrub', () => {
     'finds a flipped bit in a value that nobody reads, on a %s',
     (role) => {
       const { cluster, target } = prepare(role);
-      cluster.invariants.tainted(target.node.id);
+      cluster.invariants.markTainted(target.node.id);
       expect(target.node.store.flipBit(target.key)).toBe(true);
       expectReplaced(cluster, target);
     },
@@ -117,7 +117,7 @@ function scrubNow(cluster: Cluster): PartitionScrub {
   const leader = cluster.invariants.record(0)!.leader!;
   const { scrubs } = cluster.nodes.find(({ id }) => id === leader.node)!.core!;
   const number = scrubs.begin([]);
-  const told = (): PartitionScrub => scrubs.tell(number)![0]!;
+  const told = (): PartitionScrub => scrubs.statusOf(number)![0]!;
   run(cluster, 5_000, () => told().state !== 'SCRUB_RUNNING');
   return told();
 }
@@ -130,7 +130,7 @@ describe('a scrub on demand', () => {
 
   it.each(['leader', 'follower'] as const)('names a %s with a flipped bit, which is replaced', (role) => {
     const { cluster, target } = prepare(role);
-    cluster.invariants.tainted(target.node.id);
+    cluster.invariants.markTainted(target.node.id);
     expect(target.node.store.flipBit(target.key)).toBe(true);
     const told = scrubNow(cluster);
     expect(told).toMatchObject({ state: 'SCRUB_DAMAGED', differing: [] });

@@ -1,16 +1,16 @@
 /** The faults of controllers with a lease really occur, and break no promise; and the checks would tell if there were no fence. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { SEAT_FAULT_KINDS } from './faults/nemesis.ts';
+import { ELECTION_FAULT_KINDS } from './faults/nemesis.ts';
 import { type SimulationOptions, simulate } from './run.ts';
 import { TermStore } from './servers/term-store.ts';
 import { onlyFaults } from './shrink.ts';
-import { SEAT_PATHS } from './summary.ts';
+import { ELECTION_PATHS } from './summary.ts';
 
 const SEEDS = 40;
-const SEATS: SimulationOptions = {
+const ELECTION_OPTIONS: SimulationOptions = {
   leased: true,
   shape: { clients: 1 },
-  faults: onlyFaults([...SEAT_FAULT_KINDS, 'crash', 'store']),
+  faults: onlyFaults([...ELECTION_FAULT_KINDS, 'crash', 'store']),
   faultEveryMs: 350,
 };
 
@@ -25,10 +25,10 @@ afterEach(() => {
 
 describe('faults of controllers with a lease', { timeout: 300_000 }, () => {
   it('each strike in a fifth of the seeds, and lead to every state that is of interest', () => {
-    const paths = pathsOf(SEATS);
+    const paths = pathsOf(ELECTION_OPTIONS);
     const seedsWith = (kind: string): number => paths.filter((path) => path === `fault ${kind}`).length;
-    expect(SEAT_FAULT_KINDS.filter((kind) => seedsWith(kind) < SEEDS / 5)).toEqual([]);
-    expect(SEAT_PATHS.filter((path) => !paths.includes(path))).toEqual([]);
+    expect(ELECTION_FAULT_KINDS.filter((kind) => seedsWith(kind) < SEEDS / 5)).toEqual([]);
+    expect(ELECTION_PATHS.filter((path) => !paths.includes(path))).toEqual([]);
   });
 
   // 781: only routers knew of a reservation that a restored etcd had lost.
@@ -40,6 +40,6 @@ describe('faults of controllers with a lease', { timeout: 300_000 }, () => {
 
   it('fail the checks when writes name no term', () => {
     vi.spyOn(TermStore.prototype, 'isInTerm').mockReturnValue(true);
-    expect(() => pathsOf(SEATS)).toThrow('invariant 14');
+    expect(() => pathsOf(ELECTION_OPTIONS)).toThrow('invariant 14');
   });
 });

@@ -7,7 +7,7 @@ import { type SimulationOptions, simulate } from './run.ts';
 import { SimulationFailure } from './world.ts';
 
 /** A failing run: what to keep of it, and how it ends. */
-export interface Shrunk {
+export interface ShrinkResult {
   readonly keepFaults: readonly number[];
   readonly clients: number;
   readonly failure: SimulationFailure;
@@ -16,14 +16,14 @@ export interface Shrunk {
 }
 
 /** What failed, without names and numbers: the same for the same check. */
-export function checkOf(reason: string): string {
+export function failureSignature(reason: string): string {
   return reason.split('\n')[0]!.replace(/[a-z]*\d[\w.]*/g, '#');
 }
 
 /** Tries to make a failing seed smaller, with at most `triesMax` runs. Returns null when the seed does not fail. */
-export function shrink(seed: number, options: SimulationOptions, triesMax = 300): Shrunk | null {
+export function shrink(seed: number, options: SimulationOptions, triesMax = 300): ShrinkResult | null {
   let tries = 0;
-  const fails = (keep: readonly number[] | null, clients: number | null): SimulationFailure | null => {
+  const tryRun = (keep: readonly number[] | null, clients: number | null): SimulationFailure | null => {
     tries += 1;
     const shape = clients === null ? options.shape : { ...options.shape, clients };
     const flags =
@@ -43,14 +43,14 @@ export function shrink(seed: number, options: SimulationOptions, triesMax = 300)
     }
     return null;
   };
-  const first = fails(null, null);
+  const first = tryRun(null, null);
   if (first === null) return null;
-  const wanted = checkOf(first.reason);
+  const wanted = failureSignature(first.reason);
   let best = { keep: [...Array(first.faults).keys()], clients: first.clients, failure: first };
   const attempt = (keep: readonly number[], clients: number): boolean => {
     if (tries >= triesMax) return false;
-    const failure = fails(keep, clients);
-    if (failure === null || checkOf(failure.reason) !== wanted) return false;
+    const failure = tryRun(keep, clients);
+    if (failure === null || failureSignature(failure.reason) !== wanted) return false;
     best = { keep: [...keep], clients, failure };
     return true;
   };

@@ -7,26 +7,26 @@ import type { Clock } from '../../src/common/clock.ts';
 import { SimulationFailure, type World } from './world.ts';
 
 /** Runs production code of a place; what it throws fails the simulation. */
-export function guarded(world: World, place: string, run: () => void): void {
+export function runGuarded(world: World, host: string, run: () => void): void {
   try {
     run();
   } catch (error) {
     if (error instanceof SimulationFailure) throw error;
     const message = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    throw world.failure(`${place} threw: ${message}`, error);
+    throw world.failure(`${host} threw: ${message}`, error);
   }
 }
 
 /** The clock of one process; its timers run while `alive` says so. */
-export function simClock(world: World, place: string, alive: () => boolean = () => true): Clock {
+export function simClock(world: World, host: string, alive: () => boolean = () => true): Clock {
   return {
     now: () => world.now,
     random: () => world.random.next(),
-    soon: (run) => world.schedule(0, () => alive() && guarded(world, place, run)),
+    soon: (run) => world.schedule(0, () => alive() && runGuarded(world, host, run)),
     after: (delayMs, run) => {
       let due = true;
       world.schedule(delayMs, () => {
-        if (due && alive()) guarded(world, place, run);
+        if (due && alive()) runGuarded(world, host, run);
       });
       return () => {
         due = false;

@@ -18,12 +18,12 @@ import type {
   ServerIdentity,
 } from '../../src/wire/protocol/contract.ts';
 import { fromFailure, toFailure } from '../../src/wire/protocol/failure.ts';
-import { answerHello, refuseWelcome } from '../../src/wire/protocol/handshake.ts';
+import { answerHello, checkWelcome } from '../../src/wire/protocol/handshake.ts';
 import type { Failure, Hello, Reply, Request, Welcome } from '../../src/wire/protocol/messages.ts';
-import { sinceProtocol } from '../../src/wire/protocol/versions.ts';
+import { requiredProtocol } from '../../src/wire/protocol/versions.ts';
 import type { Connection, Network } from './network.ts';
 import type { SimNode } from './servers/sim-node.ts';
-import { guarded } from './sim-clock.ts';
+import { runGuarded } from './sim-clock.ts';
 import type { World } from './world.ts';
 
 /** A place that takes sessions. */
@@ -77,10 +77,10 @@ export class SimSessions {
   }
 
   /** Returns what a place opens its sessions with. */
-  connector(place: string): SessionConnector {
+  connector(host: string): SessionConnector {
     return {
       openStream: (address, hello, handlers, options) =>
-        new CallerEnd(this, place, address, hello, handlers, options),
+        new CallerEnd(this, host, address, hello, handlers, options),
       watchTopology: () => {
         throw new Error('no topology is watched here');
       },
@@ -88,13 +88,13 @@ export class SimSessions {
   }
 
   /** A process has crashed: the sessions that it opened and those that it served break. */
-  stopped(place: string): void {
-    for (const session of [...this.open]) session.processEnded(place);
+  stopped(host: string): void {
+    for (const session of [...this.open]) session.processEnded(host);
   }
 
   /** A server is about to stop: it asks for no new requests. */
-  goaway(place: string): void {
-    for (const session of this.open) if (session.address === place) session.served?.goaway();
+  goaway(host: string): void {
+    for (const session of this.open) if (session.address === host) session.serverEnd?.goaway();
   }
 }
 
@@ -104,10 +104,10 @@ class CallerEnd implements RequestStream {
   readonly bufferedBytes = 0;
   ready = false;
   /** The other end, once it has been reached. */
-  served: ServerEnd | null = null;
+  serverEnd: ServerEnd | null = null;
   private readonly sessions: SimSessions;
   private readonly world: World;
-  private readonly place: string;
+  private readonly host: string;
   private readonly hello: Hello;
   private readonly handlers: RequestStreamHandlers;
   private pipe: SessionPipe | null = null;
@@ -117,7 +117,7 @@ class CallerEnd implements RequestStream {
 
   constructor(
     sessions: SimSessions,
-    place: string,
+    host: string,
     address: string,
     hello: Hello,
     handlers: RequestStreamHandlers,
@@ -125,7 +125,7 @@ class CallerEnd implements RequestStream {
   ) {
     this.sessions = sessions;
     this.world = sessions.network.world;
-    this.place = place;
+    this.host = host;
     this.address = address;
     this.hello = hello;
     this.handlers = handlers;
@@ -155,21 +155,23 @@ class CallerEnd implements RequestStream {
     if (this.closing || this.ended) return;
     this.closing = true;
     this.pipe?.break();
-    this.world.schedule(0, () => this.end(new RingkeepError('CLOSED', 'closed by this side', this.lost())));
+    this.world.schedule(0, () =>
+      this.end(new RingkeepError('CLOSED', 'closed by this side', this.outcomeOnLoss())),
+    );
   }
 
   /** Breaks the session if the process of either end was this one. */
-  processEnded(place: string): void {
-    if (place === this.place) {
+  processEnded(host: string): void {
+    if (host === this.host) {
       this.ended = true;
       this.ready = false;
       this.sessions.open.delete(this);
-    } else if (place === this.address) this.served?.processEnded();
+    } else if (host === this.address) this.serverEnd?.processEnded();
     else return;
     this.pipe?.break();
   }
 
-  private lost(): 'unknown' | 'not_applied' {
+  private outcomeOnLoss(): 'unknown' | 'not_applied' {
     return this.ready ? 'unknown' : 'not_applied';
   }
 
@@ -186,48 +188,48 @@ class CallerEnd implements RequestStream {
 
   private dial(): void {
     if (this.ended || this.closing) return;
-    const { world, sessions, address, place } = this;
+    const { world, sessions, address, host } = this;
     const server = sessions.server(address);
     if (!server.running) {
       this.end(new RingkeepError('UNAVAILABLE', 'connection refused'));
       return;
     }
-    if (server.paused || !sessions.network.reachable(place, address)) {
+    if (server.paused || !sessions.network.reachable(host, address)) {
       world.schedule(world.between(50, 200), () => this.dial());
       return;
     }
-    const served = new ServerEnd(world, server, place);
+    const serverEnd = new ServerEnd(world, server, host);
     const pipe: SessionPipe = sessions.network.connect(
-      place,
+      host,
       address,
-      { message: (message) => this.told(message), closed: () => this.broken() },
-      { message: (message) => served.told(message), closed: () => served.broken() },
+      { message: (message) => this.receive(message), closed: () => this.onBroken() },
+      { message: (message) => serverEnd.receive(message), closed: () => serverEnd.onBroken() },
     );
-    served.pipe = pipe;
-    this.served = served;
+    serverEnd.pipe = pipe;
+    this.serverEnd = serverEnd;
     this.pipe = pipe;
     pipe.sendRight({ hello: this.hello, requests: [], cancels: [] });
   }
 
-  private told({ welcome, replies, goaway, failure }: ToCaller): void {
+  private receive({ welcome, replies, goaway, failure }: ToCaller): void {
     if (this.ended || this.closing) return;
-    guarded(this.world, this.place, () => {
-      if (welcome !== null) this.welcomed(welcome);
+    runGuarded(this.world, this.host, () => {
+      if (welcome !== null) this.acceptWelcome(welcome);
       if (replies.length > 0) this.handlers.onReplies(replies);
       if (goaway) this.handlers.onGoaway();
     });
     if (failure !== null) this.end(fromFailure(failure));
   }
 
-  private welcomed(welcome: Welcome): void {
-    const refusal = refuseWelcome(welcome, this.hello);
+  private acceptWelcome(welcome: Welcome): void {
+    const refusal = checkWelcome(welcome, this.hello);
     if (refusal !== undefined) return this.end(refusal);
     this.ready = true;
     this.handlers.onWelcome(welcome);
   }
 
-  private broken(): void {
-    this.end(new RingkeepError('UNAVAILABLE', 'the connection broke', this.lost()));
+  private onBroken(): void {
+    this.end(new RingkeepError('UNAVAILABLE', 'the connection broke', this.outcomeOnLoss()));
   }
 
   private end(error: RingkeepError): void {
@@ -236,7 +238,7 @@ class CallerEnd implements RequestStream {
     this.ready = false;
     this.sessions.open.delete(this);
     this.pipe?.break();
-    guarded(this.world, this.place, () => this.handlers.onEnd(error));
+    runGuarded(this.world, this.host, () => this.handlers.onEnd(error));
   }
 }
 
@@ -249,7 +251,7 @@ class ServerEnd implements ReplyStream {
   private readonly remote: string;
   private sink: RequestSink | null = null;
   private unsent: ToCaller | null = null;
-  private over = false;
+  private ended = false;
   private protocol = 0;
   /** Requests without an end mark. */
   private readonly requests = new Set<number>();
@@ -282,13 +284,13 @@ class ServerEnd implements ReplyStream {
 
   /** Nobody is there to be told anything any more. */
   processEnded(): void {
-    this.over = true;
+    this.ended = true;
   }
 
-  told({ hello, requests, cancels }: ToServer): void {
-    if (this.over) return;
-    guarded(this.world, this.server.id, () => {
-      if (hello !== null) this.greet(hello);
+  receive({ hello, requests, cancels }: ToServer): void {
+    if (this.ended) return;
+    runGuarded(this.world, this.server.id, () => {
+      if (hello !== null) this.onHello(hello);
       const { sink } = this;
       if (sink === null) return;
       if (requests.length > 0) {
@@ -300,13 +302,13 @@ class ServerEnd implements ReplyStream {
     });
   }
 
-  broken(): void {
-    if (this.over) return;
-    this.over = true;
-    guarded(this.world, this.server.id, () => this.sink?.onEnd());
+  onBroken(): void {
+    if (this.ended) return;
+    this.ended = true;
+    runGuarded(this.world, this.server.id, () => this.sink?.onEnd());
   }
 
-  private greet(hello: Hello): void {
+  private onHello(hello: Hello): void {
     const { server } = this;
     // Of a process that does not run, nobody hears anything.
     if (server.paused) return;
@@ -327,7 +329,7 @@ class ServerEnd implements ReplyStream {
     const { id } = request;
     const world: World = this.world;
     world.check(
-      sinceProtocol(request) <= protocol,
+      requiredProtocol(request) <= protocol,
       () => `${remote} sends ${server.id} a ${request.operation} that protocol ${protocol} does not know`,
     );
     world.check(!requests.has(id), () => `${remote} sends ${server.id} request ${id} while it is open`);
@@ -344,13 +346,13 @@ class ServerEnd implements ReplyStream {
     this.unsent = unsent;
     this.world.schedule(0, () => {
       this.unsent = null;
-      if (!this.over) this.pipe.sendLeft(unsent);
+      if (!this.ended) this.pipe.sendLeft(unsent);
     });
     return unsent;
   }
 }
 
-const NO_RUN = toFailure(new RingkeepError('BATCH_TOO_LARGE', 'no run now'));
+const COALESCING_REFUSED = toFailure(new RingkeepError('BATCH_TOO_LARGE', 'no run now'));
 
 /** A node may refuse any run. Some do so to a repeated one, which chance alone rarely brings about, and which only an inquiry settles. */
 function isRefused(world: World, { batch, attempt }: Request): boolean {
@@ -386,19 +388,22 @@ export function nodeServer(
     }),
     handler: {
       onStream: ({ hello }, connection) => {
-        const number = node.accept(hello.clientId, (reply) => connection.reply([reply]))!;
+        const connectionId = node.accept(hello.clientId, (reply) => connection.reply([reply]))!;
         return {
           onRequests: (requests) => {
             for (const request of requests) {
-              if (!isRefused(world, request)) node.request(number, request);
-              else connection.reply([{ id: request.id, end: true, result: 'failure', failure: NO_RUN }]);
+              if (!isRefused(world, request)) node.request(connectionId, request);
+              else
+                connection.reply([
+                  { id: request.id, end: true, result: 'failure', failure: COALESCING_REFUSED },
+                ]);
             }
           },
           onCancels: (ids) => {
-            for (const id of ids) node.cancel(number, id);
+            for (const id of ids) node.cancel(connectionId, id);
           },
           onCredits: () => {},
-          onEnd: () => node.closed(number),
+          onEnd: () => node.closed(connectionId),
         };
       },
     },

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { FAULT_KINDS, FAULT_WEIGHTS, planFaults } from './faults/nemesis.ts';
 import { simulate } from './run.ts';
-import { checkOf, onlyFaults, shrink } from './shrink.ts';
+import { failureSignature, onlyFaults, shrink } from './shrink.ts';
 import { SimulationFailure } from './world.ts';
 
 /** Of so many seeds, with either choice of faults, the traces are compared between processes. */
@@ -107,9 +107,11 @@ describe('the shrinker', () => {
   });
 
   it('takes two failures of the same check for the same', () => {
-    expect(checkOf('invariant 4: n2 truncates p0 to 7\nmore')).toBe(
-      checkOf('invariant 4: n1 truncates p2 to 9'),
+    expect(failureSignature('invariant 4: n2 truncates p0 to 7\nmore')).toBe(
+      failureSignature('invariant 4: n1 truncates p2 to 9'),
     );
-    expect(checkOf('invariant 4: n2 truncates p0')).not.toBe(checkOf('invariant 4: n2 commits p0'));
+    expect(failureSignature('invariant 4: n2 truncates p0')).not.toBe(
+      failureSignature('invariant 4: n2 commits p0'),
+    );
   });
 });

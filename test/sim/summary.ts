@@ -14,10 +14,10 @@ export interface SeedResult {
 }
 
 /** Seeds from which on a path that was never taken counts as missing. */
-const SEEDS_ENOUGH = 200;
+const COVERAGE_SEEDS_MIN = 200;
 
 /** What seeds with a lease must have exercised between them. */
-export const SEAT_PATHS: readonly string[] = [
+export const ELECTION_PATHS: readonly string[] = [
   'call of a term that is over refused',
   'controller run begun again in its term',
   'controller run ended: etcd has gone back',
@@ -42,7 +42,7 @@ export const SEAT_PATHS: readonly string[] = [
 
 /** What many seeds must have exercised between them. */
 export const PATHS: readonly string[] = [
-  ...SEAT_PATHS,
+  ...ELECTION_PATHS,
   'copy looked at',
   'copy read',
   'counter salted',
@@ -156,12 +156,12 @@ export class Summary {
   /** By name: how often, and in how many seeds. */
   readonly counts = new Map<string, { total: number; seeds: number }>();
   /** By kind of fault: how many of the seeds may have it. */
-  readonly exposed = new Map<FaultKind, number>();
+  readonly eligibleSeeds = new Map<FaultKind, number>();
 
   add({ seed, operations, virtualMs, counts }: SeedResult): void {
     const weights = weightsOf(seed);
     for (const kind of FAULT_KINDS)
-      if (weights[kind] > 0) this.exposed.set(kind, (this.exposed.get(kind) ?? 0) + 1);
+      if (weights[kind] > 0) this.eligibleSeeds.set(kind, (this.eligibleSeeds.get(kind) ?? 0) + 1);
     this.seeds += 1;
     this.operations += operations;
     this.virtualMs += virtualMs;
@@ -189,10 +189,10 @@ export class Summary {
   }
 
   /** The summary in one line. */
-  line(seconds: number): string {
+  formatLine(seconds: number): string {
     const total = (name: string): number => this.counts.get(name)?.total ?? 0;
     const faults = FAULT_KINDS.map((kind) => `${kind} ${total(`fault ${kind}`)}`).join(', ');
-    const completed = completedOf(total);
+    const completed = countCompleted(total);
     const kinds = FAULT_KINDS.reduce((sum, kind) => sum + (this.counts.get(`fault ${kind}`)?.seeds ?? 0), 0);
     const average = (count: number): string => (count / Math.max(1, this.seeds)).toFixed(1);
     return (
@@ -207,33 +207,33 @@ export class Summary {
 }
 
 /** Operations that were decided and answered: also writes whose condition did not hold, or that repeated an earlier one. */
-function completedOf(total: (name: string) => number): number {
+function countCompleted(total: (name: string) => number): number {
   const ends = ['applied', 'refused', 'repeated', 'reads'];
   return ends.reduce((sum, end) => sum + total(`operation ${end}`), 0);
 }
 
 /** What many seeds must do, on average or in a part of them; less proves too little. */
-const LEAST = { operations: 300, leaders: 2, faultKinds: 3, partWithFault: 0.05 };
+const COVERAGE_MIN = { operations: 300, leaders: 2, faultKinds: 3, partWithFault: 0.05 };
 
 /** What seeds have left out that they should have done, when there were enough of them: empty if nothing. */
-export function shortfalls({ seeds, counts, exposed }: Summary): string[] {
-  if (seeds < SEEDS_ENOUGH) return [];
+export function findCoverageGaps({ seeds, counts, eligibleSeeds }: Summary): string[] {
+  if (seeds < COVERAGE_SEEDS_MIN) return [];
   const found = PATHS.filter((name) => !counts.has(name)).map((name) => `never taken: ${name}`);
   const total = (name: string): number => counts.get(name)?.total ?? 0;
   const withFault = FAULT_KINDS.map((kind) => counts.get(`fault ${kind}`)?.seeds ?? 0);
   const averages = {
-    operations: completedOf(total) / seeds,
+    operations: countCompleted(total) / seeds,
     // The first one is not a change.
     leaders: total('node leader_established') / seeds,
     faultKinds: withFault.reduce((sum, count) => sum + count, 0) / seeds,
   };
   for (const [name, average] of Object.entries(averages)) {
-    const least = LEAST[name as keyof typeof averages];
+    const least = COVERAGE_MIN[name as keyof typeof averages];
     if (average < least) found.push(`${average.toFixed(1)} ${name} a seed, not ${least}`);
   }
   for (const [at, kind] of FAULT_KINDS.entries()) {
-    const among = exposed.get(kind) ?? 0;
-    if (withFault[at]! < Math.floor(among * LEAST.partWithFault))
+    const among = eligibleSeeds.get(kind) ?? 0;
+    if (withFault[at]! < Math.floor(among * COVERAGE_MIN.partWithFault))
       found.push(`${kind} in ${withFault[at]} seeds of ${among}`);
   }
   return found;

@@ -1,6 +1,6 @@
 /** One loss at a time in a cluster of three zones and two routers, with the lease of production: what goes on, and how soon. */
 import { describe, expect, it, vi } from 'vitest';
-import { DEFAULT_READ, SINGLE, type WorkloadClient } from './clients/workload.ts';
+import { DEFAULT_READ, SINGLE_KEY, type WorkloadClient } from './clients/workload.ts';
 import { Cluster, drawShape } from './cluster.ts';
 import type { SimController } from './servers/sim-controller.ts';
 import { ETCD, type SimEtcd } from './servers/sim-etcd.ts';
@@ -13,7 +13,7 @@ const SHAPE = {
 };
 
 /** A cluster that is formed and has taken writes. */
-class Scene {
+class Scenario {
   readonly world: World;
   readonly cluster: Cluster;
   readonly etcd: SimEtcd;
@@ -59,7 +59,7 @@ class Scene {
     const open = new Set(this.cluster.workload.keys.slice(0, 2 * SHAPE.partitions));
     const put = (key: string): void =>
       this.client.run(
-        { kind: 'put', key, ack: 'quorum', condition: null, ttlMs: 0, ...DEFAULT_READ, ...SINGLE },
+        { kind: 'put', key, ack: 'quorum', condition: null, ttlMs: 0, ...DEFAULT_READ, ...SINGLE_KEY },
         (applied) => (applied ? open.delete(key) : this.world.schedule(50, () => put(key))),
       );
     for (const key of open) put(key);
@@ -78,115 +78,115 @@ class Scene {
 
 describe.each([1, 2, 4])('with a lease, seed %i', (seed) => {
   it('has new leaders within 4 s when the controller is killed, and then a node', () => {
-    const scene = new Scene(seed);
-    const { leader, first } = scene;
+    const scenario = new Scenario(seed);
+    const { leader, first } = scenario;
     first.crash();
-    scene.cluster.stopNode(leader, 'power');
-    scene.within(4_000, 'new leaders', () => scene.isLedWithout(leader));
-    scene.writesWithin(2_000);
+    scenario.cluster.stopNode(leader, 'power');
+    scenario.within(4_000, 'new leaders', () => scenario.isLedWithout(leader));
+    scenario.writesWithin(2_000);
   });
 
   it('serves through a minute without a quorum, also by routers started meanwhile, and fails over 5 s after it', () => {
-    const scene = new Scene(seed);
-    const { cluster, etcd } = scene;
+    const scenario = new Scenario(seed);
+    const { cluster, etcd } = scenario;
     etcd.outages = 1;
-    scene.wait(30_000);
+    scenario.wait(30_000);
     expect(cluster.controller).toBeUndefined();
-    scene.writesWithin(1_000);
+    scenario.writesWithin(1_000);
     for (const each of cluster.controllers) each.crash();
     for (const each of cluster.controllers) each.start();
-    scene.wait(30_000);
-    scene.writesWithin(2_000);
-    const { leader } = scene;
+    scenario.wait(30_000);
+    scenario.writesWithin(2_000);
+    const { leader } = scenario;
     cluster.stopNode(leader, 'power');
     etcd.outages = 0;
-    scene.within(5_000, 'new leaders', () => scene.isLedWithout(leader));
+    scenario.within(5_000, 'new leaders', () => scenario.isLedWithout(leader));
   });
 
   it('takes writes within 8 s when the zone of the controller and of the leader of etcd is cut off', () => {
-    const scene = new Scene(seed);
-    const { cluster, etcd, first, leader, world } = scene;
+    const scenario = new Scenario(seed);
+    const { cluster, etcd, first, leader, world } = scenario;
     const { nodes, controllers, routers } = cluster;
     const places = [...nodes, ...controllers, ...routers].map(({ id }) => id);
-    scene.cut([leader.id, first.id, routers[controllers.indexOf(first)]!.id], [...places, ETCD, 'u1']);
+    scenario.cut([leader.id, first.id, routers[controllers.indexOf(first)]!.id], [...places, ETCD, 'u1']);
     etcd.outages = 1;
     world.schedule(2_000, () => {
       etcd.outages = 0;
     });
-    scene.writesWithin(8_000);
-    expect(cluster.checks.lost()).toEqual([]);
+    scenario.writesWithin(8_000);
+    expect(cluster.checks.lostWrites()).toEqual([]);
   });
 
   it('is changed in nothing by a controller that wakes after 30 s', () => {
-    const scene = new Scene(seed);
-    const { cluster, etcd, first, second, leader } = scene;
+    const scenario = new Scenario(seed);
+    const { cluster, etcd, first, second, leader } = scenario;
     first.process.paused = true;
     cluster.stopNode(leader, 'power');
-    scene.wait(30_000);
-    expect(scene.isLedWithout(leader)).toBe(true);
-    const { seat, head } = etcd.keys;
+    scenario.wait(30_000);
+    expect(scenario.isLedWithout(leader)).toBe(true);
+    const { electionKey: seat, head } = etcd.keys;
     first.process.resume();
     expect([first.isActive, second.isActive]).toEqual([false, true]);
-    scene.wait(3_000);
+    scenario.wait(3_000);
     expect(etcd.keys).toMatchObject({ seat, head });
-    scene.writesWithin(1_000);
+    scenario.writesWithin(1_000);
   });
 
   it('passes the seat on from a controller that reaches etcd and no node', () => {
-    const scene = new Scene(seed);
-    const { cluster, first, second } = scene;
-    scene.cut(
+    const scenario = new Scenario(seed);
+    const { cluster, first, second } = scenario;
+    scenario.cut(
       [first.id],
       cluster.nodes.map(({ id }) => id),
     );
-    scene.within(4_000, 'a takeover', () => second.isActive);
-    scene.within(2_000, 'leaders', () => scene.isLedWithout(null));
-    const { leader } = scene;
+    scenario.within(4_000, 'a takeover', () => second.isActive);
+    scenario.within(2_000, 'leaders', () => scenario.isLedWithout(null));
+    const { leader } = scenario;
     cluster.stopNode(leader, 'power');
-    scene.within(4_000, 'new leaders', () => scene.isLedWithout(leader));
+    scenario.within(4_000, 'new leaders', () => scenario.isLedWithout(leader));
   });
 
   it('does not go on by a lease that it has asked etcd to end', () => {
-    const scene = new Scene(seed);
-    const { cluster, etcd, first, second } = scene;
-    const { lease } = etcd.keys.seat!;
+    const scenario = new Scenario(seed);
+    const { cluster, etcd, first, second } = scenario;
+    const { lease } = etcd.keys.electionKey!;
     // The call takes effect only after the reason for it has gone.
     const revoke = vi.spyOn(etcd, 'revoke').mockImplementation(() => {});
-    scene.cut(
+    scenario.cut(
       [first.id],
       cluster.nodes.map(({ id }) => id),
     );
-    scene.within(4_000, 'it resigns', () => revoke.mock.calls.length > 0);
+    scenario.within(4_000, 'it resigns', () => revoke.mock.calls.length > 0);
     cluster.network.heal();
-    scene.cut([first.id], [ETCD]);
-    scene.wait(700);
+    scenario.cut([first.id], [ETCD]);
+    scenario.wait(700);
     cluster.network.heal();
-    scene.wait(1_000);
+    scenario.wait(1_000);
     revoke.mockRestore();
-    scene.cut([first.id], [ETCD]);
+    scenario.cut([first.id], [ETCD]);
     etcd.revoke(lease);
-    scene.wait(3_000);
+    scenario.wait(3_000);
     expect([first.isActive, second.isActive]).toEqual([false, true]);
   });
 
   it('rebuilds what an etcd has forgotten that is restored under a running controller', () => {
-    const scene = new Scene(seed);
-    const { cluster, etcd, leader, world } = scene;
+    const scenario = new Scenario(seed);
+    const { cluster, etcd, leader, world } = scenario;
     const backup = etcd.backups.at(-1)!;
     cluster.stopNode(leader, 'power');
-    scene.within(4_000, 'new leaders', () => scene.isLedWithout(leader));
+    scenario.within(4_000, 'new leaders', () => scenario.isLedWithout(leader));
     etcd.restore(backup);
-    cluster.putStoreBack(backup.topology);
-    scene.within(4_000, 'new leaders', () => scene.isLedWithout(leader));
+    cluster.restoreEntries(backup.topology);
+    scenario.within(4_000, 'new leaders', () => scenario.isLedWithout(leader));
     expect(world.counts.get('controller record_rebuilt')).toBeGreaterThan(0);
-    scene.writesWithin(2_000);
+    scenario.writesWithin(2_000);
   });
 
   it('writes nothing to etcd while nothing happens', () => {
-    const scene = new Scene(seed);
-    scene.wait(10_000);
-    const { revision } = scene.etcd.keys;
-    scene.wait(20_000);
-    expect(scene.etcd.keys.revision).toBe(revision);
+    const scenario = new Scenario(seed);
+    scenario.wait(10_000);
+    const { revision } = scenario.etcd.keys;
+    scenario.wait(20_000);
+    expect(scenario.etcd.keys.revision).toBe(revision);
   });
 });

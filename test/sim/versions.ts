@@ -13,7 +13,7 @@ import type { World } from './world.ts';
 const OLD_CHANCE = 0.3;
 
 /** Tells whether a seed has mixed versions: three of eleven, which meets every other choice by the seed. */
-export function isMixed(seed: number): boolean {
+export function hasMixedVersions(seed: number): boolean {
   return seed % 11 >= 8;
 }
 
@@ -22,7 +22,7 @@ export class Versions {
   private readonly world: World;
   /** Separate, so that these draws do not change what else a seed does. */
   private readonly random: Random;
-  private readonly spoken = new Map<string, number>();
+  private readonly nodeVersions = new Map<string, number>();
   private readonly joined = new Set<string>();
   private highestGate = UNGATED_PROTOCOL;
 
@@ -32,14 +32,16 @@ export class Versions {
   }
 
   private draw(): number {
-    return isMixed(this.world.seed) && this.random.next() < OLD_CHANCE ? UNGATED_PROTOCOL : PROTOCOL_MAX;
+    return hasMixedVersions(this.world.seed) && this.random.next() < OLD_CHANCE
+      ? UNGATED_PROTOCOL
+      : PROTOCOL_MAX;
   }
 
   /** Returns the version of a node's process that starts now. */
   startNode(id: string, joins: boolean): number {
     if (joins) this.joined.add(id);
-    const protocol = this.spoken.has(id) ? PROTOCOL_MAX : this.draw();
-    this.spoken.set(id, protocol);
+    const protocol = this.nodeVersions.has(id) ? PROTOCOL_MAX : this.draw();
+    this.nodeVersions.set(id, protocol);
     return protocol;
   }
 
@@ -49,27 +51,27 @@ export class Versions {
   }
 
   /** Checks a gate that the topology store has taken. `nodes`: the records that it holds. */
-  gateStored(gate: number, nodes: Iterable<NodeRecord>): void {
+  onGateStored(gate: number, nodes: Iterable<NodeRecord>): void {
     const isRaised = gate > this.highestGate;
     this.highestGate = Math.max(this.highestGate, gate);
     if (!isRaised) return;
     for (const { id, membership } of nodes)
       this.world.check(
         // A node that joins may be admitted while this write is on its way. The gate then falls again.
-        membership === 'NODE_GONE' || this.joined.has(id) || this.spoken.get(id)! >= gate,
-        () => `protocol gate: raised to ${gate} while ${id} speaks ${this.spoken.get(id)}`,
+        membership === 'NODE_GONE' || this.joined.has(id) || this.nodeVersions.get(id)! >= gate,
+        () => `protocol gate: raised to ${gate} while ${id} speaks ${this.nodeVersions.get(id)}`,
       );
   }
 
   /** Checks that a committed entry is of the kind that the gate allows, and demands. */
-  committed(where: string, { command, requestId, checksExpiry }: Entry): void {
+  onCommitted(where: string, { command, requestId, checksExpiry }: Entry): void {
     if (requestId === null) return;
     const isPlain =
       command.kind !== 'once' &&
       keyCommands(command).every(
-        (one) =>
-          (one.kind === 'delete' || (one.kind === 'put' && one.expiresAt === 0)) &&
-          one.condition.kind === 'none',
+        (keyCommand) =>
+          (keyCommand.kind === 'delete' || (keyCommand.kind === 'put' && keyCommand.expiresAt === 0)) &&
+          keyCommand.condition.kind === 'none',
       );
     if (checksExpiry === true) {
       this.world.check(!isPlain, () => `protocol gate: ${where} is a plain write, and checks expiry`);
@@ -79,7 +81,7 @@ export class Versions {
       );
     } else if (!isPlain) {
       this.world.check(
-        isMixed(this.world.seed),
+        hasMixedVersions(this.world.seed),
         () => `protocol gate: ${where} does not check expiry, though all processes are current`,
       );
       if (this.highestGate > UNGATED_PROTOCOL) this.world.count('write without the gate after it was raised');

@@ -79,7 +79,7 @@ export class World {
     this.heap.push(event);
     while (at > 0) {
       const parent = (at - 1) >> 1;
-      if (!earlier(event, this.heap[parent]!)) break;
+      if (!isEarlier(event, this.heap[parent]!)) break;
       this.heap[at] = this.heap[parent]!;
       at = parent;
     }
@@ -158,8 +158,8 @@ export class World {
     for (;;) {
       let child = at * 2 + 1;
       if (child >= size) break;
-      if (child + 1 < size && earlier(this.heap[child + 1]!, this.heap[child]!)) child += 1;
-      if (!earlier(this.heap[child]!, last)) break;
+      if (child + 1 < size && isEarlier(this.heap[child + 1]!, this.heap[child]!)) child += 1;
+      if (!isEarlier(this.heap[child]!, last)) break;
       this.heap[at] = this.heap[child]!;
       at = child;
     }
@@ -167,6 +167,6 @@ export class World {
   }
 }
 
-function earlier(left: ScheduledEvent, right: ScheduledEvent): boolean {
+function isEarlier(left: ScheduledEvent, right: ScheduledEvent): boolean {
   return left.time !== right.time ? left.time < right.time : left.order < right.order;
 }

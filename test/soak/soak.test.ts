@@ -155,7 +155,7 @@ class Soak {
   async #whenMoved(): Promise<MovesReply> {
     for (let previous = ''; ; ) {
       try {
-        return await this.#cluster.whenMoved(HANG_MS);
+        return await this.#cluster.waitForMoves(HANG_MS);
       } catch (error) {
         const { moves } = await this.#cluster.moves({ order: 'MOVES_TELL' });
         const progress = moves

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { createRandom, type Random } from '../../src/common/random.ts';
 import type * as StoreModule from '../../src/node/store/index.ts';
 import { call } from '../contract/callbacks.ts';
-import type { DriverOrder } from './run.ts';
+import type { DriverConfig } from './run.ts';
 import { bytesOf, KEY_COUNT, KEYS_PER_GROUP, keyOf, Model, type Step, stepOf } from './workload.ts';
 
 /** Every batch writes its step's number under this key, which sorts behind all others. */
@@ -26,11 +26,11 @@ interface OpenView {
   readonly to: number;
 }
 
-const order = JSON.parse(process.argv[2]!) as DriverOrder;
-const { openLevelStore } = (await import(order.storeModule)) as typeof StoreModule;
+const config = JSON.parse(process.argv[2]!) as DriverConfig;
+const { openLevelStore } = (await import(config.storeModule)) as typeof StoreModule;
 
 function open(): Promise<StoreModule.LevelStore> {
-  const { root, seed } = order;
+  const { root, seed } = config;
   const disk = {
     listSync: (path: string) => readdirSync(join(root, path)),
     removeSync: (path: string) => rmSync(join(root, path)),
@@ -39,22 +39,22 @@ function open(): Promise<StoreModule.LevelStore> {
   const sizes = { writeBufferBytes: 1 << 20, tableBytesMax: 1 << 20, cacheBytes: 1 << 20 };
   // Every third seed has a cap that its views exceed.
   const caps = seed % 3 === 0 ? { viewMemoryBytesMax: 8 << 20 } : {};
-  const timing = { followMs: 10, clearDeferMs: 0, clearPauseMs: 0 };
+  const timing = { refreshMs: 10, clearDeferMs: 0, clearPauseMs: 0 };
   return openLevelStore(join(root, 'store'), { disk, path: 'store', ...sizes, ...caps, ...timing });
 }
 
-function expectValue(what: string, found: Uint8Array | undefined, expected: Buffer | null): void {
+function expectValue(label: string, found: Uint8Array | undefined, expected: Buffer | null): void {
   if (found === undefined ? expected === null : expected?.equals(found) === true) return;
   const describe = (value?: Uint8Array | null): string => (value ? `${value.length} bytes` : 'no value');
-  assert.fail(`wrong result: ${what} returned ${describe(found)}, and the model has ${describe(expected)}`);
+  assert.fail(`wrong result: ${label} returned ${describe(found)}, and the model has ${describe(expected)}`);
 }
 
 class Driver {
   #store: StoreModule.LevelStore;
   readonly #model: Model;
-  readonly #random: Random = createRandom(order.seed * 1_000 + order.life);
+  readonly #random: Random = createRandom(config.seed * 1_000 + config.life);
   /** For the limits of pages. A revocation changes how many are read, which must not shift the other choices. */
-  readonly #paging: Random = createRandom(order.seed);
+  readonly #paging: Random = createRandom(config.seed);
   #views: OpenView[] = [];
   /** Calls that have been made and have not finished. */
   #pending: Promise<unknown>[] = [];
@@ -63,17 +63,17 @@ class Driver {
     this.#store = store;
     const stored = store.getSync(STEP_KEY);
     const step = stored === undefined ? 0 : Number(Buffer.from(stored).toString());
-    const synced = existsSync(order.syncedFile) ? Number(readFileSync(order.syncedFile, 'utf8')) : 0;
+    const synced = existsSync(config.syncedFile) ? Number(readFileSync(config.syncedFile, 'utf8')) : 0;
     assert(step >= synced, `wrong result: step ${synced} was synced, but the store ends at step ${step}`);
     assert.deepEqual(store.checked.lost, []);
-    this.#model = Model.after(order.seed, step);
+    this.#model = Model.after(config.seed, step);
   }
 
   async run(): Promise<void> {
     // A removal is not atomic, so one that the crash interrupted has to finish before the contents are defined.
     if (this.#nextStep().kind === 'clear') await this.#step();
     await this.#checkEverything();
-    while (this.#model.writtenBytes < order.bytes) {
+    while (this.#model.writtenBytes < config.bytes) {
       for (let steps = 1 + this.#random.integer(4); steps > 0; steps--) await this.#step();
       await this.#settle();
       await this.#checkAndMaintain();
@@ -87,7 +87,7 @@ class Driver {
   }
 
   #nextStep(): Step {
-    return stepOf(order.seed, this.#model.step + 1);
+    return stepOf(config.seed, this.#model.step + 1);
   }
 
   /** Starts the next step without waiting for a batch. Views open, and crashes happen, between unfinished batches. */
@@ -106,7 +106,7 @@ class Driver {
     batch.push({ key: STEP_KEY, value: Buffer.from(`${this.#model.step}`) });
     this.#pending.push(call((done) => store.write(batch, done)));
     if (this.#views.length === 0 || this.#happens('view')) this.#openView();
-    const isFirstCrashDue = order.life === 0 && this.#model.writtenBytes > 0.75 * order.bytes;
+    const isFirstCrashDue = config.life === 0 && this.#model.writtenBytes > 0.75 * config.bytes;
     if (this.#happens('crash') || isFirstCrashDue) await this.#crashSoon();
   }
 
@@ -122,9 +122,9 @@ class Driver {
 
   #openView(): void {
     const model = this.#model.copy();
-    const isWhole = this.#random.integer(2) === 0;
-    const from = isWhole ? 0 : this.#random.integer(KEY_COUNT - 1);
-    const to = isWhole ? KEY_COUNT : from + 1 + this.#random.integer(KEY_COUNT - from);
+    const isFullRange = this.#random.integer(2) === 0;
+    const from = isFullRange ? 0 : this.#random.integer(KEY_COUNT - 1);
+    const to = isFullRange ? KEY_COUNT : from + 1 + this.#random.integer(KEY_COUNT - from);
     const purpose = PURPOSES[this.#random.integer(PURPOSES.length)]!;
     const scope = { range: { from: keyOf(from), to: keyOf(to) }, purpose };
     const opened = call<StoreModule.StoreView>((done) => this.#store.openView(done, scope));
@@ -139,7 +139,7 @@ class Driver {
     if (this.#happens('sync')) {
       const { step } = this.#model;
       await call((done) => this.#store.sync(done));
-      writeFileSync(order.syncedFile, `${step}`);
+      writeFileSync(config.syncedFile, `${step}`);
     }
     if (this.#happens('reopen')) {
       await this.#close();
@@ -155,7 +155,7 @@ class Driver {
       open.view.close();
     }
     await call((done) => this.#store.close(done));
-    writeFileSync(order.syncedFile, `${this.#model.step}`);
+    writeFileSync(config.syncedFile, `${this.#model.step}`);
   }
 
   async #checkEverything(): Promise<void> {
@@ -193,13 +193,13 @@ class Driver {
   async #checkView({ view, model }: OpenView, from: number, to: number): Promise<void> {
     const read = (range: StoreModule.PageRange) => call<StoreModule.Page>((done) => view.read(range, done));
     await this.#checkPages('a view', read, model, from, to).catch((error: NodeJS.ErrnoException) => {
-      if (error.code !== 'ESTALE' || !view.isRevoked || order.seed % 3 !== 0) throw error;
+      if (error.code !== 'ESTALE' || !view.isRevoked || config.seed % 3 !== 0) throw error;
     });
   }
 
   /** Reads the keys in `[from, to)` page by page, in a random direction and with random limits. */
   async #checkPages(
-    what: string,
+    label: string,
     read: (range: StoreModule.PageRange) => Promise<StoreModule.Page>,
     model: Model,
     from: number,
@@ -214,10 +214,10 @@ class Driver {
       const { rows, more } = await read({ ...range, ...limits, reverse });
       for (const { key, value } of rows) {
         const index = expected[count++] ?? -1;
-        assert.equal(`${Buffer.from(key)}`, `${keyOf(index)}`, `wrong result: ${what} has another key`);
-        expectValue(`${what} at ${keyOf(index)}`, value, model.get(index));
+        assert.equal(`${Buffer.from(key)}`, `${keyOf(index)}`, `wrong result: ${label} has another key`);
+        expectValue(`${label} at ${keyOf(index)}`, value, model.get(index));
       }
-      assert.equal(more, count < expected.length, `wrong result: ${what} ends at another key`);
+      assert.equal(more, count < expected.length, `wrong result: ${label} ends at another key`);
       if (!more) return;
       const last = expected[count - 1]!;
       range = reverse ? { ...range, to: keyOf(last) } : { ...range, from: keyOf(last + 1) };

@@ -13,7 +13,7 @@ const OWN_STORE = join(import.meta.dirname, '../../src/node/store/index.ts');
 const HANG_MS = 600_000;
 
 /** What a driver process is started with. */
-export interface DriverOrder {
+export interface DriverConfig {
   readonly seed: number;
   /** The number of crashes before this process. */
   readonly life: number;
@@ -35,8 +35,8 @@ export async function runStoreSeed(seed: number, megabytes: number, store = OWN_
   const fixed = { seed, bytes: megabytes * 1e6, root, syncedFile: join(root, 'synced') };
   try {
     for (let life = 0; ; life++) {
-      const order: DriverOrder = { ...fixed, life, storeModule: pathToFileURL(store).href };
-      const child = spawn(process.execPath, ['--import', LOADER, DRIVER, JSON.stringify(order)], {
+      const config: DriverConfig = { ...fixed, life, storeModule: pathToFileURL(store).href };
+      const child = spawn(process.execPath, ['--import', LOADER, DRIVER, JSON.stringify(config)], {
         stdio: ['ignore', 'inherit', 'pipe'],
         timeout: HANG_MS,
       });

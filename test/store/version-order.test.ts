@@ -113,7 +113,7 @@ describe('a store of version 0.1.0', () => {
     const path = join(directory.store, tableName(table!));
     // Without its footer, a table is rebuilt with all its rows.
     writeFileSync(path, readFileSync(path).fill(0, table!.bytes - 8));
-    const found = await directory.open({ mends: true });
+    const found = await directory.open({ repairsDamage: true });
     expect(found).toMatchObject({ repair: { staleKeys: 2, splitKeys: 2 }, gets: REPAIRED });
     expect(await directory.compact()).toEqual(REPAIRED);
   });

@@ -222,7 +222,7 @@ describe('views that retain too much', () => {
 
   it('are not charged twice for the space that a compaction has just taken', async () => {
     const space = { freeBytes: 100 * MIB, reserveBytes: 10 * MIB };
-    const fixture = await Fixture.open({ diskSpace: () => space, followMs: 1e9 });
+    const fixture = await Fixture.open({ diskSpace: () => space, refreshMs: 1e9 });
     await fixture.replace('a', 0);
     const view = await fixture.view('a', 'snapshot');
     space.freeBytes = 6 * MIB;

@@ -1,6 +1,6 @@
 /** Clusters of `ringkeep/testing` as the tests here use them: three nodes, asked as an operator would. Real processes are processes.ts. */
 import { onTestFinished } from 'vitest';
-import { ledBy } from '../../lab/chaos/cluster/process-cluster.ts';
+import { partitionsLedBy } from '../../lab/chaos/cluster/process-cluster.ts';
 import type { Topology } from '../../src/common/topology.ts';
 import {
   type ClusterOptions,
@@ -13,7 +13,7 @@ import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import { type CommandResult, runCommand } from './command.ts';
 
 export { eventually } from '../../lab/chaos/cluster/process.ts';
-export { ledBy, type TestCluster };
+export { partitionsLedBy, type TestCluster };
 
 export interface OperatedCluster extends TestCluster {
   /** Of the router. */
@@ -39,7 +39,9 @@ export async function sharedCluster(options: ClusterOptions = {}): Promise<Opera
     run: (args: readonly string[], input: string | Uint8Array = '') => runCommand(args, { env, input }),
     busiest: async () => {
       const now = await topology();
-      return cluster.nodes.toSorted((a, b) => ledBy(now, b.id).length - ledBy(now, a.id).length)[0]!;
+      return cluster.nodes.toSorted(
+        (a, b) => partitionsLedBy(now, b.id).length - partitionsLedBy(now, a.id).length,
+      )[0]!;
     },
   });
 }

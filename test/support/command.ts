@@ -40,9 +40,9 @@ export function runProgram(
   child.stdin.on('error', () => {});
   child.stdin.end(input);
   return new Promise((resolve, reject) => {
-    let late = false;
+    let timedOut = false;
     const timer = setTimeout(() => {
-      late = true;
+      timedOut = true;
       child.kill('SIGKILL');
     }, timeoutMs);
     child.on('error', reject);
@@ -53,9 +53,11 @@ export function runProgram(
         stdout: Buffer.concat(stdout).toString(),
         stderr: Buffer.concat(stderr).toString(),
       };
-      if (!late) return resolve(result);
-      const what = [program, ...args].join(' ');
-      reject(new Error(`not ended within ${timeoutMs} ms: ${what}\n${result.stdout}\n${result.stderr}`));
+      if (!timedOut) return resolve(result);
+      const commandLine = [program, ...args].join(' ');
+      reject(
+        new Error(`not ended within ${timeoutMs} ms: ${commandLine}\n${result.stdout}\n${result.stderr}`),
+      );
     });
   });
 }

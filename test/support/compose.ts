@@ -65,7 +65,7 @@ export function readCompose(
 ): Map<string, Service> {
   const text = readFileSync(path, 'utf8').replace(
     /\$\{(\w+):-([^}]*)\}/g,
-    (_, name: string, otherwise: string) => environment[name] ?? otherwise,
+    (_, name: string, fallback: string) => environment[name] ?? fallback,
   );
   const { services } = parse(text, { merge: true }) as { services: Record<string, Service> };
   for (const [name, service] of Object.entries(services))
@@ -158,7 +158,7 @@ export class ComposeContainer {
   }
 
   /** The log events of all its lives, oldest first. */
-  async logged(): Promise<{ readonly event: string }[]> {
+  async logEvents(): Promise<{ readonly event: string }[]> {
     return (await this.#lines()).filter((line) => line.startsWith('{')).map((line) => JSON.parse(line));
   }
 
@@ -286,17 +286,19 @@ export class ComposeCluster {
   async stop(): Promise<void> {
     const { dockerode } = this.#client.container;
     // Not there, or somebody else removes it just now: a container that did not become healthy is removed by its library.
-    const gone = async (removal: Promise<unknown>): Promise<void> => {
+    const ignoreMissing = async (removal: Promise<unknown>): Promise<void> => {
       await removal.catch((error: { statusCode?: number }) => {
         if (error.statusCode !== 404 && error.statusCode !== 409) throw error;
       });
     };
     await Promise.all(
-      [...this.containers.values()].map(({ docker }) => gone(docker.remove({ force: true, v: true }))),
+      [...this.containers.values()].map(({ docker }) =>
+        ignoreMissing(docker.remove({ force: true, v: true })),
+      ),
     );
     const volumes = [...this.#services.values()].flatMap(({ volumes = [] }) => volumes);
     for (const volume of volumes)
-      await gone(dockerode.getVolume(`${this.#project}-${volume.split(':')[0]}`).remove());
+      await ignoreMissing(dockerode.getVolume(`${this.#project}-${volume.split(':')[0]}`).remove());
     await this.#network.stop();
   }
 }

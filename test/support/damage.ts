@@ -61,7 +61,7 @@ export async function votersOn(cluster: ProcessCluster, node: ClusterProcess): P
 }
 
 /** Flips a bit in the values of keys through LevelDB, so that their blocks have right checksums: as bad memory would. */
-export async function rotRows(
+export async function corruptRows(
   store: string,
   values: ReadonlyMap<string, string>,
   keys: readonly string[],

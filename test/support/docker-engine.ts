@@ -12,14 +12,14 @@ import { fileURLToPath } from 'node:url';
 import type { TestProject } from 'vitest/node';
 
 /** The engine that the tests use. */
-export interface EngineFound {
+export interface EngineInfo {
   /** As in DOCKER_HOST. */
   readonly host: string;
 }
 
 declare module 'vitest' {
   interface ProvidedContext {
-    readonly engine: EngineFound;
+    readonly engine: EngineInfo;
   }
 }
 
@@ -29,34 +29,34 @@ const PING_MS = 3_000;
 const STOP_MS = 30_000;
 
 /** Tells whether an engine answers at an address like those of DOCKER_HOST; of remote ones it is believed. */
-function answers(host: string): Promise<boolean> {
+function isReachable(host: string): Promise<boolean> {
   if (!host.startsWith('unix://')) return Promise.resolve(true);
   return new Promise((resolve) => {
-    const asked = request({ socketPath: host.slice('unix://'.length), path: '/_ping', timeout: PING_MS });
-    asked.on('response', (response) => resolve(response.resume().statusCode === 200));
-    asked.on('timeout', () => asked.destroy());
-    asked.on('error', () => resolve(false));
-    asked.on('close', () => resolve(false));
-    asked.end();
+    const ping = request({ socketPath: host.slice('unix://'.length), path: '/_ping', timeout: PING_MS });
+    ping.on('response', (response) => resolve(response.resume().statusCode === 200));
+    ping.on('timeout', () => ping.destroy());
+    ping.on('error', () => resolve(false));
+    ping.on('close', () => resolve(false));
+    ping.end();
   });
 }
 
 /** Why no engine can be started here; empty if one can. */
-function obstacle(): string {
+function startProblem(): string {
   if (process.getuid?.() !== 0) return 'only root can start one';
   const installed = spawnSync('dockerd', ['--version'], { stdio: 'ignore' }).status === 0;
   return installed ? '' : 'dockerd was not found. Install with: sudo apt-get install docker.io';
 }
 
-async function startOwn(): Promise<{ readonly script: ChildProcess; readonly found: EngineFound }> {
+async function startOwn(): Promise<{ readonly script: ChildProcess; readonly found: EngineInfo }> {
   const script = spawn(process.execPath, [SCRIPT], { stdio: ['pipe', 'pipe', 'pipe'] });
-  let said = '';
+  let stderr = '';
   script.stderr.on('data', (part: Buffer) => {
-    said += part.toString();
+    stderr += part.toString();
   });
   const ended = once(script, 'exit').then(() => null);
   const line = await Promise.race([once(createInterface({ input: script.stdout }), 'line'), ended]);
-  if (line === null) throw new Error(`the Docker engine did not start: ${said.trim()}`);
+  if (line === null) throw new Error(`the Docker engine did not start: ${stderr.trim()}`);
   const { host } = JSON.parse(line[0] as string) as { host: string };
   return { script, found: { host } };
 }
@@ -64,10 +64,10 @@ async function startOwn(): Promise<{ readonly script: ChildProcess; readonly fou
 async function stopOwn(script: ChildProcess): Promise<void> {
   if (script.exitCode !== null) return;
   const ended = once(script, 'exit');
-  const late = setTimeout(() => script.kill('SIGKILL'), STOP_MS);
+  const killTimer = setTimeout(() => script.kill('SIGKILL'), STOP_MS);
   script.stdin?.end();
   await ended;
-  clearTimeout(late);
+  clearTimeout(killTimer);
 }
 
 /** The global set-up of the vitest project `docker`. */
@@ -75,12 +75,12 @@ export default async function setup(project: TestProject): Promise<() => Promise
   const { DOCKER_HOST } = process.env;
   const host = DOCKER_HOST ?? `unix://${SOCKET}`;
   const nothing = async (): Promise<void> => {};
-  if ((DOCKER_HOST !== undefined || existsSync(SOCKET)) && (await answers(host))) {
+  if ((DOCKER_HOST !== undefined || existsSync(SOCKET)) && (await isReachable(host))) {
     project.provide('engine', { host });
     return nothing;
   }
-  const cannot = obstacle();
-  if (cannot !== '') throw new Error(`no Docker engine answers at ${host}, and ${cannot}`);
+  const problem = startProblem();
+  if (problem !== '') throw new Error(`no Docker engine answers at ${host}, and ${problem}`);
   const { script, found } = await startOwn();
   project.provide('engine', found);
   return () => stopOwn(script);

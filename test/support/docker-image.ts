@@ -78,30 +78,30 @@ function layOutBase(root: string): void {
 }
 
 /** Sends a folder as a tar file to `take`. */
-async function asTar<T>(folder: string, take: (tar: Readable) => Promise<T>): Promise<T> {
+async function asTar<T>(folder: string, consume: (tar: Readable) => Promise<T>): Promise<T> {
   const tar = spawn('tar', ['--owner=0', '--group=0', '-C', folder, '-c', '.'], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
-  return take(tar.stdout);
+  return consume(tar.stdout);
 }
 
 /** Waits for the end of what an engine does, which it tells as it goes. Rejects with its last words if it fails. */
-function finished(engine: Engine, progress: NodeJS.ReadableStream): Promise<void> {
-  const said: string[] = [];
+function waitForCompletion(engine: Engine, progress: NodeJS.ReadableStream): Promise<void> {
+  const output: string[] = [];
   return new Promise((resolve, reject) => {
     engine.modem.followProgress(
       progress,
-      (error) => (error === null ? resolve() : reject(new Error(`${error.message}\n${said.join('')}`))),
+      (error) => (error === null ? resolve() : reject(new Error(`${error.message}\n${output.join('')}`))),
       ({ stream = '' }: { stream?: string }) => {
-        said.push(stream);
-        if (said.length > 60) said.shift();
+        output.push(stream);
+        if (output.length > 60) output.shift();
       },
     );
   });
 }
 
 async function pull(engine: Engine, image: string): Promise<void> {
-  await finished(engine, await engine.pull(image, { abortSignal: AbortSignal.timeout(PULL_MS) }));
+  await waitForCompletion(engine, await engine.pull(image, { abortSignal: AbortSignal.timeout(PULL_MS) }));
 }
 
 async function isPresent(engine: Engine, image: string): Promise<boolean> {
@@ -121,7 +121,7 @@ async function makeImage(
     const [repo, tag] = image.split(':');
     // An engine refuses empty changes.
     const options = { repo, tag, ...(changes !== '' && { changes }) };
-    await finished(engine, await asTar(root, (tar) => engine.importImage(tar, options)));
+    await waitForCompletion(engine, await asTar(root, (tar) => engine.importImage(tar, options)));
   } finally {
     rmSync(root, { recursive: true, force: true });
   }
@@ -185,7 +185,7 @@ export async function buildImage(engine: Engine, tag: string): Promise<void> {
     layOutContext(context);
     // The network of this machine: `npm ci` in the build needs what `npm ci` needs here.
     const options = { t: tag, dockerfile: DOCKERFILE, networkmode: 'host', rm: true, forcerm: true };
-    await finished(engine, await asTar(context, (tar) => engine.buildImage(tar, options)));
+    await waitForCompletion(engine, await asTar(context, (tar) => engine.buildImage(tar, options)));
   } finally {
     rmSync(context, { recursive: true, force: true });
   }

@@ -72,7 +72,7 @@ export class TestEtcd {
       const [address, peerUrl] = [await free(), `http://${await free()}`];
       etcd.members.push({ name: `e${n}`, address, peerUrl, process: null });
     }
-    await etcd.revive().catch(async (error: unknown) => {
+    await etcd.startMembers().catch(async (error: unknown) => {
       await etcd.stop();
       throw error;
     });
@@ -100,7 +100,7 @@ export class TestEtcd {
   }
 
   /** Starts the members that do not run, and waits until all can read. */
-  async revive(): Promise<void> {
+  async startMembers(): Promise<void> {
     const { tls } = this;
     const secure = tls
       ? [
@@ -166,7 +166,7 @@ export class TestEtcd {
         rmSync(join(this.directory, member.name), { recursive: true });
         await run('etcdctl', ['snapshot', 'restore', file, ...this.#identity(member)]);
       }
-      await this.revive();
+      await this.startMembers();
     };
   }
 

@@ -27,7 +27,7 @@ export function faultTest(
 }
 
 /** What happens to a cluster. */
-export interface Course {
+export interface FaultOptions {
   readonly seed?: number;
   /** Time that the fault is on beyond what its confirmation takes, ms. */
   readonly holdMs?: number;
@@ -36,12 +36,12 @@ export interface Course {
 }
 
 /** Injects a fault, waits for its proof, undoes it and waits until every replica is whole. Returns the proof. */
-export async function passThrough(
+export async function injectAndRecover(
   cluster: ProcessCluster,
   driver: FaultDriver,
-  course: Course = {},
+  options: FaultOptions = {},
 ): Promise<string> {
-  const { seed = 1, holdMs = 1_500, during } = course;
+  const { seed = 1, holdMs = 1_500, during } = options;
   const context = { cluster, random: createRandom(seed), holdMs, partitions: 6, keyspace: '' };
   requireFault(driver.missing(cluster));
   const fault = await driver.inject(context);
@@ -58,8 +58,8 @@ export async function passThrough(
   const begun = performance.now();
   await cluster.start();
   await cluster.whenHealthy();
-  const wholeMs = Math.round(performance.now() - begun);
-  console.log(`${driver.kind} on ${fault.target}: ${proof}; whole after ${wholeMs} ms`);
+  const recoveryMs = Math.round(performance.now() - begun);
+  console.log(`${driver.kind} on ${fault.target}: ${proof}; whole after ${recoveryMs} ms`);
   return proof;
 }
 
@@ -80,7 +80,7 @@ export async function underLoad(
   }
   await load.verify();
   console.log(load.summary());
-  expect(load.breaches).toEqual([]);
+  expect(load.violations).toEqual([]);
   expect(load.writes).toBeGreaterThan(0);
   return load;
 }

@@ -16,7 +16,7 @@ import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import type { ClientMessage, Request, ServerMessage } from '../../src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { grpcFrame } from './generators/garbage.ts';
-import { nameOf, openingWrite, RawSession } from './raw-session.ts';
+import { describeReply, openingWrite, RawSession } from './raw-session.ts';
 
 /** What a flood was told. */
 export interface FloodReport {
@@ -137,7 +137,7 @@ async function openSessions(
     const write = { operation: 'put', key: Buffer.from(key), put, sequence: 1, lowWater: 1 } as const;
     const { reply, sessionTime } = await openingWrite(session, { ...write, attempt: 1 });
     if (sessionTime > 0) times.set(partition, sessionTime);
-    else refused.add(nameOf(reply));
+    else refused.add(describeReply(reply));
   }
   session.close();
   if (times.size === 0) throw new Error(`${address} takes no writes: ${[...refused].join(', ')}`);

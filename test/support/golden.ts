@@ -76,16 +76,16 @@ function expected(entry: GoldenEntry): unknown {
 }
 
 /** Texts are compared by their ends: a long one that differs would fill the screen. */
-function shown(value: unknown): unknown {
+function abbreviate(value: unknown): unknown {
   if (typeof value === 'string' && value.length > 1_000) return `${value.length}: ${value.slice(-100)}`;
   return value instanceof Uint8Array ? Buffer.from(value).toString('hex') : value;
 }
 
-function facts(entry: GoldenEntry, found: Entry | undefined): Record<string, unknown> {
+function summarizeEntry(entry: GoldenEntry, found: Entry | undefined): Record<string, unknown> {
   const { keyspace, key } = entry;
   if (found === undefined) return { keyspace, key, absent: true };
   const { version, expiresAt } = found;
-  return { keyspace, key, value: shown(found.value), version, expiresAt };
+  return { keyspace, key, value: abbreviate(found.value), version, expiresAt };
 }
 
 /** Reads everything that the manifest names, and expects it to be that: values, versions and times. */
@@ -93,14 +93,14 @@ export async function expectGolden(client: RingkeepClient, golden: Golden, read:
   const wanted = golden.entries.map((entry) => {
     const { keyspace, key, version, expiresAt = null } = entry;
     // The longest time to live is ten years.
-    const over = entry.expiresAt !== undefined && Date.now() >= entry.expiresAt;
-    if (entry.absent === true || over) return { keyspace, key, absent: true };
-    return { keyspace, key, value: shown(expected(entry)), version, expiresAt };
+    const isExpired = entry.expiresAt !== undefined && Date.now() >= entry.expiresAt;
+    if (entry.absent === true || isExpired) return { keyspace, key, absent: true };
+    return { keyspace, key, value: abbreviate(expected(entry)), version, expiresAt };
   });
   const found = await Promise.all(
     golden.entries.map(async (entry) => {
       const space = entry.keyspace === '' ? client : client.keyspace(entry.keyspace);
-      return facts(entry, await space.getEntry(entry.key, { read, timeoutMs: 60_000 }));
+      return summarizeEntry(entry, await space.getEntry(entry.key, { read, timeoutMs: 60_000 }));
     }),
   );
   expect(found, `read at ${read}`).toEqual(wanted);

@@ -5,15 +5,15 @@
 import { afterAll, afterEach } from 'vitest';
 import { eventually } from '../../lab/chaos/cluster/process.ts';
 import {
-  type ClusterShape,
-  ledBy,
   type ProcessCluster,
+  type ProcessClusterOptions,
+  partitionsLedBy,
   prepareProcesses,
 } from '../../lab/chaos/cluster/process-cluster.ts';
 import type { Topology } from '../../src/common/topology.ts';
 
-export { ClusterProcess, eventually, freePort, HEALTHY_MS } from '../../lab/chaos/cluster/process.ts';
-export { ledBy, type ProcessCluster } from '../../lab/chaos/cluster/process-cluster.ts';
+export { ClusterProcess, eventually, freePort, HEALTHY_TIMEOUT_MS } from '../../lab/chaos/cluster/process.ts';
+export { type ProcessCluster, partitionsLedBy } from '../../lab/chaos/cluster/process-cluster.ts';
 
 const clusters = new Set<ProcessCluster>();
 
@@ -35,14 +35,14 @@ afterEach(({ task }) => stopAll(task.result?.state === 'fail'));
 afterAll(() => stopAll(false));
 
 /** Prepares a cluster without starting it. Stopped after the test; its logs are printed if the test fails. */
-export async function prepareCluster(shape: ClusterShape = {}): Promise<ProcessCluster> {
+export async function prepareCluster(shape: ProcessClusterOptions = {}): Promise<ProcessCluster> {
   const cluster = await prepareProcesses(shape);
   clusters.add(cluster);
   return cluster;
 }
 
 /** Starts a cluster and waits until it is healthy and its leaders are spread. Call it inside a test; it is stopped after it. */
-export async function startCluster(shape: ClusterShape = {}): Promise<ProcessCluster> {
+export async function startCluster(shape: ProcessClusterOptions = {}): Promise<ProcessCluster> {
   const cluster = await prepareCluster(shape);
   await cluster.start();
   await whenSpread(cluster);
@@ -53,7 +53,7 @@ export async function startCluster(shape: ClusterShape = {}): Promise<ProcessClu
 export function whenSpread(cluster: ProcessCluster): Promise<Topology> {
   return eventually('evenly spread leaders', async (missing) => {
     const topology = await cluster.whenHealthy();
-    const counts = cluster.nodes.map(({ name }) => ledBy(topology, name).length);
+    const counts = cluster.nodes.map(({ name }) => partitionsLedBy(topology, name).length);
     return Math.max(...counts) - Math.min(...counts) <= 1 ? topology : missing(counts.join(', '));
   });
 }

@@ -106,7 +106,7 @@ export async function openingWrite(
 }
 
 /** Says what a reply is, for messages and expectations. */
-export function nameOf(reply: RawReply): string {
+export function describeReply(reply: RawReply): string {
   if (reply === 'ended') return 'ended';
   return reply.failure ? `${reply.failure.code} ${reply.failure.outcome}` : reply.result;
 }

@@ -11,8 +11,8 @@ import type { Topology } from '../../src/common/topology.ts';
 import { startNode } from '../../src/node/node.ts';
 import type { NodeOptions } from '../../src/node/shell/index.ts';
 import {
-  type RouterFigures,
   type RouterOptions,
+  type RouterStats,
   type RunningRouter,
   startRouter,
 } from '../../src/router/index.ts';
@@ -27,19 +27,19 @@ export function soon<T>(check: () => T | Promise<T>, timeout = 60_000): Promise<
 }
 
 /** Four partitions on three nodes, and any routers. */
-export class Site {
+export class InProcessCluster {
   readonly directory = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
   readonly routers = new Map<string, RunningRouter>();
   readonly nodes = new Map<string, Awaited<ReturnType<typeof startNode>>>();
   /** What all have logged, each with the id of the process as `by`. */
   readonly lines: Record<string, unknown>[] = [];
   readonly #ports = new Map<string, number>();
-  readonly #ends: (() => unknown)[] = [];
+  readonly #cleanups: (() => unknown)[] = [];
 
   constructor() {
     onTestFailed(() => console.log(this.lines.map((line) => JSON.stringify(line)).join('\n')));
     onTestFinished(async () => {
-      for (const end of this.#ends.reverse()) await end();
+      for (const end of this.#cleanups.reverse()) await end();
       rmSync(this.directory, { recursive: true, force: true });
     });
   }
@@ -63,7 +63,7 @@ export class Site {
   async router(id: string, options: Partial<RouterOptions> = {}): Promise<RunningRouter> {
     const router = await startRouter({ ...(await this.#common(id)), partitions: 4, ...options });
     this.routers.set(id, router);
-    this.#ends.push(() => router.kill());
+    this.#cleanups.push(() => router.kill());
     return router;
   }
 
@@ -80,7 +80,7 @@ export class Site {
         ...options,
       });
       this.nodes.set(id, node);
-      this.#ends.push(() => node.kill());
+      this.#cleanups.push(() => node.kill());
     }
   }
 
@@ -90,7 +90,7 @@ export class Site {
 
   client(router: string): RingkeepClient {
     const client = connect(this.url(router));
-    this.#ends.push(() => client.destroy());
+    this.#cleanups.push(() => client.destroy());
     return client;
   }
 
@@ -98,7 +98,7 @@ export class Site {
     return grpcConnector;
   }
 
-  async status(router: string): Promise<RouterFigures & { topology: Topology | null }> {
+  async status(router: string): Promise<RouterStats & { topology: Topology | null }> {
     const { json, topology } = await this.connector().adminStatus(this.address(router), CLIENT, 60_000);
     return { ...JSON.parse(json), topology };
   }
@@ -107,7 +107,7 @@ export class Site {
    * Waits until a router and a controller know of each other, and every partition has a leader other than `without`; resolves with the
    * controller. The status is the controller's: the router itself may hear of it a moment later.
    */
-  settled(router: string, without = ''): Promise<string> {
+  waitUntilSettled(router: string, without = ''): Promise<string> {
     return soon(async () => {
       const { routers, topology, unavailable, waitingFor } = await this.status(router);
       expect({ unavailable, waitingFor }).toEqual({ unavailable: [], waitingFor: '' });
@@ -123,7 +123,7 @@ export class Site {
   }
 
   /** Waits until the four partitions are spread over all three nodes: one that was late when the cluster formed leads none at first. */
-  async balanced(router: string): Promise<void> {
+  async waitUntilBalanced(router: string): Promise<void> {
     await soon(async () => {
       const records = (await this.status(router)).topology!.records.filter(({ established }) => established);
       expect([records.length, new Set(records.map(({ leader }) => leader?.node)).size]).toEqual([4, 3]);
@@ -137,8 +137,8 @@ export class Site {
 
   /** Counts up through a router until what it returns is called, which expects that nothing failed and nothing was lost. */
   load(router: string, client = this.client(router)): () => Promise<{ slowestMs: number }> {
-    this.#ends.push(() => client.destroy());
-    const keys = Array.from({ length: 8 }, (_, n) => `${router}-${this.#ends.length}-${n}`);
+    this.#cleanups.push(() => client.destroy());
+    const keys = Array.from({ length: 8 }, (_, n) => `${router}-${this.#cleanups.length}-${n}`);
     let [isOn, slowestMs] = [true, 0];
     const counts = keys.map(async (key) => {
       let count = 0;

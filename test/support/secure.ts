@@ -5,7 +5,7 @@ import { get as getSecurely, type RequestOptions } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
-import { initAuthority, issue } from '../../src/cli/certs/index.ts';
+import { initCa, issue } from '../../src/cli/certs/index.ts';
 import { credentialsOf } from '../../src/client/api/index.ts';
 import {
   type AccessOptions,
@@ -14,12 +14,17 @@ import {
   type RingkeepClient,
   type TlsOptions,
 } from '../../src/client/index.ts';
-import type { Answer, Grant, Order, OrderName } from '../../src/common/access/index.ts';
+import type {
+  Grant,
+  PolicyRequest,
+  PolicyRequestName,
+  PolicyResponse,
+} from '../../src/common/access/index.ts';
 import { type CertificateRole, certificateFiles } from '../../src/common/disk/certificate-files.ts';
 import type { RouterOptions } from '../../src/router/index.ts';
-import { connectorWith } from '../../src/wire/dial/index.ts';
+import { createConnector } from '../../src/wire/dial/index.ts';
 import type { Connector } from '../../src/wire/protocol/index.ts';
-import { CLIENT, Site, soon } from './routers.ts';
+import { CLIENT, InProcessCluster, soon } from './routers.ts';
 
 export const LOOPBACK = ['127.0.0.1', 'localhost'];
 export const HTTP = { httpListen: '127.0.0.1:0' };
@@ -30,27 +35,27 @@ export function pemsOf(directory: string, role: CertificateRole, name: string) {
   return { ca: readFileSync(ca, 'utf8'), cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
 }
 
-export class SecureSite extends Site {
+export class SecureCluster extends InProcessCluster {
   readonly certs = join(this.directory, 'certs');
 
   /** Makes the authority, and certificates for the first user, the routers r1 and r2 and the nodes n1 to n3. */
-  static async prepare(): Promise<SecureSite> {
-    const site = new SecureSite();
-    await initAuthority(site.certs);
-    await issue(site.certs, { role: 'user', name: 'admin' });
+  static async prepare(): Promise<SecureCluster> {
+    const cluster = new SecureCluster();
+    await initCa(cluster.certs);
+    await issue(cluster.certs, { role: 'user', name: 'admin' });
     for (const name of ['r1', 'r2', 'n1', 'n2', 'n3'])
-      await issue(site.certs, { role: name.startsWith('r') ? 'router' : 'node', name, hosts: LOOPBACK });
-    return site;
+      await issue(cluster.certs, { role: name.startsWith('r') ? 'router' : 'node', name, hosts: LOOPBACK });
+    return cluster;
   }
 
   /** Starts r1 and the nodes too, and waits until all partitions are led. */
-  static async start(options: Partial<RouterOptions> = {}): Promise<SecureSite> {
-    const site = await SecureSite.prepare();
-    const security = { certs: site.certs };
-    await site.router('r1', { security, ...HTTP, ...options });
-    await site.startNodes(['r1'], ['n1', 'n2', 'n3'], { security, ...HTTP });
-    await site.settled('r1');
-    return site;
+  static async start(options: Partial<RouterOptions> = {}): Promise<SecureCluster> {
+    const cluster = await SecureCluster.prepare();
+    const security = { certs: cluster.certs };
+    await cluster.router('r1', { security, ...HTTP, ...options });
+    await cluster.startNodes(['r1'], ['n1', 'n2', 'n3'], { security, ...HTTP });
+    await cluster.waitUntilSettled('r1');
+    return cluster;
   }
 
   get ca(): string {
@@ -67,7 +72,7 @@ export class SecureSite extends Site {
   }
 
   override connector(access = this.admin): Connector {
-    return connectorWith(credentialsOf(undefined, { tls: { ca: this.ca }, ...access }));
+    return createConnector(credentialsOf(undefined, { tls: { ca: this.ca }, ...access }));
   }
 
   override client(at: string, options: Partial<ConnectOptions> = this.admin): RingkeepClient {
@@ -76,15 +81,15 @@ export class SecureSite extends Site {
     return client;
   }
 
-  async order<Name extends OrderName>(
-    order: Order<Name> & { order: Name },
+  async accessCommand<Name extends PolicyRequestName>(
+    command: PolicyRequest<Name> & { order: Name },
     access = this.admin,
     at = 'r1',
-  ): Promise<Answer<Name>> {
+  ): Promise<PolicyResponse<Name>> {
     const { answer } = await this.connector(access).access(
       this.address(at),
       CLIENT,
-      JSON.stringify(order),
+      JSON.stringify(command),
       15_000,
     );
     return JSON.parse(answer);
@@ -92,10 +97,10 @@ export class SecureSite extends Site {
 
   /** Makes a user with a role of the same name, and resolves with a token of theirs once all processes that run know it. */
   async user(name: string, ...grants: Grant[]): Promise<{ token: string }> {
-    await this.order({ order: 'addRole', name });
-    for (const grant of grants) await this.order({ order: 'allow', role: name, ...grant });
-    await this.order({ order: 'addUser', name, password: null, roles: [name] });
-    const { token } = await this.order({ order: 'createToken', user: name, ttlMs: null, note: '' });
+    await this.accessCommand({ order: 'addRole', name });
+    for (const grant of grants) await this.accessCommand({ order: 'allow', role: name, ...grant });
+    await this.accessCommand({ order: 'addUser', name, password: null, roles: [name] });
+    const { token } = await this.accessCommand({ order: 'createToken', user: name, ttlMs: null, note: '' });
     return { token: token!.secret };
   }
 
@@ -105,10 +110,13 @@ export class SecureSite extends Site {
   }
 
   /** Waits until the audit log of a process has such a line. */
-  audited(id: string, holds: (line: Record<string, unknown>) => boolean): Promise<Record<string, unknown>> {
+  waitForAuditLine(
+    id: string,
+    predicate: (line: Record<string, unknown>) => boolean,
+  ): Promise<Record<string, unknown>> {
     return soon(() => {
       const lines = this.audit(id).trim().split('\n');
-      const found = lines.map((line) => JSON.parse(line)).find(holds);
+      const found = lines.map((line) => JSON.parse(line)).find(predicate);
       if (found === undefined) throw new Error(`no such line among:\n${lines.join('\n')}`);
       return found;
     });

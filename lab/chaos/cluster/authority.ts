@@ -7,18 +7,18 @@ import { readFileSync } from 'node:fs';
 import { Agent } from 'node:https';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
-import { initAuthority, issue, renew } from '#src/cli/certs/index.ts';
+import { initCa, issue, renew } from '#src/cli/certs/index.ts';
 import { credentialsOf } from '#src/client/api/index.ts';
 import type { AccessOptions } from '#src/client/index.ts';
-import type { Changed, Grant, Order } from '#src/common/access/index.ts';
+import type { ChangeResult, Grant, PolicyRequest } from '#src/common/access/index.ts';
 import {
   type CertificateFiles,
   type CertificateRole,
   certificateFiles,
 } from '#src/common/disk/certificate-files.ts';
-import { connectorWith, type Holder, parseAddress } from '#src/wire/dial/index.ts';
+import { type CertificateIdentity, createConnector, parseAddress } from '#src/wire/dial/index.ts';
 import { type Connector, makeHello } from '#src/wire/protocol/index.ts';
-import { HOST, STEP_MS } from './process.ts';
+import { HOST, STEP_TIMEOUT_MS } from './process.ts';
 
 /** Of the run's certificate, and of the user and the role of its workloads. */
 const NAME = 'chaos';
@@ -26,58 +26,66 @@ const HANDSHAKE_MS = 2_000;
 
 type Pems = Record<keyof CertificateFiles, string>;
 
-function pemsOf(directory: string, role: CertificateRole, name: string): Pems {
+function readPems(directory: string, role: CertificateRole, name: string): Pems {
   const { ca, cert, key } = certificateFiles(directory, role, name);
   return { ca: readFileSync(ca, 'utf8'), cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
 }
 
 /** See the head of this file. */
-export class Authority {
+export class CertificateAuthority {
   readonly directory: string;
   /** How the run itself calls, and asks over HTTP. */
-  readonly overseer: AccessOptions;
+  readonly adminAccess: AccessOptions;
   readonly connector: Connector;
   readonly agent: Agent;
   /** The files of that, for programs of others. */
   readonly files: CertificateFiles;
-  readonly #own: Pems;
+  readonly #pems: Pems;
   #token: string | undefined;
 
   private constructor(directory: string) {
     this.directory = directory;
     this.files = certificateFiles(directory, 'router', NAME);
-    this.#own = pemsOf(directory, 'router', NAME);
-    this.overseer = { tls: this.#own };
-    this.connector = connectorWith(credentialsOf(undefined, this.overseer));
-    this.agent = new Agent({ ...this.#own, keepAlive: true, timeout: HANDSHAKE_MS });
+    this.#pems = readPems(directory, 'router', NAME);
+    this.adminAccess = { tls: this.#pems };
+    this.connector = createConnector(credentialsOf(undefined, this.adminAccess));
+    this.agent = new Agent({ ...this.#pems, keepAlive: true, timeout: HANDSHAKE_MS });
   }
 
   /** Makes one below a cluster's directory, with certificates for these. */
-  static async create(parent: string, holders: readonly Holder[]): Promise<Authority> {
+  static async create(
+    parent: string,
+    holders: readonly CertificateIdentity[],
+  ): Promise<CertificateAuthority> {
     const directory = join(parent, 'certs');
-    await initAuthority(directory);
+    await initCa(directory);
     await issue(directory, { role: 'user', name: 'admin' });
     for (const holder of [...holders, { role: 'router', name: NAME } as const])
       await issue(directory, { ...holder, hosts: [HOST] });
-    return new Authority(directory);
+    return new CertificateAuthority(directory);
   }
 
   /** What clients connect with, once `enrol` has resolved. */
   get access(): AccessOptions {
-    return { tls: { ca: this.#own.ca }, ...(this.#token !== undefined && { token: this.#token }) };
+    return { tls: { ca: this.#pems.ca }, ...(this.#token !== undefined && { token: this.#token }) };
   }
 
   /** Makes the user of the workloads at a router, as the first administrator. Rejects with RingkeepError. */
-  async enrol(address: string, grants: readonly Grant[]): Promise<void> {
-    const admin = connectorWith(credentialsOf(undefined, { tls: pemsOf(this.directory, 'user', 'admin') }));
-    const give = async (order: Order): Promise<Changed> => {
+  async createWorkloadUser(address: string, grants: readonly Grant[]): Promise<void> {
+    const admin = createConnector(
+      credentialsOf(undefined, { tls: readPems(this.directory, 'user', 'admin') }),
+    );
+    const sendCommand = async (command: PolicyRequest): Promise<ChangeResult> => {
       const hello = makeHello({ role: 'client' });
-      return JSON.parse((await admin.access(address, hello, JSON.stringify(order), STEP_MS)).answer);
+      return JSON.parse(
+        (await admin.access(address, hello, JSON.stringify(command), STEP_TIMEOUT_MS)).answer,
+      );
     };
-    await give({ order: 'addRole', name: NAME });
-    for (const grant of grants) await give({ order: 'allow', role: NAME, ...grant });
-    await give({ order: 'addUser', name: NAME, password: null, roles: [NAME] });
-    this.#token = (await give({ order: 'createToken', user: NAME, ttlMs: null, note: '' })).token!.secret;
+    await sendCommand({ order: 'addRole', name: NAME });
+    for (const grant of grants) await sendCommand({ order: 'allow', role: NAME, ...grant });
+    await sendCommand({ order: 'addUser', name: NAME, password: null, roles: [NAME] });
+    this.#token = (await sendCommand({ order: 'createToken', user: NAME, ttlMs: null, note: '' }))
+      .token!.secret;
   }
 
   /** Signs all certificates anew. Resolves with when the first of them ends, ms since 1970. */
@@ -88,7 +96,7 @@ export class Authority {
   /** Resolves with when the certificate ends that is shown at an address, ms since 1970; null: no handshake comes about. */
   shownAt(address: string): Promise<number | null> {
     return new Promise((resolve) => {
-      const socket = connect({ ...parseAddress(address), ...this.#own, timeout: HANDSHAKE_MS }, () => {
+      const socket = connect({ ...parseAddress(address), ...this.#pems, timeout: HANDSHAKE_MS }, () => {
         resolve(Date.parse(socket.getPeerCertificate().valid_to));
         socket.end().resume();
       });

@@ -5,7 +5,7 @@ import { type Agent, request as requestSecurely } from 'node:https';
 import { text } from 'node:stream/consumers';
 
 /** What is asked. */
-export interface Question {
+export interface HttpRequestOptions {
   /** Null: in plain text. */
   readonly agent: Agent | null;
   readonly timeoutMs: number;
@@ -14,7 +14,7 @@ export interface Question {
 }
 
 /** What is answered. */
-export interface Page {
+export interface HttpResponse {
   readonly ok: boolean;
   /** By the clock of who answers, in whole seconds; ms since 1970. */
   readonly date: number;
@@ -22,8 +22,12 @@ export interface Page {
 }
 
 /** Asks HOST:PORT for a path. Rejects with the error of the system, also when the time is up. */
-export async function askHttp(address: string, path: string, question: Question): Promise<Page> {
-  const { agent, timeoutMs, body } = question;
+export async function sendHttpRequest(
+  address: string,
+  path: string,
+  requestOptions: HttpRequestOptions,
+): Promise<HttpResponse> {
+  const { agent, timeoutMs, body } = requestOptions;
   const options = { method: body === undefined ? 'GET' : 'POST', signal: AbortSignal.timeout(timeoutMs) };
   const request =
     agent === null

@@ -1,13 +1,13 @@
 /** Clusters of real processes, started here or running already: their processes, the links between them, their health. */
-export { type EtcdMember, makeLeader, whenLed } from './etcd.ts';
-export { deliveredBy, Flow, type FlowShape } from './link-proxy.ts';
-export { everyWay, Links, type Way } from './links.ts';
-export { processOf, whenIn } from './local-process.ts';
-export { ClusterProcess, eventually, type Launch, STEP_MS } from './process.ts';
-export { ledBy, ProcessCluster, prepareProcesses } from './process-cluster.ts';
-export { OwnRecovery, revive } from './recovery.ts';
-export { Renewals } from './renewals.ts';
-export { RunningCluster, RunningMember } from './running-cluster.ts';
+export { type EtcdMember, makeLeader, waitForLeader } from './etcd.ts';
+export { Flow, type FlowShape, sumDeliveredBytes } from './link-proxy.ts';
+export { allDirections, type Direction, Links } from './links.ts';
+export { readProcess, waitForProcessState } from './local-process.ts';
+export { ClusterProcess, eventually, type Launch, STEP_TIMEOUT_MS } from './process.ts';
+export { ProcessCluster, partitionsLedBy, prepareProcesses } from './process-cluster.ts';
+export { ManagedRecovery, restartUntilRunning } from './recovery.ts';
+export { CertificateRenewer } from './renewals.ts';
+export { ExternalCluster, ExternalMember } from './running-cluster.ts';
 export type {
   ChaosCluster,
   ClusterSize,
@@ -16,8 +16,8 @@ export type {
   FaultFamily,
   Member,
   Recovery,
-  RenewalFacts,
+  RenewalStats,
   Target,
 } from './target.ts';
-export { prepareZones } from './zoned-cluster.ts';
+export { prepareZonedCluster } from './zoned-cluster.ts';
 export type { Zones } from './zones.ts';

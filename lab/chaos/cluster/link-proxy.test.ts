@@ -4,7 +4,7 @@ import { createServer, connect as dial, type Server, type Socket } from 'node:ne
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createRandom } from '#src/common/random.ts';
-import { CLEAR, Flow, LinkProxy } from './link-proxy.ts';
+import { Flow, HEALTHY_SHAPE, LinkProxy } from './link-proxy.ts';
 import { eventually, freePort } from './process.ts';
 
 /** A server that answers every byte with itself, behind a proxy. */
@@ -85,11 +85,11 @@ describe('a flow', () => {
     echo.there.set({ cut: true });
     const before = echo.received;
     for (const part of ['two', 'three', 'four']) caller.socket.write(part);
-    await eventually('it to be held', () => (echo.there.held === 12 ? true : null));
+    await eventually('it to be held', () => (echo.there.queuedBytes === 12 ? true : null));
     expect(echo.received).toBe(before);
-    echo.there.set(CLEAR);
+    echo.there.set(HEALTHY_SHAPE);
     await caller.hears('onetwothreefour');
-    expect(echo.there.held).toBe(0);
+    expect(echo.there.queuedBytes).toBe(0);
   });
 
   it('is cut one way only', async () => {
@@ -97,7 +97,7 @@ describe('a flow', () => {
     caller.socket.write('two');
     await eventually('it to be heard', () => (echo.received === 6 ? true : null));
     expect(caller.text).toBe('one');
-    echo.back.set(CLEAR);
+    echo.back.set(HEALTHY_SHAPE);
     await caller.hears('onetwo');
   });
 
@@ -107,10 +107,10 @@ describe('a flow', () => {
     const late = new Caller(echo.port);
     late.socket.write('late');
     caller.socket.end('end');
-    await eventually('it to be held', () => (echo.there.held === 7 ? true : null));
+    await eventually('it to be held', () => (echo.there.queuedBytes === 7 ? true : null));
     for (const socket of echo.sockets) expect(socket.readableEnded).toBe(false);
-    echo.there.set(CLEAR);
-    echo.back.set(CLEAR);
+    echo.there.set(HEALTHY_SHAPE);
+    echo.back.set(HEALTHY_SHAPE);
     await late.hears('late');
     await caller.hears('oneend');
     await eventually('the end', () => (caller.ended ? true : null));
@@ -137,22 +137,22 @@ describe('a flow', () => {
   });
 
   it('that is deaf fills the buffers of the sender, and holds a bounded part', async () => {
-    echo.there.set({ deaf: true });
+    echo.there.set({ readsPaused: true });
     const chunk = Buffer.alloc(1024 * 1024, 'x');
     for (let sent = 0; sent < 32; sent += 1) caller.socket.write(chunk);
     await delay(300);
     expect(caller.socket.writableLength).toBeGreaterThan(16 * 1024 * 1024);
-    expect(echo.there.held).toBeLessThan(1024 * 1024);
-    echo.there.set(CLEAR);
+    expect(echo.there.queuedBytes).toBeLessThan(1024 * 1024);
+    echo.there.set(HEALTHY_SHAPE);
     await eventually('all of it', () => (echo.received === 32 * 1024 * 1024 + 3 ? true : null));
   });
 
   it('that is cut holds a bounded part', async () => {
     echo.there.set({ cut: true });
     caller.socket.write(Buffer.alloc(8 * 1024 * 1024, 'x'));
-    await eventually('it to be held', () => (echo.there.held > 0 ? true : null));
+    await eventually('it to be held', () => (echo.there.queuedBytes > 0 ? true : null));
     await delay(300);
-    expect(echo.there.held).toBeLessThan(1.2 * 1024 * 1024);
+    expect(echo.there.queuedBytes).toBeLessThan(1.2 * 1024 * 1024);
   });
 });
 
@@ -168,13 +168,13 @@ describe('a proxy', () => {
   });
 
   it('leaves connections half open: one side notices nothing until they are mended', async () => {
-    expect(echo.proxy.halfOpen()).toBe(1);
+    expect(echo.proxy.makeHalfOpen()).toBe(1);
     await eventually('the end of one side', () => (echo.sockets.size === 0 ? true : null));
     caller.socket.write('lost');
     await delay(200);
     expect(caller.ended).toBe(false);
     expect(echo.received).toBe(3);
-    echo.proxy.mend();
+    echo.proxy.resetHalfOpen();
     await eventually('the end', () => (caller.ended ? true : null));
   });
 

@@ -21,25 +21,31 @@ export interface FlowShape {
   /** 0: as fast as the machine is. */
   readonly bytesPerSecond: number;
   /** Nothing is read from the sender: its buffers fill up. */
-  readonly deaf: boolean;
+  readonly readsPaused: boolean;
 }
 
 /** A flow that nothing is wrong with. */
-export const CLEAR: FlowShape = { cut: false, delayMs: 0, jitterMs: 0, bytesPerSecond: 0, deaf: false };
+export const HEALTHY_SHAPE: FlowShape = {
+  cut: false,
+  delayMs: 0,
+  jitterMs: 0,
+  bytesPerSecond: 0,
+  readsPaused: false,
+};
 
-const HELD_BYTES_MAX = 1024 * 1024;
+const QUEUED_BYTES_MAX = 1024 * 1024;
 
 /** All bytes from one process to another, on however many connections. */
 export class Flow {
   readonly from: string;
   readonly to: string;
   /** Bytes that have crossed it. */
-  delivered = 0;
+  deliveredBytes = 0;
   /** Bytes that wait in it. */
-  held = 0;
+  queuedBytes = 0;
   /** The longest time that bytes have taken, ms; its reader sets it back. */
   slowestMs = 0;
-  #current: FlowShape = CLEAR;
+  #shape: FlowShape = HEALTHY_SHAPE;
   readonly #pumps = new Set<Pump>();
   readonly #random: Random;
   /** When the bytes that were taken last have gone out, by the bandwidth; performance.now(). */
@@ -52,24 +58,24 @@ export class Flow {
   }
 
   get shape(): FlowShape {
-    return this.#current;
+    return this.#shape;
   }
 
   /** Nothing is changed about it. */
-  get clear(): boolean {
-    const { cut, delayMs, jitterMs, bytesPerSecond, deaf } = this.#current;
-    return !cut && !deaf && delayMs === 0 && jitterMs === 0 && bytesPerSecond === 0;
+  get isHealthy(): boolean {
+    const { cut, delayMs, jitterMs, bytesPerSecond, readsPaused } = this.#shape;
+    return !cut && !readsPaused && delayMs === 0 && jitterMs === 0 && bytesPerSecond === 0;
   }
 
   /** Changes some of its properties at once, for what is in it as well. */
   set(shape: Partial<FlowShape>): void {
-    this.#current = { ...this.#current, ...shape };
-    for (const pump of this.#pumps) pump.changed();
+    this.#shape = { ...this.#shape, ...shape };
+    for (const pump of this.#pumps) pump.update();
   }
 
   /** When `bytes` that are taken at `now` arrive, if nothing is cut. */
-  arrival(now: number, bytes: number): number {
-    const { delayMs, jitterMs, bytesPerSecond } = this.#current;
+  scheduleDelivery(now: number, bytes: number): number {
+    const { delayMs, jitterMs, bytesPerSecond } = this.#shape;
     if (bytesPerSecond > 0)
       this.#busyUntil = Math.max(this.#busyUntil, now) + (bytes * 1_000) / bytesPerSecond;
     const sent = bytesPerSecond > 0 ? this.#busyUntil : now;
@@ -77,7 +83,7 @@ export class Flow {
   }
 
   /** One direction of a connection goes through it from now on. */
-  carry(source: Socket, sink: Socket): Pump {
+  addPump(source: Socket, sink: Socket): Pump {
     const pump = new Pump(this, source, sink, () => this.#pumps.delete(pump));
     this.#pumps.add(pump);
     return pump;
@@ -85,8 +91,8 @@ export class Flow {
 }
 
 /** Returns the bytes that have crossed any of these. */
-export function deliveredBy(flows: readonly Flow[]): number {
-  return flows.reduce((sum, { delivered }) => sum + delivered, 0);
+export function sumDeliveredBytes(flows: readonly Flow[]): number {
+  return flows.reduce((sum, { deliveredBytes: delivered }) => sum + delivered, 0);
 }
 
 /** One direction of one connection. */
@@ -94,41 +100,41 @@ class Pump {
   readonly #flow: Flow;
   readonly #source: Socket;
   readonly #sink: Socket;
-  readonly #ended: () => void;
-  readonly #queue: { readonly takenAt: number; readonly at: number; readonly chunk: Buffer | null }[] = [];
-  #held = 0;
+  readonly #onEnd: () => void;
+  readonly #queue: { readonly enqueuedAt: number; readonly at: number; readonly chunk: Buffer | null }[] = [];
+  #queuedBytes = 0;
   #lastAt = 0;
   #timer: NodeJS.Timeout | null = null;
-  #gone = false;
+  #isClosed = false;
 
-  constructor(flow: Flow, source: Socket, sink: Socket, ended: () => void) {
+  constructor(flow: Flow, source: Socket, sink: Socket, onEnd: () => void) {
     this.#flow = flow;
     this.#source = source;
     this.#sink = sink;
-    this.#ended = ended;
-    source.on('data', (chunk: Buffer) => this.#take(chunk));
-    source.on('end', () => this.#take(null));
-    sink.on('drain', () => this.changed());
-    this.changed();
+    this.#onEnd = onEnd;
+    source.on('data', (chunk: Buffer) => this.#enqueue(chunk));
+    source.on('end', () => this.#enqueue(null));
+    sink.on('drain', () => this.update());
+    this.update();
   }
 
-  #take(chunk: Buffer | null): void {
+  #enqueue(chunk: Buffer | null): void {
     const now = performance.now();
     const bytes = chunk?.byteLength ?? 0;
-    this.#lastAt = Math.max(this.#lastAt, this.#flow.arrival(now, bytes));
-    this.#queue.push({ takenAt: now, at: this.#lastAt, chunk });
-    this.#held += bytes;
-    this.#flow.held += bytes;
-    this.changed();
+    this.#lastAt = Math.max(this.#lastAt, this.#flow.scheduleDelivery(now, bytes));
+    this.#queue.push({ enqueuedAt: now, at: this.#lastAt, chunk });
+    this.#queuedBytes += bytes;
+    this.#flow.queuedBytes += bytes;
+    this.update();
   }
 
   /** Delivers what may be, and reads on if there is room. */
-  changed(): void {
-    if (this.#gone) return;
-    const { cut, deaf } = this.#flow.shape;
+  update(): void {
+    if (this.#isClosed) return;
+    const { cut, readsPaused } = this.#flow.shape;
     if (!cut) this.#deliver();
-    if (this.#gone) return;
-    const full = deaf || this.#held >= HELD_BYTES_MAX || this.#sink.writableNeedDrain;
+    if (this.#isClosed) return;
+    const full = readsPaused || this.#queuedBytes >= QUEUED_BYTES_MAX || this.#sink.writableNeedDrain;
     if (full) this.#source.pause();
     else this.#source.resume();
   }
@@ -139,7 +145,7 @@ class Pump {
     const now = performance.now();
     for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
       if (next.at > now) {
-        this.#timer = setTimeout(() => this.changed(), Math.max(1, next.at - now));
+        this.#timer = setTimeout(() => this.update(), Math.max(1, next.at - now));
         return;
       }
       this.#queue.shift();
@@ -147,29 +153,29 @@ class Pump {
         this.#sink.end();
         return this.end();
       }
-      this.#held -= next.chunk.byteLength;
-      this.#flow.held -= next.chunk.byteLength;
-      this.#flow.delivered += next.chunk.byteLength;
-      this.#flow.slowestMs = Math.max(this.#flow.slowestMs, now - next.takenAt);
+      this.#queuedBytes -= next.chunk.byteLength;
+      this.#flow.queuedBytes -= next.chunk.byteLength;
+      this.#flow.deliveredBytes += next.chunk.byteLength;
+      this.#flow.slowestMs = Math.max(this.#flow.slowestMs, now - next.enqueuedAt);
       this.#sink.write(next.chunk);
     }
   }
 
   /** Forgets what is in it. */
   end(): void {
-    if (this.#gone) return;
-    this.#gone = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#flow.held -= this.#held;
+    this.#flow.queuedBytes -= this.#queuedBytes;
     this.#queue.length = 0;
-    this.#ended();
+    this.#onEnd();
   }
 }
 
 /** One connection through a proxy. */
-interface Pair {
-  readonly near: Socket;
-  readonly far: Socket;
+interface ProxiedConnection {
+  readonly downstream: Socket;
+  readonly upstream: Socket;
   readonly pumps: readonly Pump[];
   /** One side was told nothing of the end of the other. */
   halfOpen: boolean;
@@ -178,16 +184,16 @@ interface Pair {
 /** Stands where `target` is dialled from one process. */
 export class LinkProxy {
   /** From who dials to the target, and back. */
-  readonly there: Flow;
-  readonly back: Flow;
+  readonly forward: Flow;
+  readonly backward: Flow;
   readonly #target: { readonly host: string; readonly port: number };
-  readonly #pairs = new Set<Pair>();
+  readonly #pairs = new Set<ProxiedConnection>();
   readonly #server: Server;
 
-  constructor(target: { readonly host: string; readonly port: number }, there: Flow, back: Flow) {
+  constructor(target: { readonly host: string; readonly port: number }, forward: Flow, backward: Flow) {
     this.#target = target;
-    this.there = there;
-    this.back = back;
+    this.forward = forward;
+    this.backward = backward;
     this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.accept(socket));
   }
 
@@ -205,38 +211,38 @@ export class LinkProxy {
   }
 
   /** Takes a connection, also one that has come in elsewhere. */
-  accept(near: Socket): void {
+  accept(downstream: Socket): void {
     // Both ends see it open, also while the flows are cut: nothing that is said on it arrives then. A network would not let it open either
     // (kernel-links.ts).
-    const far = dial({ ...this.#target, allowHalfOpen: true, noDelay: true });
-    const pumps = [this.there.carry(near, far), this.back.carry(far, near)];
-    const pair: Pair = { near, far, pumps, halfOpen: false };
+    const upstream = dial({ ...this.#target, allowHalfOpen: true, noDelay: true });
+    const pumps = [this.forward.addPump(downstream, upstream), this.backward.addPump(upstream, downstream)];
+    const pair: ProxiedConnection = { downstream, upstream, pumps, halfOpen: false };
     this.#pairs.add(pair);
-    const closed = (socket: Socket, other: Socket): void => {
+    const handleClose = (socket: Socket, other: Socket): void => {
       if (pair.halfOpen) return;
       // A reset, or the end of both directions. What was cut off hears of it after the heal.
-      if (!other.destroyed && socket.errored !== null) this.#breakLater(pair);
-      if (near.destroyed && far.destroyed) this.#drop(pair);
+      if (!other.destroyed && socket.errored !== null) this.#destroyAfterHeal(pair);
+      if (downstream.destroyed && upstream.destroyed) this.#drop(pair);
     };
-    near.on('error', () => {});
-    far.on('error', () => {});
-    near.on('close', () => closed(near, far));
-    far.on('close', () => closed(far, near));
+    downstream.on('error', () => {});
+    upstream.on('error', () => {});
+    downstream.on('close', () => handleClose(downstream, upstream));
+    upstream.on('close', () => handleClose(upstream, downstream));
   }
 
-  #breakLater(pair: Pair): void {
+  #destroyAfterHeal(pair: ProxiedConnection): void {
     const attempt = (): void => {
-      if (this.there.shape.cut || this.back.shape.cut) {
+      if (this.forward.shape.cut || this.backward.shape.cut) {
         setTimeout(attempt, 50).unref();
         return;
       }
-      for (const socket of [pair.near, pair.far]) socket.destroy();
+      for (const socket of [pair.downstream, pair.upstream]) socket.destroy();
       this.#drop(pair);
     };
     attempt();
   }
 
-  #drop(pair: Pair): void {
+  #drop(pair: ProxiedConnection): void {
     for (const pump of pair.pumps) pump.end();
     this.#pairs.delete(pair);
   }
@@ -245,8 +251,8 @@ export class LinkProxy {
   reset(): number {
     const pairs = [...this.#pairs];
     for (const pair of pairs) {
-      pair.near.resetAndDestroy();
-      pair.far.resetAndDestroy();
+      pair.downstream.resetAndDestroy();
+      pair.upstream.resetAndDestroy();
       this.#drop(pair);
     }
     return pairs.length;
@@ -256,24 +262,24 @@ export class LinkProxy {
    * The target's side of all connections ends, and who has dialled is told nothing: as after a machine was replaced. What is
    * sent disappears. Returns how many there were.
    */
-  halfOpen(): number {
+  makeHalfOpen(): number {
     const pairs = [...this.#pairs].filter((pair) => !pair.halfOpen);
     for (const pair of pairs) {
       pair.halfOpen = true;
       for (const pump of pair.pumps) pump.end();
-      pair.far.resetAndDestroy();
-      pair.near.removeAllListeners('data');
-      pair.near.on('data', () => {});
-      pair.near.resume();
+      pair.upstream.resetAndDestroy();
+      pair.downstream.removeAllListeners('data');
+      pair.downstream.on('data', () => {});
+      pair.downstream.resume();
     }
     return pairs.length;
   }
 
   /** Breaks what is half open, so that it is noticed. */
-  mend(): void {
+  resetHalfOpen(): void {
     for (const pair of [...this.#pairs]) {
       if (!pair.halfOpen) continue;
-      pair.near.resetAndDestroy();
+      pair.downstream.resetAndDestroy();
       this.#drop(pair);
     }
   }

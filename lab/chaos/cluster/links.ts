@@ -7,10 +7,10 @@
 import { assert } from '#src/common/errors.ts';
 import { createRandom, type Random } from '#src/common/random.ts';
 import { parseAddress } from '#src/wire/dial/index.ts';
-import { CLEAR, Flow, type FlowShape, LinkProxy } from './link-proxy.ts';
+import { Flow, type FlowShape, HEALTHY_SHAPE, LinkProxy } from './link-proxy.ts';
 
 /** One direction between two processes, by their names. */
-export interface Way {
+export interface Direction {
   readonly from: string;
   readonly to: string;
 }
@@ -22,8 +22,8 @@ export interface Endpoint {
 }
 
 /** Returns every direction between two of these. */
-export function everyWay(ends: readonly { readonly name: string }[]): Way[] {
-  const names = ends.map(({ name }) => name);
+export function allDirections(endpoints: readonly { readonly name: string }[]): Direction[] {
+  const names = endpoints.map(({ name }) => name);
   return names.flatMap((from) => names.filter((to) => to !== from).map((to) => ({ from, to })));
 }
 
@@ -34,24 +34,24 @@ export class Links {
 
   private constructor(
     endpoints: readonly Endpoint[],
-    dials: readonly Way[],
+    dials: readonly Direction[],
     ports: readonly number[],
     random: Random,
   ) {
     assert(ports.length >= dials.length, 'a port for every link');
     for (const { from, to } of [...dials, ...dials.map(({ from, to }) => ({ from: to, to: from }))])
-      this.#flows.set(key(from, to), new Flow(from, to, random));
+      this.#flows.set(linkKey(from, to), new Flow(from, to, random));
     for (const [at, { from, to }] of dials.entries()) {
       const { host, port } = parseAddress(endpoints.find(({ name }) => name === to)!.address);
       const proxy = new LinkProxy({ host, port }, this.flow(from, to), this.flow(to, from));
-      this.#proxies.set(key(from, to), { proxy, port: ports[at]! });
+      this.#proxies.set(linkKey(from, to), { proxy, port: ports[at]! });
     }
   }
 
   /** Puts a proxy in the place of every link. `dials`: who dials whom. `ports`: a free one for each. Rejects with the error of the system. */
   static async open(
     endpoints: readonly Endpoint[],
-    dials: readonly Way[],
+    dials: readonly Direction[],
     ports: readonly number[],
     seed: number,
   ) {
@@ -76,7 +76,7 @@ export class Links {
   }
 
   flow(from: string, to: string): Flow {
-    const flow = this.#flows.get(key(from, to));
+    const flow = this.#flows.get(linkKey(from, to));
     assert(flow !== undefined, `there is a flow from ${from} to ${to}`);
     return flow;
   }
@@ -87,7 +87,7 @@ export class Links {
   }
 
   #entry(from: string, to: string) {
-    const entry = this.#proxies.get(key(from, to));
+    const entry = this.#proxies.get(linkKey(from, to));
     assert(entry !== undefined, `there is a link from ${from} to ${to}`);
     return entry;
   }
@@ -98,7 +98,7 @@ export class Links {
   }
 
   /** The flows between a process and all others, both ways. */
-  around(name: string): Flow[] {
+  flowsAround(name: string): Flow[] {
     return this.all.filter(({ from, to }) => from === name || to === name);
   }
 
@@ -106,19 +106,19 @@ export class Links {
   proxiesAround(name: string): LinkProxy[] {
     return [...this.#proxies.values()]
       .map(({ proxy }) => proxy)
-      .filter(({ there }) => there.from === name || there.to === name);
+      .filter(({ forward: there }) => there.from === name || there.to === name);
   }
 
   /** Changes flows; returns them. */
-  change(flows: readonly Flow[], shape: Partial<FlowShape>): Flow[] {
+  setShape(flows: readonly Flow[], shape: Partial<FlowShape>): Flow[] {
     for (const flow of flows) flow.set(shape);
     return [...flows];
   }
 
   /** Clears all flows, and breaks connections that are half open. */
   heal(): void {
-    for (const flow of this.#flows.values()) flow.set(CLEAR);
-    for (const { proxy } of this.#proxies.values()) proxy.mend();
+    for (const flow of this.#flows.values()) flow.set(HEALTHY_SHAPE);
+    for (const { proxy } of this.#proxies.values()) proxy.resetHalfOpen();
   }
 
   /** Ends all proxies with their connections. */
@@ -127,6 +127,6 @@ export class Links {
   }
 }
 
-function key(from: string, to: string): string {
+function linkKey(from: string, to: string): string {
   return `${from}>${to}`;
 }

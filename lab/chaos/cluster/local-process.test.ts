@@ -6,17 +6,17 @@ import { hostname, networkInterfaces } from 'node:os';
 import { expect, it, onTestFinished } from 'vitest';
 import {
   findProcess,
-  isHere,
+  isLocalAddress,
   isRingkeep,
-  isStill,
-  listenersIn,
-  processOf,
-  signalStill,
-  startTicksIn,
-  stateOf,
+  isSameProcess,
+  parseListenerInodes,
+  parseStartTicks,
+  readProcess,
+  readProcessState,
+  signalIfSame,
 } from './local-process.ts';
 import { eventually } from './process.ts';
-import { PauseGuard } from './watchdog.ts';
+import { ResumeWatchdog } from './watchdog.ts';
 
 const LINUX = process.platform === 'linux';
 
@@ -50,9 +50,9 @@ it.each([
 
 it('reads when a process began, whatever its name is', () => {
   const after = Array.from({ length: 30 }, (_, at) => (at === 19 ? '8393891' : 'S')).join(' ');
-  expect(startTicksIn(`7 (node) ${after}`)).toBe(8_393_891);
-  expect(startTicksIn(`7 (a) R 1 (b)) ${after}`)).toBe(8_393_891);
-  expect(startTicksIn('')).toBeNull();
+  expect(parseStartTicks(`7 (node) ${after}`)).toBe(8_393_891);
+  expect(parseStartTicks(`7 (a) R 1 (b)) ${after}`)).toBe(8_393_891);
+  expect(parseStartTicks('')).toBeNull();
 });
 
 it('finds the sockets that listen on a port, and no others', () => {
@@ -62,23 +62,23 @@ it('finds the sockets that listen on a port, and no others', () => {
     '   1: 0100007F:1CE8 0100007F:C350 01 00000000:00000000 00:00000000 00000000     0        0 4712 1 0',
     '   2: 0100007F:1CE9 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 4713 1 0',
   ].join('\n');
-  expect(listenersIn(table, 7_400)).toEqual(['4711']);
+  expect(parseListenerInodes(table, 7_400)).toEqual(['4711']);
 });
 
 it('knows the addresses of this machine', async () => {
-  expect(await isHere('127.0.0.1:1')).toBe(true);
-  expect(await isHere('[::1]:1')).toBe(true);
+  expect(await isLocalAddress('127.0.0.1:1')).toBe(true);
+  expect(await isLocalAddress('[::1]:1')).toBe(true);
   // Of a range for documents.
-  expect(await isHere('192.0.2.1:1')).toBe(false);
-  expect(await isHere('no-such-host.invalid:1')).toBe(false);
+  expect(await isLocalAddress('192.0.2.1:1')).toBe(false);
+  expect(await isLocalAddress('no-such-host.invalid:1')).toBe(false);
   for (const own of Object.values(networkInterfaces()).flatMap((each) => each ?? []))
-    if (own.family === 'IPv4') expect(await isHere(`${own.address}:1`), hostname()).toBe(true);
+    if (own.family === 'IPv4') expect(await isLocalAddress(`${own.address}:1`), hostname()).toBe(true);
 });
 
 it.runIf(LINUX)('takes a process for the one that is told only if everything fits', async () => {
   const { pid, port } = await listener('/opt/bin/ringkeep.js', 'node', '--id', 'n1');
   const told = { kind: 'node', id: 'n1', pid, addresses: [`127.0.0.1:${port}`] } as const;
-  expect(await findProcess(told)).toEqual({ process: processOf(pid) });
+  expect(await findProcess(told)).toEqual({ process: readProcess(pid) });
 
   const missing = async (more: Partial<Parameters<typeof findProcess>[0]>): Promise<string> => {
     const found = await findProcess({ ...told, ...more });
@@ -99,50 +99,54 @@ it.runIf(LINUX)('takes a process for the one that is told only if everything fit
 
 it.runIf(LINUX)('signals a process only while it is the same one', async () => {
   const { child, pid } = await listener('/opt/bin/ringkeep.js', 'node', '--id', 'n1');
-  const found = processOf(pid)!;
+  const found = readProcess(pid)!;
   // As if the pid had been given to another process since.
   for (const other of [
     { ...found, startTicks: found.startTicks + 1 },
     { ...found, commandLine: 'node\0/opt/bin/ringkeep.js\0node\0--id\0n2\0' },
   ]) {
-    expect(isStill(other)).toBe(false);
-    expect(signalStill(other, 'SIGSTOP')).toBe(false);
-    expect(stateOf(other)).toBe('');
+    expect(isSameProcess(other)).toBe(false);
+    expect(signalIfSame(other, 'SIGSTOP')).toBe(false);
+    expect(readProcessState(other)).toBe('');
   }
-  expect(stateOf(found)).not.toBe('T');
-  expect(signalStill(found, 'SIGSTOP')).toBe(true);
-  await eventually('a stopped process', (say) => (stateOf(found) === 'T' ? true : say(stateOf(found))));
-  expect(signalStill(found, 'SIGCONT')).toBe(true);
+  expect(readProcessState(found)).not.toBe('T');
+  expect(signalIfSame(found, 'SIGSTOP')).toBe(true);
+  await eventually('a stopped process', (say) =>
+    readProcessState(found) === 'T' ? true : say(readProcessState(found)),
+  );
+  expect(signalIfSame(found, 'SIGCONT')).toBe(true);
   const gone = once(child, 'exit');
-  expect(signalStill(found, 'SIGKILL')).toBe(true);
+  expect(signalIfSame(found, 'SIGKILL')).toBe(true);
   await gone;
-  expect(isStill(found)).toBe(false);
-  expect(signalStill(found, 'SIGKILL')).toBe(false);
+  expect(isSameProcess(found)).toBe(false);
+  expect(signalIfSame(found, 'SIGKILL')).toBe(false);
 });
 
 it.runIf(LINUX)(
   'a guard continues what is stopped when it is let go, and leaves a pid of others alone',
   async () => {
-    const stopped = processOf((await listener('first')).pid)!;
-    const reused = processOf((await listener('second')).pid)!;
-    const guard = new PauseGuard();
+    const stopped = readProcess((await listener('first')).pid)!;
+    const reused = readProcess((await listener('second')).pid)!;
+    const guard = new ResumeWatchdog();
     await guard.watch(stopped);
     // The process that was meant had this pid before.
     await guard.watch({ ...reused, startTicks: reused.startTicks - 1 });
     for (const each of [stopped, reused]) {
-      expect(signalStill(each, 'SIGSTOP')).toBe(true);
-      await eventually('a stopped process', (say) => (stateOf(each) === 'T' ? true : say(stateOf(each))));
+      expect(signalIfSame(each, 'SIGSTOP')).toBe(true);
+      await eventually('a stopped process', (say) =>
+        readProcessState(each) === 'T' ? true : say(readProcessState(each)),
+      );
     }
     guard.release();
-    await eventually('a continued process', (say) => (stateOf(stopped) === 'T' ? say('T') : true));
-    expect(stateOf(stopped)).not.toBe('');
-    expect(stateOf(reused)).toBe('T');
+    await eventually('a continued process', (say) => (readProcessState(stopped) === 'T' ? say('T') : true));
+    expect(readProcessState(stopped)).not.toBe('');
+    expect(readProcessState(reused)).toBe('T');
   },
 );
 
 it.runIf(LINUX)('a guard that has ended lets nothing be stopped any more', async () => {
-  const found = processOf((await listener('first')).pid)!;
-  const guard = new PauseGuard();
+  const found = readProcess((await listener('first')).pid)!;
+  const guard = new ResumeWatchdog();
   await guard.watch(found);
   guard.release();
   await expect(guard.watch(found)).rejects.toThrow('nobody would continue');

@@ -24,7 +24,7 @@ export interface LocalProcess {
 }
 
 /** What a cluster tells of one of its processes. */
-export interface Told {
+export interface ReportedProcess {
   readonly kind: ProcessKind;
   readonly id: string;
   readonly pid: number;
@@ -33,13 +33,13 @@ export interface Told {
 }
 
 /** A process that was found, or why none was. */
-export type Found = { readonly process: LocalProcess } | { readonly missing: string };
+export type ProcessLookup = { readonly process: LocalProcess } | { readonly missing: string };
 
 const PROGRAMS: readonly string[] = ['ringkeep', 'ringkeep.js'];
 /** State of a socket that listens, in /proc/PID/net/tcp. */
-const LISTENS = '0A';
+const TCP_LISTEN_STATE = '0A';
 
-function textOf(path: string): string {
+function readTextOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {
@@ -62,42 +62,42 @@ export function isRingkeep(args: readonly string[], kind: ProcessKind, id: strin
 }
 
 /** Returns when a process began, in ticks, from its /proc/PID/stat; null: this is none. Its name may hold anything. */
-export function startTicksIn(stat: string): number | null {
+export function parseStartTicks(stat: string): number | null {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const ticks = Number(fields[19]);
   return fields.length > 19 && Number.isSafeInteger(ticks) ? ticks : null;
 }
 
 /** Returns the inodes of the sockets that listen on a port, from /proc/PID/net/tcp or tcp6. */
-export function listenersIn(table: string, port: number): string[] {
+export function parseListenerInodes(table: string, port: number): string[] {
   const wanted = port.toString(16).toUpperCase().padStart(4, '0');
   return table.split('\n').flatMap((line) => {
     const [, local = '', , state, , , , , , inode] = line.trim().split(/\s+/);
-    return state === LISTENS && local.endsWith(`:${wanted}`) && inode !== undefined ? [inode] : [];
+    return state === TCP_LISTEN_STATE && local.endsWith(`:${wanted}`) && inode !== undefined ? [inode] : [];
   });
 }
 
 /** Returns the process that has this pid now; null: none, or one that has ended and was not waited for. */
-export function processOf(pid: number): LocalProcess | null {
-  const startTicks = startTicksIn(textOf(`/proc/${pid}/stat`));
-  const commandLine = textOf(`/proc/${pid}/cmdline`);
+export function readProcess(pid: number): LocalProcess | null {
+  const startTicks = parseStartTicks(readTextOrEmpty(`/proc/${pid}/stat`));
+  const commandLine = readTextOrEmpty(`/proc/${pid}/cmdline`);
   return startTicks === null || commandLine === '' ? null : { pid, startTicks, commandLine };
 }
 
 /** Whether it still is the very same process. */
-export function isStill({ pid, startTicks, commandLine }: LocalProcess): boolean {
-  const now = processOf(pid);
+export function isSameProcess({ pid, startTicks, commandLine }: LocalProcess): boolean {
+  const now = readProcess(pid);
   return now !== null && now.startTicks === startTicks && now.commandLine === commandLine;
 }
 
 /** The state of a process as the system has it: `T` for stopped; empty: it is gone. */
-export function stateOf(local: LocalProcess): string {
-  if (!isStill(local)) return '';
-  return /^State:\s+(\S)/m.exec(textOf(`/proc/${local.pid}/status`))?.[1] ?? '';
+export function readProcessState(local: LocalProcess): string {
+  if (!isSameProcess(local)) return '';
+  return /^State:\s+(\S)/m.exec(readTextOrEmpty(`/proc/${local.pid}/status`))?.[1] ?? '';
 }
 
 /** Resolves with `proof` once a process is in this state; the empty one: gone. Rejects with RingkeepError NOT_READY. */
-export function whenIn(
+export function waitForProcessState(
   local: LocalProcess,
   wanted: string,
   proof: string,
@@ -106,7 +106,7 @@ export function whenIn(
   const reached = eventually(
     `${local.pid} in state ${wanted || 'gone'}`,
     (missing) => {
-      const state = stateOf(local);
+      const state = readProcessState(local);
       return state === wanted ? proof : missing(state);
     },
     timeoutMs,
@@ -116,8 +116,8 @@ export function whenIn(
 }
 
 /** Sends a signal if it still is the same process and may be signalled. Returns whether it was sent. */
-export function signalStill(local: LocalProcess, signal: NodeJS.Signals | 0): boolean {
-  if (!isStill(local)) return false;
+export function signalIfSame(local: LocalProcess, signal: NodeJS.Signals | 0): boolean {
+  if (!isSameProcess(local)) return false;
   try {
     return process.kill(local.pid, signal);
   } catch {
@@ -126,7 +126,9 @@ export function signalStill(local: LocalProcess, signal: NodeJS.Signals | 0): bo
 }
 
 function listensOn(pid: number, port: number): boolean {
-  const inodes = ['tcp', 'tcp6'].flatMap((name) => listenersIn(textOf(`/proc/${pid}/net/${name}`), port));
+  const inodes = ['tcp', 'tcp6'].flatMap((name) =>
+    parseListenerInodes(readTextOrEmpty(`/proc/${pid}/net/${name}`), port),
+  );
   if (inodes.length === 0) return false;
   const sockets = new Set(inodes.map((inode) => `socket:[${inode}]`));
   try {
@@ -143,26 +145,27 @@ function listensOn(pid: number, port: number): boolean {
 }
 
 /** Whether an address is one of this machine's. Resolves names. */
-export async function isHere(address: string): Promise<boolean> {
+export async function isLocalAddress(address: string): Promise<boolean> {
   const { host } = parseAddress(address);
   if (isLoopback(host)) return true;
   const found = await lookup(host, { all: true }).catch(() => []);
-  const own = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
+  const localInterfaces = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
   return found.some(
-    ({ address: ip }) => isLoopback(ip) || own.some(({ address: other }) => other === ip.replace(/%.*$/, '')),
+    ({ address: ip }) =>
+      isLoopback(ip) || localInterfaces.some(({ address: other }) => other === ip.replace(/%.*$/, '')),
   );
 }
 
 /** Looks for the process that a cluster tells of. */
-export async function findProcess({ kind, id, pid, addresses }: Told): Promise<Found> {
+export async function findProcess({ kind, id, pid, addresses }: ReportedProcess): Promise<ProcessLookup> {
   if (process.platform !== 'linux') return { missing: 'it needs Linux' };
-  const here = await Promise.all(addresses.map(isHere));
-  const ports = addresses.filter((_, at) => here[at]).map((address) => parseAddress(address).port);
+  const isLocal = await Promise.all(addresses.map(isLocalAddress));
+  const ports = addresses.filter((_, at) => isLocal[at]).map((address) => parseAddress(address).port);
   if (ports.length === 0) return { missing: `${id} is on another machine` };
-  const found = pid > 1 ? processOf(pid) : null;
+  const found = pid > 1 ? readProcess(pid) : null;
   if (found === null || !isRingkeep(found.commandLine.split('\0'), kind, id))
     return { missing: `${id} tells pid ${pid}, which is no \`ringkeep ${kind}\` of that id here` };
-  if (!signalStill(found, 0)) return { missing: `${id} (${pid}) belongs to another user` };
+  if (!signalIfSame(found, 0)) return { missing: `${id} (${pid}) belongs to another user` };
   if (!ports.some((port) => listensOn(pid, port)))
     return { missing: `pid ${pid} does not listen where ${id} is reached` };
   return { process: found };

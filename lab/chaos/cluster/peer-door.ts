@@ -11,7 +11,7 @@ import { HOST } from './process.ts';
 import type { Member } from './target.ts';
 
 /** The table of sockets is not read at one moment: a row may be missed. */
-const LOOKS_MAX = 3;
+const READ_ATTEMPTS_MAX = 3;
 
 /** As /proc/net/tcp writes it. */
 function hex(port = 0): string {
@@ -19,37 +19,37 @@ function hex(port = 0): string {
 }
 
 /** A process may end, and close any of its files, at any time. */
-function orElse<T>(read: () => T, gone: T): T {
+function orElse<T>(read: () => T, fallback: T): T {
   try {
     return read();
   } catch {
-    return gone;
+    return fallback;
   }
 }
 
-function holds(pid: number, inode: string): boolean {
+function ownsSocket(pid: number, inode: string): boolean {
   const folder = `/proc/${pid}/fd`;
-  const isIt = (name: string): boolean =>
+  const isSocketLink = (name: string): boolean =>
     orElse(() => readlinkSync(`${folder}/${name}`), '') === `socket:[${inode}]`;
-  return orElse(() => readdirSync(folder), []).some(isIt);
+  return orElse(() => readdirSync(folder), []).some(isSocketLink);
 }
 
 /**
  * Returns the one among `callers` that has the other end of a connection; null: none has. All in one turn of the event loop: under
  * load a dozen turns take longer than etcd waits.
  */
-function callerOf({ remotePort, localPort }: Socket, callers: readonly Member[]): Member | null {
+function findCaller({ remotePort, localPort }: Socket, callers: readonly Member[]): Member | null {
   // Local address, remote address, six more columns, the inode.
   const row = new RegExp(`:${hex(remotePort)} \\w+:${hex(localPort)}(?: +\\S+){6} +([1-9]\\d*)`);
-  for (let look = 0; look < LOOKS_MAX; look += 1) {
+  for (let attempt = 0; attempt < READ_ATTEMPTS_MAX; attempt += 1) {
     const inode = row.exec(readFileSync('/proc/net/tcp', 'latin1'))?.[1];
-    if (inode !== undefined) return callers.find(({ pid }) => holds(pid, inode)) ?? null;
+    if (inode !== undefined) return callers.find(({ pid }) => ownsSocket(pid, inode)) ?? null;
   }
   return null;
 }
 
 /** Opens the door of `member` on a port of the loopback; its caller closes it. Rejects with the error of the system. */
-export function openDoor(
+export function openPeerListener(
   member: Member,
   others: readonly Member[],
   links: Links,
@@ -57,7 +57,7 @@ export function openDoor(
 ): Promise<Server> {
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
     socket.on('error', () => {});
-    const caller = member.pid === 0 ? null : callerOf(socket, others);
+    const caller = member.pid === 0 ? null : findCaller(socket, others);
     if (caller === null) socket.destroy();
     else links.proxy(caller.name, member.name).accept(socket);
   });

@@ -11,7 +11,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { AccessOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { Topology } from '#src/common/topology.ts';
-import type { RouterFigures } from '#src/router/index.ts';
+import type { RouterStats } from '#src/router/index.ts';
 import { grpcConnector } from '#src/wire/dial/index.ts';
 import {
   type Connector,
@@ -19,28 +19,35 @@ import {
   type MovesCall,
   type MovesReply,
   makeHello,
-  type ScrubOrder,
+  type ScrubCall,
   type ScrubReply,
   type StatusReply,
 } from '#src/wire/protocol/index.ts';
-import { Authority } from './authority.ts';
-import { leaderAmong } from './etcd.ts';
-import { missingIn } from './health.ts';
-import { everyWay, Links } from './links.ts';
-import { ClusterProcess, eventually, freePort, HEALTHY_MS, HOST, STEP_MS } from './process.ts';
+import { CertificateAuthority } from './authority.ts';
+import { findAgreedLeader } from './etcd.ts';
+import { findHealthProblem } from './health.ts';
+import { allDirections, Links } from './links.ts';
+import {
+  ClusterProcess,
+  eventually,
+  freePort,
+  HEALTHY_TIMEOUT_MS,
+  HOST,
+  STEP_TIMEOUT_MS,
+} from './process.ts';
 import type { ChaosCluster } from './target.ts';
 import { Watchdog } from './watchdog.ts';
 import type { Zones } from './zones.ts';
 
 const STATUS_TIMEOUT_MS = 2_000;
 /** A router is given so long before the others are asked too, and is not asked more often: each question costs a connection, ms. */
-const LOOK_MS = 100;
+const POLL_MS = 100;
 const ROUTER = 'router';
 /** Metrics and health, on any port. */
-export const HTTP = ['--http-listen', `${HOST}:0`];
+export const HTTP_FLAGS = ['--http-listen', `${HOST}:0`];
 
 /** What a cluster is made of. */
-export interface ClusterShape {
+export interface ProcessClusterOptions {
   readonly nodes?: number;
   /** Nodes that are not there at the beginning, and may join. */
   readonly spares?: number;
@@ -62,18 +69,18 @@ export interface ClusterShape {
 }
 
 /** The partitions whose recorded leader is on `node`. */
-export function ledBy(topology: Topology, node: string): number[] {
+export function partitionsLedBy(topology: Topology, node: string): number[] {
   return topology.records.filter(({ leader }) => leader?.node === node).map(({ partition }) => partition);
 }
 
 /** Returns the URL of the routers at these addresses. */
-export function urlOf(addresses: readonly string[], authority: Authority | null): string {
-  return `ringkeep${authority === null ? '' : 's'}://${addresses.join(',')}`;
+export function urlOf(addresses: readonly string[], ca: CertificateAuthority | null): string {
+  return `ringkeep${ca === null ? '' : 's'}://${addresses.join(',')}`;
 }
 
 /** Returns the flags that make a node or a router secure, if there is an authority. */
-export function certsFlags(authority: Authority | null): string[] {
-  return authority === null ? [] : ['--certs', authority.directory];
+export function certsFlags(ca: CertificateAuthority | null): string[] {
+  return ca === null ? [] : ['--certs', ca.directory];
 }
 
 /** What a cluster is put together from. */
@@ -83,11 +90,11 @@ export interface ClusterParts
     'directory' | 'routers' | 'nodes' | 'spares' | 'links' | 'zones' | 'replicationFactor'
   > {
   readonly keep: boolean;
-  readonly authority?: Authority | null;
+  readonly ca?: CertificateAuthority | null;
 }
 
 /** What a router says of itself, without asking the controller. */
-export interface RouterView extends RouterFigures {
+export interface RouterView extends RouterStats {
   readonly isController: boolean;
   readonly status: StatusReply;
 }
@@ -95,7 +102,7 @@ export interface RouterView extends RouterFigures {
 /** Routers and their nodes. */
 export class ProcessCluster implements ChaosCluster {
   readonly directory: string;
-  readonly oneMachine = true;
+  readonly isSingleMachine = true;
   /** One, but for a cluster in zones. */
   readonly routers: readonly ClusterProcess[];
   readonly nodes: ClusterProcess[];
@@ -107,7 +114,7 @@ export class ProcessCluster implements ChaosCluster {
   readonly zones: Zones | null;
   readonly replicationFactor: number;
   /** Null: it is open. */
-  readonly authority: Authority | null;
+  readonly ca: CertificateAuthority | null;
   /** How the run itself calls. */
   readonly connector: Connector;
   readonly #watchdog: Watchdog;
@@ -121,13 +128,13 @@ export class ProcessCluster implements ChaosCluster {
     this.links = parts.links;
     this.zones = parts.zones;
     this.replicationFactor = parts.replicationFactor;
-    this.authority = parts.authority ?? null;
-    this.connector = this.authority?.connector ?? grpcConnector;
+    this.ca = parts.ca ?? null;
+    this.connector = this.ca?.connector ?? grpcConnector;
     this.#controller = parts.routers[0]!;
     this.#watchdog = new Watchdog(parts.directory, parts.keep);
     for (const process of [...this.processes, ...this.spares, ...this.etcd])
       process.onStart = (pid) => this.#watchdog.watch(pid);
-    for (const process of [...this.processes, ...this.spares]) process.agent = this.authority?.agent ?? null;
+    for (const process of [...this.processes, ...this.spares]) process.agent = this.ca?.agent ?? null;
   }
 
   /** The router that was the controller when a status was last asked for. */
@@ -143,29 +150,29 @@ export class ProcessCluster implements ChaosCluster {
   /** For `connect`: through a router. */
   get url(): string {
     return urlOf(
-      this.routers.map((router) => this.#forClients(router)),
-      this.authority,
+      this.routers.map((router) => this.#clientAddressOf(router)),
+      this.ca,
     );
   }
 
-  get overseer(): AccessOptions | undefined {
-    return this.authority?.overseer;
+  get adminAccess(): AccessOptions | undefined {
+    return this.ca?.adminAccess;
   }
 
   get access(): AccessOptions {
-    return this.authority?.access ?? {};
+    return this.ca?.access ?? {};
   }
 
   /** For `connect` with mode `direct`, and for sessions of one's own; also of nodes that may join. */
   get nodeAddresses(): string[] {
-    return [...this.nodes, ...this.spares].map((node) => this.#forClients(node));
+    return [...this.nodes, ...this.spares].map((node) => this.#clientAddressOf(node));
   }
 
   get routerZones(): string[] {
-    return this.routers.flatMap((router) => this.zones?.of(router) ?? []);
+    return this.routers.flatMap((router) => this.zones?.zoneOf(router) ?? []);
   }
 
-  #forClients({ name, address }: ClusterProcess): string {
+  #clientAddressOf({ name, address }: ClusterProcess): string {
     return this.zones?.clientAddress(name) ?? address;
   }
 
@@ -174,7 +181,7 @@ export class ProcessCluster implements ChaosCluster {
   }
 
   /** Also of nodes that have left: what they have counted still counts. */
-  get journals(): readonly ClusterProcess[] {
+  get logs(): readonly ClusterProcess[] {
     return [...this.processes, ...this.spares];
   }
 
@@ -207,18 +214,18 @@ export class ProcessCluster implements ChaosCluster {
   }
 
   /** Resolves when no moves are under way and none are to come. */
-  whenMoved(timeoutMs: number = HEALTHY_MS): Promise<MovesReply> {
+  waitForMoves(timeoutMs: number = HEALTHY_TIMEOUT_MS): Promise<MovesReply> {
     return eventually(
       'the end of all moves',
       async (missing) => {
         try {
-          const told = await this.moves({ order: 'MOVES_TELL' });
-          if (told.state === 'running' || told.state === 'aborting') {
-            const open = told.moves.filter(({ state }) => state !== 'done');
-            return missing(`${open.length} moves: ${open[0]?.reason}`);
+          const reply = await this.moves({ order: 'MOVES_TELL' });
+          if (reply.state === 'running' || reply.state === 'aborting') {
+            const unfinished = reply.moves.filter(({ state }) => state !== 'done');
+            return missing(`${unfinished.length} moves: ${unfinished[0]?.reason}`);
           }
           const { moves } = await this.moves({ order: 'MOVES_PREVIEW' });
-          return moves.length === 0 ? told : missing(`${moves.length} moves to come`);
+          return moves.length === 0 ? reply : missing(`${moves.length} moves to come`);
         } catch (error) {
           return missing(String(error));
         }
@@ -235,10 +242,12 @@ export class ProcessCluster implements ChaosCluster {
   }
 
   async #statusOfRouters(): Promise<StatusReply> {
-    const last = this.viewOf(this.#controller);
-    const soon = await Promise.race([last.catch(() => null), delay(LOOK_MS, null)]);
-    if (soon?.isController === true) return soon.status;
-    const views = this.routers.map((router) => (router === this.#controller ? last : this.viewOf(router)));
+    const last = this.fetchRouterView(this.#controller);
+    const quickView = await Promise.race([last.catch(() => null), delay(POLL_MS, null)]);
+    if (quickView?.isController === true) return quickView.status;
+    const views = this.routers.map((router) =>
+      router === this.#controller ? last : this.fetchRouterView(router),
+    );
     const claims = views.map(async (view, at) => ((await view).isController ? at : Promise.reject()));
     const at = await Promise.any(claims).catch(() => null);
     if (at === null) return (await Promise.any(views).catch(() => views[0]!)).status;
@@ -247,27 +256,27 @@ export class ProcessCluster implements ChaosCluster {
   }
 
   /** Asks a router as another router would, so that it answers for itself. Rejects with RingkeepError. */
-  async viewOf({ address }: ClusterProcess): Promise<RouterView> {
+  async fetchRouterView({ address }: ClusterProcess): Promise<RouterView> {
     const status = await this.connector.adminStatus(
       address,
       makeHello({ role: 'router' }),
       STATUS_TIMEOUT_MS,
     );
-    const figures = JSON.parse(status.json) as RouterFigures;
-    const isController = figures.routers.some(({ id, controller }) => controller && id === figures.id);
-    return { ...figures, isController, status };
+    const stats = JSON.parse(status.json) as RouterStats;
+    const isController = stats.routers.some(({ id, controller }) => controller && id === stats.id);
+    return { ...stats, isController, status };
   }
 
   /** Resolves when a router says that it is the controller. Rejects with RingkeepError NOT_READY. */
-  async whenController(router: ClusterProcess): Promise<void> {
+  async waitForController(router: ClusterProcess): Promise<void> {
     const probe = async (): Promise<true | null> =>
-      (await this.viewOf(router).catch(() => null))?.isController || delay(LOOK_MS, null);
-    await eventually(`${router.name} as the controller`, probe, STEP_MS);
+      (await this.fetchRouterView(router).catch(() => null))?.isController || delay(POLL_MS, null);
+    await eventually(`${router.name} as the controller`, probe, STEP_TIMEOUT_MS);
     this.#controller = router;
   }
 
   /** The protocol version that a process speaks with this one, as its welcome says. Rejects with RingkeepError. */
-  protocolOf({ address }: ClusterProcess): Promise<number> {
+  fetchProtocol({ address }: ClusterProcess): Promise<number> {
     return new Promise((resolve, reject) => {
       const session = this.connector.openStream(address, makeHello({ role: 'client' }), {
         onWelcome: ({ protocol }) => {
@@ -291,8 +300,13 @@ export class ProcessCluster implements ChaosCluster {
   }
 
   /** Begins a scrub of all partitions, or tells how one stands, as the router knows. */
-  scrub(order: ScrubOrder): Promise<ScrubReply> {
-    return this.connector.scrub(this.router.address, makeHello({ role: 'client' }), order, STATUS_TIMEOUT_MS);
+  scrub(request: ScrubCall): Promise<ScrubReply> {
+    return this.connector.scrub(
+      this.router.address,
+      makeHello({ role: 'client' }),
+      request,
+      STATUS_TIMEOUT_MS,
+    );
   }
 
   async topology(): Promise<Topology> {
@@ -311,31 +325,31 @@ export class ProcessCluster implements ChaosCluster {
    * Resolves when all is well: every node is known under its present pid, every partition has an established leader in a
    * process that runs, no set is in change, and every voter holds everything that its leader had committed.
    */
-  whenHealthy(timeoutMs: number = HEALTHY_MS): Promise<Topology> {
-    return eventually('a healthy cluster', (missing) => this.#ifHealthy(missing), timeoutMs);
+  whenHealthy(timeoutMs: number = HEALTHY_TIMEOUT_MS): Promise<Topology> {
+    return eventually('a healthy cluster', (missing) => this.#checkHealth(missing), timeoutMs);
   }
 
   /** Resolves when no partition is led by `dead` any more and every one has an established leader. */
-  whenServed(dead: ClusterProcess, timeoutMs: number = HEALTHY_MS): Promise<Topology> {
+  waitForFailover(dead: ClusterProcess, timeoutMs: number = HEALTHY_TIMEOUT_MS): Promise<Topology> {
     return eventually(
       `leaders without ${dead.name}`,
       async (missing) => {
         const topology = await this.topology();
-        const open = topology.records.filter(
+        const unserved = topology.records.filter(
           ({ established, leader }) => !established || leader === null || leader.node === dead.name,
         );
-        return open.length === 0 ? topology : missing(`${open.length} partitions are not served`);
+        return unserved.length === 0 ? topology : missing(`${unserved.length} partitions are not served`);
       },
       timeoutMs,
     );
   }
 
-  async #ifHealthy(missing: (text: string) => null): Promise<Topology | null> {
+  async #checkHealth(missing: (text: string) => null): Promise<Topology | null> {
     let replies: StatusReply[];
     try {
       replies = await Promise.all([this.status(), ...this.nodes.map((node) => this.status(node))]);
-      const lack = this.zones === null ? null : await this.#missingInControl();
-      if (lack !== null) return missing(lack);
+      const problem = this.zones === null ? null : await this.#findControlPlaneProblem();
+      if (problem !== null) return missing(problem);
     } catch (error) {
       return missing(String(error));
     }
@@ -350,19 +364,21 @@ export class ProcessCluster implements ChaosCluster {
     const reports = new Map(
       nodes.flatMap(({ replicas }) => replicas).map((report) => [report.replica, report]),
     );
-    const lack = missingIn(topology, boots, reports);
-    return lack === null ? topology : missing(lack);
+    const problem = findHealthProblem(topology, boots, reports);
+    return problem === null ? topology : missing(problem);
   }
 
   /** What is missing until all of etcd has a leader, and every router reaches it and is known to the one controller; null: nothing. */
-  async #missingInControl(): Promise<string | null> {
-    if ((await leaderAmong(this.etcd)) === null) return 'a leader of all members of etcd';
-    const views = await Promise.all(this.routers.map((router) => this.viewOf(router)));
+  async #findControlPlaneProblem(): Promise<string | null> {
+    if ((await findAgreedLeader(this.etcd)) === null) return 'a leader of all members of etcd';
+    const views = await Promise.all(this.routers.map((router) => this.fetchRouterView(router)));
     if (views.filter(({ isController }) => isController).length !== 1) return 'one controller';
     const knowsAll = ({ routers }: RouterView): boolean =>
-      this.routers.every(({ pid }) => routers.some((told) => told.pid === pid));
-    const lost = views.find((view) => view.storeTrouble !== '' || !knowsAll(view));
-    return lost === undefined ? null : `${lost.id}: ${lost.storeTrouble || 'it does not know all routers'}`;
+      this.routers.every(({ pid }) => routers.some((known) => known.pid === pid));
+    const unhealthy = views.find((view) => view.storeTrouble !== '' || !knowsAll(view));
+    return unhealthy === undefined
+      ? null
+      : `${unhealthy.id}: ${unhealthy.storeTrouble || 'it does not know all routers'}`;
   }
 
   /** Kills everything and removes the directory, unless it is to be kept. */
@@ -371,58 +387,58 @@ export class ProcessCluster implements ChaosCluster {
     await Promise.all(this.processes.map((process) => process.kill('SIGKILL')));
     await this.zones?.stop();
     this.links?.close();
-    this.authority?.agent.destroy();
+    this.ca?.agent.destroy();
     this.#watchdog.release();
     if (!keep) await rm(this.directory, { recursive: true, force: true });
   }
 }
 
 /** Prepares a cluster without starting it; its caller stops it. */
-export async function prepareProcesses(shape: ClusterShape = {}): Promise<ProcessCluster> {
-  const { nodes = 3, spares = 0, partitions = 48, replicationFactor = Math.min(3, nodes) } = shape;
+export async function prepareProcesses(options: ProcessClusterOptions = {}): Promise<ProcessCluster> {
+  const { nodes = 3, spares = 0, partitions = 48, replicationFactor = Math.min(3, nodes) } = options;
   const processes = 1 + nodes + spares;
   const ports: number[] = [];
-  const linkPorts = shape.links === true ? Links.portsFor(processes) : 0;
+  const linkPorts = options.links === true ? Links.portsFor(processes) : 0;
   while (ports.length < processes + linkPorts) ports.push(await freePort());
   const names = [ROUTER, ...Array.from({ length: nodes + spares }, (_, at) => `n${at + 1}`)];
-  const { hosts = () => HOST } = shape;
+  const { hosts = () => HOST } = options;
   const endpoints = names.map((name, at) => ({ name, address: `${hosts(name)}:${ports[at]}` }));
   const links =
     linkPorts === 0
       ? null
-      : await Links.open(endpoints, everyWay(endpoints), ports.slice(names.length), shape.seed ?? 1);
-  const dialled = (from: string, to: string): string =>
+      : await Links.open(endpoints, allDirections(endpoints), ports.slice(names.length), options.seed ?? 1);
+  const dialAddress = (from: string, to: string): string =>
     links?.address(from, to) ?? endpoints.find(({ name }) => name === to)!.address;
   const others = (from: string): string[] =>
     links === null ? [] : names.filter((name) => name !== from && name !== ROUTER);
-  const peers = (from: string): string[] =>
-    others(from).flatMap((name) => ['--peer', `${name}=${dialled(from, name)}`]);
+  const peerFlags = (from: string): string[] =>
+    others(from).flatMap((name) => ['--peer', `${name}=${dialAddress(from, name)}`]);
   const directory = await mkdtemp(join(tmpdir(), 'ringkeep-chaos-'));
   const holders = names.map((name) => ({ role: name === ROUTER ? 'router' : 'node', name }) as const);
-  let authority: Authority | null = null;
+  let ca: CertificateAuthority | null = null;
   try {
-    if (shape.secure === true) authority = await Authority.create(directory, holders);
+    if (options.secure === true) ca = await CertificateAuthority.create(directory, holders);
   } catch (error) {
     links?.close();
     await rm(directory, { recursive: true, force: true });
     throw error;
   }
-  const common = [...HTTP, ...(shape.hosts === undefined ? [] : ['--insecure']), ...certsFlags(authority)];
+  const common = [...HTTP_FLAGS, ...(options.hosts === undefined ? [] : ['--insecure']), ...certsFlags(ca)];
   const router = new ClusterProcess(ROUTER, endpoints[0]!.address, directory, [
     ...['router', ...common, '--initial-nodes', `${nodes}`, '--partitions', `${partitions}`],
-    ...['--replication-factor', `${replicationFactor}`, ...peers(ROUTER), ...(shape.routerFlags ?? [])],
+    ...['--replication-factor', `${replicationFactor}`, ...peerFlags(ROUTER), ...(options.routerFlags ?? [])],
   ]);
   const members = names.slice(1).map((name, at) => {
-    const router = dialled(name, ROUTER);
-    const way = at < nodes ? ['--router', router] : ['--join', urlOf([router], authority)];
-    const flags = ['node', ...common, '--id', name, ...way, ...peers(name)];
+    const router = dialAddress(name, ROUTER);
+    const routerFlags = at < nodes ? ['--router', router] : ['--join', urlOf([router], ca)];
+    const flags = ['node', ...common, '--id', name, ...routerFlags, ...peerFlags(name)];
     return new ClusterProcess(name, endpoints[at + 1]!.address, directory, [
       ...flags,
-      ...(shape.nodeFlags ?? []),
+      ...(options.nodeFlags ?? []),
     ]);
   });
   return new ProcessCluster({
     ...{ directory, routers: [router], nodes: members.slice(0, nodes), spares: members.slice(nodes) },
-    ...{ links, zones: null, replicationFactor, keep: shape.keep === true, authority },
+    ...{ links, zones: null, replicationFactor, keep: options.keep === true, ca },
   });
 }

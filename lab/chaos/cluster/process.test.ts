@@ -21,12 +21,12 @@ it('what surrounds a process holds for its next lives, beside each other, and en
     await process.start();
     return process.http;
   };
-  process.surround((launch) => ({ ...launch, args: ['-e', SHOW, '--'] }));
-  const one = process.surround(adding('one'));
-  const two = process.surround(adding('two'));
+  process.wrapLaunch((launch) => ({ ...launch, args: ['-e', SHOW, '--'] }));
+  const one = process.wrapLaunch(adding('one'));
+  const two = process.wrapLaunch(adding('two'));
   expect(await life()).toBe('one two');
   one();
-  const three = process.surround(adding('three'));
+  const three = process.wrapLaunch(adding('three'));
   expect(await life()).toBe('two three');
   // What has ended once has ended, and takes nothing else with it.
   one();

@@ -14,7 +14,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
-import { askHttp, type Page } from './http.ts';
+import { type HttpResponse, sendHttpRequest } from './http.ts';
 
 /** Found by the package's name: this file lies deeper in the build than in the sources. */
 const PROGRAM = join(createRequire(import.meta.url).resolve('ringkeep/package.json'), '../bin/ringkeep.js');
@@ -24,19 +24,19 @@ const PORT_MIN = 15_000;
 const PORT_MAX = 32_000;
 const POLL_MS = 25;
 const LOG_TAIL_LINES = 40;
-const END_MS = 15_000;
+const TERMINATE_TIMEOUT_MS = 15_000;
 /** One that is not ready by then is killed, ms: it may have been stopped, or hang. */
-const START_MS = 45_000;
+const START_TIMEOUT_MS = 45_000;
 /** Liveness only: generous, because the machine may be shared. */
-export const HEALTHY_MS = 60_000;
+export const HEALTHY_TIMEOUT_MS = 60_000;
 /** Of a step of a fault, which another fault beside it may keep from coming about. */
-export const STEP_MS = 20_000;
+export const STEP_TIMEOUT_MS = 20_000;
 
 /** Waits until `probe` returns something else than null; fails with what it last said is missing. */
 export async function eventually<T>(
-  what: string,
+  description: string,
   probe: (missing: (text: string) => null) => Promise<T | null> | T | null,
-  timeoutMs: number = HEALTHY_MS,
+  timeoutMs: number = HEALTHY_TIMEOUT_MS,
 ): Promise<T> {
   const until = performance.now() + timeoutMs;
   let reason = '';
@@ -48,22 +48,23 @@ export async function eventually<T>(
     const value = await probe(missing);
     if (value !== null) return value;
     if (performance.now() > until)
-      throw new RingkeepError('NOT_READY', `not within ${timeoutMs} ms: ${what} (${reason})`);
+      throw new RingkeepError('NOT_READY', `not within ${timeoutMs} ms: ${description} (${reason})`);
     await delay(POLL_MS);
   }
 }
 
 /** The latest ones: their owners may not listen yet, or be down for a while. */
-const givenPorts = new Set<number>();
-const GIVEN_PORTS_MAX = 8_192;
+const allocatedPorts = new Set<number>();
+const ALLOCATED_PORTS_MAX = 8_192;
 
 /** Finds a port that nobody listens on, and that this process has not just been given. */
 export async function freePort(): Promise<number> {
   for (;;) {
     // Not Math.random, which tests seed: two runs on one machine would pick the same ports.
     const port = randomInt(PORT_MIN, PORT_MAX);
-    if (givenPorts.has(port)) continue;
-    if (givenPorts.add(port).size > GIVEN_PORTS_MAX) givenPorts.delete(givenPorts.values().next().value!);
+    if (allocatedPorts.has(port)) continue;
+    if (allocatedPorts.add(port).size > ALLOCATED_PORTS_MAX)
+      allocatedPorts.delete(allocatedPorts.values().next().value!);
     const server = createServer();
     const free = await new Promise<boolean>((resolve) => {
       server.once('error', () => resolve(false));
@@ -81,7 +82,7 @@ export interface Launch {
 }
 
 /** The parts of a ready line that matter here. */
-interface Ready {
+interface ReadyLine {
   readonly event?: string;
   readonly http?: string | null;
 }
@@ -95,7 +96,7 @@ export class ClusterProcess {
   /** Told about the pid of every life. */
   onStart: (pid: number) => void = () => {};
   /** Told how it has ended, if it was not asked to. */
-  onOwnEnd: (how: string) => void = () => {};
+  onUnexpectedExit: (reason: string) => void = () => {};
   /** HOST:PORT of its metrics, of its last life; null: it has none. */
   http: string | null = null;
   /** How they are asked for; null: in plain text. */
@@ -103,12 +104,12 @@ export class ClusterProcess {
   /** It is started in a session of its own. */
   isDetached = false;
   readonly #args: readonly string[];
-  readonly #surroundings = new Set<(launch: Launch) => Launch>();
+  readonly #launchWrappers = new Set<(launch: Launch) => Launch>();
   #child: ChildProcess | null = null;
   /** The life that was asked to end. */
-  #asked: ChildProcess | null = null;
+  #signalledChild: ChildProcess | null = null;
   /** The life that has said that it is ready. */
-  #readied: ChildProcess | null = null;
+  #readyChild: ChildProcess | null = null;
 
   constructor(name: string, address: string, directory: string, args: readonly string[]) {
     this.name = name;
@@ -129,18 +130,18 @@ export class ClusterProcess {
 
   /** It runs, and has said so: what is sent to it before may end it. */
   get ready(): boolean {
-    return this.running && this.#readied === this.#child;
+    return this.running && this.#readyChild === this.#child;
   }
 
   /**
    * Changes how its next lives are started, until the function that is returned is called: in another environment, with other
    * flags, or by way of another program that becomes it. Changes are made in the order in which they came, and end in any.
    */
-  surround(change: (launch: Launch) => Launch): () => void {
+  wrapLaunch(wrap: (launch: Launch) => Launch): () => void {
     // Of its own, also where the same function comes twice.
-    const own = (launch: Launch): Launch => change(launch);
-    this.#surroundings.add(own);
-    return () => void this.#surroundings.delete(own);
+    const wrapper = (launch: Launch): Launch => wrap(launch);
+    this.#launchWrappers.add(wrapper);
+    return () => void this.#launchWrappers.delete(wrapper);
   }
 
   /** Starts it; resolves at its ready line. Rejects with RingkeepError NOT_READY if it ends before, or has not come to it in time. */
@@ -148,7 +149,7 @@ export class ClusterProcess {
     if (this.running) throw new RingkeepError('DIRECTORY_IN_USE', `${this.name} runs already`);
     const args = [PROGRAM, ...this.#args, '--json', '--parent-pid', `${process.pid}`];
     let launch: Launch = { file: process.execPath, args, env: process.env };
-    for (const change of this.#surroundings) launch = change(launch);
+    for (const wrap of this.#launchWrappers) launch = wrap(launch);
     const log = openSync(this.logPath, 'a');
     const child = spawn(launch.file, launch.args, {
       stdio: ['pipe', 'pipe', log],
@@ -158,21 +159,25 @@ export class ClusterProcess {
     closeSync(log);
     this.#child = child;
     child.on('exit', (code, signal) => {
-      if (this.#asked !== child) this.onOwnEnd(code === null ? `by ${signal}` : `with status ${code}`);
+      if (this.#signalledChild !== child)
+        this.onUnexpectedExit(code === null ? `by ${signal}` : `with status ${code}`);
     });
     if (child.pid !== undefined) this.onStart(child.pid);
     // The other end may be gone; its exit tells.
     child.stdin?.on('error', () => {});
     let text = '';
-    let late: NodeJS.Timeout | null = null;
+    let timer: NodeJS.Timeout | null = null;
     await new Promise<void>((resolve, reject) => {
-      late = setTimeout(() => {
-        this.#asked = child;
+      timer = setTimeout(() => {
+        this.#signalledChild = child;
         child.kill('SIGKILL');
         reject(
-          new RingkeepError('NOT_READY', `${this.name} was not ready within ${START_MS} ms, and was killed`),
+          new RingkeepError(
+            'NOT_READY',
+            `${this.name} was not ready within ${START_TIMEOUT_MS} ms, and was killed`,
+          ),
         );
-      }, START_MS);
+      }, START_TIMEOUT_MS);
       child.on('error', reject);
       child.on('exit', (code, signal) =>
         reject(new RingkeepError('NOT_READY', `${this.name} ended before it was ready: ${code ?? signal}`)),
@@ -181,16 +186,16 @@ export class ClusterProcess {
         text += chunk.toString();
         const line = text.split('\n').find((one) => one.includes('"event":"ready"'));
         if (line === undefined) return;
-        this.http = (JSON.parse(line) as Ready).http ?? null;
-        this.#readied = child;
+        this.http = (JSON.parse(line) as ReadyLine).http ?? null;
+        this.#readyChild = child;
         resolve();
       });
-    }).finally(() => clearTimeout(late ?? undefined));
+    }).finally(() => clearTimeout(timer ?? undefined));
   }
 
   /** Asks its HTTP port. Rejects with the error of the system. */
-  page(path: '/metrics' | '/healthz', timeoutMs: number): Promise<Page> {
-    return askHttp(`${this.http}`, path, { agent: this.agent, timeoutMs });
+  httpGet(path: '/metrics' | '/healthz', timeoutMs: number): Promise<HttpResponse> {
+    return sendHttpRequest(`${this.http}`, path, { agent: this.agent, timeoutMs });
   }
 
   /** Sends a signal without waiting for anything. */
@@ -202,10 +207,10 @@ export class ClusterProcess {
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<number | null> {
     const child = this.#child;
     if (child === null || !this.running) return child?.exitCode ?? null;
-    const gone = once(child, 'exit');
-    this.#asked = child;
+    const exited = once(child, 'exit');
+    this.#signalledChild = child;
     child.kill(signal);
-    await gone;
+    await exited;
     return child.exitCode;
   }
 
@@ -213,16 +218,17 @@ export class ClusterProcess {
    * SIGTERM; one that has not ended by then, as it does not while it is stopped, is killed after 15 s. Resolves once it is gone, with
    * what was not as it should be: it has to end with status 0. Empty: nothing.
    */
-  async end(): Promise<string> {
-    const late = setTimeout(() => this.signal('SIGKILL'), END_MS);
+  async terminate(): Promise<string> {
+    const timer = setTimeout(() => this.signal('SIGKILL'), TERMINATE_TIMEOUT_MS);
     try {
       const status = await this.kill('SIGTERM');
       if (status === 0) return '';
-      if (status === null) return `${this.name} had not ended ${END_MS} ms after SIGTERM, and was killed`;
-      this.onOwnEnd(`with status ${status}, at SIGTERM`);
+      if (status === null)
+        return `${this.name} had not ended ${TERMINATE_TIMEOUT_MS} ms after SIGTERM, and was killed`;
+      this.onUnexpectedExit(`with status ${status}, at SIGTERM`);
       return `${this.name} has ended with status ${status} at SIGTERM`;
     } finally {
-      clearTimeout(late);
+      clearTimeout(timer);
     }
   }
 
@@ -241,7 +247,7 @@ export class ClusterProcess {
   /** The lines of its log, of all its lives. */
   async logLines(): Promise<Record<string, unknown>[]> {
     const text = await readFile(this.logPath, 'utf8').catch(() => '');
-    return text.split('\n').flatMap((line) => parsed(line));
+    return text.split('\n').flatMap((line) => parseLogLine(line));
   }
 
   /** All its log lines with this event, of all its lives. */
@@ -251,7 +257,7 @@ export class ClusterProcess {
 }
 
 /** A line of a log as a list of one; what is no JSON, such as the last words of the engine, is none. */
-function parsed(line: string): Record<string, unknown>[] {
+function parseLogLine(line: string): Record<string, unknown>[] {
   if (!line.startsWith('{')) return [];
   try {
     return [JSON.parse(line) as Record<string, unknown>];

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { ScrubReply, StatusReply } from '#src/wire/protocol/messages.ts';
 import type { ClusterProcess } from './process.ts';
 import type { ProcessCluster } from './process-cluster.ts';
-import { OwnRecovery } from './recovery.ts';
+import { ManagedRecovery } from './recovery.ts';
 
 /** A cluster whose scrubs find nothing any more, while `n1` is still removing `clearing` ranges of what it had. */
 function fakeCluster(clearing: () => number): {
@@ -12,7 +12,7 @@ function fakeCluster(clearing: () => number): {
   const n1 = {
     name: 'n1',
     running: true,
-    onOwnEnd: () => {},
+    onUnexpectedExit: () => {},
   } as unknown as ClusterProcess;
   const agreed = { run: 1, partitions: [{ state: 'SCRUB_AGREED', differing: [], damaged: [] }] };
   const cluster = {
@@ -32,15 +32,15 @@ it('a damaged node may end until it has removed what it had, also after the scru
   let looks = 0;
   const { cluster, n1 } = fakeCluster(() => {
     looks += 1;
-    if (looks === 2) n1.onOwnEnd('with status 70');
+    if (looks === 2) n1.onUnexpectedExit('with status 70');
     return looks < 4 ? 1 : 0;
   });
-  const recovery = new OwnRecovery(cluster);
-  recovery.begins('n1', { family: 'disk', destroys: true });
-  recovery.unexplained();
+  const recovery = new ManagedRecovery(cluster);
+  recovery.onFault('n1', { family: 'disk', destroys: true });
+  recovery.takeUnexplainedExits();
   expect(await recovery.scrub()).toBe(0);
   expect(looks).toBe(4);
   // It has ended while it was still damaged; from now on it may not.
-  n1.onOwnEnd('with status 70');
-  expect(recovery.unexplained()).toEqual(['n1 has ended by itself, with status 70']);
+  n1.onUnexpectedExit('with status 70');
+  expect(recovery.takeUnexplainedExits()).toEqual(['n1 has ended by itself, with status 70']);
 });

@@ -1,40 +1,40 @@
 /** What counts as a renewal that was taken up, and as one that was missed. */
 import { expect, it, vi } from 'vitest';
-import { Renewals } from './renewals.ts';
+import { CertificateRenewer } from './renewals.ts';
 
-const PACE = { pauseMs: 60_000, lookMs: 1, looksMax: 3 };
+const TIMING = { pauseMs: 60_000, pollMs: 1, pollsMax: 3 };
 const [OLD, NEW] = [1_000, 2_000];
 
 /** One renewal for one process, which shows what `show` returns at each look. */
-function renewed(show: (look: number, member: { pid: number }) => number | null) {
+function startRenewer(show: (look: number, member: { pid: number }) => number | null) {
   const member = { name: 'n1', address: '', pid: 7 };
   let looks = 0;
   const authority = { renew: async () => NEW, shownAt: async () => show(++looks, member) };
-  return { renewals: new Renewals(authority, () => [member], PACE), looks: () => looks };
+  return { renewals: new CertificateRenewer(authority, () => [member], TIMING), looks: () => looks };
 }
 
 it('counts a process that comes to show the new certificate', async () => {
-  const { renewals } = renewed((look) => (look < 3 ? OLD : NEW));
+  const { renewals } = startRenewer((look) => (look < 3 ? OLD : NEW));
   expect(await renewals.stop()).toEqual({ renewals: 1, takenUp: 1, missed: [] });
 });
 
 it('names a process that keeps showing the old one, or shows none at the end', async () => {
-  expect((await renewed(() => OLD).renewals.stop()).missed).toEqual([
+  expect((await startRenewer(() => OLD).renewals.stop()).missed).toEqual([
     'n1 shows an older certificate after renewal 1',
   ]);
-  expect((await renewed(() => null).renewals.stop()).missed).toEqual([
+  expect((await startRenewer(() => null).renewals.stop()).missed).toEqual([
     'n1 shows no certificate after renewal 1',
   ]);
 });
 
 it('waits for a process that does not answer for a while', async () => {
-  const { renewals, looks } = renewed((look) => (look < 10 ? null : NEW));
+  const { renewals, looks } = startRenewer((look) => (look < 10 ? null : NEW));
   await vi.waitUntil(() => looks() === 10, { timeout: 10_000 });
   expect(await renewals.stop()).toEqual({ renewals: 1, takenUp: 1, missed: [] });
 });
 
 it('does not count a process that was started again', async () => {
-  const { renewals } = renewed((_, member) => {
+  const { renewals } = startRenewer((_, member) => {
     member.pid = 8;
     return NEW;
   });

@@ -4,75 +4,75 @@
  * INVARIANT: the next renewal begins only when every process that has lived through the last one has taken it up, or has missed it.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Authority } from './authority.ts';
-import type { Member, RenewalFacts } from './target.ts';
+import type { CertificateAuthority } from './authority.ts';
+import type { Member, RenewalStats } from './target.ts';
 
 /** How renewals are timed. */
-export interface RenewalPace {
+export interface RenewalTiming {
   /** Between two of them, ms: over a second, in which the ends of certificates are told. */
   readonly pauseMs: number;
-  readonly lookMs: number;
+  readonly pollMs: number;
   /** A process has missed one when it has shown an older certificate so often; at the end of the run, also when it has shown none. */
-  readonly looksMax: number;
+  readonly pollsMax: number;
 }
 
-const PACE: RenewalPace = { pauseMs: 3_000, lookMs: 500, looksMax: 30 };
+const DEFAULT_TIMING: RenewalTiming = { pauseMs: 3_000, pollMs: 500, pollsMax: 30 };
 
 /** See the head of this file. */
-export class Renewals {
-  readonly #authority: Pick<Authority, 'renew' | 'shownAt'>;
+export class CertificateRenewer {
+  readonly #ca: Pick<CertificateAuthority, 'renew' | 'shownAt'>;
   readonly #members: () => readonly Member[];
-  readonly #pace: RenewalPace;
-  readonly #ending = new AbortController();
-  readonly #facts = { renewals: 0, takenUp: 0, missed: [] as string[] };
-  readonly #lane: Promise<void>;
+  readonly #timing: RenewalTiming;
+  readonly #abort = new AbortController();
+  readonly #stats = { renewals: 0, takenUp: 0, missed: [] as string[] };
+  readonly #task: Promise<void>;
 
   /** Begins at once. `members`: the processes that are ready at present. */
   constructor(
-    authority: Pick<Authority, 'renew' | 'shownAt'>,
+    ca: Pick<CertificateAuthority, 'renew' | 'shownAt'>,
     members: () => readonly Member[],
-    pace = PACE,
+    timing = DEFAULT_TIMING,
   ) {
-    this.#authority = authority;
+    this.#ca = ca;
     this.#members = members;
-    this.#pace = pace;
-    this.#lane = this.#repeat();
+    this.#timing = timing;
+    this.#task = this.#repeat();
     // It is thrown by `stop`.
-    this.#lane.catch(() => {});
+    this.#task.catch(() => {});
   }
 
   /** Lets the present renewal come to its end, and resolves with what all have shown. Idempotent. */
-  async stop(): Promise<RenewalFacts> {
-    this.#ending.abort();
-    await this.#lane;
-    return this.#facts;
+  async stop(): Promise<RenewalStats> {
+    this.#abort.abort();
+    await this.#task;
+    return this.#stats;
   }
 
   async #repeat(): Promise<void> {
-    const { signal } = this.#ending;
+    const { signal } = this.#abort;
     while (!signal.aborted) {
-      const lives = this.#members().map((member) => ({ member, pid: member.pid }));
-      const expiresAt = await this.#authority.renew();
-      this.#facts.renewals += 1;
-      await Promise.all(lives.map(({ member, pid }) => this.#follow(member, pid, expiresAt)));
-      await delay(this.#pace.pauseMs, undefined, { signal }).catch(() => {});
+      const processes = this.#members().map((member) => ({ member, pid: member.pid }));
+      const expiresAt = await this.#ca.renew();
+      this.#stats.renewals += 1;
+      await Promise.all(processes.map(({ member, pid }) => this.#waitForReload(member, pid, expiresAt)));
+      await delay(this.#timing.pauseMs, undefined, { signal }).catch(() => {});
     }
   }
 
-  async #follow(member: Member, pid: number, expiresAt: number): Promise<void> {
-    const { lookMs, looksMax } = this.#pace;
-    let shown: number | null = null;
-    for (let looks = 0; looks < looksMax; ) {
-      await delay(lookMs);
-      shown = await this.#authority.shownAt(member.address);
+  async #waitForReload(member: Member, pid: number, expiresAt: number): Promise<void> {
+    const { pollMs, pollsMax } = this.#timing;
+    let servedExpiry: number | null = null;
+    for (let polls = 0; polls < pollsMax; ) {
+      await delay(pollMs);
+      servedExpiry = await this.#ca.shownAt(member.address);
       if (pid === 0 || member.pid !== pid) return;
-      if (shown !== null && shown >= expiresAt) {
-        this.#facts.takenUp += 1;
+      if (servedExpiry !== null && servedExpiry >= expiresAt) {
+        this.#stats.takenUp += 1;
         return;
       }
-      if (shown !== null || this.#ending.signal.aborted) looks += 1;
+      if (servedExpiry !== null || this.#abort.signal.aborted) polls += 1;
     }
-    const what = shown === null ? 'no certificate' : 'an older certificate';
-    this.#facts.missed.push(`${member.name} shows ${what} after renewal ${this.#facts.renewals}`);
+    const served = servedExpiry === null ? 'no certificate' : 'an older certificate';
+    this.#stats.missed.push(`${member.name} shows ${served} after renewal ${this.#stats.renewals}`);
   }
 }

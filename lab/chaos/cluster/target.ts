@@ -15,7 +15,7 @@ export interface Member {
 }
 
 /** What a process writes down of itself. */
-export interface Journal {
+export interface ProcessLog {
   logLines(): Promise<Record<string, unknown>[]>;
   /** Lines with this event. */
   logged(event: string): Promise<Record<string, unknown>[]>;
@@ -28,7 +28,7 @@ export interface ChaosCluster {
   /** What clients connect with; known once the target has begun. */
   readonly access: AccessOptions;
   /** What the run looks at the whole cluster with, if that is something else. */
-  readonly overseer?: AccessOptions | undefined;
+  readonly adminAccess?: AccessOptions | undefined;
   readonly router: Member;
   readonly nodes: readonly Member[];
   /** Those that clients reach. */
@@ -38,9 +38,9 @@ export interface ChaosCluster {
   /** The zone of each router, where faults hit one of several. */
   readonly routerZones?: readonly string[];
   /** All processes are of this machine: they have one clock, and their memory can be seen. */
-  readonly oneMachine: boolean;
+  readonly isSingleMachine: boolean;
   /** Of every process; null: nobody can read them. */
-  readonly journals: readonly Journal[] | null;
+  readonly logs: readonly ProcessLog[] | null;
   topology(): Promise<Topology>;
 }
 
@@ -72,14 +72,14 @@ export interface FaultImpact {
 /** What sees to it that a cluster comes back after faults. */
 export interface Recovery {
   /** A fault is on. */
-  begins(target: string, impact: FaultImpact): void;
+  onFault(target: string, impact: FaultImpact): void;
   /** Returns what processes did since this was asked last that no fault explains which was on meanwhile. The faults are over. */
-  unexplained(): string[];
+  takeUnexplainedExits(): string[];
   /**
    * Waits until every replica is whole; faults that were on are over then. Resolves with how long that took, ms. Rejects with
    * RingkeepError NOT_READY if it is not within the time.
    */
-  whole(timeoutMs: number): Promise<number>;
+  waitUntilHealthy(timeoutMs: number): Promise<number>;
   /**
    * Scrubs until all replicas agree and every bad one has been replaced. Resolves with how many were bad. Rejects with RingkeepError
    * NOT_READY if that does not come about.
@@ -98,11 +98,11 @@ export interface Difference {
 export interface Comparison {
   readonly problems: readonly Difference[];
   /** Partitions of which it came to no answer, though nothing is wrong that is known. */
-  readonly open: number;
+  readonly uncompared: number;
 }
 
 /** What became of renewed certificates. */
-export interface RenewalFacts {
+export interface RenewalStats {
   /** How often all of them were signed anew. */
   readonly renewals: number;
   /** How often a process has shown its new one without a restart. */
@@ -121,16 +121,16 @@ export interface Target<C extends ChaosCluster> {
   /** Of its data and logs; empty: they are somebody else's. */
   readonly directory: string;
   /** Resolves when it is ready and whole. Rejects with RingkeepError. */
-  begin(): Promise<void>;
+  start(): Promise<void>;
   /** Takes away what faults may have left between the processes. */
   heal(): void;
   /** Renews certificates no more, and resolves with what became of them. Absent or null: it has renewed none. */
-  endRenewals?(): Promise<RenewalFacts | null>;
+  stopRenewals?(): Promise<RenewalStats | null>;
   /** Compares all replicas. The load has ended. `keys`: in which to look for what differs. */
   compare(keys: Iterable<string>): Promise<Comparison>;
   /**
    * Leaves nothing of the run behind, but for what tells why something was `broken`. Idempotent. Resolves with what is left; empty:
    * nothing.
    */
-  end(broken: boolean): Promise<string>;
+  tearDown(broken: boolean): Promise<string>;
 }

@@ -10,14 +10,14 @@ import { RingkeepError } from '#src/common/errors.ts';
 import type { LocalProcess } from './local-process.ts';
 
 /** Not in the group that a Ctrl-C is sent to; what is sent to it alone is not heard. */
-const DEAF = `process.on('SIGINT', () => {}).on('SIGTERM', () => {}).on('SIGHUP', () => {});`;
+const IGNORE_SIGNALS = `process.on('SIGINT', () => {}).on('SIGTERM', () => {}).on('SIGHUP', () => {});`;
 
 /** Runs as `node -e`; its arguments are the directory and whether that is to be kept, its input is one pid per line. */
-const ENDS_PROCESSES = `
+const KILL_SCRIPT = `
 const { readFileSync, rmSync } = require('node:fs');
 const directory = process.argv[1];
 let text = '';
-${DEAF}
+${IGNORE_SIGNALS}
 process.stdin.on('data', (chunk) => { text += chunk; });
 process.stdin.on('end', () => {
   const lines = text.split('\\n');
@@ -37,10 +37,10 @@ process.stdin.on('end', () => {
  * Its input is a line `PID TICKS NUMBER` for every process that is about to be stopped, which it says again once it has read it. A signal to
  * continue does nothing to a process that is not stopped.
  */
-const CONTINUES_PROCESSES = `
+const RESUME_SCRIPT = `
 const { readFileSync } = require('node:fs');
 let text = '';
-${DEAF}
+${IGNORE_SIGNALS}
 process.stdout.on('error', () => {});
 process.stdin.on('data', (chunk) => { text += chunk; process.stdout.write(chunk); });
 process.stdin.on('end', () => {
@@ -56,9 +56,9 @@ process.stdin.on('end', () => {
 });
 `;
 
-const ANSWER_MS = 5_000;
+const ECHO_TIMEOUT_MS = 5_000;
 
-function guard(program: string, args: readonly string[], output: 'pipe' | 'ignore'): ChildProcess {
+function spawnWatchdog(program: string, args: readonly string[], output: 'pipe' | 'ignore'): ChildProcess {
   const child = spawn(process.execPath, ['-e', program, ...args], {
     stdio: ['pipe', output, 'ignore'],
     detached: true,
@@ -73,7 +73,7 @@ export class Watchdog {
   readonly #child: ChildProcess;
 
   constructor(directory: string, keep: boolean) {
-    this.#child = guard(ENDS_PROCESSES, [directory, keep ? 'keep' : 'remove'], 'ignore');
+    this.#child = spawnWatchdog(KILL_SCRIPT, [directory, keep ? 'keep' : 'remove'], 'ignore');
   }
 
   /** One more process. */
@@ -88,16 +88,16 @@ export class Watchdog {
 }
 
 /** Watches over processes of somebody else's that a run stops: continues them. */
-export class PauseGuard {
+export class ResumeWatchdog {
   readonly #child: ChildProcess;
-  #heard = '';
-  #times = 0;
+  #echoed = '';
+  #sequence = 0;
 
   constructor() {
-    this.#child = guard(CONTINUES_PROCESSES, [], 'pipe');
+    this.#child = spawnWatchdog(RESUME_SCRIPT, [], 'pipe');
     this.#child.on('error', () => {});
     this.#child.stdout!.on('data', (chunk: Buffer) => {
-      this.#heard += chunk.toString();
+      this.#echoed += chunk.toString();
     });
   }
 
@@ -107,11 +107,11 @@ export class PauseGuard {
    */
   async watch({ pid, startTicks }: LocalProcess): Promise<void> {
     // It has to answer each time: it may have been ended since.
-    this.#times += 1;
-    const line = `${pid} ${startTicks} ${this.#times}\n`;
+    this.#sequence += 1;
+    const line = `${pid} ${startTicks} ${this.#sequence}\n`;
     this.#child.stdin!.write(line);
-    const until = performance.now() + ANSWER_MS;
-    while (!`\n${this.#heard}`.includes(`\n${line}`)) {
+    const until = performance.now() + ECHO_TIMEOUT_MS;
+    while (!`\n${this.#echoed}`.includes(`\n${line}`)) {
       if (performance.now() > until || this.#child.exitCode !== null || this.#child.signalCode !== null)
         throw new RingkeepError('NOT_READY', `nobody would continue ${pid} if this run were killed`);
       await new Promise((resolve) => setTimeout(resolve, 5));

@@ -11,20 +11,26 @@ import type { Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseAddress } from '#src/wire/dial/index.ts';
-import { Authority } from './authority.ts';
-import { EtcdMember, type MemberPlace, requireEtcd } from './etcd.ts';
-import { type Endpoint, everyWay, Links, type Way } from './links.ts';
-import { openDoor } from './peer-door.ts';
+import { CertificateAuthority } from './authority.ts';
+import { EtcdMember, type MemberAddresses, requireEtcd } from './etcd.ts';
+import { allDirections, type Direction, type Endpoint, Links } from './links.ts';
+import { openPeerListener } from './peer-door.ts';
 import { ClusterProcess, freePort, HOST } from './process.ts';
-import { type ClusterShape, certsFlags, HTTP, ProcessCluster, urlOf } from './process-cluster.ts';
+import {
+  certsFlags,
+  HTTP_FLAGS,
+  ProcessCluster,
+  type ProcessClusterOptions,
+  urlOf,
+} from './process-cluster.ts';
 import { CLIENTS, type ZoneParts, Zones } from './zones.ts';
 
 const ZONES = ['a', 'b', 'c'];
 const ROUTERS = 2;
 
 /** What of such a cluster may be chosen. It begins with one node in each zone, and each of them votes on every partition. */
-export type ZonedShape = Required<
-  Pick<ClusterShape, 'spares' | 'partitions' | 'nodeFlags' | 'keep' | 'seed' | 'secure'>
+export type ZonedClusterOptions = Required<
+  Pick<ProcessClusterOptions, 'spares' | 'partitions' | 'nodeFlags' | 'keep' | 'seed' | 'secure'>
 > & {
   /** Clients go through proxies too. That is most of this program's work, and slows them, so only where they are to be cut off. */
   readonly cutsClients: boolean;
@@ -34,25 +40,29 @@ export type ZonedShape = Required<
 interface Layout {
   readonly routers: readonly Endpoint[];
   readonly nodes: readonly Endpoint[];
-  readonly members: readonly MemberPlace[];
+  readonly members: readonly MemberAddresses[];
 }
 
-async function layOut(nodes: number): Promise<Layout> {
+async function allocateAddresses(nodes: number): Promise<Layout> {
   const address = async (): Promise<string> => `${HOST}:${await freePort()}`;
-  const some = async (letter: string, count: number): Promise<Endpoint[]> => {
+  const allocateEndpoints = async (letter: string, count: number): Promise<Endpoint[]> => {
     const endpoints: Endpoint[] = [];
     for (let at = 1; at <= count; at += 1)
       endpoints.push({ name: `${letter}${at}`, address: await address() });
     return endpoints;
   };
-  const members: MemberPlace[] = [];
-  for (const member of await some('e', ZONES.length))
-    members.push({ ...member, peerAddress: await address(), doorAddress: await address() });
-  return { routers: await some('r', ROUTERS), nodes: await some('n', nodes), members };
+  const members: MemberAddresses[] = [];
+  for (const member of await allocateEndpoints('e', ZONES.length))
+    members.push({ ...member, peerAddress: await address(), advertisedPeerAddress: await address() });
+  return {
+    routers: await allocateEndpoints('r', ROUTERS),
+    nodes: await allocateEndpoints('n', nodes),
+    members,
+  };
 }
 
-function authorityOf({ routers, nodes, members }: Layout, directory: string): Promise<Authority> {
-  return Authority.create(directory, [
+function createCa({ routers, nodes, members }: Layout, directory: string): Promise<CertificateAuthority> {
+  return CertificateAuthority.create(directory, [
     ...routers.map(({ name }) => ({ role: 'router', name }) as const),
     ...nodes.map(({ name }) => ({ role: 'node', name }) as const),
     ...members.map(({ name }) => ({ role: 'etcd', name }) as const),
@@ -60,15 +70,15 @@ function authorityOf({ routers, nodes, members }: Layout, directory: string): Pr
 }
 
 /** Opens all links; if one fails, none stays open. */
-async function connect(
+async function openLinks(
   layout: Layout,
   directory: string,
-  { seed, cutsClients }: ZonedShape,
-  authority: Authority | null,
+  { seed, cutsClients }: ZonedClusterOptions,
+  ca: CertificateAuthority | null,
 ): Promise<ZoneParts> {
   const { routers, nodes, members } = layout;
   const opened: { close(): void }[] = [];
-  const open = async (endpoints: readonly Endpoint[], dials: readonly Way[]): Promise<Links> => {
+  const open = async (endpoints: readonly Endpoint[], dials: readonly Direction[]): Promise<Links> => {
     const ports: number[] = [];
     while (ports.length < dials.length) ports.push(await freePort());
     const links = await Links.open(endpoints, dials, ports, seed);
@@ -76,26 +86,26 @@ async function connect(
     return links;
   };
   const servers = [...routers, ...nodes];
-  const ofClients = cutsClients ? servers.map(({ name }) => ({ from: CLIENTS, to: name })) : [];
+  const fromClients = cutsClients ? servers.map(({ name }) => ({ from: CLIENTS, to: name })) : [];
   const toEtcd = routers.flatMap((router) => members.map(({ name }) => ({ from: router.name, to: name })));
   const asPeers = members.map(({ name, peerAddress }) => ({ name, address: peerAddress }));
-  const etcd = members.map((place) => new EtcdMember(place, members, directory, authority));
+  const etcd = members.map((addresses) => new EtcdMember(addresses, members, directory, ca));
   const zoneOf = new Map(
     [routers, nodes, members].flatMap((kind) =>
       kind.map(({ name }, at) => [name, ZONES[at % ZONES.length]!]),
     ),
   );
   try {
-    const inner = await open(servers, everyWay(servers));
-    const outer = await open([...servers, ...members], [...ofClients, ...toEtcd]);
-    const peers = await open(asPeers, everyWay(asPeers));
-    const doors: Server[] = [];
+    const inner = await open(servers, allDirections(servers));
+    const outer = await open([...servers, ...members], [...fromClients, ...toEtcd]);
+    const peers = await open(asPeers, allDirections(asPeers));
+    const peerListeners: Server[] = [];
     for (const [at, member] of etcd.entries()) {
-      const { port } = parseAddress(members[at]!.doorAddress);
-      doors.push(await openDoor(member, etcd.toSpliced(at, 1), peers, port));
-      opened.push(doors[at]!);
+      const { port } = parseAddress(members[at]!.advertisedPeerAddress);
+      peerListeners.push(await openPeerListener(member, etcd.toSpliced(at, 1), peers, port));
+      opened.push(peerListeners[at]!);
     }
-    return { etcd, zoneOf, inner, outer, peers, doors, cutsClients };
+    return { etcd, zoneOf, inner, outer, peers, peerListeners, cutsClients };
   } catch (error) {
     for (const part of opened) part.close();
     throw error;
@@ -103,23 +113,27 @@ async function connect(
 }
 
 /** Prepares the cluster without starting it; its caller stops it. Rejects with RingkeepError INVALID_ARGUMENT where there is no etcd. */
-export async function prepareZones(shape: ZonedShape): Promise<ProcessCluster> {
+export async function prepareZonedCluster(options: ZonedClusterOptions): Promise<ProcessCluster> {
   await requireEtcd();
   const size = ZONES.length;
-  const layout = await layOut(size + shape.spares);
+  const layout = await allocateAddresses(size + options.spares);
   const directory = await mkdtemp(join(tmpdir(), 'ringkeep-chaos-'));
-  const giveUp = async (error: unknown): Promise<never> => {
+  const cleanUpAndThrow = async (error: unknown): Promise<never> => {
     await rm(directory, { recursive: true, force: true });
     throw error;
   };
-  const authority = shape.secure ? await authorityOf(layout, directory).catch(giveUp) : null;
-  const parts = await connect(layout, directory, shape, authority).catch(giveUp);
+  const ca = options.secure ? await createCa(layout, directory).catch(cleanUpAndThrow) : null;
+  const parts = await openLinks(layout, directory, options, ca).catch(cleanUpAndThrow);
   const { inner, outer, zoneOf } = parts;
-  const make = (role: string, { name, address }: Endpoint, flags: readonly string[]): ClusterProcess => {
+  const createProcess = (
+    role: string,
+    { name, address }: Endpoint,
+    flags: readonly string[],
+  ): ClusterProcess => {
     const others = [...layout.routers, ...layout.nodes].filter((other) => other.name !== name);
     const process = new ClusterProcess(name, address, directory, [
-      ...[role, ...HTTP, ...certsFlags(authority), '--id', name, '--zone', zoneOf.get(name)!],
-      ...(shape.cutsClients ? ['--advertise-client', outer.address(CLIENTS, name)] : []),
+      ...[role, ...HTTP_FLAGS, ...certsFlags(ca), '--id', name, '--zone', zoneOf.get(name)!],
+      ...(options.cutsClients ? ['--advertise-client', outer.address(CLIENTS, name)] : []),
       ...others.flatMap((other) => ['--peer', `${other.name}=${inner.address(name, other.name)}`]),
       ...flags,
     ]);
@@ -129,23 +143,21 @@ export async function prepareZones(shape: ZonedShape): Promise<ProcessCluster> {
   };
   const routers = layout.routers.map((router) => {
     const members = layout.members.map(({ name }) => outer.address(router.name, name));
-    return make('router', router, [
-      ...[
-        '--topology',
-        `etcd${authority === null ? '' : 's'}://${members.join(',')}`,
-        '--initial-nodes',
-        `${size}`,
-      ],
-      ...['--partitions', `${shape.partitions}`, '--replication-factor', `${size}`],
+    return createProcess('router', router, [
+      ...['--topology', `etcd${ca === null ? '' : 's'}://${members.join(',')}`, '--initial-nodes', `${size}`],
+      ...['--partitions', `${options.partitions}`, '--replication-factor', `${size}`],
     ]);
   });
   const nodes = layout.nodes.map((node, at) => {
-    const ways = layout.routers.map(({ name }) => inner.address(node.name, name));
-    const how = at < size ? ways.flatMap((way) => ['--router', way]) : ['--join', urlOf(ways, authority)];
-    return make('node', node, [...how, ...shape.nodeFlags]);
+    const routerAddresses = layout.routers.map(({ name }) => inner.address(node.name, name));
+    const routerFlags =
+      at < size
+        ? routerAddresses.flatMap((routerAddress) => ['--router', routerAddress])
+        : ['--join', urlOf(routerAddresses, ca)];
+    return createProcess('node', node, [...routerFlags, ...options.nodeFlags]);
   });
   return new ProcessCluster({
     ...{ directory, routers, nodes: nodes.slice(0, size), spares: nodes.slice(size) },
-    ...{ links: inner, zones: new Zones(parts), replicationFactor: size, keep: shape.keep, authority },
+    ...{ links: inner, zones: new Zones(parts), replicationFactor: size, keep: options.keep, ca },
   });
 }

@@ -20,7 +20,7 @@ export interface ZoneParts {
   readonly inner: Links;
   readonly outer: Links;
   readonly peers: Links;
-  readonly doors: readonly Server[];
+  readonly peerListeners: readonly Server[];
   /** Whether `outer` has the links of clients. */
   readonly cutsClients: boolean;
 }
@@ -36,7 +36,7 @@ export class Zones {
   }
 
   /** The zone of a process. */
-  of({ name }: { readonly name: string }): string {
+  zoneOf({ name }: { readonly name: string }): string {
     return this.#parts.zoneOf.get(name)!;
   }
 
@@ -47,7 +47,7 @@ export class Zones {
   }
 
   /** All flows into a zone and out of it, those of clients too. */
-  border(zone: string): Flow[] {
+  borderFlows(zone: string): Flow[] {
     const { zoneOf, inner, outer, peers, cutsClients } = this.#parts;
     assert(cutsClients, 'a fault that cuts a zone off says that it cuts clients');
     const isIn = (name: string): boolean => zoneOf.get(name) === zone;
@@ -56,8 +56,8 @@ export class Zones {
 
   /** Kills etcd, and ends the links that are not the cluster's own. */
   async stop(): Promise<void> {
-    const { outer, peers, doors } = this.#parts;
+    const { outer, peers, peerListeners } = this.#parts;
     await Promise.all(this.etcd.map((member) => member.kill()));
-    for (const part of [...doors, outer, peers]) part.close();
+    for (const part of [...peerListeners, outer, peers]) part.close();
   }
 }

@@ -16,7 +16,7 @@ import { connect as connectTls } from 'node:tls';
 import { credentialsOf } from '#src/client/api/index.ts';
 import { CLIENT_ID_BYTES } from '#src/common/limits.ts';
 import { methods } from '#src/wire/codecs/index.ts';
-import { type Credentials, connectorWith, parseAddress } from '#src/wire/dial/index.ts';
+import { type Credentials, createConnector, parseAddress } from '#src/wire/dial/index.ts';
 import {
   type ClientMessage,
   LINEARIZABLE_GET,
@@ -50,7 +50,7 @@ const VALUE = randomBytes(1_024);
 const KEYS_KEPT = 200;
 const CONNECTIONS = 200;
 /** Time of a request of a flood, ms: where the server just reads more slowly, what waits is refused once that is over. */
-const IMPATIENT_MS = 1_000;
+const FLOOD_TIMEOUT_MS = 1_000;
 
 let sent = 0;
 let refused = 0;
@@ -87,7 +87,7 @@ class Flood {
   readonly #session: RequestStream;
   readonly #partition: number;
   readonly #partitions: number;
-  readonly #open = new Map<number, string>();
+  readonly #inFlight = new Map<number, string>();
   #nextId = 1;
   #logTime = 0;
 
@@ -95,19 +95,19 @@ class Flood {
     this.#partitions = partitions;
     this.#partition = Math.floor(Math.random() * partitions);
     const hello = makeHello({ role: 'client', clientId: randomBytes(CLIENT_ID_BYTES) });
-    this.#session = connectorWith(credentials).openStream(address, hello, {
+    this.#session = createConnector(credentials).openStream(address, hello, {
       onWelcome: () => {},
       onReplies: (replies) => {
-        for (const reply of replies) this.#take(reply);
+        for (const reply of replies) this.#onReply(reply);
       },
       onGoaway: () => {},
       onEnd: reportAndExit,
     });
   }
 
-  #take({ id, failure }: Reply): void {
-    const key = this.#open.get(id);
-    this.#open.delete(id);
+  #onReply({ id, failure }: Reply): void {
+    const key = this.#inFlight.get(id);
+    this.#inFlight.delete(id);
     if (failure === null || failure === undefined) return;
     if (failure.code === 'SESSION_TIME') this.#logTime = failure.logTime;
     if (failure.code !== 'OVERLOADED') return;
@@ -119,19 +119,19 @@ class Flood {
 
   #send(key: string): boolean {
     const id = this.#nextId++;
-    const lowWater = this.#open.keys().next().value ?? id;
+    const lowWater = this.#inFlight.keys().next().value ?? id;
     const put = { value: VALUE, codec: 0, ttlMs: 0 };
     const numbers = { sequence: id, lowWater, sessionTime: this.#logTime };
-    this.#open.set(id, key);
+    this.#inFlight.set(id, key);
     const part = {
       operation: 'put',
       key: Buffer.from(key),
       put,
       ...numbers,
-      timeLeftMs: IMPATIENT_MS,
+      timeLeftMs: FLOOD_TIMEOUT_MS,
     } as const;
     if (!this.#session.send(requestOf(id, part))) {
-      this.#open.delete(id);
+      this.#inFlight.delete(id);
       return false;
     }
     sent += 1;
@@ -163,15 +163,15 @@ function frame(message: Partial<ClientMessage>): Buffer {
 }
 
 /** What `tls.connect` needs beside the address. */
-function trust({ context, servername }: Credentials) {
+function tlsOptionsOf({ context, servername }: Credentials) {
   return { secureContext: context(), ...(servername !== undefined && { servername }) };
 }
 
 /** Asks for a long value again and again on a bare HTTP/2 stream that is never read: a gRPC client would take in what comes. */
-async function readNothing(address: string): Promise<void> {
+async function runSlowReader(address: string): Promise<void> {
   const authorization = await credentials?.authorization?.();
   const session = credentials
-    ? connectHttp2(`https://${address}`, trust(credentials))
+    ? connectHttp2(`https://${address}`, tlsOptionsOf(credentials))
     : connectHttp2(`http://${address}`);
   session.on('error', () => {});
   const head = {
@@ -199,20 +199,27 @@ async function readNothing(address: string): Promise<void> {
 }
 
 /** The beginnings of what clients say: nothing, a part of the preface of HTTP/2, a part of a frame after it. */
-const BEGINNINGS = ['', 'PRI * HTTP/2', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0', 'GET / HTTP/1.1\r\nHost:'];
+const PARTIAL_PREFACES = [
+  '',
+  'PRI * HTTP/2',
+  'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0',
+  'GET / HTTP/1.1\r\nHost:',
+];
 
 /** The head of a record of TLS, and a part of the hello that it announces. */
 const HALF_HANDSHAKE = '\x16\x03\x01\x02\0\x01\0\x01';
 
 /** At a secure port half of the connections stop within the handshake, the others behind it. */
-function sayBeginnings(address: string): void {
+function openHalfOpenConnections(address: string): void {
   let connected = 0;
   for (let number = 0; number < CONNECTIONS; number += 1) {
-    const tls = credentials !== null && number < CONNECTIONS / 2 ? trust(credentials) : null;
+    const tls = credentials !== null && number < CONNECTIONS / 2 ? tlsOptionsOf(credentials) : null;
     const socket = tls ? connectTls({ ...parseAddress(address), ...tls }) : connectTcp(parseAddress(address));
     socket.on('error', () => {});
     socket.on(tls ? 'secureConnect' : 'connect', () => {
-      socket.write(credentials !== null && !tls ? HALF_HANDSHAKE : BEGINNINGS[number % BEGINNINGS.length]!);
+      socket.write(
+        credentials !== null && !tls ? HALF_HANDSHAKE : PARTIAL_PREFACES[number % PARTIAL_PREFACES.length]!,
+      );
       sent += 1;
       connected += 1;
       if (connected === CONNECTIONS) reportEffect(`${connected} connections say nothing more`);
@@ -220,12 +227,12 @@ function sayBeginnings(address: string): void {
   }
 }
 
-function main([mode = '', address = '', partitions = '1', space = '']: readonly string[]): void {
-  keyspace = space;
+function main([mode = '', address = '', partitions = '1', keyspaceName = '']: readonly string[]): void {
+  keyspace = keyspaceName;
   credentials = credentialsOf(undefined, JSON.parse(process.env[ACCESS_VARIABLE] ?? '{}'));
   if (mode === 'flood') void new Flood(address, Number(partitions)).run();
-  else if (mode === 'slow-reader') for (let number = 0; number < 4; number += 1) void readNothing(address);
-  else sayBeginnings(address);
+  else if (mode === 'slow-reader') for (let number = 0; number < 4; number += 1) void runSlowReader(address);
+  else openHalfOpenConnections(address);
   process.stdin.resume();
   process.stdin.on('end', reportAndExit);
 }

@@ -7,13 +7,20 @@ import {
   type EtcdMember,
   eventually,
   makeLeader,
-  STEP_MS,
-  whenLed,
+  STEP_TIMEOUT_MS,
+  waitForLeader,
 } from '../cluster/index.ts';
 import { nowUs } from '../workload/index.ts';
 import { type FaultDriver, pickSome } from './fault.ts';
-import { type Act, comes, confirm, metricOf, type Scene, staged } from './scene.ts';
-import { silent } from './splits.ts';
+import {
+  confirm,
+  type FaultScript,
+  readMetric,
+  succeeds,
+  type ZoneFaultContext,
+  zoneFault,
+} from './scene.ts';
+import { confirmCut } from './splits.ts';
 
 /** The bounds, ms. */
 const OPERATION_MS = 1_000;
@@ -22,180 +29,200 @@ const AFTER_ETCD_MS = 5_000;
 const ZONE_MS = 4_000;
 const CONTROLLER_ZONE_MS = 8_000;
 
-const LOOK_MS = 500;
+const POLL_MS = 500;
 const NO_QUORUM_MS = 60_000;
 /** A zone stays cut off for so long beyond its bound, ms: the heal must not be what meets it. */
-const BEYOND_MS = 2_000;
+const CUT_MARGIN_MS = 2_000;
 /** Of a read that tells whether etcd is back, ms: one that was sent before it had a leader waits in vain. */
-const IS_BACK_MS = 200;
+const QUORUM_PROBE_TIMEOUT_MS = 200;
 
-const names = (all: readonly { readonly name: string }[]): string => all.map(({ name }) => name).join(' ');
+const joinNames = (all: readonly { readonly name: string }[]): string =>
+  all.map(({ name }) => name).join(' ');
 
 /** Reads and writes go on, until another blow at `until` if there is one. */
-function demandService(scene: Scene, until?: number): void {
+function requireAvailability(context: ZoneFaultContext, until?: number): void {
   const end = until === undefined ? {} : { until };
-  scene.demands.push(
+  context.requirements.push(
     { of: 'failures', what: 'failed operations', ...end },
-    { of: 'slowest', what: 'slowest operation', limitMs: scene.limit(OPERATION_MS), ...end },
+    { of: 'slowest', what: 'slowest operation', limitMs: context.scaleLimitMs(OPERATION_MS), ...end },
   );
 }
 
-async function routerDies(scene: Scene, router: ClusterProcess): Promise<Act> {
+async function planRouterKill(context: ZoneFaultContext, router: ClusterProcess): Promise<FaultScript> {
   // After an earlier fault they take a moment to come back.
   const sessions = async (missing: (text: string) => null): Promise<number | null> =>
-    (await metricOf(router, /^ringkeep_router_sessions\b/)) || missing('none is connected');
-  const carried = await eventually(`clients of ${router.name}`, sessions);
-  const play = async (): Promise<string> => {
+    (await readMetric(router, /^ringkeep_router_sessions\b/)) || missing('none is connected');
+  const sessionCount = await eventually(`clients of ${router.name}`, sessions);
+  const execute = async (): Promise<string> => {
     const { pid } = router;
     const from = nowUs();
     await router.kill('SIGKILL');
-    demandService(scene);
-    const left = scene.cluster.routers.find((other) => other !== router)!;
-    const to = (await comes(scene.cluster.whenController(left))) ? nowUs() : null;
-    if (router === scene.controller)
-      scene.demands.push({
+    requireAvailability(context);
+    const survivor = context.cluster.routers.find((other) => other !== router)!;
+    const to = (await succeeds(context.cluster.waitForController(survivor))) ? nowUs() : null;
+    if (router === context.controller)
+      context.requirements.push({
         of: 'time',
         what: 'another controller',
-        limitMs: scene.limit(NEW_LEADERS_MS),
+        limitMs: context.scaleLimitMs(NEW_LEADERS_MS),
         from,
         to,
       });
-    return `SIGKILL has ended ${pid}, with ${carried} connections of clients`;
+    return `SIGKILL has ended ${pid}, with ${sessionCount} connections of clients`;
   };
-  return { target: router.name, play };
+  return { target: router.name, execute };
 }
 
-async function controllerAndNodeDie(scene: Scene): Promise<Act> {
-  const { controller } = scene;
-  const node = await scene.busiest();
-  const play = async (): Promise<string> => {
+async function planControllerAndNodeKill(context: ZoneFaultContext): Promise<FaultScript> {
+  const { controller } = context;
+  const node = await context.pickBusiestNode();
+  const execute = async (): Promise<string> => {
     const pids = [controller.pid, node.pid];
     // The node at once: all of the lease is still to run out.
     await controller.kill('SIGKILL');
     const from = nowUs();
-    const to = await scene.failOver(node);
-    scene.demands.push({ of: 'time', what: 'new leaders', limitMs: scene.limit(NEW_LEADERS_MS), from, to });
+    const to = await context.failOver(node);
+    context.requirements.push({
+      of: 'time',
+      what: 'new leaders',
+      limitMs: context.scaleLimitMs(NEW_LEADERS_MS),
+      from,
+      to,
+    });
     return `SIGKILL has ended ${pids.join(', then ')}`;
   };
-  return { target: `${controller.name}, then ${node.name}`, play };
+  return { target: `${controller.name}, then ${node.name}`, execute };
 }
 
 /** Waits until etcd serves again, and kills a node in that moment. */
-async function failOverWhenBack(scene: Scene, witness: EtcdMember, node: ClusterProcess): Promise<void> {
-  await eventually('a quorum of etcd', () => witness.records(IS_BACK_MS), STEP_MS);
+async function failOverAfterQuorum(
+  context: ZoneFaultContext,
+  witness: EtcdMember,
+  node: ClusterProcess,
+): Promise<void> {
+  await eventually('a quorum of etcd', () => witness.records(QUORUM_PROBE_TIMEOUT_MS), STEP_TIMEOUT_MS);
   const from = nowUs();
-  demandService(scene, from);
-  const to = await scene.failOver(node);
+  requireAvailability(context, from);
+  const to = await context.failOver(node);
   const what = 'new leaders once etcd is back';
-  scene.demands.push({ of: 'time', what, limitMs: scene.limit(AFTER_ETCD_MS), from, to });
+  context.requirements.push({ of: 'time', what, limitMs: context.scaleLimitMs(AFTER_ETCD_MS), from, to });
 }
 
-async function etcdLeaderDies(scene: Scene): Promise<Act> {
-  const leader = await whenLed(scene.zones.etcd);
-  const others = scene.zones.etcd.filter((member) => member !== leader);
-  const node = await scene.busiest();
-  const play = async (): Promise<string> => {
+async function planEtcdLeaderKill(context: ZoneFaultContext): Promise<FaultScript> {
+  const leader = await waitForLeader(context.zones.etcd);
+  const others = context.zones.etcd.filter((member) => member !== leader);
+  const node = await context.pickBusiestNode();
+  const execute = async (): Promise<string> => {
     const { pid } = leader;
     await leader.kill();
-    const next = await whenLed(others);
-    await failOverWhenBack(scene, next, node);
+    const next = await waitForLeader(others);
+    await failOverAfterQuorum(context, next, node);
     return `SIGKILL has ended ${pid}; ${next.name} leads etcd in its place`;
   };
-  return { target: `${leader.name}, then ${node.name}`, play };
+  return { target: `${leader.name}, then ${node.name}`, execute };
 }
 
-async function etcdWithoutQuorum(scene: Scene): Promise<Act> {
-  const [left, ...gone] = pickSome(scene.random, scene.zones.etcd, 3) as [EtcdMember, ...EtcdMember[]];
-  const lastsMs = scene.outage(NO_QUORUM_MS);
-  const node = await scene.busiest();
-  const play = async (): Promise<string> => {
-    await Promise.all(gone.map((member) => member.kill()));
+async function planEtcdQuorumLoss(context: ZoneFaultContext): Promise<FaultScript> {
+  const [survivor, ...victims] = pickSome(context.random, context.zones.etcd, 3) as [
+    EtcdMember,
+    ...EtcdMember[],
+  ];
+  const lastsMs = context.outageMs(NO_QUORUM_MS);
+  const node = await context.pickBusiestNode();
+  const execute = async (): Promise<string> => {
+    await Promise.all(victims.map((member) => member.kill()));
     const from = nowUs();
-    const troubled = async (missing: (text: string) => null): Promise<true | null> => {
-      await scene.pause(LOOK_MS);
-      const all = await Promise.all(scene.cluster.routers.map((router) => scene.cluster.viewOf(router)));
+    const haveLostEtcd = async (missing: (text: string) => null): Promise<true | null> => {
+      await context.sleep(POLL_MS);
+      const all = await Promise.all(
+        context.cluster.routers.map((router) => context.cluster.fetchRouterView(router)),
+      );
       return all.every((view) => view.storeTrouble !== '' && !view.isController) || missing('one has not');
     };
-    await eventually('routers that have lost etcd', troubled, STEP_MS);
-    confirm((await left.records()) === null, `${left.name} still reads`);
-    await scene.pause(lastsMs, from);
+    await eventually('routers that have lost etcd', haveLostEtcd, STEP_TIMEOUT_MS);
+    confirm((await survivor.records()) === null, `${survivor.name} still reads`);
+    await context.sleep(lastsMs, from);
     const seconds = Math.round((nowUs() - from) / 1e6);
-    for (const member of gone) member.start();
-    await failOverWhenBack(scene, left, node);
-    return `${left.name} was alone for ${seconds} s and could not read; no router was the controller`;
+    for (const member of victims) member.start();
+    await failOverAfterQuorum(context, survivor, node);
+    return `${survivor.name} was alone for ${seconds} s and could not read; no router was the controller`;
   };
-  return { target: `${names(gone)}, then ${node.name}`, lastsMs, play };
+  return { target: `${joinNames(victims)}, then ${node.name}`, lastsMs, execute };
 }
 
 /** Cuts the zone of `router` off. etcd's leader is put beside the controller first, so that the zone has both or neither. */
-async function zoneCut(scene: Scene, router: ClusterProcess, boundMs: number): Promise<Act> {
-  const { cluster, zones } = scene;
-  const memberBeside = (process: ClusterProcess) =>
-    zones.etcd.find((one) => zones.of(one) === zones.of(process))!;
-  await makeLeader(zones.etcd, memberBeside(scene.controller));
-  confirm((await cluster.viewOf(scene.controller)).isController, 'the controller has changed');
-  const zone = zones.of(router);
-  const member = memberBeside(router);
-  const nodes = cluster.nodes.filter((node) => zones.of(node) === zone);
-  const limitMs = scene.limit(boundMs);
-  const play = async (): Promise<string> => {
+async function planZoneCut(
+  context: ZoneFaultContext,
+  router: ClusterProcess,
+  boundMs: number,
+): Promise<FaultScript> {
+  const { cluster, zones } = context;
+  const memberInZoneOf = (process: ClusterProcess) =>
+    zones.etcd.find((one) => zones.zoneOf(one) === zones.zoneOf(process))!;
+  await makeLeader(zones.etcd, memberInZoneOf(context.controller));
+  confirm((await cluster.fetchRouterView(context.controller)).isController, 'the controller has changed');
+  const zone = zones.zoneOf(router);
+  const member = memberInZoneOf(router);
+  const nodes = cluster.nodes.filter((node) => zones.zoneOf(node) === zone);
+  const limitMs = context.scaleLimitMs(boundMs);
+  const execute = async (): Promise<string> => {
     const from = nowUs();
-    const flows = zones.border(zone);
-    scene.cut(flows);
-    scene.demands.push(
+    const flows = zones.borderFlows(zone);
+    context.cut(flows);
+    context.requirements.push(
       { of: 'writes', what: 'longest wait for a write', limitMs },
       { of: 'losses', what: 'acknowledged writes lost' },
     );
-    const held = await silent(flows);
-    await scene.pause(limitMs + BEYOND_MS, from);
+    const cutProof = await confirmCut(flows);
+    await context.sleep(limitMs + CUT_MARGIN_MS, from);
     // By their own word too: a link that leads past the proxies would show here.
-    const leader = await whenLed(zones.etcd.filter((other) => other !== member));
+    const leader = await waitForLeader(zones.etcd.filter((other) => other !== member));
     confirm((await member.status())?.leader === null, `${member.name} still has a leader`);
-    const { storeTrouble, isController } = await cluster.viewOf(router);
+    const { storeTrouble, isController } = await cluster.fetchRouterView(router);
     confirm(storeTrouble !== '' && !isController, `${router.name} still reaches etcd`);
-    return `${held}; ${member.name} has no leader, ${router.name} no etcd; ${leader.name} leads outside`;
+    return `${cutProof}; ${member.name} has no leader, ${router.name} no etcd; ${leader.name} leads outside`;
   };
-  const target = `zone ${zone}: ${names([...nodes, router, member])}`;
-  return { target, cutOff: nodes.map(({ name }) => name), lastsMs: limitMs, play };
+  const target = `zone ${zone}: ${joinNames([...nodes, router, member])}`;
+  return { target, cutOff: nodes.map(({ name }) => name), lastsMs: limitMs, execute };
 }
 
 /** Every loss that has a bound. */
-export const LOSSES: readonly FaultDriver[] = [
-  staged({ kind: 'router-dies', text: 'SIGKILL to the router that is not the controller' }, (scene) =>
-    routerDies(scene, scene.standby),
+export const AVAILABILITY_FAULTS: readonly FaultDriver[] = [
+  zoneFault({ kind: 'router-dies', text: 'SIGKILL to the router that is not the controller' }, (context) =>
+    planRouterKill(context, context.standby),
   ),
-  staged({ kind: 'controller-dies', text: 'SIGKILL to the router that is the controller' }, (scene) =>
-    routerDies(scene, scene.controller),
+  zoneFault({ kind: 'controller-dies', text: 'SIGKILL to the router that is the controller' }, (context) =>
+    planRouterKill(context, context.controller),
   ),
-  staged(
+  zoneFault(
     { kind: 'controller-and-node-die', text: 'SIGKILL to the controller, and at once to a node' },
-    controllerAndNodeDie,
+    planControllerAndNodeKill,
   ),
-  staged(
+  zoneFault(
     { kind: 'etcd-leader-dies', text: 'SIGKILL to the leader of etcd, and to a node when it has another' },
-    etcdLeaderDies,
+    planEtcdLeaderKill,
   ),
-  staged(
+  zoneFault(
     {
       kind: 'etcd-no-quorum',
       text: 'two members of etcd are dead for a minute; SIGKILL to a node when it is back',
     },
-    etcdWithoutQuorum,
+    planEtcdQuorumLoss,
   ),
-  staged(
+  zoneFault(
     {
       kind: 'zone-cut',
       text: 'a zone with a node, a router and a member of etcd is cut off, also from clients',
       cutsClients: true,
     },
-    (scene) => zoneCut(scene, scene.standby, ZONE_MS),
+    (context) => planZoneCut(context, context.standby, ZONE_MS),
   ),
-  staged(
+  zoneFault(
     {
       kind: 'zone-cut-controller',
       text: 'the zone with the controller and the leader of etcd is cut off',
       cutsClients: true,
     },
-    (scene) => zoneCut(scene, scene.controller, CONTROLLER_ZONE_MS),
+    (context) => planZoneCut(context, context.controller, CONTROLLER_ZONE_MS),
   ),
 ];

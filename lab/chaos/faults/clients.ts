@@ -5,20 +5,20 @@ import { fileURLToPath } from 'node:url';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { ChaosCluster } from '../cluster/index.ts';
 import { type AbuseReport, ACCESS_VARIABLE } from './abusive-client.ts';
-import { type AbuseFacts, type ActiveFault, ANYWHERE, type FaultDriver, pick } from './fault.ts';
+import { type AbuseStats, type ActiveFault, ALWAYS_SUPPORTED, type FaultDriver, pick } from './fault.ts';
 
 const PROGRAM = fileURLToPath(new URL('./abusive-client.js', import.meta.url));
 /** The client has the lowest priority: on a busy machine, one turn of its loop takes seconds. */
-const EFFECT_MS = 20_000;
-const REPORT_MS = 20_000;
+const EFFECT_TIMEOUT_MS = 20_000;
+const REPORT_TIMEOUT_MS = 20_000;
 
 /** Resolves with the first line of this event; rejects when the client ends without one, or there is none in time. */
-function lineOf<T>(child: ChildProcess, event: string, timeoutMs?: number): Promise<T> {
+function waitForEvent<T>(child: ChildProcess, event: string, timeoutMs?: number): Promise<T> {
   return new Promise((resolve, reject) => {
-    const none = (): void => reject(new RingkeepError('NOT_READY', `the client has said no ${event}`));
-    const timer = timeoutMs === undefined ? undefined : setTimeout(none, timeoutMs).unref();
+    const fail = (): void => reject(new RingkeepError('NOT_READY', `the client has said no ${event}`));
+    const timer = timeoutMs === undefined ? undefined : setTimeout(fail, timeoutMs).unref();
     let text = '';
-    child.once('close', none);
+    child.once('close', fail);
     child.stdout!.on('data', (chunk: Buffer) => {
       text += chunk.toString('utf8');
       const line = text.split('\n').find((one) => one.includes(`"event":"${event}"`) && one.endsWith('}'));
@@ -30,22 +30,22 @@ function lineOf<T>(child: ChildProcess, event: string, timeoutMs?: number): Prom
 }
 
 /** Returns what ends the client, and resolves with its report: that may also have come earlier, when the server sent it away. */
-function ending(child: ChildProcess): () => Promise<AbuseFacts | null> {
-  const gone = new Promise((resolve) => child.once('close', resolve));
-  const report = lineOf<AbuseReport>(child, 'report').catch(() => null);
+function createStopper(child: ChildProcess): () => Promise<AbuseStats | null> {
+  const closed = new Promise((resolve) => child.once('close', resolve));
+  const report = waitForEvent<AbuseReport>(child, 'report').catch(() => null);
   return async () => {
-    const late = setTimeout(() => child.kill('SIGKILL'), REPORT_MS);
+    const killTimer = setTimeout(() => child.kill('SIGKILL'), REPORT_TIMEOUT_MS);
     child.stdin!.end();
     try {
       if (child.exitCode === null) setPriority(child.pid!, getPriority());
     } catch {
       // Only root may hurry it.
     }
-    const facts = await report;
-    clearTimeout(late);
+    const stats = await report;
+    clearTimeout(killTimer);
     child.kill('SIGKILL');
-    await gone;
-    return facts;
+    await closed;
+    return stats;
   };
 }
 
@@ -67,13 +67,15 @@ export function startAbusiveClient(
     env: { ...process.env, [ACCESS_VARIABLE]: JSON.stringify(access) },
   });
   child.stdin!.on('error', () => {});
-  const confirmed = lineOf<{ text: string }>(child, 'effect', EFFECT_MS).then(({ text }) => text);
+  const confirmed = waitForEvent<{ text: string }>(child, 'effect', EFFECT_TIMEOUT_MS).then(
+    ({ text }) => text,
+  );
   confirmed.catch(() => {});
-  const end = ending(child);
-  let ended: Promise<AbuseFacts | null> | null = null;
-  const abuse = (): Promise<AbuseFacts | null> => {
-    ended ??= end();
-    return ended;
+  const stop = createStopper(child);
+  let stopped: Promise<AbuseStats | null> | null = null;
+  const abuse = (): Promise<AbuseStats | null> => {
+    stopped ??= stop();
+    return stopped;
   };
   const undo = async (): Promise<void> => {
     await abuse();
@@ -86,7 +88,7 @@ function clientFault(mode: string, text: string): FaultDriver<ChaosCluster> {
     kind: mode,
     family: 'clients',
     text,
-    missing: ANYWHERE,
+    missing: ALWAYS_SUPPORTED,
     inject: async ({ cluster, random, partitions, keyspace }) => {
       // Floods go where every leader is reached from.
       const server = mode === 'flood' ? cluster.router : pick(random, cluster.processes);

@@ -7,19 +7,19 @@ import { existsSync, readdirSync } from 'node:fs';
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
-import { type ClusterProcess, eventually, STEP_MS } from '../cluster/index.ts';
+import { type ClusterProcess, eventually, STEP_TIMEOUT_MS } from '../cluster/index.ts';
 import { type ActiveFault, type FaultContext, type FaultDriver, pickNode } from './fault.ts';
 
 const CONFIRM_MS = 10_000;
 const MINUTE_MS = 60_000;
 /** A busy node answers late: it is asked again, so often at most, until an answer took no longer than this. */
-const CLOCK_QUESTIONS = 5;
-const CLOCK_QUESTION_MS = 200;
+const CLOCK_SAMPLES_MAX = 5;
+const CLOCK_ROUND_TRIP_MS = 200;
 /** Debian's package `faketime` has it below the folder of the architecture. */
 const LIBRARY_FOLDERS = ['/usr/lib', '/usr/lib64', '/usr/local/lib'];
 const LIBRARY = 'faketime/libfaketimeMT.so.1';
 /** What the system's time is told by, in the header of an answer, in whole seconds. */
-const GRAIN_MS = 1_500;
+const RESOLUTION_MS = 1_500;
 
 /** Returns the path of the library, or null. */
 function findLibrary(): string | null {
@@ -36,15 +36,15 @@ function findLibrary(): string | null {
 const missing = (): string | null => (findLibrary() === null ? 'libfaketime not installed' : null);
 
 /** Returns how far a process's wall clock is ahead of this one's, ms, to about a second: the shortest of some questions tells it best. */
-export async function clockOffsetMs(node: ClusterProcess): Promise<number> {
-  let best = Number.POSITIVE_INFINITY;
+export async function measureClockOffsetMs(node: ClusterProcess): Promise<number> {
+  let bestRoundTripMs = Number.POSITIVE_INFINITY;
   let offset = 0;
-  for (let times = 0; times < CLOCK_QUESTIONS && best > CLOCK_QUESTION_MS; times += 1) {
+  for (let times = 0; times < CLOCK_SAMPLES_MAX && bestRoundTripMs > CLOCK_ROUND_TRIP_MS; times += 1) {
     const before = Date.now();
-    const { date } = await node.page('/healthz', CONFIRM_MS);
+    const { date } = await node.httpGet('/healthz', CONFIRM_MS);
     const after = Date.now();
-    if (after - before >= best) continue;
-    best = after - before;
+    if (after - before >= bestRoundTripMs) continue;
+    bestRoundTripMs = after - before;
     // In whole seconds, rounded down, at some moment between the two.
     offset = date + 500 - (before + after) / 2;
   }
@@ -55,7 +55,7 @@ export async function clockOffsetMs(node: ClusterProcess): Promise<number> {
 class FakeClock {
   readonly #node: ClusterProcess;
   readonly #path: string;
-  #leave = (): void => {};
+  #removeWrapper = (): void => {};
 
   constructor(node: ClusterProcess) {
     this.#node = node;
@@ -63,18 +63,18 @@ class FakeClock {
   }
 
   /** As libfaketime has it: `+300`, `-60 x2`. */
-  async set(what: string): Promise<void> {
+  async set(spec: string): Promise<void> {
     // It is read at any moment.
-    await writeFile(`${this.#path}.new`, `${what}\n`);
+    await writeFile(`${this.#path}.new`, `${spec}\n`);
     await rename(`${this.#path}.new`, this.#path);
   }
 
   /** Starts the node again under this clock; it reads `what` from its first moment on. */
-  async install(what: string): Promise<void> {
-    await this.set(what);
+  async install(spec: string): Promise<void> {
+    await this.set(spec);
     const node = this.#node;
     const path = this.#path;
-    this.#leave = node.surround(({ file, args, env }) => {
+    this.#removeWrapper = node.wrapLaunch(({ file, args, env }) => {
       const clock = {
         LD_PRELOAD: findLibrary()!,
         FAKETIME_TIMESTAMP_FILE: path,
@@ -84,27 +84,27 @@ class FakeClock {
       };
       return { file, args, env: { ...env, ...clock } };
     });
-    await node.end();
+    await node.terminate();
     await node.start();
   }
 
   /** The clock is right again; the next life of the process has none of this. */
   async remove(): Promise<void> {
-    this.#leave();
+    this.#removeWrapper();
     // Without a rate it would keep the one that it has.
     if (this.#node.running) await this.set('+0 x1');
     else await rm(this.#path, { force: true });
   }
 }
 
-function shown(ms: number): string {
+function formatOffset(ms: number): string {
   return `${ms < 0 ? '-' : '+'}${(Math.abs(ms) / 1_000).toFixed(0)} s`;
 }
 
 /** Starts a node under a clock that reads `first`, and then sets it to `next`. */
-async function wrong(
+async function injectClockError(
   context: FaultContext,
-  what: string,
+  description: string,
   [first, next]: readonly [string, string],
   isWrong: (offsetMs: number) => boolean,
 ): Promise<ActiveFault> {
@@ -118,36 +118,36 @@ async function wrong(
   try {
     await clock.install(first);
     // It leads again, so that its clock counts.
-    if (first !== next) await context.cluster.whenHealthy(STEP_MS);
+    if (first !== next) await context.cluster.whenHealthy(STEP_TIMEOUT_MS);
     await clock.set(next);
   } catch (error) {
     await undo();
     throw error;
   }
   const confirmed = eventually(
-    `a clock that is ${what}`,
-    async (say) => {
-      const offset = await clockOffsetMs(node).catch(() => 0);
+    `a clock that is ${description}`,
+    async (notYet) => {
+      const offset = await measureClockOffsetMs(node).catch(() => 0);
       return isWrong(offset)
-        ? `${node.name} tells a time that is off by ${shown(offset)}`
-        : say(shown(offset));
+        ? `${node.name} tells a time that is off by ${formatOffset(offset)}`
+        : notYet(formatOffset(offset));
     },
     CONFIRM_MS,
   );
   confirmed.catch(() => {});
-  return { target: `${node.name}, ${what}`, cutOff: [], confirmed, undo };
+  return { target: `${node.name}, ${description}`, cutOff: [], confirmed, undo };
 }
 
-function offset(ms: number): string {
+function toFaketimeOffset(ms: number): string {
   return `${ms < 0 ? '-' : '+'}${Math.abs(ms) / 1_000}`;
 }
 
 /** A clock that is right when the node starts, and jumps while it runs. */
-function jump(kind: string, direction: 1 | -1, text: string): FaultDriver {
+function clockJumpFault(kind: string, direction: 1 | -1, text: string): FaultDriver {
   const inject = (context: FaultContext): Promise<ActiveFault> => {
     const ms = direction * (1 + context.random.integer(5)) * MINUTE_MS;
-    const isWrong = (found: number): boolean => Math.abs(found - ms) < GRAIN_MS + 1_000;
-    return wrong(context, shown(ms), ['+0', offset(ms)], isWrong);
+    const isWrong = (found: number): boolean => Math.abs(found - ms) < RESOLUTION_MS + 1_000;
+    return injectClockError(context, formatOffset(ms), ['+0', toFaketimeOffset(ms)], isWrong);
   };
   return { kind, family: 'clock', group: 'surroundings', text, missing, inject };
 }
@@ -160,11 +160,11 @@ const skew: FaultDriver = {
   missing,
   inject: (context) => {
     const ms = (5 + context.random.integer(56)) * 1_000 * (context.random.next() < 0.5 ? 1 : -1);
-    return wrong(
+    return injectClockError(
       context,
-      shown(ms),
-      [offset(ms), offset(ms)],
-      (found) => Math.abs(found - ms) < GRAIN_MS + 1_000,
+      formatOffset(ms),
+      [toFaketimeOffset(ms), toFaketimeOffset(ms)],
+      (found) => Math.abs(found - ms) < RESOLUTION_MS + 1_000,
     );
   },
 };
@@ -177,17 +177,25 @@ const rate: FaultDriver = {
   missing,
   inject: (context) => {
     const factor = context.random.next() < 0.5 ? '0.5' : '2';
-    const how = `+0 x${factor}`;
+    const spec = `+0 x${factor}`;
     // Told in whole seconds, which are behind.
-    const isWrong = (found: number): boolean => (factor === '2' ? found > 500 : found < -GRAIN_MS - 500);
-    return wrong(context, `x${factor}`, [how, how], isWrong);
+    const isWrong = (found: number): boolean => (factor === '2' ? found > 500 : found < -RESOLUTION_MS - 500);
+    return injectClockError(context, `x${factor}`, [spec, spec], isWrong);
   },
 };
 
 /** Every fault of clocks, where libfaketime is installed. */
 export const CLOCK_FAULTS: readonly FaultDriver[] = [
-  jump('clock-forward', 1, 'the wall clock of one node jumps forward by 1 to 5 minutes, and back at the end'),
-  jump('clock-back', -1, 'the wall clock of one node jumps back by 1 to 5 minutes, and forward at the end'),
+  clockJumpFault(
+    'clock-forward',
+    1,
+    'the wall clock of one node jumps forward by 1 to 5 minutes, and back at the end',
+  ),
+  clockJumpFault(
+    'clock-back',
+    -1,
+    'the wall clock of one node jumps back by 1 to 5 minutes, and forward at the end',
+  ),
   skew,
   rate,
 ];

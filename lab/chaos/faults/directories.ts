@@ -6,23 +6,23 @@ import { cp, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
 import { CHECKED_NAME, decodeChecked, StoreFiles, tableName } from '#src/common/tables/index.ts';
-import { type ClusterProcess, eventually, revive, STEP_MS } from '../cluster/index.ts';
+import { type ClusterProcess, eventually, restartUntilRunning, STEP_TIMEOUT_MS } from '../cluster/index.ts';
 import {
   type ActiveFault,
-  ANYWHERE,
+  ALWAYS_SUPPORTED,
   type FaultContext,
   type FaultDriver,
   missingVoters,
   pick,
   pickNode,
-  UNMET,
+  UNDETECTED,
 } from './fault.ts';
-import { bitIn } from './table-parts.ts';
+import { pickBit } from './table-parts.ts';
 
 const CONFIRM_MS = 15_000;
 
 /** How a node is ended, and what it or the router must have said for the fault to have been noticed. */
-interface Notice {
+interface Detection {
   /** Events of the node's log, or of the router's about it. */
   readonly events: readonly string[];
   /** Nothing of the kind is needed: the fault may be without consequence. */
@@ -32,7 +32,10 @@ interface Notice {
 }
 
 /** Files of a folder with a suffix, the largest first. */
-async function filesOf(directory: string, suffix: RegExp): Promise<{ path: string; bytes: number }[]> {
+async function listFilesBySize(
+  directory: string,
+  suffix: RegExp,
+): Promise<{ path: string; bytes: number }[]> {
   const names = (await readdir(directory)).filter((name) => suffix.test(name));
   const files = await Promise.all(
     names.map(async (name) => ({
@@ -58,46 +61,49 @@ async function flipBit(path: string, at: number, mask = 0x10): Promise<string> {
   return `a bit of byte ${at} of ${path.split('/').slice(-2).join('/')}`;
 }
 
-async function countOf(processes: readonly ClusterProcess[], events: readonly string[]): Promise<number> {
+async function countLogEvents(
+  processes: readonly ClusterProcess[],
+  events: readonly string[],
+): Promise<number> {
   let count = 0;
   for (const process of processes) for (const event of events) count += (await process.logged(event)).length;
   return count;
 }
 
 /** Ends a node, lets `act` do something to its directory, and starts it again, until it keeps running. */
-async function whileDown(
+async function modifyWhileStopped(
   { cluster }: FaultContext,
   node: ClusterProcess,
-  act: (node: ClusterProcess) => Promise<string>,
-  { events, optional = false, signal = 'SIGKILL' }: Notice,
+  modify: (node: ClusterProcess) => Promise<string>,
+  { events, optional = false, signal = 'SIGKILL' }: Detection,
 ): Promise<ActiveFault> {
-  await (signal === 'SIGTERM' ? node.end() : node.kill(signal));
-  let what: string;
+  await (signal === 'SIGTERM' ? node.terminate() : node.kill(signal));
+  let description: string;
   try {
-    what = await act(node);
+    description = await modify(node);
   } catch (error) {
-    await revive(node);
+    await restartUntilRunning(node);
     throw error;
   }
   const witnesses = [node, ...cluster.routers];
-  const before = await countOf(witnesses, events);
+  const before = await countLogEvents(witnesses, events);
   const confirmed = eventually(
-    `a notice of ${what}`,
+    `a notice of ${description}`,
     async (missing) => {
       // It ends by itself at some of them; whoever watches over it starts it again.
-      await revive(node);
-      const now = await countOf(witnesses, events);
-      return now > before ? `${what}: ${events.join(' or ')}` : missing('none yet');
+      await restartUntilRunning(node);
+      const now = await countLogEvents(witnesses, events);
+      return now > before ? `${description}: ${events.join(' or ')}` : missing('none yet');
     },
     CONFIRM_MS,
   ).catch((error: unknown) => {
-    if (optional) return `${what}: ${UNMET}`;
+    if (optional) return `${description}: ${UNDETECTED}`;
     throw error;
   });
   confirmed.catch(() => {});
   const undo = async (): Promise<void> => {
     await confirmed.catch(() => {});
-    await revive(node);
+    await restartUntilRunning(node);
   };
   return { target: node.name, cutOff: [], confirmed, undo };
 }
@@ -105,12 +111,12 @@ async function whileDown(
 /** A driver that does something to the directory of a node that was killed. */
 function directoryFault(
   fault: Pick<FaultDriver, 'kind' | 'text' | 'destroys' | 'damages'>,
-  act: (node: ClusterProcess, context: FaultContext) => Promise<string>,
-  notice: Notice,
+  modify: (node: ClusterProcess, context: FaultContext) => Promise<string>,
+  detection: Detection,
 ): FaultDriver {
   const inject = async (context: FaultContext): Promise<ActiveFault> =>
-    whileDown(context, await pickNode(context), (node) => act(node, context), notice);
-  const missing = fault.destroys === true ? missingVoters : ANYWHERE;
+    modifyWhileStopped(context, await pickNode(context), (node) => modify(node, context), detection);
+  const missing = fault.destroys === true ? missingVoters : ALWAYS_SUPPORTED;
   return { ...fault, family: 'disk', group: 'restart', missing, inject };
 }
 
@@ -131,7 +137,7 @@ const flipWal = directoryFault(
     text: 'one node is killed and a bit of its write-ahead log flipped',
   },
   async ({ data }, { random }) => {
-    const [file] = await filesOf(join(data, 'wal'), /\.wal$/);
+    const [file] = await listFilesBySize(join(data, 'wal'), /\.wal$/);
     if (file === undefined) throw new RingkeepError('NOT_READY', 'there is no log');
     // So that the start finds it: found seconds later, it could meet the next fault, and the two together take a quorum.
     await rm(file.path.replace(/\.wal$/, '.sum'), { force: true });
@@ -149,7 +155,7 @@ const flipTable = directoryFault(
     text: 'one node is ended and a bit of a table of its store flipped',
   },
   async (node, { random }) => {
-    const files = await filesOf(join(node.data, 'store'), /\.ldb$/);
+    const files = await listFilesBySize(join(node.data, 'store'), /\.ldb$/);
     if (files.length === 0) throw new RingkeepError('NOT_READY', 'there is no table');
     const { path, bytes } = pick(random, files.slice(0, 3));
     return flipBit(path, random.integer(Math.max(1, Math.floor(bytes * 0.8))));
@@ -169,7 +175,7 @@ const flipKey = directoryFault(
     const { tables } = decodeChecked(await files.read(CHECKED_NAME));
     if (tables.length === 0) throw new RingkeepError('NOT_READY', 'there is no table');
     const path = join(files.directory, tableName(pick(random, tables)));
-    const bit = bitIn(await readFile(path), 'keys', random);
+    const bit = pickBit(await readFile(path), 'keys', random);
     if (bit === null) throw new RingkeepError('NOT_READY', 'no key was found');
     return `${await flipBit(path, bit.at, bit.mask)}, in a key`;
   },
@@ -184,7 +190,7 @@ const flipManifest = directoryFault(
     text: 'one node is killed and a bit of its store’s manifest flipped',
   },
   async (node, { random }) => {
-    const [file] = await filesOf(join(node.data, 'store'), /^MANIFEST/);
+    const [file] = await listFilesBySize(join(node.data, 'store'), /^MANIFEST/);
     if (file === undefined) throw new RingkeepError('NOT_READY', 'there is no manifest');
     return flipBit(file.path, random.integer(file.bytes));
   },
@@ -197,7 +203,9 @@ const tornTail = directoryFault(
     text: 'one node is killed, and part of a record added to its log, as a write that a power cut tears leaves it',
   },
   async ({ data }, { random }) => {
-    const files = (await filesOf(join(data, 'wal'), /\.wal$/)).sort((a, b) => (a.path < b.path ? 1 : -1));
+    const files = (await listFilesBySize(join(data, 'wal'), /\.wal$/)).sort((a, b) =>
+      a.path < b.path ? 1 : -1,
+    );
     const file = await open(files[0]!.path, 'a');
     await file.write(Buffer.from(Array.from({ length: 300 }, () => random.integer(256))));
     await file.close();
@@ -215,7 +223,7 @@ const lostFile = directoryFault(
   },
   async (node, { random }) => {
     const folder = random.next() < 0.5 ? 'store' : 'wal';
-    const files = await filesOf(join(node.data, folder), folder === 'wal' ? /\.wal$/ : /\.ldb$/);
+    const files = await listFilesBySize(join(node.data, folder), folder === 'wal' ? /\.wal$/ : /\.ldb$/);
     if (files.length === 0) throw new RingkeepError('NOT_READY', 'there is no such file');
     const { path } = pick(random, files);
     await rm(path);
@@ -238,17 +246,17 @@ const oldCopy: FaultDriver = {
   inject: async (context) => {
     const node = await pickNode(context);
     const copy = `${node.data}-copy`;
-    await node.end();
+    await node.terminate();
     await rm(copy, { recursive: true, force: true });
     await cp(node.data, copy, { recursive: true });
     await node.start();
-    await context.cluster.whenHealthy(STEP_MS);
-    const putBack = async (victim: ClusterProcess): Promise<string> => {
+    await context.cluster.whenHealthy(STEP_TIMEOUT_MS);
+    const restoreCopy = async (victim: ClusterProcess): Promise<string> => {
       await victim.wipe();
       await rename(copy, victim.data);
       return 'an old copy';
     };
-    return whileDown(context, node, putBack, { events: ['node_rolled_back'] });
+    return modifyWhileStopped(context, node, restoreCopy, { events: ['node_rolled_back'] });
   },
 };
 

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
 import { type ClusterProcess, eventually } from '../cluster/index.ts';
 import {
-  limitOf,
+  getLimit,
   missingPrograms,
   missingTracing,
   setLimit,
@@ -26,7 +26,7 @@ const TOO_LARGE = /EFBIG|File too large/;
 const LAST_LINES = 40;
 
 /** Starts it if it has ended. That it cannot start is for whoever waits for a whole cluster. */
-async function startAgain(node: ClusterProcess): Promise<void> {
+async function restartIfStopped(node: ClusterProcess): Promise<void> {
   if (!node.running) await node.start().catch(() => {});
 }
 
@@ -51,13 +51,13 @@ async function tamper(
   confirmed.catch(() => {});
   const undo = async (): Promise<void> => {
     await calls.detach();
-    await startAgain(node);
+    await restartIfStopped(node);
   };
   return { target: node.name, cutOff: [], confirmed, undo };
 }
 
 /** The process has to end by itself. */
-async function ended(
+async function confirmExit(
   node: ClusterProcess,
   { example }: TamperedCalls,
   missing: (text: string) => null,
@@ -71,7 +71,7 @@ const failedSync: FaultDriver = {
   group: 'calls',
   text: 'every fsync of one node fails with EIO: it ends by itself, and is started again',
   missing: missingTracing,
-  inject: (context) => tamper(context, { calls: SYNCS, how: 'error=EIO' }, ended),
+  inject: (context) => tamper(context, { calls: SYNCS, how: 'error=EIO' }, confirmExit),
 };
 
 const failedWrite: FaultDriver = {
@@ -80,10 +80,10 @@ const failedWrite: FaultDriver = {
   group: 'calls',
   text: 'every write to one node’s log fails with EIO: it ends by itself, and is started again',
   missing: missingTracing,
-  inject: (context) => tamper(context, { calls: WRITES, how: 'error=EIO' }, ended),
+  inject: (context) => tamper(context, { calls: WRITES, how: 'error=EIO' }, confirmExit),
 };
 
-const slow: FaultDriver = {
+const slowDisk: FaultDriver = {
   kind: 'slow-disk',
   family: 'disk',
   group: 'calls',
@@ -100,7 +100,7 @@ const slow: FaultDriver = {
   },
 };
 
-const full: FaultDriver = {
+const diskFull: FaultDriver = {
   kind: 'disk-full',
   family: 'disk',
   group: 'calls',
@@ -119,7 +119,7 @@ const full: FaultDriver = {
 };
 
 /** How far the newest file of the log is written: it grows ahead by zeroes. */
-async function endOfLog({ data }: ClusterProcess): Promise<number> {
+async function findWalEnd({ data }: ClusterProcess): Promise<number> {
   const folder = join(data, 'wal');
   const newest = (await readdir(folder))
     .filter((name) => name.endsWith('.wal'))
@@ -137,7 +137,7 @@ async function endOfLog({ data }: ClusterProcess): Promise<number> {
   }
 }
 
-const short: FaultDriver = {
+const shortWrite: FaultDriver = {
   kind: 'short-write',
   family: 'disk',
   group: 'calls',
@@ -147,11 +147,14 @@ const short: FaultDriver = {
     const node = await pickNode(context);
     const { pid } = node;
     if (pid === 0) throw new RingkeepError('NOT_READY', `${node.name} does not run`);
-    const before = await limitOf(pid, 'fsize');
-    const log = (await stat(node.logPath)).size;
+    const before = await getLimit(pid, 'fsize');
+    const logBytes = (await stat(node.logPath)).size;
     // It is told of its end in a file as well.
-    const most = Math.max((await endOfLog(node)) + 1 + context.random.integer(8_192), log + 65_536);
-    await setLimit(pid, 'fsize', `${most}`);
+    const limitBytes = Math.max(
+      (await findWalEnd(node)) + 1 + context.random.integer(8_192),
+      logBytes + 65_536,
+    );
+    await setLimit(pid, 'fsize', `${limitBytes}`);
     const confirmed = eventually(
       `an end of ${node.name}`,
       async (missing) => {
@@ -159,18 +162,24 @@ const short: FaultDriver = {
         // Another fault may have ended it.
         if (!TOO_LARGE.test(await node.logTail(LAST_LINES)))
           return missing('it has ended, and names no EFBIG');
-        return `${node.name} has ended by itself at ${most} bytes, by EFBIG`;
+        return `${node.name} has ended by itself at ${limitBytes} bytes, by EFBIG`;
       },
       CONFIRM_MS,
     );
     confirmed.catch(() => {});
     const undo = async (): Promise<void> => {
       if (node.pid === pid) await setLimit(pid, 'fsize', before);
-      await startAgain(node);
+      await restartIfStopped(node);
     };
     return { target: node.name, cutOff: [], confirmed, undo };
   },
 };
 
 /** Faults of disks that are made without privileges, where strace and prlimit are installed. */
-export const DISK_CALL_FAULTS: readonly FaultDriver[] = [failedSync, failedWrite, slow, full, short];
+export const DISK_CALL_FAULTS: readonly FaultDriver[] = [
+  failedSync,
+  failedWrite,
+  slowDisk,
+  diskFull,
+  shortWrite,
+];

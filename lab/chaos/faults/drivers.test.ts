@@ -1,7 +1,7 @@
 /** Which faults are possible where. */
 import { describe, expect, it } from 'vitest';
-import type { RunningCluster } from '../cluster/running-cluster.ts';
-import { DRIVERS, RUNNING_DRIVERS } from './drivers.ts';
+import type { ExternalCluster } from '../cluster/running-cluster.ts';
+import { DRIVERS, EXTERNAL_DRIVERS } from './drivers.ts';
 
 interface Process {
   readonly name: string;
@@ -13,12 +13,12 @@ function clusterOf(
   router: Process,
   nodes: readonly Process[],
   addresses = ['127.0.0.1:7400'],
-): RunningCluster {
-  return { router, nodes, addresses } as unknown as RunningCluster;
+): ExternalCluster {
+  return { router, nodes, addresses } as unknown as ExternalCluster;
 }
 
-function possible(cluster: RunningCluster): string[] {
-  return RUNNING_DRIVERS.filter((driver) => driver.missing(cluster) === null).map(({ kind }) => kind);
+function possible(cluster: ExternalCluster): string[] {
+  return EXTERNAL_DRIVERS.filter((driver) => driver.missing(cluster) === null).map(({ kind }) => kind);
 }
 
 const here = (name: string): Process => ({ name, running: true, missing: '' });
@@ -27,20 +27,20 @@ const CLIENTS = ['flood', 'slow-reader', 'half-open-clients'];
 
 describe('faults of a cluster that runs already', () => {
   it('are among those of an own cluster, with the same family', () => {
-    for (const { kind, family } of RUNNING_DRIVERS)
+    for (const { kind, family } of EXTERNAL_DRIVERS)
       expect(DRIVERS.find((driver) => driver.kind === kind)).toMatchObject({ kind, family });
-    expect(RUNNING_DRIVERS.filter(({ planned }) => planned).map(({ kind }) => kind)).toEqual(['terminate']);
+    expect(EXTERNAL_DRIVERS.filter(({ planned }) => planned).map(({ kind }) => kind)).toEqual(['terminate']);
   });
 
   it('take no data and make no links', () => {
-    expect(RUNNING_DRIVERS.filter(({ destroys }) => destroys === true)).toEqual([]);
-    expect(new Set(RUNNING_DRIVERS.map(({ family }) => family))).toEqual(new Set(['process', 'clients']));
+    expect(EXTERNAL_DRIVERS.filter(({ destroys }) => destroys === true)).toEqual([]);
+    expect(new Set(EXTERNAL_DRIVERS.map(({ family }) => family))).toEqual(new Set(['process', 'clients']));
   });
 
   it('are those of clients where every process is elsewhere, and say so', () => {
     const cluster = clusterOf(away('r1'), [away('n1'), away('n2')]);
     expect(possible(cluster)).toEqual(CLIENTS);
-    const pause = RUNNING_DRIVERS.find(({ kind }) => kind === 'pause')!;
+    const pause = EXTERNAL_DRIVERS.find(({ kind }) => kind === 'pause')!;
     expect(pause.missing(cluster)).toBe('n1 is on another machine; n2 is on another machine');
   });
 

@@ -1,6 +1,6 @@
 /** Every kind of fault that a run can inject without privileges, in the order in which they are listed; by what clusters. */
 
-import { LOSSES } from './availability.ts';
+import { AVAILABILITY_FAULTS } from './availability.ts';
 import { CLIENT_FAULTS } from './clients.ts';
 import { CLOCK_FAULTS } from './clocks.ts';
 import { DIRECTORY_FAULTS } from './directories.ts';
@@ -9,16 +9,16 @@ import type { FaultDriver } from './fault.ts';
 import { LIMIT_FAULTS } from './limits.ts';
 import { MEMBER_FAULTS } from './members.ts';
 import { PROCESS_FAULTS } from './processes.ts';
-import { RUNNING_PROCESS_FAULTS, type RunningDriver } from './running-processes.ts';
-import { SLOW_LINKS } from './slow-links.ts';
-import { SPLITS } from './splits.ts';
-import { STALE_CONTROL } from './stale-control.ts';
+import { EXTERNAL_PROCESS_FAULTS, type ExternalDriver } from './running-processes.ts';
+import { SLOW_LINK_FAULTS } from './slow-links.ts';
+import { SPLIT_FAULTS } from './splits.ts';
+import { STALE_CONTROL_FAULTS } from './stale-control.ts';
 import { UPGRADE_FAULTS } from './upgrades.ts';
 
 /** All of them, in a cluster of the run's own. */
 export const DRIVERS: readonly FaultDriver[] = [
-  ...SPLITS,
-  ...SLOW_LINKS,
+  ...SPLIT_FAULTS,
+  ...SLOW_LINK_FAULTS,
   ...PROCESS_FAULTS,
   ...UPGRADE_FAULTS,
   ...DIRECTORY_FAULTS,
@@ -30,7 +30,7 @@ export const DRIVERS: readonly FaultDriver[] = [
 ];
 
 /** Those that need a cluster in zones, with etcd. */
-export const ZONE_DRIVERS: readonly FaultDriver[] = [...LOSSES, ...STALE_CONTROL];
+export const ZONE_DRIVERS: readonly FaultDriver[] = [...AVAILABILITY_FAULTS, ...STALE_CONTROL_FAULTS];
 
 /** Those that can be made in a cluster that runs already and belongs to somebody else. Each is among the others by its name. */
-export const RUNNING_DRIVERS: readonly RunningDriver[] = [...RUNNING_PROCESS_FAULTS, ...CLIENT_FAULTS];
+export const EXTERNAL_DRIVERS: readonly ExternalDriver[] = [...EXTERNAL_PROCESS_FAULTS, ...CLIENT_FAULTS];

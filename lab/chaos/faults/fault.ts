@@ -10,9 +10,9 @@ import {
   type ChaosCluster,
   type FaultFamily,
   type Links,
-  ledBy,
   type Member,
   type ProcessCluster,
+  partitionsLedBy,
 } from '../cluster/index.ts';
 
 /** What a driver works with. `C`: the kind of cluster that its fault can be made in. */
@@ -37,7 +37,7 @@ export interface Tuning {
 }
 
 /** What a fault requires of the cluster; ../bounds.ts measures it. Moments are µs of the history's clock. */
-export type Demand = { readonly what: string } & (
+export type Requirement = { readonly what: string } & (
   | /** Something has come about in time; `to` is null if it never has. */
   { readonly of: 'time'; readonly limitMs: number; readonly from: number; readonly to: number | null }
   /** There are no cases of something. */
@@ -52,7 +52,7 @@ export type Demand = { readonly what: string } & (
 );
 
 /** What abusive clients were told. */
-export interface AbuseFacts {
+export interface AbuseStats {
   readonly sent: number;
   /** Refused with OVERLOADED, and of these with another outcome than `not_applied` or without a time to retry after. */
   readonly refused: number;
@@ -72,15 +72,15 @@ export interface ActiveFault {
   /** So much longer it takes to be confirmed, ms. */
   readonly lastsMs?: number;
   /** All are there once it is confirmed. */
-  readonly demands?: readonly Demand[];
+  readonly requirements?: readonly Requirement[];
   /** Ends it. Idempotent. */
   undo(): Promise<void>;
   /** Of abusive clients: ends them, and resolves with what they were told; null: they have not said. */
-  abuse?(): Promise<AbuseFacts | null>;
+  abuse?(): Promise<AbuseStats | null>;
 }
 
 /** How large a cluster is. */
-export interface Size {
+export interface ClusterTraits {
   readonly nodes: readonly unknown[];
   /** Voters of a partition; none: at least three. */
   readonly replicationFactor?: number;
@@ -89,10 +89,10 @@ export interface Size {
 }
 
 /** What is said of damage until somebody has found it. */
-export const UNMET = 'nobody has met it yet';
+export const UNDETECTED = 'nobody has met it yet';
 
 /** A kind of fault. `C`: where it can be made; `S`: what has to be known to say whether it can be made there. */
-export interface FaultDriver<C extends ChaosCluster = ProcessCluster, S = Size> {
+export interface FaultDriver<C extends ChaosCluster = ProcessCluster, S = ClusterTraits> {
   readonly kind: string;
   readonly family: FaultFamily;
   /** What it does, in one sentence. */
@@ -117,13 +117,13 @@ export interface FaultDriver<C extends ChaosCluster = ProcessCluster, S = Size> 
 }
 
 /** A fault that is known to be possible. */
-export type PossibleFault<C extends ChaosCluster> = Omit<FaultDriver<C>, 'missing'>;
+export type SupportedFault<C extends ChaosCluster> = Omit<FaultDriver<C>, 'missing'>;
 
 /** No driver needs anything that is not there. */
-export const ANYWHERE = (): null => null;
+export const ALWAYS_SUPPORTED = (): null => null;
 
 /** What takes the data of one replica is promised to be survived by a quorum of others. */
-export function missingVoters({ replicationFactor = 3 }: Size): string | null {
+export function missingVoters({ replicationFactor = 3 }: ClusterTraits): string | null {
   return replicationFactor < 3 ? 'it needs three voters of each partition' : null;
 }
 
@@ -135,9 +135,10 @@ export function pick<T>(random: Random, list: readonly T[]): T {
 /** Returns as many different ones, in any order. */
 export function pickSome<T>(random: Random, list: readonly T[], count: number): T[] {
   const rest = [...list];
-  const some: T[] = [];
-  while (some.length < count && rest.length > 0) some.push(...rest.splice(random.integer(rest.length), 1));
-  return some;
+  const picked: T[] = [];
+  while (picked.length < count && rest.length > 0)
+    picked.push(...rest.splice(random.integer(rest.length), 1));
+  return picked;
 }
 
 /** Returns the links between the processes of a cluster. */
@@ -147,7 +148,7 @@ export function linksOf({ links }: ProcessCluster): Links {
 }
 
 /** A cluster of which one node is chosen. */
-interface Choice<M> {
+interface NodePickContext<M> {
   readonly cluster: Pick<ChaosCluster, 'topology'> & { readonly nodes: readonly M[] };
   readonly random: Random;
 }
@@ -156,12 +157,12 @@ interface Choice<M> {
 export async function pickNode<M extends Member & { readonly running: boolean; readonly ready?: boolean }>({
   cluster,
   random,
-}: Choice<M>): Promise<M> {
-  const running = cluster.nodes.filter(({ ready, running: runs }) => ready ?? runs);
+}: NodePickContext<M>): Promise<M> {
+  const running = cluster.nodes.filter(({ ready, running: isRunning }) => ready ?? isRunning);
   const candidates = running.length > 0 ? running : cluster.nodes;
   if (random.next() < 0.3) return pick(random, candidates);
   const topology = await cluster.topology().catch(() => null);
   if (topology === null) return pick(random, candidates);
-  const count = (node: Member): number => ledBy(topology, node.name).length;
+  const count = (node: Member): number => partitionsLedBy(topology, node.name).length;
   return candidates.toSorted((a, b) => count(b) - count(a))[0]!;
 }

@@ -5,14 +5,14 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { eventually } from '../cluster/index.ts';
-import { Namespaces, type Rules, type Verdict } from '../os/index.ts';
+import { Namespaces, type PacketVerdict, type Rules } from '../os/index.ts';
 import { type ActiveFault, type FaultContext, type FaultDriver, pickNode } from './fault.ts';
-import { SPLIT_SHAPES, type Split, waysAround } from './split-shapes.ts';
+import { directionsAround, SPLIT_SHAPES, type Split } from './split-shapes.ts';
 
 const CONFIRM_MS = 5_000;
 
 /** Packets have met the rules. */
-function met(rules: () => readonly Rules[], verb: string): Promise<string> {
+function confirmPacketsMatched(rules: () => readonly Rules[], verb: string): Promise<string> {
   const confirmed = eventually(
     `packets that are ${verb}`,
     async (missing) => {
@@ -27,10 +27,18 @@ function met(rules: () => readonly Rules[], verb: string): Promise<string> {
 }
 
 /** Applies one verdict as long as the fault is on. */
-async function applied(network: Namespaces, split: Split, verdict: Verdict, part = 1): Promise<ActiveFault> {
-  const { target, cutOff, ways } = split;
-  const rules = await network.apply(ways, verdict, part);
-  const confirmed = met(() => [rules], verdict === 'drop' ? 'dropped' : 'answered by resets');
+async function applyRules(
+  network: Namespaces,
+  split: Split,
+  verdict: PacketVerdict,
+  fraction = 1,
+): Promise<ActiveFault> {
+  const { target, cutOff, directions } = split;
+  const rules = await network.apply(directions, verdict, fraction);
+  const confirmed = confirmPacketsMatched(
+    () => [rules],
+    verdict === 'drop' ? 'dropped' : 'answered by resets',
+  );
   const undo = async (): Promise<void> => {
     // What is counted is in the rules.
     await confirmed.catch(() => {});
@@ -40,28 +48,28 @@ async function applied(network: Namespaces, split: Split, verdict: Verdict, part
 }
 
 /** Applies a verdict again and again, for a moment each. */
-async function flapping(
+async function flapRules(
   network: Namespaces,
   context: FaultContext,
-  verdict: Verdict,
-  momentMs: () => number,
+  verdict: PacketVerdict,
+  intervalMs: () => number,
 ): Promise<ActiveFault> {
   const { name } = await pickNode(context);
-  const ways = waysAround(context, name);
+  const directions = directionsAround(context, name);
   let ended = false;
   let packets = 0;
   let times = 0;
-  const lane = (async () => {
+  const task = (async () => {
     while (!ended) {
-      const rules = await network.apply(ways, verdict);
-      await delay(momentMs());
+      const rules = await network.apply(directions, verdict);
+      await delay(intervalMs());
       packets += await rules.count();
       await rules.remove();
       times += 1;
-      await delay(momentMs());
+      await delay(intervalMs());
     }
   })();
-  lane.catch(() => {});
+  task.catch(() => {});
   const confirmed = eventually(
     'packets that meet the rules',
     (missing) => (packets > 0 && times >= 2 ? `${packets} packets, ${times} times` : missing(`${packets}`)),
@@ -70,7 +78,7 @@ async function flapping(
   confirmed.catch(() => {});
   const undo = async (): Promise<void> => {
     ended = true;
-    await lane;
+    await task;
   };
   return { target: name, cutOff: [], confirmed, undo };
 }
@@ -79,7 +87,7 @@ async function flapping(
 export function kernelLinkFaults(network: Namespaces): FaultDriver[] {
   const missing = Namespaces.missing;
   const splits = SPLIT_SHAPES.map(({ choose, ...shape }): FaultDriver => {
-    const inject = async (context: FaultContext) => applied(network, await choose(context), 'drop');
+    const inject = async (context: FaultContext) => applyRules(network, await choose(context), 'drop');
     return { ...shape, family: 'links', inject, missing: (cluster) => missing() ?? shape.missing(cluster) };
   });
   const flap: FaultDriver = {
@@ -87,7 +95,7 @@ export function kernelLinkFaults(network: Namespaces): FaultDriver[] {
     family: 'links',
     text: 'one node is cut off and heard again, several times a second',
     missing,
-    inject: (context) => flapping(network, context, 'drop', () => 100 + context.random.next() * 500),
+    inject: (context) => flapRules(network, context, 'drop', () => 100 + context.random.next() * 500),
   };
   const loss: FaultDriver = {
     kind: 'loss',
@@ -96,13 +104,13 @@ export function kernelLinkFaults(network: Namespaces): FaultDriver[] {
     missing,
     inject: async (context) => {
       const { name } = await pickNode(context);
-      const part = 0.05 + context.random.next() * 0.25;
+      const fraction = 0.05 + context.random.next() * 0.25;
       const split = {
-        target: `${name}, ${Math.round(part * 100)} %`,
+        target: `${name}, ${Math.round(fraction * 100)} %`,
         cutOff: [],
-        ways: waysAround(context, name),
+        directions: directionsAround(context, name),
       };
-      return applied(network, split, 'drop', part);
+      return applyRules(network, split, 'drop', fraction);
     },
   };
   const reset: FaultDriver = {
@@ -110,7 +118,7 @@ export function kernelLinkFaults(network: Namespaces): FaultDriver[] {
     family: 'links',
     text: 'all connections of one node are reset, and cannot be made for a moment, again and again',
     missing,
-    inject: (context) => flapping(network, context, 'reject with tcp reset', () => 200),
+    inject: (context) => flapRules(network, context, 'reject with tcp reset', () => 200),
   };
   return [...splits, flap, loss, reset];
 }

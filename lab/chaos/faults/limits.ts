@@ -7,24 +7,24 @@ import { connect, type Socket } from 'node:net';
 import { RingkeepError } from '#src/common/errors.ts';
 import { parseAddress } from '#src/wire/dial/index.ts';
 import { type ClusterProcess, eventually } from '../cluster/index.ts';
-import { limitOf, missingPrograms, setLimit } from '../os/index.ts';
-import { type ActiveFault, ANYWHERE, type FaultDriver, pickNode } from './fault.ts';
+import { getLimit, missingPrograms, setLimit } from '../os/index.ts';
+import { type ActiveFault, ALWAYS_SUPPORTED, type FaultDriver, pickNode } from './fault.ts';
 
 const CONFIRM_MS = 15_000;
 /** Descriptors beyond those that are open. */
-const SPARE = 3;
+const SPARE_DESCRIPTORS = 3;
 const SILENT_MS = 500;
 /** MiB of the old space: a node has about 30 when it is idle. */
 const HEAP_MIB = [40, 64] as const;
 
 /** How a process takes a new connection: a server of HTTP/2 says something at once. */
-function answerTo(address: string): Promise<'answered' | 'refused' | 'silent'> {
+function probeConnection(address: string): Promise<'answered' | 'refused' | 'silent'> {
   const { host, port } = parseAddress(address);
   return new Promise((resolve) => {
     const socket: Socket = connect({ host, port });
-    const end = (how: 'answered' | 'refused' | 'silent'): void => {
+    const end = (outcome: 'answered' | 'refused' | 'silent'): void => {
       socket.destroy();
-      resolve(how);
+      resolve(outcome);
     };
     socket.setTimeout(SILENT_MS, () => end('silent'));
     socket.on('data', () => end('answered'));
@@ -44,23 +44,23 @@ const descriptors: FaultDriver = {
     const node = await pickNode(context);
     const { pid } = node;
     if (pid === 0) throw new RingkeepError('NOT_READY', `${node.name} does not run`);
-    const before = await limitOf(pid, 'nofile');
+    const before = await getLimit(pid, 'nofile');
     const open = (await readdir(`/proc/${pid}/fd`)).map(Number);
-    const limit = Math.max(...open) + 1 + SPARE;
+    const limit = Math.max(...open) + 1 + SPARE_DESCRIPTORS;
     await setLimit(pid, 'nofile', `${limit}`);
-    const held: Socket[] = [];
+    const idleSockets: Socket[] = [];
     let undone = false;
     // Idle connections occupy the descriptors that are free below the limit.
     const occupy = (count: number): void => {
       for (let left = count; left > 0 && !undone; left -= 1)
-        held.push(connect(parseAddress(node.address)).on('error', () => {}));
+        idleSockets.push(connect(parseAddress(node.address)).on('error', () => {}));
     };
     occupy(limit - open.length);
     const confirmed = eventually(
       'a connection that is refused',
       async (missing) => {
         if (node.pid !== pid) return `${node.name} has ended by itself at ${limit} descriptors`;
-        const answer = await answerTo(node.address);
+        const answer = await probeConnection(node.address);
         if (answer === 'refused') return `${limit} descriptors; a new connection is not taken`;
         // The node has closed a file or a connection since its descriptors were counted.
         if (answer === 'answered') occupy(1);
@@ -71,7 +71,7 @@ const descriptors: FaultDriver = {
     confirmed.catch(() => {});
     const undo = async (): Promise<void> => {
       undone = true;
-      for (const socket of held.splice(0)) socket.destroy();
+      for (const socket of idleSockets.splice(0)) socket.destroy();
       if (node.pid === pid) await setLimit(pid, 'nofile', before);
       if (!node.running) await node.start().catch(() => {});
     };
@@ -80,8 +80,8 @@ const descriptors: FaultDriver = {
 };
 
 /** The size of a process's heap and its command line. */
-async function heapOf(node: ClusterProcess): Promise<{ command: string; bytes: number }> {
-  const { text } = await node.page('/metrics', CONFIRM_MS);
+async function readHeapInfo(node: ClusterProcess): Promise<{ command: string; bytes: number }> {
+  const { text } = await node.httpGet('/metrics', CONFIRM_MS);
   const bytes = Number(/^nodejs_heap_size_total_bytes(?:\{.*\})? (\S+)/m.exec(text)?.[1]);
   return { command: (await readFile(`/proc/${node.pid}/cmdline`, 'utf8')).replaceAll('\0', ' '), bytes };
 }
@@ -91,22 +91,22 @@ const memory: FaultDriver = {
   family: 'limits',
   group: 'surroundings',
   text: `one node is started again with a heap of ${HEAP_MIB[0]} to ${HEAP_MIB[1]} MiB: it works, or ends and comes back`,
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   inject: async (context): Promise<ActiveFault> => {
     const node = await pickNode(context);
     const mebibytes = HEAP_MIB[0] + context.random.integer(HEAP_MIB[1] - HEAP_MIB[0] + 1);
     const flag = `--max-old-space-size=${mebibytes}`;
-    const remove = node.surround((launch) => ({ ...launch, args: [flag, ...launch.args] }));
+    const remove = node.wrapLaunch((launch) => ({ ...launch, args: [flag, ...launch.args] }));
     // Back to a process without the flag; also where the start has failed.
     let undone = false;
     const undo = async (): Promise<void> => {
       if (undone) return;
       undone = true;
       remove();
-      await node.end();
+      await node.terminate();
       await node.start().catch(() => {});
     };
-    await node.end();
+    await node.terminate();
     const { pid } = await node.start().then(
       () => node,
       async (error: unknown) => {
@@ -118,7 +118,7 @@ const memory: FaultDriver = {
       'a small heap',
       async (missing) => {
         if (node.pid !== pid) return `${node.name} has ended with ${flag}`;
-        const { command, bytes } = await heapOf(node).catch(() => ({ command: '', bytes: 0 }));
+        const { command, bytes } = await readHeapInfo(node).catch(() => ({ command: '', bytes: 0 }));
         if (!command.includes(flag) || !(bytes > 0)) return missing(command);
         return `${flag}; ${Math.round(bytes / 1_048_576)} MiB of heap`;
       },

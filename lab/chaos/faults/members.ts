@@ -6,95 +6,95 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { PartitionRecord } from '#src/common/topology.ts';
-import { reconnecting } from '#src/wire/dial/index.ts';
+import { keepConnected } from '#src/wire/dial/index.ts';
 import { type Move, makeHello } from '#src/wire/protocol/index.ts';
 import { type ClusterProcess, eventually, type ProcessCluster } from '../cluster/index.ts';
-import { type ActiveFault, ANYWHERE, type FaultDriver, pickNode } from './fault.ts';
+import { type ActiveFault, ALWAYS_SUPPORTED, type FaultDriver, pickNode } from './fault.ts';
 
 /** Moves have so long beside other faults, ms. */
-const MOVED_MS = 60_000;
+const MOVES_TIMEOUT_MS = 60_000;
 /** A lost node is replaced after that, s; the least that may be set. */
 const LOST_AFTER_S = 5;
 const LOST_AFTER_DEFAULT_S = 300;
 /** A step of a move is waited for so long, looked for so often, and its victim is away for so long, ms. */
 const STEP_WAIT_MS = 10_000;
-const LOOK_MS = 20;
+const POLL_MS = 20;
 const DOWN_MS = 300;
 
-async function votesOf(cluster: ProcessCluster, { name }: ClusterProcess): Promise<number> {
+async function countVoterReplicas(cluster: ProcessCluster, { name }: ClusterProcess): Promise<number> {
   const { records } = await cluster.topology();
   return records.filter(({ voters }) => voters.some(({ node }) => node === name)).length;
 }
 
 /** Duplicates what the router may be away for. */
-function asked(what: string, ask: () => Promise<unknown>): Promise<true> {
+function retryRequest(description: string, send: () => Promise<unknown>): Promise<true> {
   return eventually(
-    what,
+    description,
     async (missing) => {
       try {
-        await ask();
+        await send();
         return true;
       } catch (error) {
         if (!(error instanceof RingkeepError)) throw error;
         return missing(error.message);
       }
     },
-    MOVED_MS,
+    MOVES_TIMEOUT_MS,
   );
 }
 
-function membership(cluster: ProcessCluster, { name }: ClusterProcess, leaves: boolean): Promise<true> {
-  const next = leaves ? 'NODE_LEAVING' : 'NODE_MEMBER';
-  return asked(`${name} as ${next}`, () =>
+function setMembership(cluster: ProcessCluster, { name }: ClusterProcess, isLeaving: boolean): Promise<true> {
+  const next = isLeaving ? 'NODE_LEAVING' : 'NODE_MEMBER';
+  return retryRequest(`${name} as ${next}`, () =>
     cluster.moves({ order: 'MOVES_MEMBERSHIP', node: name, membership: next }),
   );
 }
 
 /** Starts a node that is not there, as a member: it may have left before. */
-async function joined(cluster: ProcessCluster): Promise<ClusterProcess> {
+async function addNode(cluster: ProcessCluster): Promise<ClusterProcess> {
   const node = await cluster.join();
-  await membership(cluster, node, false);
+  await setMembership(cluster, node, false);
   return node;
 }
 
-function voting(
+function waitForVoterCount(
   cluster: ProcessCluster,
   node: ClusterProcess,
-  wanted: (votes: number) => boolean,
+  isWanted: (votes: number) => boolean,
 ): Promise<number> {
   return eventually(
     `replicas of ${node.name}`,
     async (missing) => {
-      const votes = await votesOf(cluster, node).catch(() => null);
-      return votes !== null && wanted(votes) ? votes : missing(`it has ${votes}`);
+      const votes = await countVoterReplicas(cluster, node).catch(() => null);
+      return votes !== null && isWanted(votes) ? votes : missing(`it has ${votes}`);
     },
-    MOVED_MS,
+    MOVES_TIMEOUT_MS,
   );
 }
 
 /** Lets a node give everything away, and ends it; one that cannot, beside other faults, stays. */
-async function retired(cluster: ProcessCluster, node: ClusterProcess): Promise<void> {
+async function removeNode(cluster: ProcessCluster, node: ClusterProcess): Promise<void> {
   if (!cluster.nodes.includes(node)) return;
   try {
-    await membership(cluster, node, true);
-    await voting(cluster, node, (votes) => votes === 0);
+    await setMembership(cluster, node, true);
+    await waitForVoterCount(cluster, node, (votes) => votes === 0);
     await cluster.retire(node);
   } catch (error) {
     if (!(error instanceof RingkeepError)) throw error;
-    await membership(cluster, node, false).catch(() => {});
+    await setMembership(cluster, node, false).catch(() => {});
   }
 }
 
 /** Something under way, which has to be over before it can be undone. */
-function active(target: string, lane: Promise<string>, undo: () => Promise<void>): ActiveFault {
-  lane.catch(() => {});
+function toActiveFault(target: string, task: Promise<string>, undo: () => Promise<void>): ActiveFault {
+  task.catch(() => {});
   let undone: Promise<void> | null = null;
   return {
     target,
     cutOff: [],
-    confirmed: lane,
+    confirmed: task,
     undo: () => {
-      undone ??= lane.then(undo, undo);
+      undone ??= task.then(undo, undo);
       return undone;
     },
   };
@@ -106,13 +106,13 @@ const join: FaultDriver = {
   group: 'members',
   planned: true,
   text: 'a node joins and gets its share of the replicas; then it gives them away again and leaves',
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   inject: async ({ cluster }) => {
-    const node = await joined(cluster);
-    const lane = voting(cluster, node, (votes) => votes > 0).then(
+    const node = await addNode(cluster);
+    const task = waitForVoterCount(cluster, node, (votes) => votes > 0).then(
       (votes) => `${node.name} votes on ${votes} partitions`,
     );
-    return active(node.name, lane, () => retired(cluster, node));
+    return toActiveFault(node.name, task, () => removeNode(cluster, node));
   },
 };
 
@@ -126,13 +126,13 @@ const replace: FaultDriver = {
   inject: async (context) => {
     const { cluster } = context;
     const victim = await pickNode(context);
-    const node = await joined(cluster);
-    const lane = (async () => {
-      await membership(cluster, victim, true);
-      await voting(cluster, victim, (votes) => votes === 0);
-      return `${victim.name} has no replicas any more, ${node.name} has ${await votesOf(cluster, node)}`;
+    const node = await addNode(cluster);
+    const task = (async () => {
+      await setMembership(cluster, victim, true);
+      await waitForVoterCount(cluster, victim, (votes) => votes === 0);
+      return `${victim.name} has no replicas any more, ${node.name} has ${await countVoterReplicas(cluster, node)}`;
     })();
-    return active(`${victim.name} by ${node.name}`, lane, () => retired(cluster, victim));
+    return toActiveFault(`${victim.name} by ${node.name}`, task, () => removeNode(cluster, victim));
   },
 };
 
@@ -142,27 +142,27 @@ const lose: FaultDriver = {
   group: 'members',
   destroys: true,
   text: `a node joins, another one is killed, and its replicas are made anew elsewhere after ${LOST_AFTER_S} s; its directory is emptied`,
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   inject: async (context) => {
     const { cluster } = context;
     const victim = await pickNode(context);
-    const node = await joined(cluster);
-    const settings = async (lostAfterSeconds: number): Promise<void> => {
-      await asked('settings of moves', () =>
+    const node = await addNode(cluster);
+    const setLostAfter = async (lostAfterSeconds: number): Promise<void> => {
+      await retryRequest('settings of moves', () =>
         cluster.moves({ order: 'MOVES_CONFIGURE', settings: { lostAfterSeconds } }),
       );
     };
-    await settings(LOST_AFTER_S);
+    await setLostAfter(LOST_AFTER_S);
     await victim.kill('SIGKILL');
     await victim.wipe();
-    const lane = voting(cluster, victim, (votes) => votes === 0).then(
+    const task = waitForVoterCount(cluster, victim, (votes) => votes === 0).then(
       () => `others have all replicas of ${victim.name}, which is away`,
     );
-    return active(victim.name, lane, async () => {
-      await settings(LOST_AFTER_DEFAULT_S);
+    return toActiveFault(victim.name, task, async () => {
+      await setLostAfter(LOST_AFTER_DEFAULT_S);
       if (!victim.running) await victim.start();
-      await voting(cluster, victim, (votes) => votes > 0).catch(() => 0);
-      await retired(cluster, node);
+      await waitForVoterCount(cluster, victim, (votes) => votes > 0).catch(() => 0);
+      await removeNode(cluster, node);
     });
   },
 };
@@ -173,19 +173,19 @@ const drain: FaultDriver = {
   group: 'members',
   planned: true,
   text: 'a node joins, and another one gives all of its replicas away; then it is a member again, and the new one leaves',
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   inject: async (context) => {
     const { cluster } = context;
     const victim = await pickNode(context);
-    const node = await joined(cluster);
-    const lane = (async () => {
-      await membership(cluster, victim, true);
-      await voting(cluster, victim, (votes) => votes === 0);
+    const node = await addNode(cluster);
+    const task = (async () => {
+      await setMembership(cluster, victim, true);
+      await waitForVoterCount(cluster, victim, (votes) => votes === 0);
       return `${victim.name} has no replicas any more`;
     })();
-    return active(victim.name, lane, async () => {
-      await membership(cluster, victim, false);
-      await retired(cluster, node);
+    return toActiveFault(victim.name, task, async () => {
+      await setMembership(cluster, victim, false);
+      await removeNode(cluster, node);
     });
   },
 };
@@ -195,7 +195,7 @@ const STEPS = ['its learner is there', 'its voters change', 'it is done'] as con
 
 type Records = Map<number, PartitionRecord>;
 
-function isAt(step: (typeof STEPS)[number], { partition, to, state }: Move, records: Records): boolean {
+function isAtStep(step: (typeof STEPS)[number], { partition, to, state }: Move, records: Records): boolean {
   const record = records.get(partition);
   if (to === '' || record === undefined) return false;
   const has = (replicas: readonly { readonly node: string }[]) => replicas.some(({ node }) => node === to);
@@ -208,39 +208,39 @@ function isAt(step: (typeof STEPS)[number], { partition, to, state }: Move, reco
  * Resolves with who takes part in a move that comes to a step, and runs; null: nobody does in time. Records are pushed by the router at every
  * change: voters change for some milliseconds only, which questions would miss.
  */
-async function victimAt(
+async function waitForVictim(
   cluster: ProcessCluster,
   step: (typeof STEPS)[number],
-  who: (move: Move) => ClusterProcess | undefined,
+  selectVictim: (move: Move) => ClusterProcess | undefined,
 ): Promise<ClusterProcess | null> {
   const records: Records = new Map();
   let moves: readonly Move[] = [];
-  let met: ClusterProcess | null = null;
-  const look = (): void => {
-    const there = moves.filter((move) => isAt(step, move, records)).map(who);
-    met ??= there.find((one) => one?.running === true) ?? null;
+  let victim: ClusterProcess | null = null;
+  const check = (): void => {
+    const candidates = moves.filter((move) => isAtStep(step, move, records)).map(selectVictim);
+    victim ??= candidates.find((one) => one?.running === true) ?? null;
   };
-  const watch = reconnecting(({ up, down }) =>
+  const watch = keepConnected(({ up, down }) =>
     cluster.connector.watchTopology(cluster.router.address, makeHello({ role: 'client' }), {
       onTopology: (topology) => {
         up();
         for (const record of topology.records) records.set(record.partition, record);
-        look();
+        check();
       },
       onEnd: down,
     }),
   );
   try {
     const until = performance.now() + STEP_WAIT_MS;
-    while (met === null && performance.now() < until) {
+    while (victim === null && performance.now() < until) {
       moves = (await cluster.moves({ order: 'MOVES_TELL' }).catch(() => ({ moves }))).moves;
-      look();
-      if (met === null) await delay(LOOK_MS);
+      check();
+      if (victim === null) await delay(POLL_MS);
     }
   } finally {
     watch.stop();
   }
-  return met;
+  return victim;
 }
 
 /**
@@ -250,58 +250,58 @@ async function victimAt(
 async function killAtSteps(
   cluster: ProcessCluster,
   node: ClusterProcess,
-  who: (move: Move) => ClusterProcess | undefined,
+  selectVictim: (move: Move) => ClusterProcess | undefined,
 ): Promise<string> {
-  const met: string[] = [];
+  const kills: string[] = [];
   for (const [at, step] of STEPS.entries()) {
-    const leaves = at % 2 === 1;
-    if (at > 0) await membership(cluster, node, leaves);
-    const victim = await victimAt(cluster, step, who);
+    const isLeaving = at % 2 === 1;
+    if (at > 0) await setMembership(cluster, node, isLeaving);
+    const victim = await waitForVictim(cluster, step, selectVictim);
     if (victim !== null) {
       await victim.kill('SIGKILL');
       await delay(DOWN_MS);
       if (!victim.running) await victim.start();
-      met.push(`${victim.name} when ${step}`);
+      kills.push(`${victim.name} when ${step}`);
     }
-    await voting(cluster, node, (votes) => (leaves ? votes === 0 : votes > 0));
+    await waitForVoterCount(cluster, node, (votes) => (isLeaving ? votes === 0 : votes > 0));
   }
-  if (met.length < STEPS.length)
+  if (kills.length < STEPS.length)
     throw new RingkeepError(
       'NOT_READY',
-      `not every step of a move was met: killed ${met.join(', ') || 'nobody'}`,
+      `not every step of a move was met: killed ${kills.join(', ') || 'nobody'}`,
     );
-  return `killed ${met.join(', ')}`;
+  return `killed ${kills.join(', ')}`;
 }
 
 /** A node joins, leaves and joins again, and somebody who takes part in its moves is killed at each of their steps. */
 function killWhileMoving(
   kind: string,
-  whom: string,
-  who: (cluster: ProcessCluster, move: Move) => ClusterProcess | undefined,
+  victimDescription: string,
+  selectVictim: (cluster: ProcessCluster, move: Move) => ClusterProcess | undefined,
 ): FaultDriver {
   return {
     kind,
     family: 'members',
     group: 'members',
-    text: `a node joins, leaves and joins again, and ${whom} is killed when a learner is made, when voters change, and after it`,
-    missing: ANYWHERE,
+    text: `a node joins, leaves and joins again, and ${victimDescription} is killed when a learner is made, when voters change, and after it`,
+    missing: ALWAYS_SUPPORTED,
     inject: async ({ cluster }) => {
-      const node = await joined(cluster);
-      const lane = killAtSteps(cluster, node, (move) => who(cluster, move));
-      return active(node.name, lane, () => retired(cluster, node));
+      const node = await addNode(cluster);
+      const task = killAtSteps(cluster, node, (move) => selectVictim(cluster, move));
+      return toActiveFault(node.name, task, () => removeNode(cluster, node));
     },
   };
 }
 
-function named(cluster: ProcessCluster, name: string): ClusterProcess | undefined {
+function findNode(cluster: ProcessCluster, name: string): ClusterProcess | undefined {
   return cluster.nodes.find((node) => node.name === name);
 }
 
 const killSource = killWhileMoving('kill-source', 'the node that a replica moves from', (cluster, { from }) =>
-  named(cluster, from),
+  findNode(cluster, from),
 );
 const killTarget = killWhileMoving('kill-target', 'the node that a replica moves to', (cluster, { to }) =>
-  named(cluster, to),
+  findNode(cluster, to),
 );
 const killController = killWhileMoving(
   'kill-controller',

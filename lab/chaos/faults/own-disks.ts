@@ -4,7 +4,7 @@
  */
 import { RingkeepError } from '#src/common/errors.ts';
 import { type ClusterProcess, eventually } from '../cluster/index.ts';
-import { missingPowerDisk, missingTmpfsDisk, PowerDisk, type TmpfsDisk } from '../os/index.ts';
+import { missingPowerCutDisk, missingTmpfsDisk, PowerCutDisk, type TmpfsDisk } from '../os/index.ts';
 import { type ActiveFault, type FaultDriver, pickNode } from './fault.ts';
 
 const CONFIRM_MS = 20_000;
@@ -49,13 +49,13 @@ export function fullDiskFault(disks: ReadonlyMap<string, TmpfsDisk>): FaultDrive
 }
 
 /** Returns power cuts of one node, and of all nodes at once, for nodes whose data directories are on such disks. */
-export function powerCutFaults(disks: ReadonlyMap<string, PowerDisk>): FaultDriver[] {
+export function powerCutFaults(disks: ReadonlyMap<string, PowerCutDisk>): FaultDriver[] {
   const cut = async (nodes: readonly ClusterProcess[], target: string): Promise<ActiveFault> => {
-    const cuts = nodes.map((node) => diskOf(disks, node));
-    await PowerDisk.cut(cuts);
+    const victimDisks = nodes.map((node) => diskOf(disks, node));
+    await PowerCutDisk.cut(victimDisks);
     await Promise.all(nodes.map((node) => node.kill('SIGKILL')));
-    const confirmed = Promise.all(cuts.map((disk) => disk.restore())).then(
-      () => `on ${cuts.length} disks what was synced is there, and what was not is gone`,
+    const confirmed = Promise.all(victimDisks.map((disk) => disk.restore())).then(
+      () => `on ${victimDisks.length} disks what was synced is there, and what was not is gone`,
     );
     confirmed.catch(() => {});
     const undo = async (): Promise<void> => {
@@ -65,7 +65,7 @@ export function powerCutFaults(disks: ReadonlyMap<string, PowerDisk>): FaultDriv
     };
     return { target, cutOff: [], confirmed, undo };
   };
-  const common = { family: 'disk', group: 'power', missing: missingPowerDisk } as const;
+  const common = { family: 'disk', group: 'power', missing: missingPowerCutDisk } as const;
   const one: FaultDriver = {
     ...common,
     kind: 'power-cut',

@@ -1,8 +1,8 @@
 /** Faults of processes: killed, asked to end, paused, stalled; one, all, the router, one after the other. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
-import { type ClusterProcess, processOf, STEP_MS, whenIn } from '../cluster/index.ts';
-import { type ActiveFault, ANYWHERE, type FaultDriver, pickNode } from './fault.ts';
+import { type ClusterProcess, readProcess, STEP_TIMEOUT_MS, waitForProcessState } from '../cluster/index.ts';
+import { type ActiveFault, ALWAYS_SUPPORTED, type FaultDriver, pickNode } from './fault.ts';
 
 const CONFIRM_MS = 10_000;
 /** How long the event loop stands still at a time, ms. */
@@ -12,7 +12,7 @@ const STALL_MS = 900;
 export const STALL_HOOK = `data:text/javascript,process.on("SIGUSR2",()=>{const end=Date.now()+${STALL_MS};while(Date.now()<end);})`;
 
 /** Ends processes and starts them again when the fault is over. */
-async function down(
+async function stopProcesses(
   processes: readonly ClusterProcess[],
   target: string,
   signal: 'SIGKILL' | 'SIGTERM',
@@ -21,7 +21,7 @@ async function down(
   // What SIGTERM asks for may take a while, and the fault may be over before.
   const ended = Promise.all(
     processes.map(async (process) => {
-      if (signal === 'SIGTERM') return process.end();
+      if (signal === 'SIGTERM') return process.terminate();
       await process.kill(signal);
       return '';
     }),
@@ -44,10 +44,10 @@ const kill: FaultDriver = {
   family: 'process',
   group: 'restart',
   text: 'SIGKILL to one node, which is started again',
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   inject: async (context) => {
     const node = await pickNode(context);
-    return down([node], node.name, 'SIGKILL');
+    return stopProcesses([node], node.name, 'SIGKILL');
   },
 };
 
@@ -56,8 +56,8 @@ const killAll: FaultDriver = {
   family: 'process',
   group: 'restart',
   text: 'SIGKILL to all nodes and the router at once',
-  missing: ANYWHERE,
-  inject: ({ cluster }) => down(cluster.processes, 'all', 'SIGKILL'),
+  missing: ALWAYS_SUPPORTED,
+  inject: ({ cluster }) => stopProcesses(cluster.processes, 'all', 'SIGKILL'),
 };
 
 const killRouter: FaultDriver = {
@@ -65,9 +65,9 @@ const killRouter: FaultDriver = {
   family: 'process',
   group: 'restart',
   text: 'SIGKILL to the router, with the controller and the topology store',
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   inject: ({ cluster }) =>
-    down(cluster.routers, cluster.routers.map(({ name }) => name).join(' '), 'SIGKILL'),
+    stopProcesses(cluster.routers, cluster.routers.map(({ name }) => name).join(' '), 'SIGKILL'),
 };
 
 const terminate: FaultDriver = {
@@ -76,10 +76,10 @@ const terminate: FaultDriver = {
   group: 'restart',
   planned: true,
   text: 'SIGTERM to one node, which hands its leaderships over and ends, and is started again',
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   inject: async (context) => {
     const node = await pickNode(context);
-    return down([node], node.name, 'SIGTERM');
+    return stopProcesses([node], node.name, 'SIGTERM');
   },
 };
 
@@ -87,57 +87,57 @@ const pause: FaultDriver = {
   kind: 'pause',
   family: 'process',
   text: 'SIGSTOP to one node, then SIGCONT',
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   inject: async (context) => {
     const node = await pickNode(context);
-    const process = processOf(node.pid);
+    const process = readProcess(node.pid);
     if (process === null) throw new RingkeepError('NOT_READY', `${node.name} does not run`);
     node.signal('SIGSTOP');
-    const confirmed = whenIn(process, 'T', `${process.pid} is stopped`, CONFIRM_MS);
+    const confirmed = waitForProcessState(process, 'T', `${process.pid} is stopped`, CONFIRM_MS);
     const undo = async (): Promise<void> => node.signal('SIGCONT');
     return { target: node.name, cutOff: [], confirmed, undo };
   },
 };
 
 /** Resolves with how long a process takes to answer on its HTTP port. */
-async function answerMs(node: ClusterProcess): Promise<number> {
+async function measureResponseMs(node: ClusterProcess): Promise<number> {
   const start = performance.now();
-  await node.page('/healthz', CONFIRM_MS);
+  await node.httpGet('/healthz', CONFIRM_MS);
   return performance.now() - start;
 }
 
-async function stalled(node: ClusterProcess, ended: () => boolean): Promise<string> {
+async function confirmStall(node: ClusterProcess, isEnded: () => boolean): Promise<string> {
   const until = performance.now() + CONFIRM_MS;
-  let most = 0;
-  while (most < STALL_MS / 3) {
-    if (ended() || performance.now() > until)
-      throw new RingkeepError('NOT_READY', `${node.name} answers within ${Math.round(most)} ms`);
-    most = Math.max(most, await answerMs(node));
+  let slowestMs = 0;
+  while (slowestMs < STALL_MS / 3) {
+    if (isEnded() || performance.now() > until)
+      throw new RingkeepError('NOT_READY', `${node.name} answers within ${Math.round(slowestMs)} ms`);
+    slowestMs = Math.max(slowestMs, await measureResponseMs(node));
     await delay(20);
   }
-  return `${node.name} answers after ${Math.round(most)} ms`;
+  return `${node.name} answers after ${Math.round(slowestMs)} ms`;
 }
 
 const stall: FaultDriver = {
   kind: 'stall',
   family: 'process',
   text: `the event loop of one node stands still for ${STALL_MS} ms again and again; its threads run on`,
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   inject: async (context) => {
     const node = await pickNode(context);
     let ended = false;
-    const lane = (async () => {
+    const task = (async () => {
       while (!ended) {
         // Before its hook is there, the signal would end it.
         if (node.ready) node.signal('SIGUSR2');
         await delay(STALL_MS + 100 + context.random.next() * 400);
       }
     })();
-    const confirmed = stalled(node, () => ended);
+    const confirmed = confirmStall(node, () => ended);
     confirmed.catch(() => {});
     const undo = async (): Promise<void> => {
       ended = true;
-      await lane;
+      await task;
     };
     return { target: node.name, cutOff: [], confirmed, undo };
   },
@@ -149,31 +149,31 @@ const rolling: FaultDriver = {
   group: 'restart',
   planned: true,
   text: 'SIGTERM to the nodes one after the other, each started again before the next is asked',
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   inject: async ({ cluster }) => {
     const done: string[] = [];
-    const lane = (async () => {
+    const task = (async () => {
       for (const node of cluster.nodes) {
         const { pid } = node;
-        await node.end();
+        await node.terminate();
         await node.start();
         done.push(`${pid} to ${node.pid}`);
         // Beside a fault that does not let all be well it goes no further.
-        const well = await cluster.whenHealthy(STEP_MS).then(
+        const isHealthy = await cluster.whenHealthy(STEP_TIMEOUT_MS).then(
           () => true,
           () => false,
         );
-        if (!well) break;
+        if (!isHealthy) break;
       }
       return `new processes: ${done.join(', ')}`;
     })();
-    lane.catch(() => {});
+    task.catch(() => {});
     const undo = async (): Promise<void> => {
-      await lane.catch(() => {});
+      await task.catch(() => {});
       await Promise.all(cluster.nodes.filter(({ running }) => !running).map((node) => node.start()));
     };
-    const lastsMs = cluster.nodes.length * STEP_MS;
-    return { target: 'all nodes in turn', cutOff: [], confirmed: lane, lastsMs, undo };
+    const lastsMs = cluster.nodes.length * STEP_TIMEOUT_MS;
+    return { target: 'all nodes in turn', cutOff: [], confirmed: task, lastsMs, undo };
   },
 };
 

@@ -4,85 +4,89 @@
  * INVARIANT: a process is signalled only while it surely is the one that the cluster tells of (local-process.ts).
  */
 import { RingkeepError } from '#src/common/errors.ts';
-import { type RunningCluster, type RunningMember, whenIn } from '../cluster/index.ts';
+import { type ExternalCluster, type ExternalMember, waitForProcessState } from '../cluster/index.ts';
 import { type ActiveFault, type FaultDriver, pickNode } from './fault.ts';
 
 /** A node that is asked to end hands over for some seconds. */
 const CONFIRM_MS = 20_000;
 
 /** A fault of a cluster that runs already. */
-export type RunningDriver = FaultDriver<RunningCluster, RunningCluster>;
+export type ExternalDriver = FaultDriver<ExternalCluster, ExternalCluster>;
 
 /** Why no node can be signalled; null: some can. */
-function missingNodes({ nodes }: RunningCluster): string | null {
+function missingNodes({ nodes }: ExternalCluster): string | null {
   if (nodes.some(({ running }) => running)) return null;
   return [...new Set(nodes.map(({ name, missing }) => missing || `${name} has ended`))].join('; ');
 }
 
-function missingRouter({ router, addresses }: RunningCluster): string | null {
+function missingRouter({ router, addresses }: ExternalCluster): string | null {
   if (addresses.length > 1) return 'the URL names several routers';
   return router.running ? null : router.missing || `${router.name} has ended`;
 }
 
 /** Returns a node of this machine; throws RingkeepError NOT_READY if there is none any more. */
-async function pickHere(context: Parameters<RunningDriver['inject']>[0]): Promise<RunningMember> {
+async function pickLocalNode(context: Parameters<ExternalDriver['inject']>[0]): Promise<ExternalMember> {
   const node = await pickNode(context);
   if (!node.running) throw new RingkeepError('NOT_READY', `${node.name} does not run here`);
   return node;
 }
 
-function down(cluster: RunningCluster, member: RunningMember, signal: 'SIGKILL' | 'SIGTERM'): ActiveFault {
-  const { run } = member;
-  const victim = cluster.end(member, signal);
-  const confirmed = whenIn(victim, '', `${signal} has ended ${victim.pid}`, CONFIRM_MS);
-  let back: Promise<void> | null = null;
+function stopProcess(
+  cluster: ExternalCluster,
+  member: ExternalMember,
+  signal: 'SIGKILL' | 'SIGTERM',
+): ActiveFault {
+  const { startId } = member;
+  const victim = cluster.kill(member, signal);
+  const confirmed = waitForProcessState(victim, '', `${signal} has ended ${victim.pid}`, CONFIRM_MS);
+  let restarted: Promise<void> | null = null;
   const undo = (): Promise<void> => {
-    back ??= cluster.whenBack(member, run);
-    return back;
+    restarted ??= cluster.waitForRestart(member, startId);
+    return restarted;
   };
   return { target: member.name, cutOff: [], confirmed, undo };
 }
 
-const pause: RunningDriver = {
+const pause: ExternalDriver = {
   kind: 'pause',
   family: 'process',
   text: 'SIGSTOP to one node, then SIGCONT',
   missing: missingNodes,
   inject: async (context) => {
-    const node = await pickHere(context);
+    const node = await pickLocalNode(context);
     const { process, resume } = await context.cluster.pause(node);
-    const confirmed = whenIn(process, 'T', `${process.pid} is stopped`, CONFIRM_MS);
+    const confirmed = waitForProcessState(process, 'T', `${process.pid} is stopped`, CONFIRM_MS);
     return { target: node.name, cutOff: [], confirmed, undo: async () => resume() };
   },
 };
 
-const kill: RunningDriver = {
+const kill: ExternalDriver = {
   kind: 'kill',
   family: 'process',
   group: 'restart',
   text: 'SIGKILL to one node, which somebody else has to start again',
   missing: missingNodes,
-  inject: async (context) => down(context.cluster, await pickHere(context), 'SIGKILL'),
+  inject: async (context) => stopProcess(context.cluster, await pickLocalNode(context), 'SIGKILL'),
 };
 
-const terminate: RunningDriver = {
+const terminate: ExternalDriver = {
   kind: 'terminate',
   family: 'process',
   group: 'restart',
   planned: true,
   text: 'SIGTERM to one node, which hands its leaderships over and ends, and which somebody else has to start again',
   missing: missingNodes,
-  inject: async (context) => down(context.cluster, await pickHere(context), 'SIGTERM'),
+  inject: async (context) => stopProcess(context.cluster, await pickLocalNode(context), 'SIGTERM'),
 };
 
-const killRouter: RunningDriver = {
+const killRouter: ExternalDriver = {
   kind: 'kill-router',
   family: 'process',
   group: 'restart',
   text: 'SIGKILL to the router, which somebody else has to start again',
   missing: missingRouter,
-  inject: async ({ cluster }) => down(cluster, cluster.router, 'SIGKILL'),
+  inject: async ({ cluster }) => stopProcess(cluster, cluster.router, 'SIGKILL'),
 };
 
 /** Every fault of processes of a cluster that runs already. */
-export const RUNNING_PROCESS_FAULTS: readonly RunningDriver[] = [kill, killRouter, terminate, pause];
+export const EXTERNAL_PROCESS_FAULTS: readonly ExternalDriver[] = [kill, killRouter, terminate, pause];

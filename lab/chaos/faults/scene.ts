@@ -8,37 +8,37 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { Random } from '#src/common/random.ts';
 import type { PartitionRecord } from '#src/common/topology.ts';
-import { reconnecting } from '#src/wire/dial/index.ts';
+import { keepConnected } from '#src/wire/dial/index.ts';
 import { makeHello } from '#src/wire/protocol/index.ts';
 import {
   type ClusterProcess,
   eventually,
   type Flow,
-  ledBy,
   type ProcessCluster,
-  STEP_MS,
+  partitionsLedBy,
+  STEP_TIMEOUT_MS,
   type Zones,
 } from '../cluster/index.ts';
 import { nowUs } from '../workload/index.ts';
-import { ANYWHERE, type Demand, type FaultContext, type FaultDriver, pick } from './fault.ts';
+import { ALWAYS_SUPPORTED, type FaultContext, type FaultDriver, pick, type Requirement } from './fault.ts';
 
 /** No leader has changed for so long in a cluster that is settled, ms. */
 const SETTLED_MS = 1_000;
-const LOOK_MS = 200;
+const POLL_MS = 200;
 
 /** A fault whose parts are cast. */
-export interface Act {
+export interface FaultScript {
   readonly target: string;
   readonly cutOff?: readonly string[];
   /** Of its pauses together, ms. */
   readonly lastsMs?: number;
   /** Takes all steps; resolves with what shows that they took effect. */
-  play(): Promise<string>;
+  execute(): Promise<string>;
 }
 
 /** Resolves with whether something that is waited for comes about. */
-export function comes(waited: Promise<unknown>): Promise<boolean> {
-  return waited.then(
+export function succeeds(promise: Promise<unknown>): Promise<boolean> {
+  return promise.then(
     () => true,
     (error: unknown) => {
       if (error instanceof RingkeepError) return false;
@@ -48,27 +48,27 @@ export function comes(waited: Promise<unknown>): Promise<boolean> {
 }
 
 /** Fails the fault unless something holds that shows its effect. */
-export function confirm(holds: boolean, otherwise: string): asserts holds {
-  if (!holds) throw new RingkeepError('NOT_READY', otherwise);
+export function confirm(condition: boolean, message: string): asserts condition {
+  if (!condition) throw new RingkeepError('NOT_READY', message);
 }
 
 /** Resolves with the value of the one series of a process that `series` matches. Fails the fault if it tells none. */
-export async function metricOf(process: ClusterProcess, series: RegExp): Promise<number> {
-  const { text } = await process.page('/metrics', STEP_MS).catch(() => ({ text: '' }));
+export async function readMetric(process: ClusterProcess, series: RegExp): Promise<number> {
+  const { text } = await process.httpGet('/metrics', STEP_TIMEOUT_MS).catch(() => ({ text: '' }));
   const line = text.split('\n').find((each) => series.test(each));
   confirm(line !== undefined, `${process.name} does not tell ${series.source}`);
   return Number(line.split(' ').at(-1));
 }
 
 /** Waits until every node leads its share, and none is handing over: whichever is hit then, there is something to fail over. */
-export async function settle(cluster: ProcessCluster): Promise<void> {
+export async function waitForStableLeaders(cluster: ProcessCluster): Promise<void> {
   let last = { epochs: '', since: 0 };
   await eventually('leaders that are spread and stay', async (missing) => {
-    await delay(LOOK_MS);
-    const topology = await cluster.whenHealthy(STEP_MS);
+    await delay(POLL_MS);
+    const topology = await cluster.whenHealthy(STEP_TIMEOUT_MS);
     const epochs = topology.records.map(({ epoch }) => epoch).join();
     if (epochs !== last.epochs) last = { epochs, since: performance.now() };
-    const counts = cluster.nodes.map(({ name }) => ledBy(topology, name).length);
+    const counts = cluster.nodes.map(({ name }) => partitionsLedBy(topology, name).length);
     const least = topology.partitions < counts.length ? 0 : 1;
     const isSpread =
       Math.min(...counts) >= Math.max(least, Math.floor(topology.partitions / counts.length / 2));
@@ -77,16 +77,16 @@ export async function settle(cluster: ProcessCluster): Promise<void> {
 }
 
 /** One fault, from its first step until it is undone. */
-export class Scene {
+export class ZoneFaultContext {
   readonly cluster: ProcessCluster;
   readonly zones: Zones;
   readonly random: Random;
   /** The routers, by what they were at the beginning. */
   readonly controller: ClusterProcess;
   readonly standby: ClusterProcess;
-  readonly demands: Demand[] = [];
+  readonly requirements: Requirement[] = [];
   readonly #context: FaultContext;
-  readonly #over = new AbortController();
+  readonly #abort = new AbortController();
   readonly #cuts: Flow[] = [];
 
   constructor(context: FaultContext) {
@@ -100,20 +100,22 @@ export class Scene {
   }
 
   /** Returns a bound on time as this run has it. */
-  limit(ms: number): number {
+  scaleLimitMs(ms: number): number {
     return ms * (this.#context.tuning?.slack ?? 1);
   }
 
   /** Returns the length of an outage as this run has it. */
-  outage(ms: number): number {
+  outageMs(ms: number): number {
     return this.#context.tuning?.outageMs ?? ms;
   }
 
   /** Waits until `ms` after `from`, µs. Rejects with RingkeepError CANCELLED once the fault is undone. */
-  async pause(ms: number, from = nowUs()): Promise<void> {
-    await delay(Math.max(0, ms - (nowUs() - from) / 1_000), null, { signal: this.#over.signal }).catch(() => {
-      throw new RingkeepError('CANCELLED', 'the fault was ended');
-    });
+  async sleep(ms: number, from = nowUs()): Promise<void> {
+    await delay(Math.max(0, ms - (nowUs() - from) / 1_000), null, { signal: this.#abort.signal }).catch(
+      () => {
+        throw new RingkeepError('CANCELLED', 'the fault was ended');
+      },
+    );
   }
 
   /** Cuts flows until `heal`, or until the fault is undone. */
@@ -127,9 +129,9 @@ export class Scene {
   }
 
   /** Resolves with one of the nodes that lead most. */
-  async busiest(): Promise<ClusterProcess> {
+  async pickBusiestNode(): Promise<ClusterProcess> {
     const topology = await this.cluster.topology();
-    const led = ({ name }: ClusterProcess): number => ledBy(topology, name).length;
+    const led = ({ name }: ClusterProcess): number => partitionsLedBy(topology, name).length;
     const most = Math.max(...this.cluster.nodes.map(led));
     return pick(
       this.random,
@@ -138,13 +140,13 @@ export class Scene {
   }
 
   /** Resolves with when `witness` was told of records that are all as wanted, µs; null: it was not in time. */
-  async whenTold(
+  async waitForRecords(
     witness: ClusterProcess,
     isWanted: (record: PartitionRecord) => boolean,
   ): Promise<number | null> {
     const records = new Map<number, PartitionRecord>();
     let at: number | null = null;
-    const watch = reconnecting(({ up, down }) =>
+    const watch = keepConnected(({ up, down }) =>
       this.cluster.connector.watchTopology(witness.address, makeHello({ role: 'client' }), {
         onTopology: (topology) => {
           up();
@@ -154,7 +156,7 @@ export class Scene {
         onEnd: down,
       }),
     );
-    await comes(eventually('records', () => at, STEP_MS)).finally(() => watch.stop());
+    await succeeds(eventually('records', () => at, STEP_TIMEOUT_MS)).finally(() => watch.stop());
     return at;
   }
 
@@ -162,13 +164,16 @@ export class Scene {
   async failOver(node: ClusterProcess): Promise<number | null> {
     await node.kill('SIGKILL');
     const witness = this.cluster.nodes.find((other) => other !== node)!;
-    return this.whenTold(witness, ({ established, leader }) => established && leader?.node !== node.name);
+    return this.waitForRecords(
+      witness,
+      ({ established, leader }) => established && leader?.node !== node.name,
+    );
   }
 
   /** Ends the steps, and brings back whatever they have cut, stopped and killed. */
-  async undo(played: Promise<unknown>): Promise<void> {
-    this.#over.abort();
-    await played.catch(() => {});
+  async undo(execution: Promise<unknown>): Promise<void> {
+    this.#abort.abort();
+    await execution.catch(() => {});
     this.heal();
     this.controller.signal('SIGCONT');
     await this.cluster.start();
@@ -176,27 +181,27 @@ export class Scene {
 }
 
 /** Returns the driver of a fault. `cast` may arrange the cluster, and hits nothing yet. */
-export function staged(
-  about: Pick<FaultDriver, 'kind' | 'text' | 'cutsClients'> & Partial<Pick<FaultDriver, 'missing'>>,
-  cast: (scene: Scene) => Promise<Act>,
+export function zoneFault(
+  definition: Pick<FaultDriver, 'kind' | 'text' | 'cutsClients'> & Partial<Pick<FaultDriver, 'missing'>>,
+  plan: (zoneContext: ZoneFaultContext) => Promise<FaultScript>,
 ): FaultDriver {
   return {
-    missing: ANYWHERE,
-    ...about,
+    missing: ALWAYS_SUPPORTED,
+    ...definition,
     family: 'availability',
     alone: true,
-    prepare: ({ cluster }) => settle(cluster),
+    prepare: ({ cluster }) => waitForStableLeaders(cluster),
     inject: async (context) => {
-      const scene = new Scene(context);
-      const { target, cutOff = [], lastsMs = 0, play } = await cast(scene);
-      const confirmed = play();
+      const zoneContext = new ZoneFaultContext(context);
+      const { target, cutOff = [], lastsMs = 0, execute } = await plan(zoneContext);
+      const confirmed = execute();
       confirmed.catch(() => {});
       let undone: Promise<void> | null = null;
       const undo = (): Promise<void> => {
-        undone ??= scene.undo(confirmed);
+        undone ??= zoneContext.undo(confirmed);
         return undone;
       };
-      return { target, cutOff, lastsMs, confirmed, demands: scene.demands, undo };
+      return { target, cutOff, lastsMs, confirmed, requirements: zoneContext.requirements, undo };
     },
   };
 }

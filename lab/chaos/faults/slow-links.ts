@@ -1,10 +1,10 @@
 /** Links that are bad rather than gone: late, uneven, narrow, reset, half open, not read from. All of one node's at once. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
-import { deliveredBy, eventually, type Flow, type FlowShape, type Links } from '../cluster/index.ts';
+import { eventually, type Flow, type FlowShape, type Links, sumDeliveredBytes } from '../cluster/index.ts';
 import {
   type ActiveFault,
-  ANYWHERE,
+  ALWAYS_SUPPORTED,
   type FaultContext,
   type FaultDriver,
   linksOf,
@@ -14,36 +14,36 @@ import {
 const CONFIRM_MS = 5_000;
 
 /** Changes all flows around a node, in both directions. */
-async function around(
+async function degradeLinks(
   context: FaultContext,
   shape: Partial<FlowShape>,
-  clear: Partial<FlowShape>,
+  healthyShape: Partial<FlowShape>,
   proof: (flows: readonly Flow[], missing: (text: string) => null) => string | null,
 ): Promise<ActiveFault> {
   const links = linksOf(context.cluster);
   const { name } = await pickNode(context);
-  const flows = links.around(name);
+  const flows = links.flowsAround(name);
   // What another fault makes late would prove this one.
-  if (!flows.every((flow) => flow.clear))
+  if (!flows.every((flow) => flow.isHealthy))
     throw new RingkeepError('NOT_READY', `${name}’s links are bad already`);
   for (const flow of flows) flow.slowestMs = 0;
-  links.change(flows, shape);
+  links.setShape(flows, shape);
   const confirmed = eventually('an effect', (missing) => proof(flows, missing), CONFIRM_MS);
   confirmed.catch(() => {});
   const undo = async (): Promise<void> => {
-    links.change(flows, clear);
+    links.setShape(flows, healthyShape);
   };
   return { target: name, cutOff: [], confirmed, undo };
 }
 
-function slowest(flows: readonly Flow[]): number {
+function slowestDeliveryMs(flows: readonly Flow[]): number {
   return Math.round(flows.reduce((most, flow) => Math.max(most, flow.slowestMs), 0));
 }
 
 /** Something has taken as long as that. */
-function late(leastMs: number) {
+function proveDelay(leastMs: number) {
   return (flows: readonly Flow[], missing: (text: string) => null): string | null => {
-    const ms = slowest(flows);
+    const ms = slowestDeliveryMs(flows);
     return ms >= leastMs ? `bytes take up to ${ms} ms` : missing(`${ms} ms at most`);
   };
 }
@@ -52,10 +52,10 @@ const slow: FaultDriver = {
   kind: 'delay',
   family: 'links',
   text: 'everything to and from one node takes 30 to 300 ms',
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   inject: (context) => {
     const delayMs = 30 + context.random.integer(270);
-    return around(context, { delayMs }, { delayMs: 0 }, late(delayMs));
+    return degradeLinks(context, { delayMs }, { delayMs: 0 }, proveDelay(delayMs));
   },
 };
 
@@ -63,31 +63,31 @@ const jitter: FaultDriver = {
   kind: 'jitter',
   family: 'links',
   text: 'everything to and from one node takes between nothing and 400 ms',
-  missing: ANYWHERE,
-  inject: (context) => around(context, { jitterMs: 400 }, { jitterMs: 0 }, late(150)),
+  missing: ALWAYS_SUPPORTED,
+  inject: (context) => degradeLinks(context, { jitterMs: 400 }, { jitterMs: 0 }, proveDelay(150)),
 };
 
-const narrow: FaultDriver = {
+const bandwidth: FaultDriver = {
   kind: 'bandwidth',
   family: 'links',
   text: 'each of one node’s links carries 20 to 100 KB/s',
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   inject: (context) => {
     const bytesPerSecond = 20_000 + context.random.integer(80_000);
-    return around(context, { bytesPerSecond }, { bytesPerSecond: 0 }, late(3));
+    return degradeLinks(context, { bytesPerSecond }, { bytesPerSecond: 0 }, proveDelay(3));
   },
 };
 
-const deaf: FaultDriver = {
+const pausedReads: FaultDriver = {
   kind: 'deaf',
   family: 'links',
   text: 'nothing is read from one node’s connections, in either direction: buffers fill up',
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   inject: (context) => {
     let before = -1;
     let since = 0;
-    return around(context, { deaf: true }, { deaf: false }, (flows, missing) => {
-      const delivered = deliveredBy(flows);
+    return degradeLinks(context, { readsPaused: true }, { readsPaused: false }, (flows, missing) => {
+      const delivered = sumDeliveredBytes(flows);
       if (delivered !== before) {
         before = delivered;
         since = performance.now();
@@ -99,7 +99,7 @@ const deaf: FaultDriver = {
 };
 
 /** Does something to all proxies of a node, again and again. */
-async function again(
+async function repeatOnProxies(
   context: FaultContext,
   everyMs: number,
   act: (proxy: ReturnType<Links['proxiesAround']>[number]) => number,
@@ -110,12 +110,12 @@ async function again(
   const proxies = links.proxiesAround(name);
   let ended = false;
   let count = 0;
-  const lane = (async () => {
+  const task = (async () => {
     while (!ended) {
       for (const proxy of proxies) count += act(proxy);
       await delay(everyMs);
     }
-    for (const proxy of proxies) proxy.mend();
+    for (const proxy of proxies) proxy.resetHalfOpen();
   })();
   const confirmed = eventually(
     text,
@@ -125,7 +125,7 @@ async function again(
   confirmed.catch(() => {});
   const undo = async (): Promise<void> => {
     ended = true;
-    await lane;
+    await task;
   };
   return { target: name, cutOff: [], confirmed, undo };
 }
@@ -134,17 +134,24 @@ const reset: FaultDriver = {
   kind: 'reset',
   family: 'links',
   text: 'all connections of one node are reset, every 400 ms',
-  missing: ANYWHERE,
-  inject: (context) => again(context, 400, (proxy) => proxy.reset(), 'were reset'),
+  missing: ALWAYS_SUPPORTED,
+  inject: (context) => repeatOnProxies(context, 400, (proxy) => proxy.reset(), 'were reset'),
 };
 
 const halfOpen: FaultDriver = {
   kind: 'half-open',
   family: 'links',
   text: 'one side of each of a node’s connections goes without the other noticing, every 1.5 s',
-  missing: ANYWHERE,
-  inject: (context) => again(context, 1_500, (proxy) => proxy.halfOpen(), 'are half open'),
+  missing: ALWAYS_SUPPORTED,
+  inject: (context) => repeatOnProxies(context, 1_500, (proxy) => proxy.makeHalfOpen(), 'are half open'),
 };
 
 /** Every way in which a link is bad. */
-export const SLOW_LINKS: readonly FaultDriver[] = [slow, jitter, narrow, deaf, reset, halfOpen];
+export const SLOW_LINK_FAULTS: readonly FaultDriver[] = [
+  slow,
+  jitter,
+  bandwidth,
+  pausedReads,
+  reset,
+  halfOpen,
+];

@@ -4,8 +4,8 @@
  */
 
 import { quorumSize } from '#src/common/topology.ts';
-import { everyWay, type Way } from '../cluster/index.ts';
-import { ANYWHERE, type FaultContext, type FaultDriver, pickNode, pickSome } from './fault.ts';
+import { allDirections, type Direction } from '../cluster/index.ts';
+import { ALWAYS_SUPPORTED, type FaultContext, type FaultDriver, pickNode, pickSome } from './fault.ts';
 
 /** A split that was chosen. */
 export interface Split {
@@ -14,51 +14,55 @@ export interface Split {
   /** Nodes that reach no quorum of nodes, nor are reached. */
   readonly cutOff: readonly string[];
   /** What does not get through. */
-  readonly ways: readonly Way[];
+  readonly directions: readonly Direction[];
 }
 
-type Choice = Pick<FaultContext, 'cluster' | 'random'>;
+type SplitContext = Pick<FaultContext, 'cluster' | 'random'>;
 
 /** A shape of split. */
 export interface SplitShape extends Pick<FaultDriver, 'kind' | 'text' | 'missing'> {
-  choose(context: Choice): Promise<Split>;
+  choose(context: SplitContext): Promise<Split>;
 }
 
 /** Returns every direction between two processes of a cluster. */
-export function allWays({ cluster }: Pick<FaultContext, 'cluster'>): Way[] {
-  return everyWay(cluster.processes);
+export function clusterDirections({ cluster }: Pick<FaultContext, 'cluster'>): Direction[] {
+  return allDirections(cluster.processes);
 }
 
 /** Returns the directions between a process and all others. */
-export function waysAround(context: Pick<FaultContext, 'cluster'>, name: string): Way[] {
-  return allWays(context).filter(({ from, to }) => from === name || to === name);
+export function directionsAround(context: Pick<FaultContext, 'cluster'>, name: string): Direction[] {
+  return clusterDirections(context).filter(({ from, to }) => from === name || to === name);
 }
 
 /** The directions between different sides. Who is on no side hears everybody. */
-function between(context: Choice, sides: readonly (readonly string[])[]): Way[] {
+function directionsBetween(context: SplitContext, sides: readonly (readonly string[])[]): Direction[] {
   const sideOf = (name: string): number => sides.findIndex((side) => side.includes(name));
-  return allWays(context).filter(({ from, to }) => {
+  return clusterDirections(context).filter(({ from, to }) => {
     const [one, other] = [sideOf(from), sideOf(to)];
     return one >= 0 && other >= 0 && one !== other;
   });
 }
 
-function routersOf({ cluster }: Choice): string[] {
+function routersOf({ cluster }: SplitContext): string[] {
   return cluster.routers.map(({ name }) => name);
 }
 
-function sidesApart(context: Choice, sides: readonly (readonly string[])[]): Split {
+function splitIntoSides(context: SplitContext, sides: readonly (readonly string[])[]): Split {
   const { cluster } = context;
   // Fewer nodes than that hold a quorum of no partition.
   const quorum = quorumSize(cluster.replicationFactor);
   const nodesOf = (side: readonly string[]): string[] =>
     side.filter((name) => !routersOf(context).includes(name));
   const cutOff = sides.filter((side) => nodesOf(side).length < quorum).flatMap(nodesOf);
-  return { target: sides.map((side) => side.join(' ')).join(' | '), cutOff, ways: between(context, sides) };
+  return {
+    target: sides.map((side) => side.join(' ')).join(' | '),
+    cutOff,
+    directions: directionsBetween(context, sides),
+  };
 }
 
 /** Node by node, the busiest ones first: as many as are fewer than a quorum. */
-async function minorityOf(context: Choice): Promise<string[]> {
+async function pickMinority(context: SplitContext): Promise<string[]> {
   const { cluster, random } = context;
   const first = (await pickNode(context)).name;
   const others = cluster.nodes.map(({ name }) => name).filter((name) => name !== first);
@@ -66,42 +70,48 @@ async function minorityOf(context: Choice): Promise<string[]> {
   return [first, ...pickSome(random, others, random.integer(most))];
 }
 
-function without({ cluster }: Choice, names: readonly string[]): string[] {
+function nodesExcept({ cluster }: SplitContext, names: readonly string[]): string[] {
   return cluster.nodes.map(({ name }) => name).filter((name) => !names.includes(name));
 }
 
 const one: SplitShape = {
   kind: 'split-one',
   text: 'one node hears nobody and is heard by nobody',
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   choose: async (context) => {
     const { name } = await pickNode(context);
-    return sidesApart(context, [[name], [...without(context, [name]), ...routersOf(context)]]);
+    return splitIntoSides(context, [[name], [...nodesExcept(context, [name]), ...routersOf(context)]]);
   },
 };
 
 const majority: SplitShape = {
   kind: 'split-majority',
   text: 'two sides; the router is with the majority of the nodes',
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   choose: async (context) => {
-    const few = await minorityOf(context);
-    return sidesApart(context, [few, [...without(context, few), ...routersOf(context)]]);
+    const minorityNodes = await pickMinority(context);
+    return splitIntoSides(context, [
+      minorityNodes,
+      [...nodesExcept(context, minorityNodes), ...routersOf(context)],
+    ]);
   },
 };
 
 const minority: SplitShape = {
   kind: 'split-minority',
   text: 'two sides; the router is with the minority of the nodes',
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   choose: async (context) => {
-    const few = await minorityOf(context);
-    return sidesApart(context, [[...few, ...routersOf(context)], without(context, few)]);
+    const minorityNodes = await pickMinority(context);
+    return splitIntoSides(context, [
+      [...minorityNodes, ...routersOf(context)],
+      nodesExcept(context, minorityNodes),
+    ]);
   },
 };
 
 /** The processes in a circle, the router among them. */
-function circle({ cluster, random }: Choice): string[] {
+function shuffleProcesses({ cluster, random }: SplitContext): string[] {
   const names = cluster.processes.map(({ name }) => name);
   return pickSome(random, names, names.length);
 }
@@ -111,12 +121,16 @@ const ring: SplitShape = {
   text: 'every process hears two others only, its neighbours in a ring',
   missing: (cluster) => (cluster.nodes.length < 3 ? 'a ring needs three nodes' : null),
   choose: async (context) => {
-    const order = circle(context);
-    const apart = ({ from, to }: Way): boolean => {
+    const order = shuffleProcesses(context);
+    const areNotNeighbours = ({ from, to }: Direction): boolean => {
       const steps = Math.abs(order.indexOf(from) - order.indexOf(to));
       return steps > 1 && steps < order.length - 1;
     };
-    return { target: `ring ${order.join(' ')}`, cutOff: [], ways: allWays(context).filter(apart) };
+    return {
+      target: `ring ${order.join(' ')}`,
+      cutOff: [],
+      directions: clusterDirections(context).filter(areNotNeighbours),
+    };
   },
 };
 
@@ -125,23 +139,25 @@ const bridge: SplitShape = {
   text: 'two sides that only one process hears both of',
   missing: (cluster) => (cluster.nodes.length < 2 ? 'a bridge needs two nodes' : null),
   choose: async (context) => {
-    const [middle, ...rest] = circle(context) as [string, ...string[]];
+    const [middle, ...rest] = shuffleProcesses(context) as [string, ...string[]];
     const half = Math.ceil(rest.length / 2);
     const sides = [rest.slice(0, half), rest.slice(half)];
     const target = `${sides[0]!.join(' ')} | ${sides[1]!.join(' ')}, ${middle} hears both`;
-    return { target, cutOff: [], ways: between(context, sides) };
+    return { target, cutOff: [], directions: directionsBetween(context, sides) };
   },
 };
 
 const oneWay: SplitShape = {
   kind: 'split-one-way',
   text: 'one process is heard by nobody, or hears nobody; the other way all is well',
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   choose: async (context) => {
     const { name } = await pickNode(context);
-    const mute = context.random.next() < 0.5;
-    const ways = waysAround(context, name).filter(({ from, to }) => (mute ? from === name : to === name));
-    return { target: `${name} is ${mute ? 'mute' : 'deaf'}`, cutOff: [], ways };
+    const isOutbound = context.random.next() < 0.5;
+    const directions = directionsAround(context, name).filter(({ from, to }) =>
+      isOutbound ? from === name : to === name,
+    );
+    return { target: `${name} is ${isOutbound ? 'mute' : 'deaf'}`, cutOff: [], directions };
   },
 };
 

@@ -4,10 +4,10 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
-import { deliveredBy, eventually, type Flow } from '../cluster/index.ts';
+import { eventually, type Flow, sumDeliveredBytes } from '../cluster/index.ts';
 import {
   type ActiveFault,
-  ANYWHERE,
+  ALWAYS_SUPPORTED,
   type FaultContext,
   type FaultDriver,
   linksOf,
@@ -19,22 +19,22 @@ const CONFIRM_MS = 5_000;
 const QUIET_MS = 150;
 
 /** Resolves when something waits in the flows and nothing of it arrives. */
-export async function silent(flows: readonly Flow[]): Promise<string> {
-  const held = (): number => flows.reduce((sum, flow) => sum + flow.held, 0);
-  const before = deliveredBy(flows);
+export async function confirmCut(flows: readonly Flow[]): Promise<string> {
+  const queuedBytes = (): number => flows.reduce((sum, flow) => sum + flow.queuedBytes, 0);
+  const before = sumDeliveredBytes(flows);
   await eventually(
     'bytes that wait at the cut',
-    (missing) => (held() > 0 ? true : missing('none')),
+    (missing) => (queuedBytes() > 0 ? true : missing('none')),
     CONFIRM_MS,
   );
   await delay(QUIET_MS);
-  const crossed = deliveredBy(flows) - before;
+  const crossed = sumDeliveredBytes(flows) - before;
   if (crossed > 0) throw new RingkeepError('NOT_READY', `${crossed} bytes have crossed the cut`);
-  return `${held()} bytes wait, none has crossed`;
+  return `${queuedBytes()} bytes wait, none has crossed`;
 }
 
-function active(target: string, cutOff: readonly string[], flows: readonly Flow[]): ActiveFault {
-  const confirmed = silent(flows);
+function toActiveFault(target: string, cutOff: readonly string[], flows: readonly Flow[]): ActiveFault {
+  const confirmed = confirmCut(flows);
   confirmed.catch(() => {});
   const undo = async (): Promise<void> => {
     for (const flow of flows) flow.set({ cut: false });
@@ -43,12 +43,12 @@ function active(target: string, cutOff: readonly string[], flows: readonly Flow[
 }
 
 /** A shape of split, made by the proxies. */
-function onProxies({ choose, ...shape }: SplitShape): FaultDriver {
+function toProxyFault({ choose, ...shape }: SplitShape): FaultDriver {
   const inject = async (context: FaultContext): Promise<ActiveFault> => {
-    const { target, cutOff, ways } = await choose(context);
+    const { target, cutOff, directions } = await choose(context);
     const links = linksOf(context.cluster);
-    const flows = ways.map(({ from, to }) => links.flow(from, to));
-    return active(target, cutOff, links.change(flows, { cut: true }));
+    const flows = directions.map(({ from, to }) => links.flow(from, to));
+    return toActiveFault(target, cutOff, links.setShape(flows, { cut: true }));
   };
   return { ...shape, family: 'links', group: 'split', inject };
 }
@@ -58,26 +58,26 @@ const flap: FaultDriver = {
   family: 'links',
   group: 'split',
   text: 'one node is cut off and heard again, several times a second',
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   inject: async (context) => {
     const { cluster, random } = context;
     const links = linksOf(cluster);
     const { name } = await pickNode(context);
-    const flows = links.around(name);
+    const flows = links.flowsAround(name);
     let ended = false;
     /** Cuts at which something waited, and those that were healed again. */
     let cuts = 0;
     let heals = 0;
-    const lane = (async () => {
+    const task = (async () => {
       while (!ended) {
-        links.change(flows, { cut: true });
+        links.setShape(flows, { cut: true });
         await delay(100 + random.next() * 500);
-        const held = flows.some((flow) => flow.held > 0);
-        links.change(flows, { cut: false });
-        if (held) cuts += 1;
-        const before = deliveredBy(flows);
+        const hasQueued = flows.some((flow) => flow.queuedBytes > 0);
+        links.setShape(flows, { cut: false });
+        if (hasQueued) cuts += 1;
+        const before = sumDeliveredBytes(flows);
         await delay(100 + random.next() * 500);
-        if (deliveredBy(flows) > before) heals += 1;
+        if (sumDeliveredBytes(flows) > before) heals += 1;
       }
     })();
     const confirmed = eventually('cuts and heals', (missing) =>
@@ -88,11 +88,11 @@ const flap: FaultDriver = {
     confirmed.catch(() => {});
     const undo = async (): Promise<void> => {
       ended = true;
-      await lane;
+      await task;
     };
     return { target: name, cutOff: [], confirmed, undo };
   },
 };
 
 /** Every shape of split. */
-export const SPLITS: readonly FaultDriver[] = [...SPLIT_SHAPES.map(onProxies), flap];
+export const SPLIT_FAULTS: readonly FaultDriver[] = [...SPLIT_SHAPES.map(toProxyFault), flap];

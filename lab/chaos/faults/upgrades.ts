@@ -6,8 +6,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '#src/common/limits.ts';
-import { type ClusterProcess, eventually, type ProcessCluster, STEP_MS } from '../cluster/index.ts';
-import { ANYWHERE, type FaultDriver, pick } from './fault.ts';
+import { type ClusterProcess, eventually, type ProcessCluster, STEP_TIMEOUT_MS } from '../cluster/index.ts';
+import { ALWAYS_SUPPORTED, type FaultDriver, pick } from './fault.ts';
 
 /** The versions that a fault draws from: the last one without frames, runs and rest, and the previous one. */
 export const EARLIER_PROTOCOLS: readonly number[] = [FRAMES_PROTOCOL - 1, PROTOCOL_MAX - 1];
@@ -30,7 +30,7 @@ async function start(process: ClusterProcess): Promise<void> {
 class RollingUpgrade {
   readonly #cluster: ProcessCluster;
   /** Processes that start with the earlier version, and what ends that. */
-  readonly #held = new Map<ClusterProcess, () => void>();
+  readonly #downgraded = new Map<ClusterProcess, () => void>();
   readonly #pids = new Map<string, number[]>();
   #ended = false;
 
@@ -43,23 +43,23 @@ class RollingUpgrade {
   async run(earlier: number, holdMs: number): Promise<string> {
     const { routers, nodes } = this.#cluster;
     try {
-      for (const process of [...routers, ...nodes]) await this.#move(process, earlier);
+      for (const process of [...routers, ...nodes]) await this.#switchProtocol(process, earlier);
       await delay(holdMs);
-      for (const process of [...nodes, ...routers]) await this.#move(process, PROTOCOL_MAX);
+      for (const process of [...nodes, ...routers]) await this.#switchProtocol(process, PROTOCOL_MAX);
     } catch (error) {
       const moved = [...this.#pids].filter(([, pids]) => pids.length > 1).map(([name]) => name);
       if (!(error instanceof RingkeepError) || error.code !== 'NOT_READY' || moved.length === 0) throw error;
       return `${earlier} was spoken by ${moved.join(', ')}; then: ${error.message}`;
     }
-    const lives = [...this.#pids].map(([name, pids]) => `${name} ${pids.join(' ')}`).join(', ');
-    return `each has spoken ${earlier}, and ${PROTOCOL_MAX} again: ${lives}`;
+    const pidHistory = [...this.#pids].map(([name, pids]) => `${name} ${pids.join(' ')}`).join(', ');
+    return `each has spoken ${earlier}, and ${PROTOCOL_MAX} again: ${pidHistory}`;
   }
 
-  async #move(process: ClusterProcess, protocol: number): Promise<void> {
+  async #switchProtocol(process: ClusterProcess, protocol: number): Promise<void> {
     if (this.#ended) throw new RingkeepError('CANCELLED', 'the upgrade was ended');
     await this.#restart(process, protocol);
     this.#pids.get(process.name)?.push(process.pid);
-    await this.#cluster.whenHealthy(STEP_MS);
+    await this.#cluster.whenHealthy(STEP_TIMEOUT_MS);
   }
 
   /** Starts a process again in good order, and waits until it says that it speaks this version. */
@@ -67,15 +67,15 @@ class RollingUpgrade {
     this.#release(process);
     if (protocol < PROTOCOL_MAX) {
       const flag = ['--protocol-max', `${protocol}`];
-      const leave = process.surround((launch) => ({ ...launch, args: [...launch.args, ...flag] }));
-      this.#held.set(process, leave);
+      const removeWrapper = process.wrapLaunch((launch) => ({ ...launch, args: [...launch.args, ...flag] }));
+      this.#downgraded.set(process, removeWrapper);
     }
-    await process.end();
+    await process.terminate();
     await start(process);
     await eventually(
       `${process.name} to speak ${protocol}`,
       async (missing) => {
-        const found = await this.#cluster.protocolOf(process).catch((error: unknown) => String(error));
+        const found = await this.#cluster.fetchProtocol(process).catch((error: unknown) => String(error));
         return found === protocol ? true : missing(`${found}`);
       },
       CONFIRM_MS,
@@ -83,21 +83,21 @@ class RollingUpgrade {
   }
 
   #release(process: ClusterProcess): void {
-    this.#held.get(process)?.();
-    this.#held.delete(process);
+    this.#downgraded.get(process)?.();
+    this.#downgraded.delete(process);
   }
 
   /** Lets it go no further, and brings whatever is not at the present version there. */
-  async undo(lane: Promise<unknown>): Promise<void> {
+  async undo(task: Promise<unknown>): Promise<void> {
     this.#ended = true;
-    await lane.catch(() => {});
+    await task.catch(() => {});
     const { routers, nodes } = this.#cluster;
-    const left = [...nodes, ...routers].filter((process) => this.#held.has(process));
+    const downgraded = [...nodes, ...routers].filter((process) => this.#downgraded.has(process));
     // Whatever starts one of them from here on, as its own fault is undone, starts it so.
-    for (const process of left) this.#release(process);
-    for (const process of left) {
+    for (const process of downgraded) this.#release(process);
+    for (const process of downgraded) {
       await this.#restart(process, PROTOCOL_MAX).catch(() => {});
-      await this.#cluster.whenHealthy(STEP_MS).catch(() => {});
+      await this.#cluster.whenHealthy(STEP_TIMEOUT_MS).catch(() => {});
     }
   }
 }
@@ -108,19 +108,19 @@ const upgrade: FaultDriver = {
   group: 'restart',
   planned: true,
   text: `SIGTERM to all processes one after the other, each started again with protocol ${EARLIER_PROTOCOLS.join(' or ')}; then again with ${PROTOCOL_MAX}`,
-  missing: ANYWHERE,
+  missing: ALWAYS_SUPPORTED,
   inject: async ({ cluster, holdMs, random }) => {
     const earlier = pick(random, EARLIER_PROTOCOLS);
-    const way = new RollingUpgrade(cluster);
-    const confirmed = way.run(earlier, holdMs / 2);
+    const rollingUpgrade = new RollingUpgrade(cluster);
+    const confirmed = rollingUpgrade.run(earlier, holdMs / 2);
     confirmed.catch(() => {});
     let undone: Promise<void> | null = null;
     const undo = (): Promise<void> => {
-      undone ??= way.undo(confirmed);
+      undone ??= rollingUpgrade.undo(confirmed);
       return undone;
     };
     // Each process restarts twice.
-    const lastsMs = 2 * cluster.processes.length * STEP_MS;
+    const lastsMs = 2 * cluster.processes.length * STEP_TIMEOUT_MS;
     return { target: `all processes, to ${earlier} and back`, cutOff: [], confirmed, lastsMs, undo };
   },
 };

@@ -76,12 +76,12 @@ export class TmpfsDisk {
 }
 
 /** Why there can be no power cut; null: there can. */
-export function missingPowerDisk(): string | null {
+export function missingPowerCutDisk(): string | null {
   return missingRoot() ?? missingPrograms('mount', 'umount', 'mkfs.ext4', 'losetup', 'perl');
 }
 
 /** An ext4 on a loop device, whose power can be cut. */
-export class PowerDisk {
+export class PowerCutDisk {
   readonly path: string;
   readonly #image: string;
   #mounted = false;
@@ -92,8 +92,8 @@ export class PowerDisk {
   }
 
   /** Mounts one of `bytes` on `path`, which is made; its image is beside it. Rejects with RingkeepError NOT_READY. */
-  static async mount(path: string, bytes: number): Promise<PowerDisk> {
-    const disk = new PowerDisk(path, `${path}.image`);
+  static async mount(path: string, bytes: number): Promise<PowerCutDisk> {
+    const disk = new PowerCutDisk(path, `${path}.image`);
     await mkdir(path, { recursive: true });
     await writeFile(disk.#image, '');
     await truncate(disk.#image, bytes);
@@ -121,7 +121,7 @@ export class PowerDisk {
    * Cuts the power of several at once: from here on nothing reaches them, every fsync fails. Whoever uses them is to be killed
    * before `restore`.
    */
-  static async cut(disks: readonly PowerDisk[]): Promise<void> {
+  static async cut(disks: readonly PowerCutDisk[]): Promise<void> {
     await Promise.all(disks.map((disk) => disk.#mark()));
     await runProgram('perl', ['-e', SHUTDOWN, ...disks.map(({ path }) => path)]);
   }

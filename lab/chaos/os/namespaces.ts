@@ -7,7 +7,7 @@
  */
 import { readlinkSync } from 'node:fs';
 import { assert } from '#src/common/errors.ts';
-import type { Launch, Way } from '../cluster/index.ts';
+import type { Direction, Launch } from '../cluster/index.ts';
 import { missingPrograms, missingRoot, runProgram } from './tools.ts';
 
 const BRIDGE = 'ringkeep0';
@@ -18,7 +18,7 @@ const NETWORK_BEFORE = 'RINGKEEP_NETWORK_BEFORE';
 const OWN_HOST = `${SUBNET}.1`;
 
 /** What is done to packets, as the end of a rule of nftables. */
-export type Verdict = 'drop' | 'reject with tcp reset';
+export type PacketVerdict = 'drop' | 'reject with tcp reset';
 
 /** Rules that are on. */
 export interface Rules {
@@ -43,8 +43,8 @@ export class Namespaces {
     if (absent !== null) return absent;
     // Whoever has made the present namespace says from which one. The first process's cannot always be asked for.
     const before = process.env[NETWORK_BEFORE];
-    const own = before !== undefined && before !== readlinkSync('/proc/self/ns/net');
-    return own ? null : 'it needs a network namespace of its own: npm run test:netns';
+    const isIsolated = before !== undefined && before !== readlinkSync('/proc/self/ns/net');
+    return isIsolated ? null : 'it needs a network namespace of its own: npm run test:netns';
   }
 
   /** Makes a namespace for each name. Rejects with RingkeepError NOT_READY. */
@@ -52,8 +52,8 @@ export class Namespaces {
     const network = new Namespaces(names);
     try {
       const links = names.flatMap((name, at) => [
-        `netns add ${spaceOf(name)}`,
-        `link add rk${at} type veth peer name eth0 netns ${spaceOf(name)}`,
+        `netns add ${namespaceOf(name)}`,
+        `link add rk${at} type veth peer name eth0 netns ${namespaceOf(name)}`,
         `link set rk${at} master ${BRIDGE} up`,
       ]);
       const bridge = [`link add ${BRIDGE} type bridge`, `addr add ${OWN_HOST}/24 dev ${BRIDGE}`];
@@ -65,7 +65,7 @@ export class Namespaces {
           'link set eth0 up',
           '',
         ];
-        await runProgram('ip', ['-n', spaceOf(name), '-batch', '-'], inside.join('\n'));
+        await runProgram('ip', ['-n', namespaceOf(name), '-batch', '-'], inside.join('\n'));
       }
       return network;
     } catch (error) {
@@ -85,20 +85,22 @@ export class Namespaces {
   launcher(name: string): (launch: Launch) => Launch {
     return ({ file, args, env }) => ({
       file: 'ip',
-      args: ['netns', 'exec', spaceOf(name), file, ...args],
+      args: ['netns', 'exec', namespaceOf(name), file, ...args],
       env,
     });
   }
 
   /** Applies a verdict to the packets that go these ways, `part` of them, where they arrive. */
-  async apply(ways: readonly Way[], verdict: Verdict, part = 1): Promise<Rules> {
+  async apply(directions: readonly Direction[], verdict: PacketVerdict, fraction = 1): Promise<Rules> {
     this.#tables += 1;
     const table = `chaos_${this.#tables}`;
-    const receivers = [...new Set(ways.map(({ to }) => to))];
-    const chance = part < 1 ? `numgen random mod 1000 < ${Math.round(part * 1_000)}` : '';
+    const receivers = [...new Set(directions.map(({ to }) => to))];
+    const chance = fraction < 1 ? `numgen random mod 1000 < ${Math.round(fraction * 1_000)}` : '';
     const protocol = verdict === 'drop' ? '' : 'meta l4proto tcp';
     for (const to of receivers) {
-      const senders = ways.filter((way) => way.to === to).map(({ from }) => this.host(from));
+      const senders = directions
+        .filter((direction) => direction.to === to)
+        .map(({ from }) => this.host(from));
       const rule = `ip saddr { ${senders.join(', ')} } ${protocol} ${chance} counter ${verdict}`;
       const chain = `type filter hook input priority 0; policy accept; ${rule};`;
       await this.#nft(to, ['-f', '-'], `table inet ${table} {\n chain input {\n ${chain}\n }\n}\n`);
@@ -126,7 +128,7 @@ export class Namespaces {
   }
 
   #nft(name: string, args: readonly string[], input = ''): Promise<string> {
-    return runProgram('ip', ['netns', 'exec', spaceOf(name), 'nft', ...args], input);
+    return runProgram('ip', ['netns', 'exec', namespaceOf(name), 'nft', ...args], input);
   }
 
   /** Removes everything; the processes in it should be gone. */
@@ -134,12 +136,12 @@ export class Namespaces {
     for (const [at, name] of this.#names.entries()) {
       // A namespace stays as long as a process is in it, with its end of the link.
       await runProgram('ip', ['link', 'delete', `rk${at}`]).catch(() => {});
-      await runProgram('ip', ['netns', 'delete', spaceOf(name)]).catch(() => {});
+      await runProgram('ip', ['netns', 'delete', namespaceOf(name)]).catch(() => {});
     }
     await runProgram('ip', ['link', 'delete', BRIDGE]).catch(() => {});
   }
 }
 
-function spaceOf(name: string): string {
+function namespaceOf(name: string): string {
   return `ringkeep-${name}`;
 }

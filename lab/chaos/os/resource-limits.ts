@@ -6,28 +6,28 @@ import { RingkeepError } from '#src/common/errors.ts';
 import { runProgram } from './tools.ts';
 
 /** What is limited, as prlimit names it: the length of a file, descriptors. */
-export type Limited = 'fsize' | 'nofile';
+export type Resource = 'fsize' | 'nofile';
 
 /** Returns a limit, `unlimited` or a number. Rejects with RingkeepError NOT_READY if there is no such process. */
-export async function limitOf(pid: number, what: Limited): Promise<string> {
+export async function getLimit(pid: number, resource: Resource): Promise<string> {
   const text = await runProgram('prlimit', [
     '--pid',
     `${pid}`,
-    `--${what}`,
+    `--${resource}`,
     '--raw',
     '--noheadings',
     '-o',
     'SOFT',
   ]);
   const limit = text.trim();
-  if (limit === '') throw new RingkeepError('NOT_READY', `prlimit told no ${what} of ${pid}`);
+  if (limit === '') throw new RingkeepError('NOT_READY', `prlimit told no ${resource} of ${pid}`);
   return limit;
 }
 
 /** Sets a limit. A process that is gone has none: that is no error. */
-export async function setLimit(pid: number, what: Limited, limit: string): Promise<void> {
+export async function setLimit(pid: number, resource: Resource, limit: string): Promise<void> {
   try {
-    await runProgram('prlimit', ['--pid', `${pid}`, `--${what}=${limit}:`]);
+    await runProgram('prlimit', ['--pid', `${pid}`, `--${resource}=${limit}:`]);
   } catch (error) {
     try {
       process.kill(pid, 0);

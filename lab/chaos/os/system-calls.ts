@@ -50,7 +50,7 @@ export class TamperedCalls {
       stdio: ['ignore', 'ignore', 'pipe'],
     });
     const tampered = new TamperedCalls(child);
-    let said = '';
+    let stderr = '';
     await new Promise<void>((resolve, reject) => {
       const fail = (text: string): void =>
         reject(new RingkeepError('NOT_READY', `strace of ${pid}: ${text}`));
@@ -61,10 +61,10 @@ export class TamperedCalls {
       child.on('error', (error) => fail(error.message));
       child.on('exit', () => {
         clearTimeout(timer);
-        fail(said.trim());
+        fail(stderr.trim());
       });
       child.stderr?.on('data', (chunk: Buffer) => {
-        said = tampered.#read(said + chunk.toString());
+        stderr = tampered.#read(stderr + chunk.toString());
         if (!tampered.#attached) return;
         clearTimeout(timer);
         resolve();
@@ -93,11 +93,11 @@ export class TamperedCalls {
   async detach(): Promise<void> {
     const child = this.#child;
     if (child.exitCode !== null || child.signalCode !== null) return;
-    const gone = once(child, 'exit');
+    const exited = once(child, 'exit');
     child.kill('SIGTERM');
-    await Promise.race([gone, delay(DETACH_MS, undefined, { ref: false })]);
+    await Promise.race([exited, delay(DETACH_MS, undefined, { ref: false })]);
     if (child.exitCode !== null || child.signalCode !== null) return;
     child.kill('SIGKILL');
-    await gone;
+    await exited;
   }
 }

@@ -10,7 +10,7 @@ import { RingkeepError } from '#src/common/errors.ts';
 /** Where administrators' programs are, which the path of an ordinary user lacks. */
 const FOLDERS = ['/usr/sbin', '/sbin', '/usr/bin', '/bin'];
 const TEXT_BYTES_MAX = 64 * 1024;
-const RUN_MS = 30_000;
+const RUN_TIMEOUT_MS = 30_000;
 
 /** Returns the path of an installed program, or null. */
 export function findProgram(name: string): string | null {
@@ -53,24 +53,26 @@ export function missingTracing(): string | null {
  */
 export function runProgram(name: string, args: readonly string[], input = ''): Promise<string> {
   return new Promise((resolve, reject) => {
-    const what = [name, ...args].join(' ');
+    const commandLine = [name, ...args].join(' ');
     const child = spawn(findProgram(name) ?? name, args, {
       stdio: ['pipe', 'pipe', 'pipe'],
-      timeout: RUN_MS,
+      timeout: RUN_TIMEOUT_MS,
     });
     let output = '';
-    let trouble = '';
+    let stderr = '';
     child.stdout.on('data', (chunk: Buffer) => {
       output += chunk.toString();
     });
     child.stderr.on('data', (chunk: Buffer) => {
-      trouble = (trouble + chunk.toString()).slice(-TEXT_BYTES_MAX);
+      stderr = (stderr + chunk.toString()).slice(-TEXT_BYTES_MAX);
     });
     child.stdin.on('error', () => {});
-    child.on('error', (cause) => reject(new RingkeepError('NOT_READY', what, 'not_applied', { cause })));
+    child.on('error', (cause) =>
+      reject(new RingkeepError('NOT_READY', commandLine, 'not_applied', { cause })),
+    );
     child.on('close', (code, signal) => {
       if (code === 0) resolve(output);
-      else reject(new RingkeepError('NOT_READY', `${what}: ${code ?? signal}: ${trouble.trim()}`));
+      else reject(new RingkeepError('NOT_READY', `${commandLine}: ${code ?? signal}: ${stderr.trim()}`));
     });
     child.stdin.end(input);
   });

@@ -1,14 +1,21 @@
 /** What clients do while faults are on, and what must hold of it at the end. workbench.ts has what all workloads share. */
-export { CROWD, Crowd } from './crowd.ts';
+export { PER_CLIENT_PREFIX, PerClientKeys } from './crowd.ts';
 export { Duplicates } from './duplicates.ts';
-export { HOT, HotKeys } from './hot-keys.ts';
-export { Bank, EarlyWrites, Inserts } from './inserts.ts';
+export { HOT_PREFIX, HotKeys } from './hot-keys.ts';
+export { Bank, Inserts, LeaderAckWrites } from './inserts.ts';
 export { emptyKeyspace } from './keyspace.ts';
 export { MinorityProbes } from './minority-probes.ts';
-export { describeHeld, heldBy } from './node-client.ts';
-export { Observers, PROBE_READS, PROBE_WRITES, Probes } from './observers.ts';
+export { describeReplicaValue, readFromNodes } from './node-client.ts';
+export { AvailabilityProbes, READ_PROBE_PREFIX, WeakReads, WRITE_PROBE_PREFIX } from './observers.ts';
 export { rawRequest } from './raw-request.ts';
 export { Counters, Registers } from './registers.ts';
-export { SaltedCounters, SPREAD } from './salted-counters.ts';
+export { SALTED_COUNTER_PREFIX, SaltedCounters } from './salted-counters.ts';
 export { Watchers } from './watchers.ts';
-export { type Breach, type Guarantee, keysIn, nowUs, Workbench, type Workload } from './workbench.ts';
+export {
+  type Guarantee,
+  keysIn,
+  nowUs,
+  type Violation,
+  type Workload,
+  WorkloadHarness,
+} from './workbench.ts';

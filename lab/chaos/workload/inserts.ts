@@ -5,19 +5,19 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { PutOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { describeHeld, heldBy } from './node-client.ts';
-import { VERIFY_MS, type Workbench, type Workload } from './workbench.ts';
+import { describeReplicaValue, readFromNodes } from './node-client.ts';
+import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './workbench.ts';
 
-const LANES = 3;
+const WORKERS = 3;
 /** Lanes whose operations have little time, ms: many of them end without an answer. */
-const HASTY_LANES = 2;
-const HASTY_MS = [5, 200] as const;
+const SHORT_TIMEOUT_WORKERS = 2;
+const SHORT_TIMEOUT_MS = [5, 200] as const;
 /** Of so many, the newest ones, every node is asked what it holds. */
-const EVERYWHERE_MAX = 10_000;
-const EARLY_LANES = 4;
-const PAGE = 200;
-const LOOKS_MAX = 4;
-const LOOK_AGAIN_MS = 500;
+const REPLICA_CHECK_KEYS_MAX = 10_000;
+const LEADER_ACK_WORKERS = 4;
+const PAGE_KEYS = 200;
+const READ_ATTEMPTS_MAX = 4;
+const READ_RETRY_MS = 500;
 
 /** Each key is written once: what was acknowledged is there, what was reported `not_applied` is not. */
 export class Inserts implements Workload {
@@ -27,33 +27,35 @@ export class Inserts implements Workload {
   /** With the version that was told, 0: none was. */
   readonly #acknowledged = new Map<string, number>();
   readonly #refused: string[] = [];
-  readonly #hastyPrefix: string;
+  readonly #shortTimeoutPrefix: string;
 
   /** `hastyPrefix`: of the keys whose inserts have little time, by which figures of availability leave them out. */
-  constructor(hastyPrefix: string) {
-    this.#hastyPrefix = hastyPrefix;
+  constructor(shortTimeoutPrefix: string) {
+    this.#shortTimeoutPrefix = shortTimeoutPrefix;
   }
 
-  start(bench: Workbench): void {
-    for (let lane = 0; lane < LANES; lane += 1) bench.lane(() => this.#step(bench, lane));
-    for (let lane = 0; lane < HASTY_LANES; lane += 1) bench.lane(() => this.#hastyStep(bench, lane));
+  start(harness: WorkloadHarness): void {
+    for (let worker = 0; worker < WORKERS; worker += 1)
+      harness.startWorker(() => this.#step(harness, worker));
+    for (let worker = 0; worker < SHORT_TIMEOUT_WORKERS; worker += 1)
+      harness.startWorker(() => this.#shortTimeoutStep(harness, worker));
   }
 
-  #step(bench: Workbench, lane: number): Promise<void> {
+  #step(harness: WorkloadHarness, worker: number): Promise<void> {
     this.#count += 1;
-    return this.#insert(bench, lane, `insert-${this.#count}`, bench.chance(0.1) ? { ack: 'all' } : {});
+    return this.#insert(harness, worker, `insert-${this.#count}`, harness.chance(0.1) ? { ack: 'all' } : {});
   }
 
-  #hastyStep(bench: Workbench, lane: number): Promise<void> {
+  #shortTimeoutStep(harness: WorkloadHarness, worker: number): Promise<void> {
     this.#count += 1;
-    const [least, most] = HASTY_MS;
-    const timeoutMs = least + bench.options.random.integer(most - least);
-    return this.#insert(bench, lane, `${this.#hastyPrefix}${this.#count}`, { timeoutMs });
+    const [least, most] = SHORT_TIMEOUT_MS;
+    const timeoutMs = least + harness.options.random.integer(most - least);
+    return this.#insert(harness, worker, `${this.#shortTimeoutPrefix}${this.#count}`, { timeoutMs });
   }
 
-  async #insert(bench: Workbench, lane: number, key: string, options: PutOptions): Promise<void> {
+  async #insert(harness: WorkloadHarness, worker: number, key: string, options: PutOptions): Promise<void> {
     try {
-      const { version } = await bench.client(lane).put(key, key, options);
+      const { version } = await harness.client(worker).put(key, key, options);
       this.#acknowledged.set(key, version);
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
@@ -62,49 +64,49 @@ export class Inserts implements Workload {
     }
   }
 
-  async verify(bench: Workbench): Promise<void> {
-    await this.#look(bench, [...this.#acknowledged.keys()], (key, value) => {
+  async verify(harness: WorkloadHarness): Promise<void> {
+    await this.#checkValues(harness, [...this.#acknowledged.keys()], (key, value) => {
       if (value === key) return;
-      if (value === undefined) bench.breach('G1', key, 'was acknowledged and is gone');
-      else bench.breach('G8', key, `holds ${JSON.stringify(value)}, which nobody wrote`);
+      if (value === undefined) harness.addViolation('G1', key, 'was acknowledged and is gone');
+      else harness.addViolation('G8', key, `holds ${JSON.stringify(value)}, which nobody wrote`);
     });
-    await this.#look(bench, this.#refused, (key, value) => {
-      if (value !== undefined) bench.breach('G5', key, 'was reported not_applied and is there');
+    await this.#checkValues(harness, this.#refused, (key, value) => {
+      if (value !== undefined) harness.addViolation('G5', key, 'was reported not_applied and is there');
     });
-    await this.#lookEverywhere(bench);
-    bench.held('G1', this.#acknowledged.size);
-    bench.held('G5', this.#refused.length);
+    await this.#checkAllReplicas(harness);
+    harness.markExercised('G1', this.#acknowledged.size);
+    harness.markExercised('G5', this.#refused.length);
   }
 
-  async #look(
-    bench: Workbench,
+  async #checkValues(
+    harness: WorkloadHarness,
     keys: readonly string[],
     judge: (key: string, value: unknown) => void,
   ): Promise<void> {
-    for (let at = 0; at < keys.length; at += PAGE) {
-      const page = keys.slice(at, at + PAGE);
-      const values = await bench.client(0).getMany(page, { timeoutMs: VERIFY_MS });
+    for (let at = 0; at < keys.length; at += PAGE_KEYS) {
+      const page = keys.slice(at, at + PAGE_KEYS);
+      const values = await harness.client(0).getMany(page, { timeoutMs: VERIFY_TIMEOUT_MS });
       for (const [index, key] of page.entries()) judge(key, values[index]);
     }
   }
 
   /** A linearizable read shows what the leader holds: here every replica shows its own bytes. */
-  async #lookEverywhere(bench: Workbench): Promise<void> {
-    const entries = [...this.#acknowledged].slice(-EVERYWHERE_MAX);
-    const answers = await heldBy(
-      bench.options.nodes,
-      bench.asking,
+  async #checkAllReplicas(harness: WorkloadHarness): Promise<void> {
+    const entries = [...this.#acknowledged].slice(-REPLICA_CHECK_KEYS_MAX);
+    const answers = await readFromNodes(
+      harness.options.nodes,
+      harness.nodeClientOptions,
       entries.map(([key]) => key),
     );
-    for (const [node, held] of answers.entries()) {
+    for (const [node, replicaValues] of answers.entries()) {
       for (const [at, [key, version]] of entries.entries()) {
-        const found = held[at] ?? null;
+        const found = replicaValues[at] ?? null;
         if (found === null || found.version === 0) continue;
         if (found.value === key && (version === 0 || found.version === version)) continue;
-        bench.breach(
+        harness.addViolation(
           'G8',
           key,
-          `${bench.options.nodes[node]} holds ${describeHeld(found)}, which nobody wrote`,
+          `${harness.options.nodes[node]} holds ${describeReplicaValue(found)}, which nobody wrote`,
         );
       }
     }
@@ -118,38 +120,38 @@ export class Bank implements Workload {
   readonly name = 'bank';
   readonly text = 'transfers inside one hash tag are never seen half: the accounts always add up';
 
-  start(bench: Workbench): void {
-    for (let lane = 0; lane < 2; lane += 1) bench.lane(() => this.#transfer(bench, lane));
-    bench.lane(() => this.#addUp(bench, 1), bench.options.paceMs * 4);
+  start(harness: WorkloadHarness): void {
+    for (let worker = 0; worker < 2; worker += 1) harness.startWorker(() => this.#transfer(harness, worker));
+    harness.startWorker(() => this.#checkTotal(harness, 1), harness.options.paceMs * 4);
   }
 
-  async #transfer(bench: Workbench, lane: number): Promise<void> {
-    const from = bench.pick(ACCOUNTS);
-    const to = bench.pick(ACCOUNTS.filter((name) => name !== from));
-    const amount = 1 + bench.options.random.integer(9);
-    await bench.client(lane).batch([
+  async #transfer(harness: WorkloadHarness, worker: number): Promise<void> {
+    const from = harness.pick(ACCOUNTS);
+    const to = harness.pick(ACCOUNTS.filter((name) => name !== from));
+    const amount = 1 + harness.options.random.integer(9);
+    await harness.client(worker).batch([
       { type: 'increment', key: from, delta: -amount },
       { type: 'increment', key: to, delta: amount },
     ]);
   }
 
   /** Reads all accounts at one moment. */
-  async #addUp(bench: Workbench, lane: number, timeoutMs?: number): Promise<void> {
-    const look = ACCOUNTS.map((key) => ({ type: 'increment' as const, key, delta: 0 }));
+  async #checkTotal(harness: WorkloadHarness, worker: number, timeoutMs?: number): Promise<void> {
+    const zeroIncrements = ACCOUNTS.map((key) => ({ type: 'increment' as const, key, delta: 0 }));
     const options = timeoutMs === undefined ? {} : { timeoutMs };
-    const { results } = await bench.client(lane).batch(look, options);
+    const { results } = await harness.client(worker).batch(zeroIncrements, options);
     const sum = results.reduce((total, { value }) => total + (value ?? Number.NaN), 0);
-    bench.held('G2');
-    if (sum !== 0) bench.breach('G2', ACCOUNTS[0]!, `the accounts add up to ${sum}`);
+    harness.markExercised('G2');
+    if (sum !== 0) harness.addViolation('G2', ACCOUNTS[0]!, `the accounts add up to ${sum}`);
   }
 
-  verify(bench: Workbench): Promise<void> {
-    return this.#addUp(bench, 0, VERIFY_MS);
+  verify(harness: WorkloadHarness): Promise<void> {
+    return this.#checkTotal(harness, 0, VERIFY_TIMEOUT_MS);
   }
 }
 
 /** Writes at `leader`, each of a key of its own: how many of those that were acknowledged are gone. */
-export class EarlyWrites implements Workload {
+export class LeaderAckWrites implements Workload {
   readonly name = 'early writes';
   readonly text = 'a write acknowledged at leader is lost in a failover only, and the loss is counted';
   /** Keys that were acknowledged and are gone. */
@@ -157,56 +159,58 @@ export class EarlyWrites implements Workload {
   #acknowledged = 0;
   #count = 0;
   /** Acknowledged, and not looked at yet. */
-  readonly #open: string[] = [];
+  readonly #unchecked: string[] = [];
   readonly #seen: string[] = [];
 
-  start(bench: Workbench): void {
-    for (let lane = 0; lane < EARLY_LANES; lane += 1) bench.lane(() => this.#step(bench, lane));
+  start(harness: WorkloadHarness): void {
+    for (let worker = 0; worker < LEADER_ACK_WORKERS; worker += 1)
+      harness.startWorker(() => this.#step(harness, worker));
   }
 
-  async #step(bench: Workbench, lane: number): Promise<void> {
+  async #step(harness: WorkloadHarness, worker: number): Promise<void> {
     this.#count += 1;
     // A key that is written again would hide that the write before it is lost.
     const key = `early-${this.#count}`;
-    await bench.client(lane).put(key, key, { ack: 'leader' });
+    await harness.client(worker).put(key, key, { ack: 'leader' });
     this.#acknowledged += 1;
-    this.#open.push(key);
+    this.#unchecked.push(key);
   }
 
   /** Looks at what was acknowledged since the last look; returns the keys that are gone. */
-  async look(bench: Workbench): Promise<string[]> {
-    const keys = [...this.#open];
+  async findLost(harness: WorkloadHarness): Promise<string[]> {
+    const keys = [...this.#unchecked];
     let gone = keys;
-    for (let looks = 0; looks < LOOKS_MAX && gone.length > 0; looks += 1) {
+    for (let attempts = 0; attempts < READ_ATTEMPTS_MAX && gone.length > 0; attempts += 1) {
       // Reads show what is committed, which a write at `leader` may not be yet when it is acknowledged.
-      if (looks > 0) await delay(LOOK_AGAIN_MS);
-      gone = await this.#absent(bench, gone);
+      if (attempts > 0) await delay(READ_RETRY_MS);
+      gone = await this.#findAbsent(harness, gone);
     }
-    this.#open.splice(0, keys.length);
+    this.#unchecked.splice(0, keys.length);
     const lost = new Set(gone);
     this.#seen.push(...keys.filter((key) => !lost.has(key)));
     this.lost.push(...gone);
     return gone;
   }
 
-  async #absent(bench: Workbench, keys: readonly string[]): Promise<string[]> {
+  async #findAbsent(harness: WorkloadHarness, keys: readonly string[]): Promise<string[]> {
     const absent: string[] = [];
-    for (let at = 0; at < keys.length; at += PAGE) {
-      const page = keys.slice(at, at + PAGE);
-      const values = await bench.client(0).getMany<string>(page, { timeoutMs: VERIFY_MS });
+    for (let at = 0; at < keys.length; at += PAGE_KEYS) {
+      const page = keys.slice(at, at + PAGE_KEYS);
+      const values = await harness.client(0).getMany<string>(page, { timeoutMs: VERIFY_TIMEOUT_MS });
       for (const [index, key] of page.entries()) {
         const value = values[index];
         if (value === undefined) absent.push(key);
-        else if (value !== key) bench.breach('G8', key, `holds ${JSON.stringify(value)}, which nobody wrote`);
+        else if (value !== key)
+          harness.addViolation('G8', key, `holds ${JSON.stringify(value)}, which nobody wrote`);
       }
     }
     return absent;
   }
 
-  async verify(bench: Workbench): Promise<void> {
-    await this.look(bench);
+  async verify(harness: WorkloadHarness): Promise<void> {
+    await this.findLost(harness);
     // What was read once is committed, and must be read for ever: the checker of histories sees to that.
-    await this.#absent(bench, this.#seen);
-    bench.held('G3', this.#acknowledged);
+    await this.#findAbsent(harness, this.#seen);
+    harness.markExercised('G3', this.#acknowledged);
   }
 }

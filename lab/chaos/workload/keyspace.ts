@@ -32,7 +32,7 @@ export type KeyspaceClient = Pick<
 >;
 
 const TIMEOUT_MS = 30_000;
-const TOGETHER = 64;
+const DELETES_IN_FLIGHT = 64;
 /** What was sent and not answered may still take effect while it is looked for. */
 const ROUNDS_MAX = 5;
 
@@ -61,7 +61,7 @@ export function inKeyspace(client: RingkeepClient, name: string): KeyspaceClient
 }
 
 /** Where the keys of a keyspace begin, as a cursor of `scan`: the length of its name, and its name. */
-function beginning(keyspace: string): Uint8Array {
+function startCursorOf(keyspace: string): Uint8Array {
   const name = Buffer.from(keyspace);
   return Buffer.concat([Buffer.of(name.byteLength), name]);
 }
@@ -73,12 +73,12 @@ async function emptyPartition(client: RingkeepClient, keyspace: string, partitio
   // From there on only: the rows of others are not read, but for the page in which this keyspace ends.
   for await (const { rows } of client.pages({
     partition,
-    cursor: beginning(keyspace),
+    cursor: startCursorOf(keyspace),
     bytesMax: 64 * 1024,
   })) {
     const own = rows.filter((row) => row.keyspace === keyspace);
-    for (let at = 0; at < own.length; at += TOGETHER)
-      await Promise.all(own.slice(at, at + TOGETHER).map(({ key }) => space.delete(key)));
+    for (let at = 0; at < own.length; at += DELETES_IN_FLIGHT)
+      await Promise.all(own.slice(at, at + DELETES_IN_FLIGHT).map(({ key }) => space.delete(key)));
     count += own.length;
     if (own.length < rows.length) break;
   }

@@ -4,9 +4,9 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Reply } from '#src/wire/protocol/index.ts';
-import { heldIn, NodeClient } from './node-client.ts';
+import { decodeReplicaValue, NodeClient } from './node-client.ts';
 import { registerKeys } from './registers.ts';
-import { nowUs, type Workbench } from './workbench.ts';
+import { nowUs, type WorkloadHarness } from './workbench.ts';
 
 const PACE_MS = 40;
 const PROBES = ['write', 'linearizable read', 'quorum read'] as const;
@@ -20,59 +20,62 @@ interface IsolatedNode {
 
 /** Asks nodes that are cut off until it is stopped; an answer that comes before is what G6 rules out. */
 export class MinorityProbes {
-  asked = 0;
+  sentCount = 0;
   readonly #nodes: readonly IsolatedNode[];
-  readonly #bench: Workbench;
+  readonly #harness: WorkloadHarness;
   #stopped = false;
-  readonly #lane: Promise<void>;
+  readonly #task: Promise<void>;
 
-  constructor(bench: Workbench, nodes: readonly { readonly name: string; readonly address: string }[]) {
-    this.#bench = bench;
+  constructor(
+    harness: WorkloadHarness,
+    nodes: readonly { readonly name: string; readonly address: string }[],
+  ) {
+    this.#harness = harness;
     this.#nodes = nodes.map(({ name, address }) => ({
       node: name,
-      client: new NodeClient(address, bench.asking),
+      client: new NodeClient(address, harness.nodeClientOptions),
     }));
-    this.#lane = this.#run();
+    this.#task = this.#run();
   }
 
   async #run(): Promise<void> {
-    const own = this.#bench.keysOf('lonely', 1);
-    const shared = registerKeys(this.#bench);
+    const own = this.#harness.keysOf('lonely', 1);
+    const shared = registerKeys(this.#harness);
     for (let turn = 0; !this.#stopped; turn += 1) {
-      const what = PROBES[turn % PROBES.length]!;
+      const probe = PROBES[turn % PROBES.length]!;
       // Nobody else writes what is written here, and others write what is read.
-      const key = this.#bench.pick(what === 'write' || this.#bench.chance(0.5) ? own : shared);
-      for (const asked of this.#nodes) this.#ask(asked, key, what);
+      const key = this.#harness.pick(probe === 'write' || this.#harness.chance(0.5) ? own : shared);
+      for (const isolated of this.#nodes) this.#sendProbe(isolated, key, probe);
       await delay(PACE_MS);
     }
   }
 
-  #ask({ node, client }: IsolatedNode, key: string, what: Probe): void {
+  #sendProbe({ node, client }: IsolatedNode, key: string, probe: Probe): void {
     const call = nowUs();
-    const sent = client.ask(key, what, (reply) => {
+    const sent = client.sendProbe(key, probe, (reply) => {
       if (this.#stopped || reply.result === 'failure') return;
-      this.#bench.breach('G6', key, `${node} is cut off and has answered a ${what}`);
-      if (what !== 'write') this.#record(node, key, what, call, reply);
+      this.#harness.addViolation('G6', key, `${node} is cut off and has answered a ${probe}`);
+      if (probe !== 'write') this.#record(node, key, probe, call, reply);
     });
-    if (sent) this.asked += 1;
+    if (sent) this.sentCount += 1;
   }
 
-  #record(node: string, key: string, what: Probe, call: number, reply: Reply): void {
-    const held = heldIn(reply);
-    if (held === null || !registerKeys(this.#bench).includes(key)) return;
-    const found = held.version > 0;
-    const shown = found ? { value: held.value, version: held.version } : {};
-    const level = what === 'quorum read' ? ({ level: 'quorum' } as const) : {};
-    const output = { result: 'ok', found, ...shown } as const;
-    const { keyspace } = this.#bench.options;
+  #record(node: string, key: string, probe: Probe, call: number, reply: Reply): void {
+    const replicaValue = decodeReplicaValue(reply);
+    if (replicaValue === null || !registerKeys(this.#harness).includes(key)) return;
+    const found = replicaValue.version > 0;
+    const valueFields = found ? { value: replicaValue.value, version: replicaValue.version } : {};
+    const level = probe === 'quorum read' ? ({ level: 'quorum' } as const) : {};
+    const output = { result: 'ok', found, ...valueFields } as const;
+    const { keyspace } = this.#harness.options;
     const read = { client: `asks ${node} alone`, keyspace, key, op: 'get', ...level } as const;
-    this.#bench.history.push({ ...read, call, return: nowUs(), output });
+    this.#harness.history.push({ ...read, call, return: nowUs(), output });
   }
 
   /** Before the fault is undone. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    await this.#lane;
+    await this.#task;
     for (const { client } of this.#nodes) client.close();
   }
 }

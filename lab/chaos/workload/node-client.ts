@@ -18,14 +18,14 @@ import {
 } from '#src/wire/protocol/index.ts';
 import { rawRequest } from './raw-request.ts';
 
-const TIME_MS = 2_000;
+const TIMEOUT_MS = 2_000;
 const POLL_MS = 20;
 const STALE_GET = { ...LINEARIZABLE_GET, level: 'READ_STALE' } as const;
 /** Questions that are open at once. */
-const OPEN_MAX = 400;
+const IN_FLIGHT_MAX = 400;
 
 /** What a node's own replica holds of a key. */
-export interface Held {
+export interface ReplicaValue {
   /** None: it holds nothing. */
   readonly value: unknown;
   /** 0: it holds nothing. */
@@ -33,7 +33,7 @@ export interface Held {
 }
 
 /** How nodes are asked, and of which keys. */
-export interface Asking {
+export interface NodeClientOptions {
   readonly connector: Connector;
   /** Empty: the default one. */
   readonly keyspace: string;
@@ -43,7 +43,7 @@ export interface Asking {
 export class NodeClient {
   /** The session is over; it does not come back. */
   ended = false;
-  readonly #open = new Map<number, (reply: Reply) => void>();
+  readonly #inFlight = new Map<number, (reply: Reply) => void>();
   readonly #session: RequestStream;
   #nextId = 1;
   /** A leader tells its log time before it opens a session for deduplication. */
@@ -54,7 +54,7 @@ export class NodeClient {
   /** `clientId`: whose writes are deduplicated together. */
   constructor(
     address: string,
-    { connector, keyspace }: Asking,
+    { connector, keyspace }: NodeClientOptions,
     clientId: Uint8Array = randomBytes(CLIENT_ID_BYTES),
   ) {
     this.#keyspace = keyspace;
@@ -62,7 +62,7 @@ export class NodeClient {
     this.#session = connector.openStream(address, hello, {
       onWelcome: () => {},
       onReplies: (replies) => {
-        for (const reply of replies) this.#take(reply);
+        for (const reply of replies) this.#onReply(reply);
       },
       onGoaway: () => {},
       onEnd: () => {
@@ -71,61 +71,61 @@ export class NodeClient {
     });
   }
 
-  #take(reply: Reply): void {
+  #onReply(reply: Reply): void {
     const { failure } = reply;
     if (failure?.code === 'SESSION_TIME') this.#logTime = failure.logTime;
-    this.#open.get(reply.id)?.(reply);
-    this.#open.delete(reply.id);
+    this.#inFlight.get(reply.id)?.(reply);
+    this.#inFlight.delete(reply.id);
   }
 
   /** Sends a request, by default a linearizable read; `replied` is told what comes. Returns whether it was sent. */
-  send(key: string, part: Partial<Request>, replied: (reply: Reply) => void): boolean {
+  send(key: string, part: Partial<Request>, onReply: (reply: Reply) => void): boolean {
     if (!this.#session.ready) return false;
     const id = this.#nextId++;
-    const own = { id, timeLeftMs: TIME_MS, keyspace: this.#keyspace, key: Buffer.from(key) };
-    const request = rawRequest({ ...own, ...part });
-    this.#open.set(id, replied);
+    const defaults = { id, timeLeftMs: TIMEOUT_MS, keyspace: this.#keyspace, key: Buffer.from(key) };
+    const request = rawRequest({ ...defaults, ...part });
+    this.#inFlight.set(id, onReply);
     return this.#session.send(request.operation === 'get' ? { get: LINEARIZABLE_GET, ...request } : request);
   }
 
   /** Asks for a write at `quorum`, each time another one, or for a read. */
-  ask(
+  sendProbe(
     key: string,
-    what: 'write' | 'linearizable read' | 'quorum read' | 'stale read',
-    replied: (reply: Reply) => void,
+    probe: 'write' | 'linearizable read' | 'quorum read' | 'stale read',
+    onReply: (reply: Reply) => void,
   ): boolean {
-    if (what === 'linearizable read') return this.send(key, {}, replied);
-    if (what === 'quorum read') return this.send(key, { get: QUORUM_GET }, replied);
-    if (what === 'stale read') return this.send(key, { get: STALE_GET }, replied);
+    if (probe === 'linearizable read') return this.send(key, {}, onReply);
+    if (probe === 'quorum read') return this.send(key, { get: QUORUM_GET }, onReply);
+    if (probe === 'stale read') return this.send(key, { get: STALE_GET }, onReply);
     const sequence = this.#nextId;
     const put = { value: Buffer.from('lonely'), codec: 0, ttlMs: 0 };
     const part = { sequence, lowWater: sequence, sessionTime: this.#logTime };
-    return this.send(key, { operation: 'put', put, ...part }, replied);
+    return this.send(key, { operation: 'put', put, ...part }, onReply);
   }
 
   /** Resolves with what the node's own replicas hold of each key; null: it has not said so in time. */
-  async held(keys: readonly string[]): Promise<(Held | null)[]> {
-    const found: (Held | null)[] = keys.map(() => null);
-    let until = performance.now() + TIME_MS;
+  async readReplicaValues(keys: readonly string[]): Promise<(ReplicaValue | null)[]> {
+    const found: (ReplicaValue | null)[] = keys.map(() => null);
+    let until = performance.now() + TIMEOUT_MS;
     for (let from = 0; from < keys.length && performance.now() < until; ) {
       if (!this.#session.ready) {
         await delay(POLL_MS);
         continue;
       }
-      let open = 0;
+      let inFlight = 0;
       let page = from;
-      for (; page < keys.length && open < OPEN_MAX; page += 1) {
+      for (; page < keys.length && inFlight < IN_FLIGHT_MAX; page += 1) {
         const at = page;
-        open += 1;
-        const sent = this.ask(keys[at]!, 'stale read', (reply) => {
-          open -= 1;
-          found[at] = heldIn(reply);
+        inFlight += 1;
+        const sent = this.sendProbe(keys[at]!, 'stale read', (reply) => {
+          inFlight -= 1;
+          found[at] = decodeReplicaValue(reply);
         });
-        if (!sent) open -= 1;
+        if (!sent) inFlight -= 1;
       }
       from = page;
-      until = performance.now() + 2 * TIME_MS;
-      while (open > 0 && performance.now() < until) await delay(POLL_MS);
+      until = performance.now() + 2 * TIMEOUT_MS;
+      while (inFlight > 0 && performance.now() < until) await delay(POLL_MS);
     }
     return found;
   }
@@ -136,7 +136,7 @@ export class NodeClient {
 }
 
 /** Returns what an answer shows of a key; null: it shows none. */
-export function heldIn({ value }: Reply): Held | null {
+export function decodeReplicaValue({ value }: Reply): ReplicaValue | null {
   if (!value) return null;
   if (!value.found) return { value: undefined, version: 0 };
   let decoded: unknown;
@@ -150,21 +150,23 @@ export function heldIn({ value }: Reply): Held | null {
 }
 
 /** Resolves with what each of several nodes holds of each key, in the order of the nodes. */
-export async function heldBy(
+export async function readFromNodes(
   addresses: readonly string[],
-  asking: Asking,
+  options: NodeClientOptions,
   keys: readonly string[],
-): Promise<(Held | null)[][]> {
-  const nodes = addresses.map((address) => new NodeClient(address, asking));
+): Promise<(ReplicaValue | null)[][]> {
+  const nodes = addresses.map((address) => new NodeClient(address, options));
   try {
-    return await Promise.all(nodes.map((node) => node.held(keys)));
+    return await Promise.all(nodes.map((node) => node.readReplicaValues(keys)));
   } finally {
     for (const node of nodes) node.close();
   }
 }
 
 /** Says what is held, for people. */
-export function describeHeld(held: Held | null): string {
-  if (held === null) return 'no answer';
-  return held.version === 0 ? 'nothing' : `${toJson(held.value)} at version ${held.version}`;
+export function describeReplicaValue(replicaValue: ReplicaValue | null): string {
+  if (replicaValue === null) return 'no answer';
+  return replicaValue.version === 0
+    ? 'nothing'
+    : `${toJson(replicaValue.value)} at version ${replicaValue.version}`;
 }

@@ -3,10 +3,10 @@
  * is cut off there. All adds are equal, so what is read is a sum that the counter has had: the checker judges it like any other history.
  */
 import { RingkeepError } from '#src/common/errors.ts';
-import { VERIFY_MS, type Workbench, type Workload } from './workbench.ts';
+import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './workbench.ts';
 
 /** What its keys begin with. */
-export const SPREAD = 'spread';
+export const SALTED_COUNTER_PREFIX = 'spread';
 
 const KEYS = 2;
 const ADDERS = 4;
@@ -15,8 +15,8 @@ const READ_PACES = 4;
 const SALT_PACES = 40;
 const COPIES_MAX = 2;
 
-interface Told {
-  asked: number;
+interface AddCounts {
+  attempted: number;
   acknowledged: number;
   refused: number;
 }
@@ -25,50 +25,59 @@ interface Told {
 export class SaltedCounters implements Workload {
   readonly name = 'salted counters';
   readonly text = 'an add to a counter that is spread over partitions counts once, and sums are linearizable';
-  readonly #told = new Map<string, Told>();
+  readonly #counts = new Map<string, AddCounts>();
 
-  start(bench: Workbench): void {
-    const { paceMs } = bench.options;
-    const keys = bench.keysOf(SPREAD, 1).slice(0, KEYS);
-    for (const key of keys) this.#told.set(key, { asked: 0, acknowledged: 0, refused: 0 });
-    for (let lane = 0; lane < ADDERS; lane += 1) bench.lane(() => this.#add(bench, lane, bench.pick(keys)));
-    for (const [lane, read] of (['linearizable', 'quorum'] as const).entries())
-      bench.lane(() => bench.client(lane).get(bench.pick(keys), { read }), paceMs * READ_PACES);
-    bench.lane(() => this.#salt(bench, bench.pick(keys)), paceMs * SALT_PACES);
+  start(harness: WorkloadHarness): void {
+    const { paceMs } = harness.options;
+    const keys = harness.keysOf(SALTED_COUNTER_PREFIX, 1).slice(0, KEYS);
+    for (const key of keys) this.#counts.set(key, { attempted: 0, acknowledged: 0, refused: 0 });
+    for (let worker = 0; worker < ADDERS; worker += 1)
+      harness.startWorker(() => this.#add(harness, worker, harness.pick(keys)));
+    for (const [worker, read] of (['linearizable', 'quorum'] as const).entries())
+      harness.startWorker(
+        () => harness.client(worker).get(harness.pick(keys), { read }),
+        paceMs * READ_PACES,
+      );
+    harness.startWorker(() => this.#salt(harness, harness.pick(keys)), paceMs * SALT_PACES);
   }
 
-  async #add(bench: Workbench, lane: number, key: string): Promise<void> {
-    const told = this.#told.get(key)!;
-    told.asked += 1;
+  async #add(harness: WorkloadHarness, worker: number, key: string): Promise<void> {
+    const counts = this.#counts.get(key)!;
+    counts.attempted += 1;
     try {
-      await bench.client(lane).add(key);
-      told.acknowledged += 1;
+      await harness.client(worker).add(key);
+      counts.acknowledged += 1;
     } catch (error) {
-      if (error instanceof RingkeepError && error.outcome === 'not_applied') told.refused += 1;
+      if (error instanceof RingkeepError && error.outcome === 'not_applied') counts.refused += 1;
       throw error;
     }
   }
 
-  async #salt(bench: Workbench, key: string): Promise<void> {
-    const { random, clients } = bench.options;
+  async #salt(harness: WorkloadHarness, key: string): Promise<void> {
+    const { random, clients } = harness.options;
     // What is absent becomes a counter of 0 by that, which no history has a write of.
-    if (this.#told.get(key)!.acknowledged === 0) return;
-    const admin = bench.admin(random.integer(clients));
-    if (bench.chance(0.3)) await admin.unsalt(key, bench.space);
-    else await admin.saltCounter(key, { ...bench.space, copies: 1 + random.integer(COPIES_MAX) });
+    if (this.#counts.get(key)!.acknowledged === 0) return;
+    const admin = harness.admin(random.integer(clients));
+    if (harness.chance(0.3)) await admin.unsalt(key, harness.keyspaceOption);
+    else await admin.saltCounter(key, { ...harness.keyspaceOption, copies: 1 + random.integer(COPIES_MAX) });
   }
 
-  async verify(bench: Workbench): Promise<void> {
-    for (const [key, { asked, acknowledged, refused }] of this.#told) {
-      const value = (await bench.client(0).get<number>(key, { timeoutMs: VERIFY_MS })) ?? 0;
-      bench.held('G4', acknowledged);
+  async verify(harness: WorkloadHarness): Promise<void> {
+    for (const [key, { attempted, acknowledged, refused }] of this.#counts) {
+      const value = (await harness.client(0).get<number>(key, { timeoutMs: VERIFY_TIMEOUT_MS })) ?? 0;
+      harness.markExercised('G4', acknowledged);
       if (value < acknowledged)
-        bench.breach('G1', key, `counts ${value}; ${acknowledged} adds were acknowledged`);
-      if (value > asked - refused)
-        bench.breach('G4', key, `counts ${value}; only ${asked - refused} adds may have taken effect`);
-      await bench.admin(0).unsalt(key, { ...bench.space, timeoutMs: VERIFY_MS });
-      const whole = (await bench.client(1).get<number>(key, { timeoutMs: VERIFY_MS })) ?? 0;
-      if (whole !== value) bench.breach('G1', key, `counts ${value}, and ${whole} once it is unsalted`);
+        harness.addViolation('G1', key, `counts ${value}; ${acknowledged} adds were acknowledged`);
+      if (value > attempted - refused)
+        harness.addViolation(
+          'G4',
+          key,
+          `counts ${value}; only ${attempted - refused} adds may have taken effect`,
+        );
+      await harness.admin(0).unsalt(key, { ...harness.keyspaceOption, timeoutMs: VERIFY_TIMEOUT_MS });
+      const merged = (await harness.client(1).get<number>(key, { timeoutMs: VERIFY_TIMEOUT_MS })) ?? 0;
+      if (merged !== value)
+        harness.addViolation('G1', key, `counts ${value}, and ${merged} once it is unsalted`);
     }
   }
 }

@@ -10,9 +10,9 @@ import { RingkeepError } from '#src/common/errors.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import type { Random } from '#src/common/random.ts';
-import { connectorWith } from '#src/wire/dial/index.ts';
+import { createConnector } from '#src/wire/dial/index.ts';
 import { inKeyspace, type KeyspaceClient } from './keyspace.ts';
-import type { Asking } from './node-client.ts';
+import type { NodeClientOptions } from './node-client.ts';
 
 /** Promises of docs/GUARANTEES.md, the levels of reads of docs/CONSISTENCY.md that promise less, that faults pass, within their bounds, and that TLS is no obstacle. */
 export type Guarantee =
@@ -34,7 +34,7 @@ export type Guarantee =
   | 'secure';
 
 /** Something that a guarantee rules out. */
-export interface Breach {
+export interface Violation {
   readonly guarantee: Guarantee;
   /** Of what; null: of the whole. */
   readonly key: string | null;
@@ -47,24 +47,24 @@ export interface Workload {
   /** What it shows, in one sentence. */
   readonly text: string;
   /** Starts its lanes on the bench. */
-  start(bench: Workbench): void;
+  start(harness: WorkloadHarness): void;
   /** The faults are over, the lanes have ended and every replica is whole: what is wrong goes to `bench.breach`. */
-  verify(bench: Workbench): Promise<void>;
+  verify(harness: WorkloadHarness): Promise<void>;
 }
 
-const READY_MS = 60_000;
+const READY_TIMEOUT_MS = 60_000;
 /** Partitions that are worked on; every one has lanes of its own. */
 const PARTITIONS_WORKED_MAX = 64;
 /** Of a final read. */
-export const VERIFY_MS = 60_000;
+export const VERIFY_TIMEOUT_MS = 60_000;
 
 /** Where a cluster is reached, and how hard it is worked. */
-export interface WorkbenchOptions {
+export interface HarnessOptions {
   readonly url: string;
   /** What clients connect with; asked from `open` on. */
   access(): AccessOptions;
   /** Who may see the whole cluster, where they may not. */
-  readonly overseer: AccessOptions | undefined;
+  readonly adminAccess: AccessOptions | undefined;
   /** HOST:PORT of the nodes. */
   readonly nodes: readonly string[];
   /** One client prefers the router of each. The others spread by chance, which may leave a router without any. */
@@ -82,26 +82,26 @@ export interface WorkbenchOptions {
 }
 
 /** Clients and records of one run. */
-export class Workbench {
-  readonly options: WorkbenchOptions;
+export class WorkloadHarness {
+  readonly options: HarnessOptions;
   readonly history: HistoryEvent[] = [];
   /** What watches were told, which is no operation of anybody. */
-  readonly told: HistoryEvent[] = [];
-  readonly breaches: Breach[] = [];
+  readonly watchEvents: HistoryEvent[] = [];
+  readonly violations: Violation[] = [];
   /** Acknowledgements by guarantee that they were held against, so that it is known what was exercised. */
   readonly exercised = new Map<Guarantee, number>();
   readonly #connected: RingkeepClient[] = [];
   #clients: KeyspaceClient[] = [];
   /** As histories name them: the clients that go to leaders directly. */
-  readonly direct = new Set<string>();
-  readonly #lanes: Promise<void>[] = [];
+  readonly directClients = new Set<string>();
+  readonly #workers: Promise<void>[] = [];
   readonly #recorder = (event: HistoryEvent): void =>
-    void (event.op === 'watch' ? this.told : this.history).push(event);
-  #asking: Asking | undefined;
+    void (event.op === 'watch' ? this.watchEvents : this.history).push(event);
+  #nodeClientOptions: NodeClientOptions | undefined;
   #running = true;
   #values = 0;
 
-  constructor(options: WorkbenchOptions) {
+  constructor(options: HarnessOptions) {
     this.options = options;
   }
 
@@ -111,7 +111,7 @@ export class Workbench {
     for (let at = 0; at < clients; at += 1)
       this.#connected.push(at % 2 === 1 ? this.connect(true) : this.connect(false, routerZones[at / 2]));
     this.#clients = this.#connected.map((client) => inKeyspace(client, this.options.keyspace));
-    await Promise.all(this.#connected.map((client) => client.ready({ timeoutMs: READY_MS })));
+    await Promise.all(this.#connected.map((client) => client.ready({ timeoutMs: READY_TIMEOUT_MS })));
   }
 
   /** Returns one more client, recorded like the others; its caller closes it. */
@@ -120,34 +120,34 @@ export class Workbench {
     const common = { ...this.options.access(), requestTimeoutMs: timeoutMs, zone };
     if (!direct || nodes.length === 0) return connect(url, { ...common, recorder: this.#recorder });
     const recorder = (event: HistoryEvent): void => {
-      if (event.op !== 'watch') this.direct.add(event.client);
+      if (event.op !== 'watch') this.directClients.add(event.client);
       this.#recorder(event);
     };
     return connect({ ...common, endpoints: nodes, mode: 'direct', recorder });
   }
 
   /** For sessions with single nodes, as the user that the clients are. */
-  get asking(): Asking {
+  get nodeClientOptions(): NodeClientOptions {
     const { url, access, keyspace } = this.options;
-    this.#asking ??= { connector: connectorWith(credentialsOf(url, access())), keyspace };
-    return this.#asking;
+    this.#nodeClientOptions ??= { connector: createConnector(credentialsOf(url, access())), keyspace };
+    return this.#nodeClientOptions;
   }
 
   /** Client of a lane. */
-  client(lane: number): KeyspaceClient {
-    return this.#clients[lane % this.#clients.length]!;
+  client(worker: number): KeyspaceClient {
+    return this.#clients[worker % this.#clients.length]!;
   }
 
   /** Where the keys are, as the options of an order say it. */
-  get space(): { readonly keyspace?: string } {
+  get keyspaceOption(): { readonly keyspace?: string } {
     const { keyspace } = this.options;
     return keyspace === '' ? {} : { keyspace };
   }
 
   /** Asks which keys of the cluster are hot and salted. Rejects with RingkeepError. */
-  async hot(): ReturnType<RingkeepClient['admin']['hot']> {
-    const { url, access, overseer = access(), timeoutMs } = this.options;
-    const client = connect(url, overseer);
+  async fetchHotKeys(): ReturnType<RingkeepClient['admin']['hot']> {
+    const { url, access, adminAccess = access(), timeoutMs } = this.options;
+    const client = connect(url, adminAccess);
     try {
       return await client.admin.hot({ timeoutMs });
     } finally {
@@ -156,16 +156,16 @@ export class Workbench {
   }
 
   /** What a lane may order of the cluster. */
-  admin(lane: number): RingkeepClient['admin'] {
-    return this.#connected[lane % this.#connected.length]!.admin;
+  admin(worker: number): RingkeepClient['admin'] {
+    return this.#connected[worker % this.#connected.length]!.admin;
   }
 
   /**
    * Repeats `step` from `firstMs` on until the lanes are stopped, with pauses. An operation that fails is in the history and no trouble
    * of the lane's, except that another error than RingkeepError ends the run.
    */
-  lane(step: () => Promise<unknown>, paceMs = this.options.paceMs, firstMs = 0): void {
-    this.#lanes.push(this.#repeat(step, paceMs, firstMs));
+  startWorker(step: () => Promise<unknown>, paceMs = this.options.paceMs, firstMs = 0): void {
+    this.#workers.push(this.#repeat(step, paceMs, firstMs));
   }
 
   async #repeat(step: () => Promise<unknown>, paceMs: number, firstMs: number): Promise<void> {
@@ -184,17 +184,17 @@ export class Workbench {
   /** Lets what is open end, and the lanes. */
   async stop(): Promise<void> {
     this.#running = false;
-    await Promise.all(this.#lanes.splice(0));
+    await Promise.all(this.#workers.splice(0));
   }
 
   async close(): Promise<void> {
     this.#running = false;
     for (const client of this.#connected.splice(0)) client.destroy();
-    await Promise.allSettled(this.#lanes.splice(0));
+    await Promise.allSettled(this.#workers.splice(0));
   }
 
   /** Returns a value that nobody else writes. */
-  value(): string {
+  nextValue(): string {
     this.#values += 1;
     return `v${this.#values}`;
   }
@@ -203,25 +203,25 @@ export class Workbench {
     return list[this.options.random.integer(list.length)]!;
   }
 
-  chance(part: number): boolean {
-    return this.options.random.next() < part;
+  chance(probability: number): boolean {
+    return this.options.random.next() < probability;
   }
 
   /** Keys with this prefix, `each` of every partition, or of as many, evenly spread, where there are very many. */
-  keysOf(prefix: string, each: number): string[] {
+  keysOf(prefix: string, perPartition: number): string[] {
     const { partitions } = this.options;
     const worked = Math.min(partitions, PARTITIONS_WORKED_MAX);
     return Array.from({ length: worked }, (_, at) =>
-      keysIn(Math.floor((at * partitions) / worked), partitions, each, prefix),
+      keysIn(Math.floor((at * partitions) / worked), partitions, perPartition, prefix),
     ).flat();
   }
 
-  breach(guarantee: Guarantee, key: string | null, text: string): void {
-    this.breaches.push({ guarantee, key, text });
+  addViolation(guarantee: Guarantee, key: string | null, text: string): void {
+    this.violations.push({ guarantee, key, text });
   }
 
   /** Something was held against a guarantee. */
-  held(guarantee: Guarantee, times = 1): void {
+  markExercised(guarantee: Guarantee, times = 1): void {
     this.exercised.set(guarantee, (this.exercised.get(guarantee) ?? 0) + times);
   }
 }

@@ -6,28 +6,28 @@ import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
 import { ADMIN } from '../../common/access/index.ts';
 import { certificateFiles } from '../../common/disk/certificate-files.ts';
-import { maskedUrl } from '../../common/secrets.ts';
+import { maskUrl } from '../../common/secrets.ts';
 import { parseClusterUrl, parseUrlAccess } from '../../wire/dial/index.ts';
 import {
   type AccessFlags,
-  answerByStatus,
   type Context,
-  contextNamed,
+  credentialsFromFlags,
   currentContext,
   EXIT,
-  given,
-  helpWith,
-  invalid,
-  isWithin,
-  note,
+  escapeText,
+  formatHelp,
+  hasIdentity,
+  invalidArgument,
+  isAddressSubset,
+  omitUndefined,
+  printNote,
   printResult,
-  reachWith,
   readConfig,
+  requireContext,
+  reserveExitOne,
   type SetStatus,
-  type Stored,
-  shownText,
-  signsIn,
-  storedIn,
+  type StoredCredentials,
+  secureEndpoint,
   withCredentials,
   withJson,
   writeConfig,
@@ -48,32 +48,34 @@ const SET_EXAMPLE = 'context set prod --url ringkeeps://db.example.com:7400 --ce
 /** @throws RingkeepError INVALID_ARGUMENT unless a new context may be called so */
 export function checkContextName(name: string): void {
   if (!/^[A-Za-z0-9][\w.:@-]{0,63}$/.test(name))
-    throw invalid("a context's name has 1 to 64 letters, digits and . _ - : @");
+    throw invalidArgument("a context's name has 1 to 64 letters, digits and . _ - : @");
 }
 
 /** Returns the same with paths that hold in any folder. */
-export function withWholePaths({ ca, cert, key, tokenFile, ...rest }: Stored): Stored {
-  const paths = Object.entries(given({ ca, cert, key, tokenFile })).map(([field, path]) => [
+export function resolvePaths({ ca, cert, key, tokenFile, ...rest }: StoredCredentials): StoredCredentials {
+  const paths = Object.entries(omitUndefined({ ca, cert, key, tokenFile })).map(([field, path]) => [
     field,
     resolve(path),
   ]);
   return { ...rest, ...Object.fromEntries(paths) };
 }
 
-function shown(name: string, { url, ca, token, tokenFile, cert }: Context) {
+function summarizeContext(name: string, { url, ca, token, tokenFile, cert }: Context) {
   const by = token !== undefined ? 'login' : tokenFile !== undefined ? 'token file' : cert && 'certificate';
-  return { name, url: maskedUrl(url), ca: ca ?? null, by: by ?? null, current: name === currentContext() };
+  return { name, url: maskUrl(url), ca: ca ?? null, by: by ?? null, current: name === currentContext() };
 }
 
-function checkUrl(url: string, news: Stored): boolean {
+function checkUrl(url: string, credentialUpdates: StoredCredentials): boolean {
   const { isSecure, ...credentials } = parseUrlAccess(url);
   parseClusterUrl(url);
   if (Object.keys(credentials).length > 0)
-    throw invalid('the URL of a context has no credentials: give them to `ringkeep login`');
-  if (!isSecure && Object.keys(news).length > 0)
-    throw invalid(`${url} is plain text, and credentials are sent only by TLS: write ringkeeps://`);
-  if (news.tokenFile === '-')
-    throw invalid('a context keeps the path of its token file; `ringkeep login` takes one from stdin');
+    throw invalidArgument('the URL of a context has no credentials: give them to `ringkeep login`');
+  if (!isSecure && Object.keys(credentialUpdates).length > 0)
+    throw invalidArgument(`${url} is plain text, and credentials are sent only by TLS: write ringkeeps://`);
+  if (credentialUpdates.tokenFile === '-')
+    throw invalidArgument(
+      'a context keeps the path of its token file; `ringkeep login` takes one from stdin',
+    );
   return isSecure;
 }
 
@@ -85,18 +87,20 @@ async function set(name: string, flags: SetFlags, command: Command): Promise<voi
   if (flags.user !== undefined && flags.certs === undefined)
     command.error("error: option '--user <name>' needs '--certs <dir>'");
   const files = flags.certs === undefined ? {} : certificateFiles(flags.certs, 'user', flags.user ?? ADMIN);
-  const news = { ...files, ...storedIn({ ...flags, url }) };
-  const isSecure = checkUrl(url, news);
+  const credentialUpdates = { ...files, ...credentialsFromFlags({ ...flags, url }) };
+  const isSecure = checkUrl(url, credentialUpdates);
   const { ca, servername, cert, key, ...tokens } = old ?? { url };
-  const stays = isWithin(url, tokens.url);
-  const signIn = signsIn(news) ? {} : { cert, key, ...(stays && tokens) };
-  const context: Context = isSecure ? { ca, servername, ...signIn, ...withWholePaths(news), url } : { url };
-  if (isSecure) reachWith(url, context, context);
+  const isSameCluster = isAddressSubset(url, tokens.url);
+  const signIn = hasIdentity(credentialUpdates) ? {} : { cert, key, ...(isSameCluster && tokens) };
+  const context: Context = isSecure
+    ? { ca, servername, ...signIn, ...resolvePaths(credentialUpdates), url }
+    : { url };
+  if (isSecure) secureEndpoint(url, context, context);
   writeConfig({ current, contexts: new Map(contexts).set(name, context) });
   const next = name === current ? '' : ` \`ringkeep context use ${name}\` makes it the current one.`;
-  await printResult(flags, shown(name, context), `Context ${name} is ${url}.${next}`);
-  if (!flags.json && !stays && !signsIn(news) && signsIn(tokens))
-    note('warning: its token was for other addresses, and is forgotten: log in again');
+  await printResult(flags, summarizeContext(name, context), `Context ${name} is ${url}.${next}`);
+  if (!flags.json && !isSameCluster && !hasIdentity(credentialUpdates) && hasIdentity(tokens))
+    printNote('warning: its token was for other addresses, and is forgotten: log in again');
 }
 
 async function use(
@@ -110,38 +114,39 @@ async function use(
   const text =
     name === undefined
       ? 'There is no current context.'
-      : `Commands go to ${maskedUrl(contextNamed(config, name).url)}.`;
+      : `Commands go to ${maskUrl(requireContext(config, name).url)}.`;
   writeConfig({ ...config, current: name ?? null });
   await printResult(flags, { current: name ?? null }, text);
-  const overruling = ['RINGKEEP_URL', 'RINGKEEP_CONTEXT'].find((variable) => process.env[variable]);
-  if (overruling !== undefined && !flags.json) note(`warning: ${overruling} is set, and counts before that`);
+  const overriding = ['RINGKEEP_URL', 'RINGKEEP_CONTEXT'].find((variable) => process.env[variable]);
+  if (overriding !== undefined && !flags.json)
+    printNote(`warning: ${overriding} is set, and counts before that`);
 }
 
 function remove(name: string, flags: JsonFlags): Promise<void> {
   const config = readConfig();
-  contextNamed(config, name);
+  requireContext(config, name);
   const current = config.current === name ? null : config.current;
   writeConfig({ current, contexts: new Map([...config.contexts].filter(([other]) => other !== name)) });
-  return printResult(flags, { removed: name, current }, shownText(`Removed context ${name}.`));
+  return printResult(flags, { removed: name, current }, escapeText(`Removed context ${name}.`));
 }
 
 function list(flags: JsonFlags): Promise<void> {
-  const contexts = [...readConfig().contexts].map(([name, context]) => shown(name, context));
+  const contexts = [...readConfig().contexts].map(([name, context]) => summarizeContext(name, context));
   const rows = contexts.map(({ name, url, by, current }) => [current ? '*' : ' ', name, url, by ?? '']);
   const none = 'There are no contexts: `ringkeep login` and `ringkeep context set` make them.';
   return printTable(flags, { contexts }, [[' ', 'CONTEXT', 'URL', 'SIGNS IN BY'], ...rows], none);
 }
 
 /** Adds the command `context`. */
-export function addContextCommand(program: Command, done: SetStatus): void {
+export function addContextCommand(program: Command, setStatus: SetStatus): void {
   const context = program
     .command('context')
     .description('name clusters, and choose the one that commands go to');
-  context.addHelpText('after', helpWith([SET_EXAMPLE, 'context use prod', 'status --context prod'], HELP));
-  const described = (command: Command, description: string, ...examples: string[]) =>
-    withJson(command.description(description)).addHelpText('after', helpWith(examples));
-  described(context.command('list'), 'list the contexts', 'context list').action(list);
-  described(
+  context.addHelpText('after', formatHelp([SET_EXAMPLE, 'context use prod', 'status --context prod'], HELP));
+  const defineCommand = (command: Command, description: string, ...examples: string[]) =>
+    withJson(command.description(description)).addHelpText('after', formatHelp(examples));
+  defineCommand(context.command('list'), 'list the contexts', 'context list').action(list);
+  defineCommand(
     context.command('use'),
     'make a context the current one',
     'context use prod',
@@ -150,7 +155,7 @@ export function addContextCommand(program: Command, done: SetStatus): void {
     .argument('[name]', 'the context')
     .option('--none', 'none: commands go to the cluster on this machine')
     .action(use);
-  withCredentials(described(context.command('set'), 'add a context, or change one', SET_EXAMPLE))
+  withCredentials(defineCommand(context.command('set'), 'add a context, or change one', SET_EXAMPLE))
     .argument('<name>', 'the context')
     .option('--url <url>', 'the cluster, ringkeeps://HOST:PORT[,HOST:PORT]')
     .addOption(
@@ -161,19 +166,19 @@ export function addContextCommand(program: Command, done: SetStatus): void {
     )
     .option('--user <name>', `whose certificate there (default: ${ADMIN})`)
     .action(set);
-  described(context.command('remove'), 'remove a context, with its login', 'context remove prod')
+  defineCommand(context.command('remove'), 'remove a context, with its login', 'context remove prod')
     .argument('<name>', 'the context')
     .action(remove);
-  described(
+  defineCommand(
     context.command('current'),
     'print the name of the current one; without one the status is 1',
     'context current',
   )
-    .hook('preAction', answerByStatus)
+    .hook('preAction', reserveExitOne)
     .action(async (flags: JsonFlags) => {
       const current = currentContext();
-      if (current !== null || flags.json) await printResult(flags, { current }, shownText(current ?? ''));
-      else note('There is no current context.');
-      done(current === null ? EXIT.FAILED : EXIT.OK);
+      if (current !== null || flags.json) await printResult(flags, { current }, escapeText(current ?? ''));
+      else printNote('There is no current context.');
+      setStatus(current === null ? EXIT.FAILED : EXIT.OK);
     });
 }

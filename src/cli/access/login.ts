@@ -5,35 +5,35 @@
 import { type Command, Option } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
 import { parseUrlAccess } from '../../wire/dial/index.ts';
-import { describe } from '../../wire/protocol/index.ts';
+import { messageWithoutCode } from '../../wire/protocol/index.ts';
 import {
+  type ClusterTarget,
   type Context,
+  credentialsFromEnv,
+  credentialsFromFlags,
   currentContext,
-  duration,
-  environmentFor,
-  type Found,
-  findStored,
-  note,
+  durationParser,
+  envCredentialsFor,
+  escapeText,
+  findTarget,
+  formatTime,
+  hasIdentity,
+  type LoginCredentials,
+  printNote,
   printResult,
-  reachOfFound,
   readConfig,
   readSecret,
   resolveCluster,
-  type SignIn,
+  resolveEndpoint,
   saveLocalCluster,
   secureUrl,
-  shownText,
-  signsIn,
-  storedIn,
-  storedInEnvironment,
-  timeText,
   writeConfig,
 } from '../shared/index.ts';
-import { checkContextName, withWholePaths } from './contexts.ts';
-import { give, type OrderFlags, ordering, warnOfBehind } from './orders.ts';
-import { passwordOf } from './passwords.ts';
+import { checkContextName, resolvePaths } from './contexts.ts';
+import { defineAccessCommand, type RequestFlags, sendPolicyRequest, warnIfUnconfirmed } from './orders.ts';
+import { readPassword } from './passwords.ts';
 
-interface LoginFlags extends OrderFlags {
+interface LoginFlags extends RequestFlags {
   readonly passwordFile?: string;
   readonly ttl: number;
 }
@@ -41,55 +41,60 @@ interface LoginFlags extends OrderFlags {
 type Login = Pick<Context, 'token' | 'tokenBy'>;
 
 const TTL_DEFAULT = '12h';
-const parseTtl = duration('1s', '30d');
+const parseTtl = durationParser('1s', '30d');
 
 const LOGIN_HELP = `The password is asked for, or taken from --password-file or RINGKEEP_PASSWORD, and exchanged for a token. With
 --token-file that token is kept instead. It goes into the context that --context names, or into one named after the
 address, which becomes the current one. A login to the cluster of \`ringkeep up\` needs no context, and ends with it.`;
 
-const signedIn = (flags: OrderFlags, found: Found, signIn: SignIn): OrderFlags => ({
+const withLogin = (
+  flags: RequestFlags,
+  target: ClusterTarget,
+  credentials: LoginCredentials,
+): RequestFlags => ({
   ...flags,
-  reach: reachOfFound(flags, found, signIn),
+  reach: resolveEndpoint(flags, target, credentials),
 });
 
 /** Resolves with a token that is given, or that the password is exchanged for. */
-async function tokenFor(
+async function obtainToken(
   name: string | undefined,
   flags: LoginFlags,
-  found: Found,
+  target: ClusterTarget,
   command: Command,
 ): Promise<Login> {
-  const [ofUrl, ofEnvironment] = [parseUrlAccess(found.url), environmentFor(found)];
-  const token = flags.tokenFile === undefined ? ofUrl.token : readSecret('token', flags.tokenFile);
+  const [fromUrl, fromEnv] = [parseUrlAccess(target.url), envCredentialsFor(target)];
+  const token = flags.tokenFile === undefined ? fromUrl.token : readSecret('token', flags.tokenFile);
   if (token !== undefined && name !== undefined)
     command.error('error: a token names its user: leave the name out');
   if (token !== undefined) return { token: token.trim(), tokenBy: 'token' };
-  const username = name ?? ofUrl.username ?? ofEnvironment.username;
+  const username = name ?? fromUrl.username ?? fromEnv.username;
   if (username === undefined) return command.error('error: name a user, or a token with --token-file <file>');
-  const known = flags.passwordFile === undefined && (ofUrl.password ?? ofEnvironment.password);
-  const password = known || (await passwordOf(username, flags.passwordFile, '--password-file'));
-  const changed = await give(signedIn(flags, found, { username, password }), {
+  const knownPassword = flags.passwordFile === undefined && (fromUrl.password ?? fromEnv.password);
+  const password = knownPassword || (await readPassword(username, flags.passwordFile, '--password-file'));
+  const result = await sendPolicyRequest(withLogin(flags, target, { username, password }), {
     order: 'login',
     ttlMs: flags.ttl,
   });
-  warnOfBehind(flags, changed);
-  return { token: changed.token!.secret, tokenBy: 'password' };
+  warnIfUnconfirmed(flags, result);
+  return { token: result.token!.secret, tokenBy: 'password' };
 }
 
 /** Keeps a login; returns the name of its context, or null. */
-function keep(login: Login, flags: LoginFlags, found: Found): string | null {
-  if (found.local !== undefined && flags.context === undefined) {
-    saveLocalCluster({ ...found.local, ...login });
+function saveLogin(login: Login, flags: LoginFlags, target: ClusterTarget): string | null {
+  if (target.local !== undefined && flags.context === undefined) {
+    saveLocalCluster({ ...target.local, ...login });
     return null;
   }
-  const url = secureUrl(found.url);
-  const name = flags.context ?? found.context ?? url.replace(/^ringkeeps:\/\/|,.*/g, '');
-  const { stored } = found;
-  const { ca = storedInEnvironment().ca ?? stored?.ca, servername = stored?.servername } = storedIn(flags);
+  const url = secureUrl(target.url);
+  const name = flags.context ?? target.context ?? url.replace(/^ringkeeps:\/\/|,.*/g, '');
+  const { stored } = target;
+  const { ca = credentialsFromEnv().ca ?? stored?.ca, servername = stored?.servername } =
+    credentialsFromFlags(flags);
   const context = {
     url,
-    ...(name === found.context && stored),
-    ...withWholePaths({ ca }),
+    ...(name === target.context && stored),
+    ...resolvePaths({ ca }),
     servername,
     ...login,
   };
@@ -100,67 +105,72 @@ function keep(login: Login, flags: LoginFlags, found: Found): string | null {
 async function login(name: string | undefined, flags: LoginFlags, command: Command): Promise<void> {
   const isNew = !readConfig().contexts.has(flags.context ?? '');
   if (isNew && flags.context !== undefined) checkContextName(flags.context);
-  const found = findStored(isNew ? { ...flags, context: undefined } : flags);
+  const target = findTarget(isNew ? { ...flags, context: undefined } : flags);
   // What is wrong with the URL or the authority is told before anybody types a password.
-  const { url } = reachOfFound(flags, found, { token: 'unsent' });
-  const made = await tokenFor(name, flags, found, command);
-  const identity = await give(signedIn(flags, found, made), { order: 'whoami' });
-  const context = keep(made, flags, found);
-  const until = identity.expiresAt === null ? '' : ` until ${timeText(identity.expiresAt)}`;
+  const { url } = resolveEndpoint(flags, target, { token: 'unsent' });
+  const issued = await obtainToken(name, flags, target, command);
+  const identity = await sendPolicyRequest(withLogin(flags, target, issued), { order: 'whoami' });
+  const context = saveLogin(issued, flags, target);
+  const until = identity.expiresAt === null ? '' : ` until ${formatTime(identity.expiresAt)}`;
   const where = context === null ? '' : ` The current context is ${context}.`;
   await printResult(
     flags,
     { ...identity, url, context },
-    shownText(`Logged in to ${url} as ${identity.user}${until}.${where}`),
+    escapeText(`Logged in to ${url} as ${identity.user}${until}.${where}`),
   );
-  const isOverruled =
+  const isOverridden =
     context !== null && (process.env.RINGKEEP_URL ? flags.urlFrom !== 'env' : currentContext() !== context);
-  if (!flags.json && (isOverruled || signsIn(storedInEnvironment())))
-    note('warning: RINGKEEP_ variables of this environment count before the login');
+  if (!flags.json && (isOverridden || hasIdentity(credentialsFromEnv())))
+    printNote('warning: RINGKEEP_ variables of this environment count before the login');
 }
 
 /** Ends a token at the cluster; resolves with what has prevented that, or null. */
-async function revoke(flags: OrderFlags, found: Found, token: string): Promise<string | null> {
+async function revoke(flags: RequestFlags, target: ClusterTarget, token: string): Promise<string | null> {
   try {
-    warnOfBehind(flags, await give(signedIn(flags, found, { token }), { order: 'logout' }));
+    warnIfUnconfirmed(
+      flags,
+      await sendPolicyRequest(withLogin(flags, target, { token }), { order: 'logout' }),
+    );
     return null;
   } catch (error) {
     if (!(error instanceof RingkeepError)) throw error;
-    return error.code === 'UNAUTHENTICATED' ? null : describe(error);
+    return error.code === 'UNAUTHENTICATED' ? null : messageWithoutCode(error);
   }
 }
 
-async function logout(flags: OrderFlags): Promise<void> {
-  const found = findStored(flags);
-  const { stored, local, context = null } = found;
+async function logout(flags: RequestFlags): Promise<void> {
+  const target = findTarget(flags);
+  const { stored, local, context = null } = target;
   if (stored?.token === undefined)
     return printResult(flags, { loggedOut: false, revoked: false, context }, 'There is no login to end.');
   // A token that was given may be in use elsewhere.
-  const trouble =
-    stored.tokenBy === 'password' ? await revoke(flags, found, stored.token) : 'it was not made by the login';
+  const revokeError =
+    stored.tokenBy === 'password'
+      ? await revoke(flags, target, stored.token)
+      : 'it was not made by the login';
   const none = { token: undefined, tokenBy: undefined };
   if (local !== undefined) saveLocalCluster({ ...local, ...none });
   else {
     const { current, contexts } = readConfig();
     writeConfig({ current, contexts: new Map(contexts).set(context!, { ...stored, ...none }) });
   }
-  const rest = signsIn({ ...stored, ...none }) ? ' Commands sign in as they did before the login.' : '';
-  await printResult(flags, { loggedOut: true, revoked: trouble === null, context }, `Logged out.${rest}`);
-  if (trouble !== null && !flags.json)
-    note(`warning: the token is forgotten here, but not revoked: ${trouble}`);
+  const rest = hasIdentity({ ...stored, ...none }) ? ' Commands sign in as they did before the login.' : '';
+  await printResult(flags, { loggedOut: true, revoked: revokeError === null, context }, `Logged out.${rest}`);
+  if (revokeError !== null && !flags.json)
+    printNote(`warning: the token is forgotten here, but not revoked: ${revokeError}`);
 }
 
-async function whoami(flags: OrderFlags): Promise<void> {
-  const identity = await give(flags, { order: 'whoami' });
+async function whoami(flags: RequestFlags): Promise<void> {
+  const identity = await sendPolicyRequest(flags, { order: 'whoami' });
   const { user, by, roles, expiresAt } = identity;
   const { url, context = null } = resolveCluster(flags);
   const lines = [
     `User     ${user}`,
     `Roles    ${roles.join(', ') || 'none'}`,
-    `By       ${by}${expiresAt === null ? '' : `, until ${timeText(expiresAt)}`}`,
+    `By       ${by}${expiresAt === null ? '' : `, until ${formatTime(expiresAt)}`}`,
     `Cluster  ${url}${context === null ? '' : ` (context ${context})`}`,
   ];
-  await printResult(flags, { ...identity, url, context }, lines.map(shownText).join('\n'));
+  await printResult(flags, { ...identity, url, context }, lines.map(escapeText).join('\n'));
 }
 
 /** Adds the commands `login`, `logout` and `whoami`. */
@@ -172,7 +182,7 @@ export function addLoginCommands(program: Command): void {
   ];
   const ttl = new Option('--ttl <time>', 'how long the login lasts, as in 30m or 7d').argParser(parseTtl);
   const file = new Option('--password-file <file>', 'a file with the password; - is stdin');
-  ordering(
+  defineAccessCommand(
     program.command('login'),
     'sign in to a secure cluster, for the commands that follow',
     examples,
@@ -182,6 +192,10 @@ export function addLoginCommands(program: Command): void {
     .addOption(file.conflicts('tokenFile'))
     .addOption(ttl.default(parseTtl(TTL_DEFAULT), TTL_DEFAULT).conflicts('tokenFile'))
     .action(login);
-  ordering(program.command('logout'), 'end the login', ['logout', 'logout --context prod']).action(logout);
-  ordering(program.command('whoami'), 'say as whom commands sign in, and where', ['whoami']).action(whoami);
+  defineAccessCommand(program.command('logout'), 'end the login', ['logout', 'logout --context prod']).action(
+    logout,
+  );
+  defineAccessCommand(program.command('whoami'), 'say as whom commands sign in, and where', [
+    'whoami',
+  ]).action(whoami);
 }

@@ -4,80 +4,85 @@
  */
 import type { Command } from 'commander';
 import {
-  type Answer,
-  type Changed,
-  type Order,
-  type OrderName,
-  parseOrder,
+  type ChangeResult,
+  type PolicyRequest,
+  type PolicyRequestName,
+  type PolicyResponse,
+  parsePolicyRequest,
 } from '../../common/access/index.ts';
 import { type Connector, makeHello } from '../../wire/protocol/index.ts';
 import {
-  atCluster,
+  type ClusterEndpoint,
   type ClusterOptions,
-  helpWith,
-  invalid,
-  note,
+  callCluster,
+  escapeText,
+  formatHelp,
+  formatTable,
+  invalidArgument,
+  printNote,
   printResult,
-  type Reach,
   resolveCluster,
-  shownText,
-  table,
   withCluster,
 } from '../shared/index.ts';
 
 /** The flags of a command, or those with other credentials. */
-export type OrderFlags = ClusterOptions & { readonly reach?: Reach };
+export type RequestFlags = ClusterOptions & { readonly reach?: ClusterEndpoint };
 
 /** A router waits for processes that are slow to confirm a change. */
-const CHANGE_MS = 15_000;
-const QUESTIONS: readonly OrderName[] = ['show', 'whoami', 'can'];
+const CHANGE_TIMEOUT_MS = 15_000;
+const READ_REQUESTS: readonly PolicyRequestName[] = ['show', 'whoami', 'can'];
 
 /** Describes a command that gives orders, and adds the options that find its cluster. */
-export function ordering(command: Command, description: string, examples: string[], help = ''): Command {
-  return withCluster(command.description(description), CHANGE_MS).addHelpText(
+export function defineAccessCommand(
+  command: Command,
+  description: string,
+  examples: string[],
+  help = '',
+): Command {
+  return withCluster(command.description(description), CHANGE_TIMEOUT_MS).addHelpText(
     'after',
-    helpWith(examples, help),
+    formatHelp(examples, help),
   );
 }
 
 /** Gives an order. Rejects with RingkeepError. */
-export async function give<Name extends OrderName>(
-  flags: OrderFlags,
-  order: Order<Name> & { order: Name },
-): Promise<Answer<Name>> {
+export async function sendPolicyRequest<Name extends PolicyRequestName>(
+  flags: RequestFlags,
+  order: PolicyRequest<Name> & { order: Name },
+): Promise<PolicyResponse<Name>> {
   const json = JSON.stringify(order);
-  parseOrder(json);
+  parsePolicyRequest(json);
   const { url, access, connector } = resolveCluster(flags);
   if (!access.tls)
-    throw invalid(
+    throw invalidArgument(
       `${url} is plain text, and only secure clusters have users: name one with --url ringkeeps://HOST:PORT, or run \`ringkeep up --secure\``,
     );
-  const send = async (address: string, timeoutMs: number, by: Connector, text = json) =>
-    JSON.parse((await by.access(address, makeHello({ role: 'client' }), text, timeoutMs)).answer);
-  if (QUESTIONS.includes(order.order)) return atCluster(flags, send);
+  const send = async (address: string, timeoutMs: number, via: Connector, text = json) =>
+    JSON.parse((await via.access(address, makeHello({ role: 'client' }), text, timeoutMs)).answer);
+  if (READ_REQUESTS.includes(order.order)) return callCluster(flags, send);
   const whoami = JSON.stringify({ order: 'whoami' });
-  const address = await atCluster(flags, (at, ms) => send(at, ms, connector, whoami).then(() => at));
+  const address = await callCluster(flags, (at, ms) => send(at, ms, connector, whoami).then(() => at));
   return send(address, flags.timeout, connector);
 }
 
 /** Warns of processes that have not confirmed a change; JSON has them in the result. */
-export function warnOfBehind({ json }: ClusterOptions, { behind }: Changed): void {
+export function warnIfUnconfirmed({ json }: ClusterOptions, { behind }: ChangeResult): void {
   if (json || behind.length === 0) return;
-  const names = shownText(behind.join(', '));
-  note(
+  const names = escapeText(behind.join(', '));
+  printNote(
     `warning: not confirmed by ${names}: until the change arrives there, the earlier users and rights hold`,
   );
 }
 
 /** Gives an order that changes something, and says `done`. Rejects with RingkeepError. */
-export async function change(
-  flags: OrderFlags,
-  order: Order<Exclude<OrderName, 'show' | 'whoami' | 'can'>>,
-  done: string,
+export async function changePolicy(
+  flags: RequestFlags,
+  order: PolicyRequest<Exclude<PolicyRequestName, 'show' | 'whoami' | 'can'>>,
+  successText: string,
 ): Promise<void> {
-  const changed = (await give(flags, order)) as Changed;
-  await printResult(flags, changed, shownText(done));
-  warnOfBehind(flags, changed);
+  const result = (await sendPolicyRequest(flags, order)) as ChangeResult;
+  await printResult(flags, result, escapeText(successText));
+  warnIfUnconfirmed(flags, result);
 }
 
 /** Prints `value`, or a table of what the cluster has said; without rows, `none`. */
@@ -85,10 +90,10 @@ export function printTable(
   flags: { readonly json: boolean },
   value: object,
   [head = [], ...rows]: readonly (readonly string[])[],
-  none = '',
+  emptyText = '',
 ): Promise<void> {
-  const cells = rows.map((row) => row.map((cell) => shownText(cell) || '-'));
-  return printResult(flags, value, rows.length === 0 ? none : table([head, ...cells]));
+  const cells = rows.map((row) => row.map((cell) => escapeText(cell) || '-'));
+  return printResult(flags, value, rows.length === 0 ? emptyText : formatTable([head, ...cells]));
 }
 
 /** Returns a keyspace in words; null stands for all. */

@@ -1,11 +1,11 @@
 /** The command `provider`: the identity providers whose JSON Web Tokens sign users in. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { PROVIDER_ALGORITHMS, type Provider } from '../../common/access/index.ts';
-import { duration, helpWith, printResult, shownText, table } from '../shared/index.ts';
-import { change, give, type OrderFlags, ordering } from './orders.ts';
+import { durationParser, escapeText, formatHelp, formatTable, printResult } from '../shared/index.ts';
+import { changePolicy, defineAccessCommand, type RequestFlags, sendPolicyRequest } from './orders.ts';
 
 interface SetFlags
-  extends OrderFlags,
+  extends RequestFlags,
     Pick<Provider, 'issuer' | 'audience' | 'jwksUrl' | 'userClaim' | 'groupsClaim'> {
   readonly algorithms: string;
   readonly clockSkew: number;
@@ -34,8 +34,8 @@ function set(name: string, flags: SetFlags): Promise<void> {
     algorithms: flags.algorithms.split(',').map((word) => word.trim()),
     clockSkewSeconds: Math.ceil(flags.clockSkew / 1_000),
   };
-  const done = `Tokens of ${issuer} sign users in as ${name}:USER. Groups with roles: ${groupsText(groups)}.`;
-  return change(flags, { order: 'setProvider', ...provider }, done);
+  const successText = `Tokens of ${issuer} sign users in as ${name}:USER. Groups with roles: ${groupsText(groups)}.`;
+  return changePolicy(flags, { order: 'setProvider', ...provider }, successText);
 }
 
 function providerText(provider: Provider): string {
@@ -49,33 +49,35 @@ function providerText(provider: Provider): string {
     ['claims', `${provider.userClaim}, ${provider.groupsClaim}`],
     ['groups', groupsText(provider.groups)],
   ];
-  return table(rows.map((row) => row.map(shownText)));
+  return formatTable(rows.map((row) => row.map(escapeText)));
 }
 
 /** Adds the command `provider`. */
 export function addProviderCommand(program: Command): void {
   const provider = program.command('provider').description('take the tokens of identity providers');
-  provider.addHelpText('after', helpWith([SET_EXAMPLE, 'provider list']));
+  provider.addHelpText('after', formatHelp([SET_EXAMPLE, 'provider list']));
   const skew = new Option('--clock-skew <time>', 'how far its clock may be from ours');
-  ordering(provider.command('set'), 'add a provider, or replace it', [SET_EXAMPLE], SET_HELP)
+  defineAccessCommand(provider.command('set'), 'add a provider, or replace it', [SET_EXAMPLE], SET_HELP)
     .argument('<name>', 'what it is called here')
     .requiredOption('--issuer <iss>', 'the issuer that its tokens name')
     .requiredOption('--audience <aud>', 'the audience that they must name')
     .requiredOption('--jwks-url <url>', 'where its public keys are')
     .option('--algorithms <list>', `some of ${PROVIDER_ALGORITHMS.join(', ')}`, 'RS256,ES256')
-    .addOption(skew.argParser(duration('0s', '10m')).default(30_000, '30s'))
+    .addOption(skew.argParser(durationParser('0s', '10m')).default(30_000, '30s'))
     .option('--user-claim <claim>', "the claim with the user's name", 'sub')
     .option('--groups-claim <claim>', "the claim with the user's groups", 'groups')
     .option('--group <group=role>', 'give the members of a group a role; repeatable', collectGroup, [])
     .action(set);
-  ordering(provider.command('remove'), 'remove a provider, with its users', ['provider remove corp'])
+  defineAccessCommand(provider.command('remove'), 'remove a provider, with its users', [
+    'provider remove corp',
+  ])
     .argument('<name>', 'the provider')
-    .action((name: string, flags: OrderFlags) =>
-      change(flags, { order: 'removeProvider', name }, `Removed provider ${name}.`),
+    .action((name: string, flags: RequestFlags) =>
+      changePolicy(flags, { order: 'removeProvider', name }, `Removed provider ${name}.`),
     );
-  ordering(provider.command('list'), 'list the providers', ['provider list']).action(
-    async (flags: OrderFlags) => {
-      const { providers } = await give(flags, { order: 'show' });
+  defineAccessCommand(provider.command('list'), 'list the providers', ['provider list']).action(
+    async (flags: RequestFlags) => {
+      const { providers } = await sendPolicyRequest(flags, { order: 'show' });
       await printResult(
         flags,
         { providers },

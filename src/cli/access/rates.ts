@@ -2,11 +2,18 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { EVERY_USER, type Rate } from '../../common/access/index.ts';
 import { formatBytes } from '../../common/format.ts';
-import { count, helpWith, invalid } from '../shared/index.ts';
-import { change, give, keyspaceText, type OrderFlags, ordering, printTable } from './orders.ts';
+import { formatHelp, integerParser, invalidArgument } from '../shared/index.ts';
+import {
+  changePolicy,
+  defineAccessCommand,
+  keyspaceText,
+  printTable,
+  type RequestFlags,
+  sendPolicyRequest,
+} from './orders.ts';
 
-type WhoseFlags = OrderFlags & { readonly user?: string; readonly keyspace?: string };
-type SetFlags = WhoseFlags & Partial<Pick<Rate, 'requests' | 'bytes'>>;
+type SubjectFlags = RequestFlags & { readonly user?: string; readonly keyspace?: string };
+type SetFlags = SubjectFlags & Partial<Pick<Rate, 'requests' | 'bytes'>>;
 
 const UNITS: Readonly<Record<string, number>> = {
   kb: 1e3,
@@ -26,45 +33,49 @@ function parseBytes(text: string): number {
   throw new InvalidArgumentError('Write a whole number from 1 on, as in 500000, 500kB or 10MiB.');
 }
 
-function whose({ of, name }: Pick<Rate, 'of' | 'name'>): string {
+function formatSubject({ of, name }: Pick<Rate, 'of' | 'name'>): string {
   if (of === 'keyspace') return keyspaceText(name);
   return name === EVERY_USER ? 'each user without a rate of their own' : `user ${name}`;
 }
 
-function withWhose(command: Command): Command {
+function withSubject(command: Command): Command {
   return command
     .option('--user <name>', "of this user; '*' is each one without a rate of their own")
     .addOption(new Option('--keyspace <name>', "of this keyspace; '' is the default one").conflicts('user'));
 }
 
-function whoseIn({ user, keyspace }: WhoseFlags, command: Command): Pick<Rate, 'of' | 'name'> {
+function parseSubject({ user, keyspace }: SubjectFlags, command: Command): Pick<Rate, 'of' | 'name'> {
   if (user !== undefined) return { of: 'user', name: user };
   if (keyspace !== undefined) return { of: 'keyspace', name: keyspace };
   return command.error("error: option '--user <name>' or '--keyspace <name>' is needed");
 }
 
 function set(flags: SetFlags, command: Command): Promise<void> {
-  const { of, name } = whoseIn(flags, command);
+  const { of, name } = parseSubject(flags, command);
   const { requests = 0, bytes = 0 } = flags;
   if (requests + bytes === 0) command.error("error: option '--requests <n>' or '--bytes <size>' is needed");
   const limits = [requests > 0 && `${requests} requests`, bytes > 0 && formatBytes(bytes)].filter(Boolean);
-  const done = `Limited ${whose({ of, name })} to ${limits.join(' and ')} a second, at each router and node.`;
-  return change(flags, { order: 'setRate', of, name, requests, bytes }, done);
+  const successText = `Limited ${formatSubject({ of, name })} to ${limits.join(' and ')} a second, at each router and node.`;
+  return changePolicy(flags, { order: 'setRate', of, name, requests, bytes }, successText);
 }
 
-async function remove(flags: WhoseFlags, command: Command): Promise<void> {
-  const { of, name } = whoseIn(flags, command);
-  const { rates } = await give(flags, { order: 'show' });
-  const whom = whose({ of, name });
+async function remove(flags: SubjectFlags, command: Command): Promise<void> {
+  const { of, name } = parseSubject(flags, command);
+  const { rates } = await sendPolicyRequest(flags, { order: 'show' });
+  const subject = formatSubject({ of, name });
   if (!rates.some((rate) => rate.of === of && rate.name === name))
-    throw invalid(`there is no rate of ${whom}`);
-  await change(flags, { order: 'setRate', of, name, requests: 0, bytes: 0 }, `Removed the rate of ${whom}.`);
+    throw invalidArgument(`there is no rate of ${subject}`);
+  await changePolicy(
+    flags,
+    { order: 'setRate', of, name, requests: 0, bytes: 0 },
+    `Removed the rate of ${subject}.`,
+  );
 }
 
-async function list(flags: OrderFlags): Promise<void> {
-  const { rates } = await give(flags, { order: 'show' });
+async function list(flags: RequestFlags): Promise<void> {
+  const { rates } = await sendPolicyRequest(flags, { order: 'show' });
   const rows = rates.map((rate) => [
-    whose(rate),
+    formatSubject(rate),
     `${rate.requests || ''}`,
     rate.bytes === 0 ? '' : formatBytes(rate.bytes),
   ]);
@@ -79,11 +90,13 @@ export function addRateCommand(program: Command): void {
     "rate set --user '*' --requests 200",
     'rate set --keyspace logs --bytes 10MiB',
   ];
-  rate.addHelpText('after', helpWith([examples[0]!, 'rate list']));
-  withWhose(ordering(rate.command('set'), 'limit a user or a keyspace', examples, SET_HELP))
-    .option('--requests <n>', 'requests per second', count(1, 1e9))
+  rate.addHelpText('after', formatHelp([examples[0]!, 'rate list']));
+  withSubject(defineAccessCommand(rate.command('set'), 'limit a user or a keyspace', examples, SET_HELP))
+    .option('--requests <n>', 'requests per second', integerParser(1, 1e9))
     .option('--bytes <size>', 'bytes per second, as in 500kB or 10MiB', parseBytes)
     .action(set);
-  withWhose(ordering(rate.command('remove'), 'lift a limit', ['rate remove --user app'])).action(remove);
-  ordering(rate.command('list'), 'list the rates', ['rate list']).action(list);
+  withSubject(defineAccessCommand(rate.command('remove'), 'lift a limit', ['rate remove --user app'])).action(
+    remove,
+  );
+  defineAccessCommand(rate.command('list'), 'list the rates', ['rate list']).action(list);
 }

@@ -11,17 +11,24 @@ import {
   type Right,
 } from '../../common/access/index.ts';
 import {
-  answerByStatus,
   EXIT,
-  helpWith,
-  note,
+  escapeText,
+  formatHelp,
+  printNote,
   printResult,
+  reserveExitOne,
   type SetStatus,
-  shownText,
 } from '../shared/index.ts';
-import { change, give, keyspaceText, type OrderFlags, ordering, printTable } from './orders.ts';
+import {
+  changePolicy,
+  defineAccessCommand,
+  keyspaceText,
+  printTable,
+  type RequestFlags,
+  sendPolicyRequest,
+} from './orders.ts';
 
-interface GrantFlags extends OrderFlags {
+interface GrantFlags extends RequestFlags {
   readonly keyspace?: string;
   readonly allKeyspaces?: boolean;
   readonly prefix?: string;
@@ -34,7 +41,7 @@ function parseRights(text: string): Right[] {
   throw new InvalidArgumentError(`Name some of ${RIGHTS.join(',')}, with commas between them.`);
 }
 
-function filled(text: string): string {
+function parseNonEmpty(text: string): string {
   if (text === '') throw new InvalidArgumentError('It is empty. If that is meant, leave the option out.');
   return text;
 }
@@ -48,27 +55,27 @@ function addGrantCommand(command: Command, order: 'allow' | 'disallow'): void {
   command
     .argument('<role>', 'the role')
     .argument('<rights>', `some of ${RIGHTS.join(',')}`, parseRights)
-    .option('--keyspace <name>', 'in this keyspace instead of the default one', filled)
+    .option('--keyspace <name>', 'in this keyspace instead of the default one', parseNonEmpty)
     .addOption(new Option('--all-keyspaces', 'in all keyspaces, future ones too').conflicts('keyspace'))
-    .option('--prefix <prefix>', 'only to the keys that begin so', filled)
+    .option('--prefix <prefix>', 'only to the keys that begin so', parseNonEmpty)
     .action(async (role: string, rights: Right[], flags: GrantFlags) => {
       const { keyspace = '', prefix = '', allKeyspaces } = flags;
       const grant = { rights, keyspace: allKeyspaces ? null : keyspace, prefix };
       const verb = order === 'allow' ? 'may' : 'has lost its grant to';
-      await change(
+      await changePolicy(
         flags,
         { order, role, ...grant },
         `Role ${role} ${verb} ${rights.join(', ')} ${keysText(grant)}.`,
       );
       if (order === 'allow' && !flags.json && [keyspace, prefix].some((text) => text.endsWith('*')))
-        note(
+        printNote(
           'warning: * is a character like any other here: a prefix needs none, and all keyspaces are --all-keyspaces',
         );
     });
 }
 
-async function list(flags: OrderFlags): Promise<void> {
-  const { roles } = await give(flags, { order: 'show' });
+async function list(flags: RequestFlags): Promise<void> {
+  const { roles } = await sendPolicyRequest(flags, { order: 'show' });
   const rows = roles.flatMap(({ name, grants }) =>
     grants.length === 0
       ? [[name, '', '']]
@@ -80,29 +87,40 @@ async function list(flags: OrderFlags): Promise<void> {
 /** Adds the command `role`. */
 export function addRoleCommand(program: Command): void {
   const role = program.command('role').description('add and remove roles, and say what they allow');
-  role.addHelpText('after', helpWith(['role add shop', 'role allow shop read,write --prefix cart:']));
-  ordering(role.command('add'), 'add a role that allows nothing yet', ['role add shop'])
+  role.addHelpText('after', formatHelp(['role add shop', 'role allow shop read,write --prefix cart:']));
+  defineAccessCommand(role.command('add'), 'add a role that allows nothing yet', ['role add shop'])
     .argument('<name>', 'the role')
-    .action((name: string, flags: OrderFlags) =>
-      change(flags, { order: 'addRole', name }, `Added role ${name}.`),
+    .action((name: string, flags: RequestFlags) =>
+      changePolicy(flags, { order: 'addRole', name }, `Added role ${name}.`),
     );
-  ordering(role.command('remove'), 'remove a role, and take it from all who have it', ['role remove shop'])
+  defineAccessCommand(role.command('remove'), 'remove a role, and take it from all who have it', [
+    'role remove shop',
+  ])
     .argument('<name>', 'the role')
-    .action((name: string, flags: OrderFlags) =>
-      change(flags, { order: 'removeRole', name }, `Removed role ${name}.`),
+    .action((name: string, flags: RequestFlags) =>
+      changePolicy(flags, { order: 'removeRole', name }, `Removed role ${name}.`),
     );
-  ordering(role.command('list'), 'list the roles and what they allow', ['role list']).action(list);
-  const allowing = [
+  defineAccessCommand(role.command('list'), 'list the roles and what they allow', ['role list']).action(list);
+  const allowExamples = [
     'role allow shop read,write --prefix cart:',
     'role allow shop read,watch --keyspace catalogue',
     'role allow backup read --all-keyspaces',
   ];
   const help = 'Who may administer all keys in all keyspaces administers the cluster, its users too.';
-  addGrantCommand(ordering(role.command('allow'), 'give a role rights to keys', allowing, help), 'allow');
-  const ending = ['role disallow shop write --prefix cart:'];
-  const asAllowed = 'Name the keyspace and the prefix as they were allowed. Other grants stay as they are.';
   addGrantCommand(
-    ordering(role.command('disallow'), 'take back what was allowed', ending, asAllowed),
+    defineAccessCommand(role.command('allow'), 'give a role rights to keys', allowExamples, help),
+    'allow',
+  );
+  const disallowExamples = ['role disallow shop write --prefix cart:'];
+  const disallowHelp =
+    'Name the keyspace and the prefix as they were allowed. Other grants stay as they are.';
+  addGrantCommand(
+    defineAccessCommand(
+      role.command('disallow'),
+      'take back what was allowed',
+      disallowExamples,
+      disallowHelp,
+    ),
     'disallow',
   );
 }
@@ -111,9 +129,9 @@ const CAN_HELP = `Nothing is read or written. Users who do not administer may as
 Exit status: 0 for yes, 1 for no, 4 after an error.`;
 
 /** Adds the command `can`. */
-export function addCanCommand(program: Command, done: SetStatus): void {
+export function addCanCommand(program: Command, setStatus: SetStatus): void {
   const examples = ['can ada put cart:1', 'can ada scan item: --keyspace catalogue'];
-  ordering(
+  defineAccessCommand(
     program.command('can'),
     'say whether a user may do something, and by which role',
     examples,
@@ -123,20 +141,30 @@ export function addCanCommand(program: Command, done: SetStatus): void {
     .addArgument(new Argument('<operation>', 'what the user would do').choices(Object.keys(OPERATION_RIGHTS)))
     .argument('<key>', 'the key; of scan and watch, the prefix')
     .option('--keyspace <name>', 'named keyspace instead of the default one', '')
-    .hook('preAction', answerByStatus)
+    .hook('preAction', reserveExitOne)
     .action(
       async (
         user: string,
         operation: OperationName,
         key: string,
-        flags: OrderFlags & { keyspace: string },
+        flags: RequestFlags & { keyspace: string },
       ) => {
-        const answer = await give(flags, { order: 'can', user, operation, keyspace: flags.keyspace, key });
-        const why = answer.needs.map(({ right, role }) =>
+        const answer = await sendPolicyRequest(flags, {
+          order: 'can',
+          user,
+          operation,
+          keyspace: flags.keyspace,
+          key,
+        });
+        const reasons = answer.needs.map(({ right, role }) =>
           role === null ? `no role of ${user} gives ${right}` : `role ${role} gives ${right}`,
         );
-        await printResult(flags, answer, shownText(`${answer.allowed ? 'yes' : 'no'}: ${why.join(', ')}`));
-        done(answer.allowed ? EXIT.OK : EXIT.FAILED);
+        await printResult(
+          flags,
+          answer,
+          escapeText(`${answer.allowed ? 'yes' : 'no'}: ${reasons.join(', ')}`),
+        );
+        setStatus(answer.allowed ? EXIT.OK : EXIT.FAILED);
       },
     );
 }

@@ -3,33 +3,45 @@
  * INVARIANT: of a new token, stdout has nothing but the secret, so that it can be sent into a file.
  */
 import { type Command, Option } from 'commander';
-import { duration, helpWith, note, printResult, timeText } from '../shared/index.ts';
-import { change, give, type OrderFlags, ordering, printTable, warnOfBehind } from './orders.ts';
+import { durationParser, formatHelp, formatTime, printNote, printResult } from '../shared/index.ts';
+import {
+  changePolicy,
+  defineAccessCommand,
+  printTable,
+  type RequestFlags,
+  sendPolicyRequest,
+  warnIfUnconfirmed,
+} from './orders.ts';
 
-interface CreateFlags extends OrderFlags {
+interface CreateFlags extends RequestFlags {
   readonly ttl: number;
   readonly forever?: boolean;
   readonly note?: string;
 }
 
 const TTL_DEFAULT = '90d';
-const parseTtl = duration('1s', '3660d');
+const parseTtl = durationParser('1s', '3660d');
 
 async function create(user: string, flags: CreateFlags): Promise<void> {
   const ttlMs = flags.forever ? null : flags.ttl;
-  const changed = await give(flags, { order: 'createToken', user, ttlMs, note: flags.note ?? '' });
-  const { id, secret, expiresAt } = changed.token!;
-  await printResult(flags, changed, secret);
-  const lasts = expiresAt === null ? 'until it is revoked' : `until ${timeText(expiresAt)}`;
-  if (!flags.json) note(`Token ${id} of ${user} lasts ${lasts}. It is not shown again.`);
-  warnOfBehind(flags, changed);
+  const result = await sendPolicyRequest(flags, {
+    order: 'createToken',
+    user,
+    ttlMs,
+    note: flags.note ?? '',
+  });
+  const { id, secret, expiresAt } = result.token!;
+  await printResult(flags, result, secret);
+  const validity = expiresAt === null ? 'until it is revoked' : `until ${formatTime(expiresAt)}`;
+  if (!flags.json) printNote(`Token ${id} of ${user} lasts ${validity}. It is not shown again.`);
+  warnIfUnconfirmed(flags, result);
 }
 
-async function list(user: string | undefined, flags: OrderFlags): Promise<void> {
-  const all = (await give(flags, { order: 'show' })).tokens;
+async function list(user: string | undefined, flags: RequestFlags): Promise<void> {
+  const all = (await sendPolicyRequest(flags, { order: 'show' })).tokens;
   const tokens = all.filter((token) => token.user === (user ?? token.user));
   const rows = tokens.map(({ id, user, createdAt, expiresAt, isLogin, note }) => [
-    ...[id, user, timeText(createdAt), expiresAt === null ? 'never' : timeText(expiresAt)],
+    ...[id, user, formatTime(createdAt), expiresAt === null ? 'never' : formatTime(expiresAt)],
     isLogin ? '(login)' : note,
   ]);
   await printTable(
@@ -43,23 +55,30 @@ async function list(user: string | undefined, flags: OrderFlags): Promise<void> 
 /** Adds the command `token`. */
 export function addTokenCommand(program: Command): void {
   const token = program.command('token').description('create and revoke tokens');
-  token.addHelpText('after', helpWith(['token create app > app.token', 'token list']));
+  token.addHelpText('after', formatHelp(['token create app > app.token', 'token list']));
   const ttl = new Option('--ttl <time>', 'how long it lasts, as in 12h or 30d').argParser(parseTtl);
   const examples = ['token create app > app.token', "token create app --ttl 7d --note 'load test'"];
-  ordering(token.command('create'), 'print a new token, which has the rights of its user', examples)
+  defineAccessCommand(
+    token.command('create'),
+    'print a new token, which has the rights of its user',
+    examples,
+  )
     .argument('<user>', 'whom it signs in')
     .addOption(ttl.default(parseTtl(TTL_DEFAULT), TTL_DEFAULT))
     .addOption(new Option('--forever', 'let it last until it is revoked').conflicts('ttl'))
     .option('--note <text>', 'what it is for')
     .action(create);
-  ordering(token.command('list'), 'list the tokens, without their secrets', ['token list', 'token list app'])
+  defineAccessCommand(token.command('list'), 'list the tokens, without their secrets', [
+    'token list',
+    'token list app',
+  ])
     .argument('[user]', 'only those of this user')
     .action(list);
-  ordering(token.command('revoke'), 'end a token, and the connections that use it', [
+  defineAccessCommand(token.command('revoke'), 'end a token, and the connections that use it', [
     'token revoke 5f0c1d2e3a4b6978',
   ])
     .argument('<id>', 'as `ringkeep token list` names it')
-    .action((id: string, flags: OrderFlags) =>
-      change(flags, { order: 'revokeToken', id }, `Revoked token ${id}.`),
+    .action((id: string, flags: RequestFlags) =>
+      changePolicy(flags, { order: 'revokeToken', id }, `Revoked token ${id}.`),
     );
 }

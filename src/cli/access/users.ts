@@ -1,15 +1,21 @@
 /** The command `user`: who may sign in, with which password, and in which roles. */
 import { type Command, Option } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
-import { collect, findStored, helpWith, isPersonThere, reachOfFound } from '../shared/index.ts';
-import { change, give, type OrderFlags, ordering, printTable } from './orders.ts';
-import { type NewPasswordFlags, newPasswordOf, passwordOf } from './passwords.ts';
+import { collect, findTarget, formatHelp, isInteractive, resolveEndpoint } from '../shared/index.ts';
+import {
+  changePolicy,
+  defineAccessCommand,
+  printTable,
+  type RequestFlags,
+  sendPolicyRequest,
+} from './orders.ts';
+import { type NewPasswordFlags, readNewPassword, readPassword } from './passwords.ts';
 
-interface AddFlags extends OrderFlags, NewPasswordFlags {
+interface AddFlags extends RequestFlags, NewPasswordFlags {
   readonly role: readonly string[];
 }
 
-interface PasswordFlags extends OrderFlags, NewPasswordFlags {
+interface PasswordFlags extends RequestFlags, NewPasswordFlags {
   readonly currentPasswordFile?: string;
 }
 
@@ -22,39 +28,39 @@ function withNewPassword(command: Command): Command {
 
 async function add(name: string, flags: AddFlags): Promise<void> {
   // Before anybody types a password in vain.
-  await give(flags, { order: 'whoami' });
-  const isOfProvider = name.includes(':') && flags.passwordFile === undefined;
-  const password = isOfProvider ? null : await newPasswordOf(name, flags);
+  await sendPolicyRequest(flags, { order: 'whoami' });
+  const isProviderUser = name.includes(':') && flags.passwordFile === undefined;
+  const password = isProviderUser ? null : await readNewPassword(name, flags);
   const roles = flags.role;
-  const may =
+  const rolesText =
     roles.length > 0
       ? `as ${roles.join(', ')}.`
       : `who may do nothing until \`ringkeep user grant ${name} ROLE\`.`;
-  await change(flags, { order: 'addUser', name, password, roles }, `Added user ${name}, ${may}`);
+  await changePolicy(flags, { order: 'addUser', name, password, roles }, `Added user ${name}, ${rolesText}`);
 }
 
 async function setPassword(name: string, flags: PasswordFlags): Promise<void> {
-  const asOneself = async (): Promise<OrderFlags> => {
-    const password = await passwordOf(name, flags.currentPasswordFile, '--current-password-file');
-    return { ...flags, reach: reachOfFound(flags, findStored(flags), { username: name, password }) };
+  const loginAsUser = async (): Promise<RequestFlags> => {
+    const password = await readPassword(name, flags.currentPasswordFile, '--current-password-file');
+    return { ...flags, reach: resolveEndpoint(flags, findTarget(flags), { username: name, password }) };
   };
-  const caller = flags.currentPasswordFile === undefined ? flags : await asOneself();
-  const { user, by } = await give(caller, { order: 'whoami' });
-  const password = await newPasswordOf(name, flags);
+  const caller = flags.currentPasswordFile === undefined ? flags : await loginAsUser();
+  const { user, by } = await sendPolicyRequest(caller, { order: 'whoami' });
+  const password = await readNewPassword(name, flags);
   const order = { order: 'setPassword', name, password } as const;
-  const done = `User ${name} has ${password === null ? 'no' : 'a new'} password. Earlier logins have ended.`;
+  const successText = `User ${name} has ${password === null ? 'no' : 'a new'} password. Earlier logins have ended.`;
   try {
-    await change(caller, order, done);
+    await changePolicy(caller, order, successText);
   } catch (error) {
     const isDenied = error instanceof RingkeepError && error.code === 'PERMISSION_DENIED';
     if (!isDenied || user !== name || by === 'password') throw error;
-    if (isPersonThere()) process.stderr.write('That needs the current one too. ');
-    await change(await asOneself(), order, done);
+    if (isInteractive()) process.stderr.write('That needs the current one too. ');
+    await changePolicy(await loginAsUser(), order, successText);
   }
 }
 
-async function list(flags: OrderFlags): Promise<void> {
-  const { users, tokens } = await give(flags, { order: 'show' });
+async function list(flags: RequestFlags): Promise<void> {
+  const { users, tokens } = await sendPolicyRequest(flags, { order: 'show' });
   const rows = users.map(({ name, roles, hasPassword }) => [
     ...[name, roles.join(', '), hasPassword ? 'yes' : 'no'],
     `${tokens.filter(({ user }) => user === name).length}`,
@@ -65,37 +71,47 @@ async function list(flags: OrderFlags): Promise<void> {
 /** Adds the command `user`. */
 export function addUserCommand(program: Command): void {
   const user = program.command('user').description('add and remove users, and give them roles');
-  user.addHelpText('after', helpWith(['user add ada --role shop', 'user list']));
-  const adding = [
+  user.addHelpText('after', formatHelp(['user add ada --role shop', 'user list']));
+  const addExamples = [
     'user add ada --role shop',
     'user add ada --password-file ./password',
     'user add app --no-password',
   ];
-  withNewPassword(ordering(user.command('add'), 'add a user', adding))
+  withNewPassword(defineAccessCommand(user.command('add'), 'add a user', addExamples))
     .argument('<name>', 'PROVIDER:NAME for somebody whom an identity provider knows')
     .option('--role <role>', 'a role of the user; repeatable', collect, [])
     .action(add);
-  ordering(user.command('remove'), 'remove a user, with all tokens', ['user remove ada'])
+  defineAccessCommand(user.command('remove'), 'remove a user, with all tokens', ['user remove ada'])
     .argument('<name>', 'the user')
-    .action((name: string, flags: OrderFlags) =>
-      change(flags, { order: 'removeUser', name }, `Removed user ${name}.`),
+    .action((name: string, flags: RequestFlags) =>
+      changePolicy(flags, { order: 'removeUser', name }, `Removed user ${name}.`),
     );
-  ordering(user.command('list'), 'list the users', ['user list']).action(list);
-  const changing = ['user password ada', 'user password ada --password-file new --current-password-file old'];
-  withNewPassword(ordering(user.command('password'), "change a user's password", changing))
+  defineAccessCommand(user.command('list'), 'list the users', ['user list']).action(list);
+  const passwordExamples = [
+    'user password ada',
+    'user password ada --password-file new --current-password-file old',
+  ];
+  withNewPassword(defineAccessCommand(user.command('password'), "change a user's password", passwordExamples))
     .argument('<name>', 'the user')
     .option('--current-password-file <file>', 'sign in with this one, as users must who do not administer')
     .action(setPassword);
-  ordering(user.command('grant'), 'give a user a role', ['user grant ada shop', 'user grant ada admin'])
+  defineAccessCommand(user.command('grant'), 'give a user a role', [
+    'user grant ada shop',
+    'user grant ada admin',
+  ])
     .argument('<name>', 'the user')
     .argument('<role>', 'the role')
-    .action((name: string, role: string, flags: OrderFlags) =>
-      change(flags, { order: 'grantRole', name, role }, `User ${name} has the role ${role}.`),
+    .action((name: string, role: string, flags: RequestFlags) =>
+      changePolicy(flags, { order: 'grantRole', name, role }, `User ${name} has the role ${role}.`),
     );
-  ordering(user.command('revoke'), 'take a role from a user', ['user revoke ada shop'])
+  defineAccessCommand(user.command('revoke'), 'take a role from a user', ['user revoke ada shop'])
     .argument('<name>', 'the user')
     .argument('<role>', 'the role')
-    .action((name: string, role: string, flags: OrderFlags) =>
-      change(flags, { order: 'revokeRole', name, role }, `User ${name} no longer has the role ${role}.`),
+    .action((name: string, role: string, flags: RequestFlags) =>
+      changePolicy(
+        flags,
+        { order: 'revokeRole', name, role },
+        `User ${name} no longer has the role ${role}.`,
+      ),
     );
 }

@@ -9,11 +9,11 @@ import { ACK_DEFAULTS, type AckDefaults, type AckLevel } from '../../common/topo
 import { makeHello } from '../../wire/protocol/index.ts';
 import {
   ACK_LEVELS,
-  atCluster,
+  callCluster,
   clusterStatus,
+  escapeText,
   type KeyspaceFlags,
   printResult,
-  shownText,
   withCluster,
 } from '../shared/index.ts';
 
@@ -22,33 +22,37 @@ interface AckFlags extends KeyspaceFlags {
 }
 
 /** Default levels in the output of `ack --json` and `status --json`. */
-export interface ShownAcks {
+export interface AcksSummary {
   readonly cluster: Ack;
   /** Keyspaces with a default of their own, by name. */
   readonly keyspaces: readonly { readonly keyspace: string; readonly ack: Ack }[];
 }
 
-const SHOWN: Readonly<Record<AckLevel, Ack>> = { ACK_LEADER: 'leader', ACK_QUORUM: 'quorum', ACK_ALL: 'all' };
+const ACK_NAMES: Readonly<Record<AckLevel, Ack>> = {
+  ACK_LEADER: 'leader',
+  ACK_QUORUM: 'quorum',
+  ACK_ALL: 'all',
+};
 
 /** Returns default levels as they are shown; of a cluster that has none set, `quorum`. */
-export function showAcks(acks: AckDefaults | null | undefined): ShownAcks {
+export function summarizeAcks(acks: AckDefaults | null | undefined): AcksSummary {
   const { cluster, keyspaces } = acks ?? ACK_DEFAULTS;
   return {
-    cluster: SHOWN[cluster],
-    keyspaces: keyspaces.map(({ keyspace, ack }) => ({ keyspace, ack: SHOWN[ack] })),
+    cluster: ACK_NAMES[cluster],
+    keyspaces: keyspaces.map(({ keyspace, ack }) => ({ keyspace, ack: ACK_NAMES[ack] })),
   };
 }
 
-async function change(flags: AckFlags, level: Ack | null): Promise<AckDefaults> {
-  const wanted = { keyspace: flags.keyspace, ack: ackName(level) };
-  return atCluster(flags, (address, timeoutMs, connector) =>
-    connector.setAck(address, makeHello({ role: 'client' }), wanted, timeoutMs),
+async function setDefaultAck(flags: AckFlags, level: Ack | null): Promise<AckDefaults> {
+  const requested = { keyspace: flags.keyspace, ack: ackName(level) };
+  return callCluster(flags, (address, timeoutMs, connector) =>
+    connector.setAck(address, makeHello({ role: 'client' }), requested, timeoutMs),
   );
 }
 
-function text({ cluster, keyspaces }: ShownAcks): string {
-  const own = keyspaces.map(({ keyspace, ack }) => `keyspace ${shownText(keyspace)}: ${ack}`);
-  return [`cluster: ${cluster}`, ...own].join('\n');
+function formatAcks({ cluster, keyspaces }: AcksSummary): string {
+  const keyspaceLines = keyspaces.map(({ keyspace, ack }) => `keyspace ${escapeText(keyspace)}: ${ack}`);
+  return [`cluster: ${cluster}`, ...keyspaceLines].join('\n');
 }
 
 /** Adds the command `ack`. */
@@ -63,16 +67,16 @@ export function addAckCommand(program: Command): void {
       'after',
       '\nExamples:\n  ringkeep ack\n  ringkeep ack all --keyspace orders\n  ringkeep ack --unset --keyspace orders\n',
     )
-    .action(async (wanted: Ack | undefined, flags: AckFlags) => {
-      if (flags.unset && (wanted !== undefined || flags.keyspace === ''))
+    .action(async (requested: Ack | undefined, flags: AckFlags) => {
+      if (flags.unset && (requested !== undefined || flags.keyspace === ''))
         command.error("error: option '--unset' goes with '--keyspace <name>' and without a level");
-      if (wanted === undefined && !flags.unset && flags.keyspace !== '')
+      if (requested === undefined && !flags.unset && flags.keyspace !== '')
         command.error("error: option '--keyspace <name>' goes with a level or '--unset'");
       const acks =
-        wanted === undefined && !flags.unset
+        requested === undefined && !flags.unset
           ? (await clusterStatus(flags)).topology?.acks
-          : await change(flags, wanted ?? null);
-      const shown = showAcks(acks);
-      await printResult(flags, shown, text(shown));
+          : await setDefaultAck(flags, requested ?? null);
+      const summary = summarizeAcks(acks);
+      await printResult(flags, summary, formatAcks(summary));
     });
 }

@@ -4,22 +4,22 @@ import type { DamageReport } from '../../common/damage.ts';
 import { PARTITIONS_MAX } from '../../common/limits.ts';
 import { makeHello } from '../../wire/protocol/index.ts';
 import {
-  answerByStatus,
   type ClusterOptions,
   clusterStatus,
   confirm,
-  count,
   EXIT,
-  invalid,
-  note,
+  integerParser,
+  invalidArgument,
   plural,
+  printNote,
   printResult,
+  reserveExitOne,
   resolveCluster,
   type SetStatus,
   withCluster,
 } from '../shared/index.ts';
 import { damageIn, damageLines, lostLine } from './shown-damage.ts';
-import { askNodes } from './status.ts';
+import { queryNodes } from './status.ts';
 
 interface DamageFlags extends ClusterOptions {
   readonly giveUp: boolean;
@@ -34,43 +34,43 @@ interface NodeDamage {
   readonly damage: DamageReport | null;
 }
 
-const AFTERWARDS =
+const GIVE_UP_WARNING =
   'Once they are given up, each of these keys is as the store has it: right, absent, or with an earlier value.';
 
-async function ask(flags: DamageFlags): Promise<NodeDamage[]> {
+async function fetchDamage(flags: DamageFlags): Promise<NodeDamage[]> {
   const { topology } = await clusterStatus(flags);
   const nodes = topology?.nodes.filter(({ membership }) => membership !== 'NODE_GONE') ?? [];
-  const reports = await askNodes(nodes, flags.timeout, damageIn, resolveCluster(flags).connector);
+  const reports = await queryNodes(nodes, flags.timeout, damageIn, resolveCluster(flags).connector);
   return nodes
     .map(({ id, clientAddress }) => ({ id, clientAddress, damage: reports.get(id) ?? null }))
     .sort((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true }));
 }
 
-async function tell(nodes: readonly NodeDamage[], flags: DamageFlags): Promise<boolean> {
+async function printDamage(nodes: readonly NodeDamage[], flags: DamageFlags): Promise<boolean> {
   const isLost = nodes.some(({ damage }) => damage !== null && damage.lost.length > 0);
   const lines = nodes.flatMap(({ id, damage }) => damageLines(id, damage));
   if (isLost)
-    lines.push('', 'What needs these keys is refused until `ringkeep damage --give-up`.', AFTERWARDS);
+    lines.push('', 'What needs these keys is refused until `ringkeep damage --give-up`.', GIVE_UP_WARNING);
   await printResult(flags, { nodes }, lines.join('\n') || 'No node tells of damage.');
   return !isLost;
 }
 
-async function isConfirmed(): Promise<boolean> {
-  if (!process.stdin.isTTY) throw invalid('nobody is there to ask: add --yes to give them up');
+async function confirmGiveUp(): Promise<boolean> {
+  if (!process.stdin.isTTY) throw invalidArgument('nobody is there to ask: add --yes to give them up');
   return confirm('Give them up?');
 }
 
 async function giveUp(nodes: readonly NodeDamage[], flags: DamageFlags): Promise<boolean> {
   const lostOf = ({ damage }: NodeDamage) =>
     damage?.lost.filter(({ partition }) => partition === (flags.partition ?? partition)) ?? [];
-  const hit = nodes.filter((node) => lostOf(node).length > 0);
-  if (hit.length > 0) {
-    const lines = hit.flatMap((node) => lostOf(node).map((range) => lostLine(node.id, range)));
-    if (!(flags.json && flags.yes)) note([...lines, AFTERWARDS].join('\n'));
-    if (!flags.yes && !(await isConfirmed())) return false;
+  const affected = nodes.filter((node) => lostOf(node).length > 0);
+  if (affected.length > 0) {
+    const lines = affected.flatMap((node) => lostOf(node).map((range) => lostLine(node.id, range)));
+    if (!(flags.json && flags.yes)) printNote([...lines, GIVE_UP_WARNING].join('\n'));
+    if (!flags.yes && !(await confirmGiveUp())) return false;
   }
   let ranges = 0;
-  for (const node of hit) {
+  for (const node of affected) {
     const partitions = [...new Set(lostOf(node).map(({ partition }) => partition))];
     ranges += (
       await resolveCluster(flags).connector.giveUp(
@@ -87,26 +87,26 @@ async function giveUp(nodes: readonly NodeDamage[], flags: DamageFlags): Promise
 }
 
 /** Adds the command `damage`. */
-export function addDamageCommand(program: Command, done: SetStatus): void {
+export function addDamageCommand(program: Command, setStatus: SetStatus): void {
   const command = withCluster(program.command('damage'));
   command
     .description('show what was damaged, and give up keys that are lost')
     .option('--give-up', 'stop refusing the keys that a partition’s only replica has lost', false)
-    .option('--partition <n>', 'give up only those of this partition', count(0, PARTITIONS_MAX - 1))
+    .option('--partition <n>', 'give up only those of this partition', integerParser(0, PARTITIONS_MAX - 1))
     .option('--yes', 'do not ask', false)
     .addHelpText(
       'after',
       '\nExits with 1 while keys are lost, else with 3 if a node has not told; with 4 after an error.\n\nExamples:\n  ringkeep damage\n  ringkeep damage --give-up --partition 7\n',
     )
-    .hook('preAction', answerByStatus)
+    .hook('preAction', reserveExitOne)
     .action(async (flags: DamageFlags) => {
       if (!flags.giveUp && (flags.yes || flags.partition !== undefined))
         command.error("error: options '--partition' and '--yes' go with '--give-up'");
-      const nodes = await ask(flags);
-      const silent = nodes.filter(({ damage }) => damage === null).map(({ id }) => id);
-      if (silent.length > 0 && !flags.json)
-        note(`No word from ${silent.join(', ')}: down, or of an earlier version.`);
-      if (!(await (flags.giveUp ? giveUp : tell)(nodes, flags))) done(EXIT.FAILED);
-      else done(silent.length > 0 ? EXIT.UNDECIDED : EXIT.OK);
+      const nodes = await fetchDamage(flags);
+      const unresponsive = nodes.filter(({ damage }) => damage === null).map(({ id }) => id);
+      if (unresponsive.length > 0 && !flags.json)
+        printNote(`No word from ${unresponsive.join(', ')}: down, or of an earlier version.`);
+      if (!(await (flags.giveUp ? giveUp : printDamage)(nodes, flags))) setStatus(EXIT.FAILED);
+      else setStatus(unresponsive.length > 0 ? EXIT.UNDECIDED : EXIT.OK);
     });
 }

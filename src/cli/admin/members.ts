@@ -11,8 +11,8 @@ import {
   type SetStatus,
   withCluster,
 } from '../shared/index.ts';
-import { askMoves, moveAll } from './moves.ts';
-import { type ShownMoves, showMoves } from './shown-moves.ts';
+import { moveAll, requestMoves } from './moves.ts';
+import { type MovesSummary, summarizeMoves } from './shown-moves.ts';
 
 interface DrainFlags extends ClusterOptions {
   readonly undo: boolean;
@@ -20,9 +20,9 @@ interface DrainFlags extends ClusterOptions {
 }
 
 /** How a node has given its replicas away. */
-export interface Drained {
+export interface DrainResult {
   /** The last plan that was carried out, or was aborted by somebody. */
-  readonly shown: ShownMoves;
+  readonly shown: MovesSummary;
   /** Replicas that are left on it. */
   readonly left: number;
 }
@@ -31,37 +31,38 @@ export interface Drained {
  * Begins to move everything away from a node that leaves, also where moves do not begin by themselves, and waits for the end. Rejects
  * with RingkeepError.
  */
-export async function drained(flags: ClusterOptions, node: string): Promise<Drained> {
+export async function drainNode(flags: ClusterOptions, node: string): Promise<DrainResult> {
   const shown = await moveAll(flags);
-  const { moves, stuck } = await askMoves(flags, { order: 'MOVES_PREVIEW' });
+  const { moves, stuck } = await requestMoves(flags, { order: 'MOVES_PREVIEW' });
   const holders = [...stuck.map((voter) => voter.node), ...moves.map(({ from }) => from)];
   return { shown, left: holders.filter((holder) => holder === node).length };
 }
 
 /** What became of a drain, for people. */
-export function drainedText(node: string, { shown, left }: Drained): string {
+export function formatDrainResult(node: string, { shown, left }: DrainResult): string {
   if (left === 0) return `${node} has no replicas any more and can be stopped.`;
-  const stay = `${plural(left, 'replica stays', 'replicas stay')} on ${node}`;
-  if (shown.state === 'aborted') return `${stay}: somebody has aborted the moves. Drain it again to go on.`;
-  return `${stay}: no other node can take them. Add a node, or lower the replication factor.`;
+  const remainingText = `${plural(left, 'replica stays', 'replicas stay')} on ${node}`;
+  if (shown.state === 'aborted')
+    return `${remainingText}: somebody has aborted the moves. Drain it again to go on.`;
+  return `${remainingText}: no other node can take them. Add a node, or lower the replication factor.`;
 }
 
 async function drain(node: string, flags: DrainFlags): Promise<number> {
   const membership = flags.undo ? 'NODE_MEMBER' : 'NODE_LEAVING';
-  const reply = await askMoves(flags, { order: 'MOVES_MEMBERSHIP', node, membership });
+  const reply = await requestMoves(flags, { order: 'MOVES_MEMBERSHIP', node, membership });
   if (flags.undo) {
-    await printResult(flags, showMoves(reply), `${node} is a member again.`);
+    await printResult(flags, summarizeMoves(reply), `${node} is a member again.`);
     return EXIT.OK;
   }
   if (!flags.wait) {
-    const begun = await askMoves(flags, { order: 'MOVES_RUN' });
-    await printResult(flags, showMoves(begun), `${node} gives its replicas away.`);
+    const begun = await requestMoves(flags, { order: 'MOVES_RUN' });
+    await printResult(flags, summarizeMoves(begun), `${node} gives its replicas away.`);
     return EXIT.OK;
   }
-  const end = await drained(flags, node);
-  await printResult(flags, end.shown, drainedText(node, end));
-  if (end.left === 0) return EXIT.OK;
-  return end.shown.state === 'aborted' ? EXIT.FAILED : EXIT.UNDECIDED;
+  const result = await drainNode(flags, node);
+  await printResult(flags, result.shown, formatDrainResult(node, result));
+  if (result.left === 0) return EXIT.OK;
+  return result.shown.state === 'aborted' ? EXIT.FAILED : EXIT.UNDECIDED;
 }
 
 const DRAIN_HELP = `
@@ -77,13 +78,13 @@ Examples:
 `;
 
 /** Adds the command `drain`. */
-export function addDrainCommand(program: Command, done: SetStatus): void {
+export function addDrainCommand(program: Command, setStatus: SetStatus): void {
   withCluster(program.command('drain').description('move all replicas off a node, so that it can be stopped'))
     .argument('<node>', 'id of the node, as `ringkeep status` shows it')
     .option('--undo', 'let it be a member again', false)
     .option('--no-wait', 'do not wait until nothing is left on it')
     .addHelpText('after', DRAIN_HELP)
-    .action(async (node: string, flags: DrainFlags) => done(await drain(node, flags)));
+    .action(async (node: string, flags: DrainFlags) => setStatus(await drain(node, flags)));
 }
 
 const FORGET_HELP = `
@@ -100,7 +101,7 @@ export function addForgetCommand(program: Command): void {
     .argument('<node>', 'id of the node, as `ringkeep status` shows it')
     .addHelpText('after', FORGET_HELP)
     .action(async (node: string, flags: ClusterOptions) => {
-      await askMoves(flags, { order: 'MOVES_FORGET', node });
+      await requestMoves(flags, { order: 'MOVES_FORGET', node });
       await printResult(flags, { forgotten: node }, `${node} is forgotten.`);
     });
 }

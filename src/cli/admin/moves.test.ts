@@ -3,8 +3,8 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { listen } from '../../../test/support/fixtures/wire.ts';
 import { MOVE_SETTINGS } from '../../common/topology.ts';
 import type { MovesReply, MovesRequest } from '../../wire/protocol/messages.ts';
-import { drained, drainedText } from './members.ts';
-import { addRebalanceCommand, askMoves, moveAll } from './moves.ts';
+import { drainNode, formatDrainResult } from './members.ts';
+import { addRebalanceCommand, moveAll, requestMoves } from './moves.ts';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -51,7 +51,7 @@ describe('askMoves', () => {
     const server = await listen({});
     cleanups.push(() => server.stop(0));
     const flags = { url: `ringkeep://${server.address}`, timeout: 60_000, json: false };
-    await expect(askMoves(flags, { order: 'MOVES_TELL' })).rejects.toMatchObject({
+    await expect(requestMoves(flags, { order: 'MOVES_TELL' })).rejects.toMatchObject({
       code: 'VERSION_MISMATCH',
       message: expect.stringContaining('the router is of a version that moves no replicas: update it first'),
     });
@@ -79,7 +79,7 @@ describe('a node that is drained', () => {
       plans -= 1;
       return { ...IDLE, state: 'done', plan: `p${plans}`, moves: [{ ...LEFT, state: 'done' }] };
     });
-    const end = await drained(flags, 'n4');
+    const end = await drainNode(flags, 'n4');
     expect(end).toMatchObject({ left: 0, shown: { state: 'done', plan: 'p0' } });
     expect(asked).toEqual(['MOVES_RUN', 'MOVES_RUN', 'MOVES_RUN', 'MOVES_PREVIEW']);
   });
@@ -90,9 +90,9 @@ describe('a node that is drained', () => {
       if (order === 'MOVES_PREVIEW') return { ...IDLE, state: 'preview', moves: [LEFT] };
       return { ...IDLE, state: 'aborted', plan: 'p1', moves: [LEFT] };
     });
-    const end = await drained(flags, 'n4');
+    const end = await drainNode(flags, 'n4');
     expect(end).toMatchObject({ left: 1, shown: { state: 'aborted' } });
-    expect(drainedText('n4', end)).toBe(
+    expect(formatDrainResult('n4', end)).toBe(
       '1 replica stays on n4: somebody has aborted the moves. Drain it again to go on.',
     );
   });
@@ -100,8 +100,8 @@ describe('a node that is drained', () => {
   it('says what has nowhere to go', async () => {
     const stuck = [0, 1].map((partition) => ({ partition, node: 'n4' }));
     const { flags } = await router(() => ({ ...IDLE, stuck }));
-    const end = await drained(flags, 'n4');
-    expect(drainedText('n4', end)).toBe(
+    const end = await drainNode(flags, 'n4');
+    expect(formatDrainResult('n4', end)).toBe(
       '2 replicas stay on n4: no other node can take them. Add a node, or lower the replication factor.',
     );
   });

@@ -8,41 +8,41 @@ import { RingkeepError } from '../../common/errors.ts';
 import { LOST_AFTER_S_MAX, MOVES_PER_NODE_MAX, REPLICATION_FACTOR_MAX } from '../../common/limits.ts';
 import { type MoveChange, type MovesCall, type MovesReply, makeHello } from '../../wire/protocol/index.ts';
 import {
-  atCluster,
   type ClusterOptions,
-  count,
+  callCluster,
   EXIT,
-  given,
-  note,
+  integerParser,
+  omitUndefined,
+  printNote,
   printResult,
   type SetStatus,
-  showLine,
+  showStatusLine,
   withCluster,
 } from '../shared/index.ts';
 import {
   endText,
+  type MovesSummary,
   movesLines,
   planText,
   progressBar,
   progressText,
-  type ShownMoves,
   settingsText,
-  showMoves,
+  summarizeMoves,
   waitingLines,
 } from './shown-moves.ts';
 
 const POLL_MS = 200;
 /** A router that is away for longer than this ends the command; the moves go on. */
-const GONE_MS = 60_000;
+const ROUTER_TIMEOUT_MS = 60_000;
 /** When no move has gone on for so long, it is said what they wait for. */
-const STILL_MS = 10_000;
+const STALL_MS = 10_000;
 /** What a router says, or is silent with, that starts or stops. */
 const TRANSIENT = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'NOT_READY', 'SHUTTING_DOWN']);
 
 /** Asks the cluster. Rejects with RingkeepError, VERSION_MISMATCH if its router is from before moves. */
-export async function askMoves(flags: ClusterOptions, call: MovesCall): Promise<MovesReply> {
+export async function requestMoves(flags: ClusterOptions, call: MovesCall): Promise<MovesReply> {
   try {
-    return await atCluster(flags, (address, timeoutMs, connector) =>
+    return await callCluster(flags, (address, timeoutMs, connector) =>
       connector.moves(address, makeHello({ role: 'client' }), call, timeoutMs),
     );
   } catch (cause) {
@@ -53,14 +53,14 @@ export async function askMoves(flags: ClusterOptions, call: MovesCall): Promise<
 }
 
 /** Asks again while the router is away or not ready, for a while. Rejects with RingkeepError. */
-async function askWithRetries(flags: ClusterOptions, call: MovesCall): Promise<MovesReply> {
-  const until = performance.now() + GONE_MS;
+async function requestWithRetries(flags: ClusterOptions, call: MovesCall): Promise<MovesReply> {
+  const deadline = performance.now() + ROUTER_TIMEOUT_MS;
   for (;;) {
     try {
-      return await askMoves(flags, call);
+      return await requestMoves(flags, call);
     } catch (error) {
-      const passes = error instanceof RingkeepError && TRANSIENT.has(error.code);
-      if (!passes || performance.now() > until) throw error;
+      const isTransient = error instanceof RingkeepError && TRANSIENT.has(error.code);
+      if (!isTransient || performance.now() > deadline) throw error;
     }
     await delay(POLL_MS);
   }
@@ -70,53 +70,56 @@ async function askWithRetries(flags: ClusterOptions, call: MovesCall): Promise<M
  * Moves everything to where it belongs, plan after plan, whoever has begun the one that runs. Resolves with the last plan, which may
  * have been aborted, or with state `none` if nothing was to be moved. Rejects with RingkeepError.
  */
-export async function moveAll(flags: ClusterOptions): Promise<ShownMoves> {
-  let last: ShownMoves | null = null;
+export async function moveAll(flags: ClusterOptions): Promise<MovesSummary> {
+  let last: MovesSummary | null = null;
   for (;;) {
-    const reply = await askWithRetries(flags, { order: 'MOVES_RUN' });
+    const reply = await requestWithRetries(flags, { order: 'MOVES_RUN' });
     if (reply.plan === '')
-      return last === null ? showMoves(reply) : { ...last, stuck: reply.stuck, overfull: reply.overfull };
-    last = await follow(flags, reply);
+      return last === null
+        ? summarizeMoves(reply)
+        : { ...last, stuck: reply.stuck, overfull: reply.overfull };
+    last = await waitForMoves(flags, reply);
     if (last.state === 'aborted') return last;
   }
 }
 
 /** Says what moves wait for that do not go on, each reason once: it may be for the operator to mend. */
-function noteWaiting(shown: ShownMoves, told: Set<string>): void {
-  for (const [reason, line] of waitingLines(shown)) {
-    if (!told.has(reason)) note(line);
-    told.add(reason);
+function reportWaiting(summary: MovesSummary, reported: Set<string>): void {
+  for (const [reason, line] of waitingLines(summary)) {
+    if (!reported.has(reason)) printNote(line);
+    reported.add(reason);
   }
 }
 
 /** Follows the moves until they have come to an end. Rejects with RingkeepError. */
-async function follow(flags: ClusterOptions, first: MovesReply): Promise<ShownMoves> {
-  let shown = showMoves(first);
-  const hide = showLine(() => progressBar(shown));
-  const told = new Set<string>();
+async function waitForMoves(flags: ClusterOptions, first: MovesReply): Promise<MovesSummary> {
+  let summary = summarizeMoves(first);
+  const hide = showStatusLine(() => progressBar(summary));
+  const reported = new Set<string>();
   try {
-    let heardAt = performance.now();
-    let goesOnAt = heardAt;
-    while (shown.state === 'running' || shown.state === 'aborting') {
+    let lastReplyAt = performance.now();
+    let lastActiveAt = lastReplyAt;
+    while (summary.state === 'running' || summary.state === 'aborting') {
       await delay(POLL_MS);
       try {
-        shown = showMoves(await askMoves(flags, { order: 'MOVES_TELL' }));
-        heardAt = performance.now();
-        if (shown.active > 0) goesOnAt = heardAt;
-        else if (heardAt - goesOnAt > STILL_MS && !flags.json) noteWaiting(shown, told);
+        summary = summarizeMoves(await requestMoves(flags, { order: 'MOVES_TELL' }));
+        lastReplyAt = performance.now();
+        if (summary.active > 0) lastActiveAt = lastReplyAt;
+        else if (lastReplyAt - lastActiveAt > STALL_MS && !flags.json) reportWaiting(summary, reported);
       } catch (error) {
-        if (!(error instanceof RingkeepError) || performance.now() - heardAt > GONE_MS) throw error;
+        if (!(error instanceof RingkeepError) || performance.now() - lastReplyAt > ROUTER_TIMEOUT_MS)
+          throw error;
       }
     }
   } finally {
     hide();
   }
-  return shown;
+  return summary;
 }
 
 const UNITS: Readonly<Record<string, number>> = { '': 1, KIB: 1024, MIB: 1024 ** 2, GIB: 1024 ** 3 };
 
-function bytes(text: string): number {
+function parseBytes(text: string): number {
   const [, number, unit = ''] = /^(\d+)\s*([kmg]ib)?$/i.exec(text) ?? [];
   if (number === undefined) throw new InvalidArgumentError('It must be bytes, such as 8388608 or 8MiB.');
   return Number(number) * UNITS[unit.toUpperCase()]!;
@@ -147,14 +150,14 @@ function isChange(flags: RebalanceFlags): boolean {
 async function configure(flags: RebalanceFlags): Promise<MovesReply> {
   const { rate, perNode, lostAfter, automatic, replicationFactor = 0 } = flags;
   const leaderZone = flags.leaderZone === false ? '' : flags.leaderZone;
-  const settings: MoveChange = given({
+  const settings: MoveChange = omitUndefined({
     bytesPerSecond: rate,
     perNode,
     lostAfterSeconds: lostAfter,
     automatic,
     leaderZone,
   });
-  const reply = await askMoves(flags, { order: 'MOVES_CONFIGURE', settings, replicationFactor });
+  const reply = await requestMoves(flags, { order: 'MOVES_CONFIGURE', settings, replicationFactor });
   // An earlier version passes over the field.
   if (!leaderZone || reply.settings?.leaderZone) return reply;
   const text = 'the router is of a version that knows no leader zone: update it first (docs/UPGRADES.md)';
@@ -177,29 +180,29 @@ Examples:
 `;
 
 /** Begins a plan or ends one. Returns the exit status: somebody may end a plan that is waited for. */
-async function order(flags: RebalanceFlags): Promise<number> {
-  const reply = await askMoves(flags, { order: flags.abort ? 'MOVES_ABORT' : 'MOVES_RUN' });
-  const shown = flags.wait ? await follow(flags, reply) : showMoves(reply);
-  const end = endText(shown, flags.abort ? 'No moves are under way.' : 'Nothing is to be moved.');
-  await printResult(flags, shown, flags.wait ? end : progressText(shown) || end);
-  return shown.state === 'aborted' && !flags.abort ? EXIT.FAILED : EXIT.OK;
+async function startOrAbort(flags: RebalanceFlags): Promise<number> {
+  const reply = await requestMoves(flags, { order: flags.abort ? 'MOVES_ABORT' : 'MOVES_RUN' });
+  const summary = flags.wait ? await waitForMoves(flags, reply) : summarizeMoves(reply);
+  const end = endText(summary, flags.abort ? 'No moves are under way.' : 'Nothing is to be moved.');
+  await printResult(flags, summary, flags.wait ? end : progressText(summary) || end);
+  return summary.state === 'aborted' && !flags.abort ? EXIT.FAILED : EXIT.OK;
 }
 
 async function rebalance(flags: RebalanceFlags): Promise<number> {
-  const tell = async (reply: Promise<MovesReply>, text: (shown: ShownMoves) => string) => {
-    const shown = showMoves(await reply);
-    await printResult(flags, shown, text(shown));
+  const printReply = async (reply: Promise<MovesReply>, text: (summary: MovesSummary) => string) => {
+    const summary = summarizeMoves(await reply);
+    await printResult(flags, summary, text(summary));
     return EXIT.OK;
   };
-  const overview = (shown: ShownMoves) => [settingsText(shown), ...movesLines(shown)].join('\n');
-  if (isChange(flags)) return tell(configure(flags), settingsText);
-  if (flags.show) return tell(askMoves(flags, { order: 'MOVES_TELL' }), overview);
-  if (flags.plan) return tell(askMoves(flags, { order: 'MOVES_PREVIEW' }), planText);
-  return order(flags);
+  const overview = (summary: MovesSummary) => [settingsText(summary), ...movesLines(summary)].join('\n');
+  if (isChange(flags)) return printReply(configure(flags), settingsText);
+  if (flags.show) return printReply(requestMoves(flags, { order: 'MOVES_TELL' }), overview);
+  if (flags.plan) return printReply(requestMoves(flags, { order: 'MOVES_PREVIEW' }), planText);
+  return startOrAbort(flags);
 }
 
 /** Adds the command `rebalance`. */
-export function addRebalanceCommand(program: Command, done: SetStatus): void {
+export function addRebalanceCommand(program: Command, setStatus: SetStatus): void {
   const command = program.command('rebalance').description('move replicas to where they belong');
   withCluster(command)
     .option('--plan', 'show what would be moved, with bytes and an estimate, and move nothing', false)
@@ -209,27 +212,35 @@ export function addRebalanceCommand(program: Command, done: SetStatus): void {
     .option(
       '--rate <bytes>',
       'the most that a node sends, and takes, per second for moves, such as 16MiB',
-      bytes,
+      parseBytes,
     )
-    .option('--per-node <n>', 'moves that a node takes part in at a time', count(1, MOVES_PER_NODE_MAX))
+    .option(
+      '--per-node <n>',
+      'moves that a node takes part in at a time',
+      integerParser(1, MOVES_PER_NODE_MAX),
+    )
     .option(
       '--lost-after <s>',
       'replace a node that is away for so many seconds; 0: never',
-      count(0, LOST_AFTER_S_MAX),
+      integerParser(0, LOST_AFTER_S_MAX),
     )
-    .option('--automatic <on|off>', 'whether moves begin by themselves', onOrOff)
-    .option('--replication-factor <n>', 'nodes that hold each partition', count(1, REPLICATION_FACTOR_MAX))
+    .option('--automatic <on|off>', 'whether moves begin by themselves', parseOnOff)
+    .option(
+      '--replication-factor <n>',
+      'nodes that hold each partition',
+      integerParser(1, REPLICATION_FACTOR_MAX),
+    )
     .option('--leader-zone <zone>', 'lead partitions from this zone wherever a voter there is well')
     .option('--no-leader-zone', 'lead them from any zone again')
     .addHelpText('after', HELP)
     .action(async (flags: RebalanceFlags) => {
       const modes = [flags.plan, flags.abort, flags.show, isChange(flags)].filter(Boolean).length;
       if (modes > 1) command.error('error: --plan, --abort, --show and changes of settings go one at a time');
-      done(await rebalance(flags));
+      setStatus(await rebalance(flags));
     });
 }
 
-function onOrOff(text: string): boolean {
+function parseOnOff(text: string): boolean {
   if (text !== 'on' && text !== 'off') throw new InvalidArgumentError('It must be on or off.');
   return text === 'on';
 }

@@ -2,7 +2,14 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { RingkeepClient, SaltedKey } from '../../client/index.ts';
 import { SALT_COPIES_MAX } from '../../common/limits.ts';
-import { count, type KeyspaceFlags, plural, printResult, withClient, withKeyspace } from '../shared/index.ts';
+import {
+  integerParser,
+  type KeyspaceFlags,
+  plural,
+  printResult,
+  withClient,
+  withKeyspace,
+} from '../shared/index.ts';
 
 /** Copies that a key gets unless the command line says otherwise. */
 const COPIES_DEFAULT = 2;
@@ -14,13 +21,13 @@ interface SaltFlags extends KeyspaceFlags {
   readonly mixed?: boolean;
 }
 
-function deltaText(text: string): string {
+function parseDelta(text: string): string {
   if (/^-?[1-9]\d{0,18}$/.test(text)) return text;
   throw new InvalidArgumentError('It is an integer, and not 0.');
 }
 
 /** Returns what is said of a key that was given copies, or of a counter that was given parts; `asked` is how many of them were. */
-export function saltedText(
+export function formatSalted(
   key: string,
   { partition, copies }: SaltedKey,
   asked: number,
@@ -29,12 +36,14 @@ export function saltedText(
   const where = copies
     .map(({ node, partition: at }) => `${node ?? 'the leader'} (partition ${at})`)
     .join(', ');
-  const told = plural(copies.length, one, many);
+  const copiesText = plural(copies.length, one, many);
   const nodes = plural(copies.length, 'other node');
   const verb = copies.length === 1 ? 'is' : 'are';
   const fewer =
-    copies.length < asked ? `\n${told}, not ${asked}: there ${verb} only ${nodes} that can hold one` : '';
-  return `salted ${key} (partition ${partition}): ${told}, at ${where}${fewer}`;
+    copies.length < asked
+      ? `\n${copiesText}, not ${asked}: there ${verb} only ${nodes} that can hold one`
+      : '';
+  return `salted ${key} (partition ${partition}): ${copiesText}, at ${where}${fewer}`;
 }
 
 /** Salts as the flags say. */
@@ -59,11 +68,11 @@ export function addSaltCommands(program: Command): void {
     .option(
       '--copies <n>',
       'copies beside the key itself, each on a node of its own',
-      count(1, SALT_COPIES_MAX),
+      integerParser(1, SALT_COPIES_MAX),
       COPIES_DEFAULT,
     )
     .option('--counter', 'spread the increments of a counter over parts instead; reads sum them')
-    .option('--delta <n>', 'what every increment of it adds (default: 1)', deltaText)
+    .option('--delta <n>', 'what every increment of it adds (default: 1)', parseDelta)
     .addOption(mixed.conflicts('delta'))
     .addHelpText(
       'after',
@@ -75,7 +84,7 @@ export function addSaltCommands(program: Command): void {
         command.error('error: --delta and --mixed are for counters: add --counter');
       const salted = await withClient(flags, (client) => salt(client, key, flags));
       const names = counter ? (['part', 'parts'] as const) : undefined;
-      await printResult(flags, { key, asked, ...salted }, saltedText(key, salted, asked, names));
+      await printResult(flags, { key, asked, ...salted }, formatSalted(key, salted, asked, names));
     });
   withKeyspace(program.command('unsalt').description('undo `salt`: serve a key from its own partition only'))
     .argument('<key>')

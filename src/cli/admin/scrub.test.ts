@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { PartitionScrub, ScrubState } from '../../wire/protocol/messages.ts';
 import { blankScrub } from '../../wire/protocol/scrub.ts';
-import { isOver, scrubStatus, scrubText, showScrubs } from './scrub.ts';
+import { isFinished, scrubExitStatus, scrubText, summarizeScrubs } from './scrub.ts';
 
 const N2 = { id: 'n2.r', node: 'n2' };
 const N3 = { id: 'n3.r', node: 'n3' };
@@ -11,7 +11,7 @@ function scrub(partition: number, state: ScrubState, more: Partial<PartitionScru
 }
 
 function statusOf(...states: ScrubState[]): number {
-  return scrubStatus(showScrubs(states.map((state, partition) => scrub(partition, state))));
+  return scrubExitStatus(summarizeScrubs(states.map((state, partition) => scrub(partition, state))));
 }
 
 describe('the exit status of scrub', () => {
@@ -27,28 +27,28 @@ describe('the exit status of scrub', () => {
 
   it('is 1 also for what was repaired since', () => {
     const repaired = scrub(0, 'SCRUB_DAMAGED', { damaged: [N2], repaired: true });
-    expect(scrubStatus(showScrubs([repaired]))).toBe(1);
+    expect(scrubExitStatus(summarizeScrubs([repaired]))).toBe(1);
   });
 });
 
 describe('what scrub waits for', () => {
   it('is the repair of what the others can replace', () => {
     const found = scrub(0, 'SCRUB_DAMAGED', { damaged: [N2] });
-    expect(isOver(scrub(0, 'SCRUB_RUNNING'), false)).toBe(false);
-    expect(isOver(scrub(0, 'SCRUB_AGREED'), true)).toBe(true);
-    expect(isOver(found, true)).toBe(false);
-    expect(isOver(found, false)).toBe(true);
-    expect(isOver({ ...found, repaired: true }, true)).toBe(true);
-    expect(isOver({ ...found, voters: 1 }, true)).toBe(true);
-    expect(isOver({ ...found, differing: [N3] }, true)).toBe(true);
-    expect(isOver(scrub(0, 'SCRUB_NO_QUORUM'), true)).toBe(true);
+    expect(isFinished(scrub(0, 'SCRUB_RUNNING'), false)).toBe(false);
+    expect(isFinished(scrub(0, 'SCRUB_AGREED'), true)).toBe(true);
+    expect(isFinished(found, true)).toBe(false);
+    expect(isFinished(found, false)).toBe(true);
+    expect(isFinished({ ...found, repaired: true }, true)).toBe(true);
+    expect(isFinished({ ...found, voters: 1 }, true)).toBe(true);
+    expect(isFinished({ ...found, differing: [N3] }, true)).toBe(true);
+    expect(isFinished(scrub(0, 'SCRUB_NO_QUORUM'), true)).toBe(true);
   });
 });
 
 describe('the text of scrub', () => {
   it('has a line for every partition that is not fine, and a summary', () => {
     const text = scrubText(
-      showScrubs([
+      summarizeScrubs([
         scrub(3, 'SCRUB_DIFFERS', { differing: [N3], reason: 'no answer from n2; 2 of 3 compared' }),
         scrub(0, 'SCRUB_AGREED'),
         scrub(1, 'SCRUB_DAMAGED', { damaged: [N2], repaired: true }),
@@ -64,7 +64,7 @@ describe('the text of scrub', () => {
   });
 
   it('is one line if all is fine', () => {
-    expect(scrubText(showScrubs([scrub(0, 'SCRUB_AGREED')]))).toBe(
+    expect(scrubText(summarizeScrubs([scrub(0, 'SCRUB_AGREED')]))).toBe(
       '1 partition: 1 agreed; 1,000 rows, 2.0 KiB compared',
     );
   });

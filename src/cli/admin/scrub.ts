@@ -10,37 +10,37 @@ import { RingkeepError } from '../../common/errors.ts';
 import { formatBytes } from '../../common/format.ts';
 import { quorumSize, type Replica } from '../../common/topology.ts';
 import {
+  addRepairStatus,
   badReplicas,
   makeHello,
   type PartitionScrub,
-  type ScrubOrder,
+  type ScrubCall,
   type ScrubReply,
   type ScrubState,
-  withRepair,
 } from '../../wire/protocol/index.ts';
 import {
   type AccessFlags,
-  answerByStatus,
-  atCluster,
   type ClusterOptions,
+  callCluster,
   clusterStatus,
-  count,
   EXIT,
-  leftText,
+  FIRST_REPLY_TIMEOUT_MS,
+  formatTimeLeft,
+  integerParser,
   plural,
+  printError,
   printResult,
-  REACH_MS,
+  reserveExitOne,
   resolveCluster,
   type SetStatus,
-  showError,
-  showLine,
+  showStatusLine,
   withJson,
   withUrl,
 } from '../shared/index.ts';
 
 const POLL_MS = 250;
 /** A router that is away for longer than this ends the command, with what is known by then. */
-const GONE_MS = 30_000;
+const ROUTER_TIMEOUT_MS = 30_000;
 const TIMEOUT_MS_MAX = 31 * 24 * 3_600_000;
 
 interface ScrubFlags extends AccessFlags {
@@ -51,7 +51,7 @@ interface ScrubFlags extends AccessFlags {
 }
 
 /** The states as the command shows them. */
-const SHOWN = {
+const STATE_NAMES = {
   SCRUB_AGREED: 'agreed',
   SCRUB_DAMAGED: 'damaged',
   SCRUB_DIFFERS: 'differs',
@@ -61,49 +61,53 @@ const SHOWN = {
   SCRUB_RUNNING: 'running',
 } as const satisfies Record<ScrubState, string>;
 
-type ShownState = (typeof SHOWN)[ScrubState];
+type StateName = (typeof STATE_NAMES)[ScrubState];
 
 /** What has been found is in no case fine: also where it has been repaired since. */
-const BAD: readonly ShownState[] = ['damaged', 'differs', 'no_quorum'];
+const BAD_STATES: readonly StateName[] = ['damaged', 'differs', 'no_quorum'];
 
 /** A partition in the output of `scrub --json`. */
-export interface ShownScrub extends Omit<PartitionScrub, 'state'> {
-  readonly state: ShownState;
+export interface PartitionScrubSummary extends Omit<PartitionScrub, 'state'> {
+  readonly state: StateName;
 }
 
 /** The output of `scrub --json`. */
-export interface ShownScrubs {
+export interface ScrubSummary {
   /** Partitions by state; states that none is in are 0. */
-  readonly counts: Readonly<Record<ShownState, number>>;
+  readonly counts: Readonly<Record<StateName, number>>;
   /** Looked at on one replica of each. */
   readonly rows: number;
   readonly bytes: number;
   /** Replicas that were found bad, and those of them that were replaced. */
   readonly bad: number;
   readonly repaired: number;
-  readonly partitions: readonly ShownScrub[];
+  readonly partitions: readonly PartitionScrubSummary[];
 }
 
 /** Returns what is shown of scrubs, by partition. */
-export function showScrubs(scrubs: readonly PartitionScrub[]): ShownScrubs {
-  const names = Object.values(SHOWN).map((state) => [state, 0] as const);
-  const counts = Object.fromEntries(names) as Record<ShownState, number>;
+export function summarizeScrubs(scrubs: readonly PartitionScrub[]): ScrubSummary {
+  const names = Object.values(STATE_NAMES).map((state) => [state, 0] as const);
+  const counts = Object.fromEntries(names) as Record<StateName, number>;
   const totals = { rows: 0, bytes: 0, bad: 0, repaired: 0 };
   for (const scrub of scrubs) {
     const bad = badReplicas(scrub).length;
-    counts[SHOWN[scrub.state]] += 1;
+    counts[STATE_NAMES[scrub.state]] += 1;
     totals.rows += scrub.rows;
     totals.bytes += scrub.bytes;
     totals.bad += bad;
     totals.repaired += scrub.repaired ? bad : 0;
   }
   const sorted = [...scrubs].sort((a, b) => a.partition - b.partition);
-  return { counts, ...totals, partitions: sorted.map((scrub) => ({ ...scrub, state: SHOWN[scrub.state] })) };
+  return {
+    counts,
+    ...totals,
+    partitions: sorted.map((scrub) => ({ ...scrub, state: STATE_NAMES[scrub.state] })),
+  };
 }
 
 /** Returns the exit status: 1 if anything was found, 3 if something is not known, else 0. */
-export function scrubStatus({ counts, partitions }: ShownScrubs): number {
-  if (BAD.some((state) => counts[state] > 0)) return EXIT.FAILED;
+export function scrubExitStatus({ counts, partitions }: ScrubSummary): number {
+  if (BAD_STATES.some((state) => counts[state] > 0)) return EXIT.FAILED;
   return counts.agreed === partitions.length ? EXIT.OK : EXIT.UNDECIDED;
 }
 
@@ -114,7 +118,7 @@ function isRepairable(scrub: PartitionScrub): boolean {
 }
 
 /** Whether nothing more is to be expected of a scrub. */
-export function isOver(scrub: PartitionScrub, waitRepaired: boolean): boolean {
+export function isFinished(scrub: PartitionScrub, waitRepaired: boolean): boolean {
   if (scrub.state === 'SCRUB_RUNNING') return false;
   return !waitRepaired || scrub.repaired || !isRepairable(scrub);
 }
@@ -123,7 +127,7 @@ function nodesOf(replicas: readonly Replica[]): string {
   return replicas.map(({ node }) => node).join(', ');
 }
 
-function lineOf(scrub: ShownScrub): string {
+function formatPartition(scrub: PartitionScrubSummary): string {
   const { partition, state, damaged, differing, repaired, reason, index } = scrub;
   const parts: string[] = [];
   if (damaged.length > 0) parts.push(`${nodesOf(damaged)} met a row that fails its checksum`);
@@ -132,61 +136,66 @@ function lineOf(scrub: ShownScrub): string {
   if (damaged.length + differing.length > 0) {
     parts.push(repaired ? 'replaced from the others' : 'not replaced yet');
   }
-  const as = index > 0 ? ` at ${index}` : '';
-  return `partition ${partition}${as}: ${state.replace('_', ' ')}${parts.length > 0 ? `: ${parts.join('; ')}` : ''}`;
+  const indexText = index > 0 ? ` at ${index}` : '';
+  return `partition ${partition}${indexText}: ${state.replace('_', ' ')}${parts.length > 0 ? `: ${parts.join('; ')}` : ''}`;
 }
 
 /** Returns the text for people: a line for every partition that is not fine, and a summary. */
-export function scrubText(shown: ShownScrubs): string {
-  const { counts, rows, bytes, bad, repaired, partitions } = shown;
-  const lines = partitions.filter(({ state }) => state !== 'agreed').map(lineOf);
+export function scrubText(summary: ScrubSummary): string {
+  const { counts, rows, bytes, bad, repaired, partitions } = summary;
+  const lines = partitions.filter(({ state }) => state !== 'agreed').map(formatPartition);
   const states = Object.entries(counts).filter(([state, n]) => n > 0 || state === 'agreed');
-  const told = states.map(([state, n]) => `${n} ${state.replace('_', ' ')}`).join(', ');
+  const countsText = states.map(([state, n]) => `${n} ${state.replace('_', ' ')}`).join(', ');
   const replaced = bad > 0 ? `; ${repaired} of ${bad} bad replicas replaced` : '';
   const size = `${rows.toLocaleString('en')} rows, ${formatBytes(bytes)}`;
-  lines.push(`${plural(partitions.length, 'partition')}: ${told}; ${size} compared${replaced}`);
+  lines.push(`${plural(partitions.length, 'partition')}: ${countsText}; ${size} compared${replaced}`);
   return lines.join('\n');
 }
 
 /** A scrub of the cluster as this command has heard of it. */
 class ScrubProgress {
   readonly #options: ClusterOptions;
-  readonly #found = new Map<number, PartitionScrub>();
-  #at: { readonly address: string; readonly run: number } | null = null;
+  readonly #results = new Map<number, PartitionScrub>();
+  #target: { readonly address: string; readonly run: number } | null = null;
 
   constructor(options: ClusterOptions) {
     this.#options = options;
   }
 
   get scrubs(): PartitionScrub[] {
-    return [...this.#found.values()];
+    return [...this.#results.values()];
   }
 
   async begin(partitions: readonly number[]): Promise<void> {
-    await atCluster(this.#options, async (address, timeoutMs) => {
-      const reply = await call(this.#options, address, { run: 0, partitions }, timeoutMs);
-      this.#at = { address, run: reply.run };
-      this.#take(reply);
+    await callCluster(this.#options, async (address, timeoutMs) => {
+      const reply = await requestScrub(this.#options, address, { run: 0, partitions }, timeoutMs);
+      this.#target = { address, run: reply.run };
+      this.#record(reply);
     });
   }
 
   /** Asks how it stands; begins again what was not decided where nobody knows of it any more. */
   async poll(): Promise<void> {
-    const at = this.#at;
-    if (at === null) return this.#again();
+    const at = this.#target;
+    if (at === null) return this.#restart();
     try {
-      const reply = await call(this.#options, at.address, { run: at.run, partitions: [] }, REACH_MS);
-      this.#take(reply);
+      const reply = await requestScrub(
+        this.#options,
+        at.address,
+        { run: at.run, partitions: [] },
+        FIRST_REPLY_TIMEOUT_MS,
+      );
+      this.#record(reply);
       // Of what was found before the router was restarted it knows nothing.
-      if (reply.partitions.length < this.#found.size) await this.#refresh();
+      if (reply.partitions.length < this.#results.size) await this.#refresh();
     } catch (error) {
       if (!(error instanceof RingkeepError) || error.code !== 'INVALID_ARGUMENT') throw error;
-      this.#at = null;
-      await this.#again();
+      this.#target = null;
+      await this.#restart();
     }
   }
 
-  async #again(): Promise<void> {
+  async #restart(): Promise<void> {
     const running = this.scrubs.filter(({ state }) => state === 'SCRUB_RUNNING');
     await this.#refresh();
     if (running.length > 0) await this.begin(running.map(({ partition }) => partition));
@@ -194,57 +203,60 @@ class ScrubProgress {
 
   async #refresh(): Promise<void> {
     const { topology } = await clusterStatus(this.#options);
-    for (const [partition, scrub] of this.#found) this.#found.set(partition, withRepair(scrub, topology));
+    for (const [partition, scrub] of this.#results)
+      this.#results.set(partition, addRepairStatus(scrub, topology));
   }
 
-  #take(reply: ScrubReply): void {
-    for (const scrub of reply.partitions) this.#found.set(scrub.partition, scrub);
+  #record(reply: ScrubReply): void {
+    for (const scrub of reply.partitions) this.#results.set(scrub.partition, scrub);
   }
 }
 
-function call(
+function requestScrub(
   options: ClusterOptions,
   address: string,
-  order: ScrubOrder,
+  request: ScrubCall,
   timeoutMs: number,
 ): Promise<ScrubReply> {
-  return resolveCluster(options).connector.scrub(address, makeHello({ role: 'client' }), order, timeoutMs);
+  return resolveCluster(options).connector.scrub(address, makeHello({ role: 'client' }), request, timeoutMs);
 }
 
-function progressText({ counts, bytes, bad, repaired, partitions }: ShownScrubs, seconds: number): string {
+function progressText({ counts, bytes, bad, repaired, partitions }: ScrubSummary, seconds: number): string {
   const ended = partitions.length - counts.running;
   const found = bad > 0 ? `, ${bad} bad replicas, ${repaired} replaced` : '';
-  const pace = `${formatBytes(Math.round(bytes / seconds))}/s${leftText((seconds * counts.running) / ended)}`;
+  const pace = `${formatBytes(Math.round(bytes / seconds))}/s${formatTimeLeft((seconds * counts.running) / ended)}`;
   return `${ended} of ${partitions.length} partitions, ${formatBytes(bytes)}${found}, ${pace}`;
 }
 
-async function runScrub(flags: ScrubFlags): Promise<ShownScrubs> {
-  const began = performance.now();
-  const until = began + (flags.timeout ?? Number.POSITIVE_INFINITY);
-  const progress = new ScrubProgress({ ...flags, timeout: REACH_MS });
+async function runScrub(flags: ScrubFlags): Promise<ScrubSummary> {
+  const startedAt = performance.now();
+  const deadline = startedAt + (flags.timeout ?? Number.POSITIVE_INFINITY);
+  const progress = new ScrubProgress({ ...flags, timeout: FIRST_REPLY_TIMEOUT_MS });
   await progress.begin(flags.partition);
-  const hide = showLine(() => progressText(showScrubs(progress.scrubs), (performance.now() - began) / 1_000));
+  const hide = showStatusLine(() =>
+    progressText(summarizeScrubs(progress.scrubs), (performance.now() - startedAt) / 1_000),
+  );
   try {
-    let heardAt = performance.now();
-    const isOpen = (scrub: PartitionScrub) => !isOver(scrub, flags.waitRepaired);
-    while (progress.scrubs.some(isOpen) && performance.now() < until) {
-      await delay(Math.min(POLL_MS, Math.max(0, until - performance.now())));
+    let lastReplyAt = performance.now();
+    const isPending = (scrub: PartitionScrub) => !isFinished(scrub, flags.waitRepaired);
+    while (progress.scrubs.some(isPending) && performance.now() < deadline) {
+      await delay(Math.min(POLL_MS, Math.max(0, deadline - performance.now())));
       try {
         await progress.poll();
-        heardAt = performance.now();
+        lastReplyAt = performance.now();
       } catch (error) {
         if (!(error instanceof RingkeepError)) throw error;
-        if (performance.now() - heardAt < GONE_MS) continue;
+        if (performance.now() - lastReplyAt < ROUTER_TIMEOUT_MS) continue;
         // What was found by then is told all the same.
         hide();
-        showError(error, flags.json);
+        printError(error, flags.json);
         break;
       }
     }
   } finally {
     hide();
   }
-  return showScrubs(progress.scrubs);
+  return summarizeScrubs(progress.scrubs);
 }
 
 const HELP = `
@@ -261,25 +273,25 @@ Examples:
 `;
 
 /** Adds the command `scrub`. */
-export function addScrubCommand(program: Command, done: SetStatus): void {
+export function addScrubCommand(program: Command, setStatus: SetStatus): void {
   withJson(withUrl(program.command('scrub')))
     .description('compare all replicas now, and repair what is bad')
     .option('--partition <n>', 'this partition only; repeatable', collectPartition, [])
     .option(
       '--timeout <ms>',
       'wait no longer than this (default: as long as it takes)',
-      count(1, TIMEOUT_MS_MAX),
+      integerParser(1, TIMEOUT_MS_MAX),
     )
     .option('--no-wait-repaired', 'do not wait until bad replicas have been replaced')
     .addHelpText('after', HELP)
-    .hook('preAction', answerByStatus)
+    .hook('preAction', reserveExitOne)
     .action(async (flags: ScrubFlags) => {
-      const shown = await runScrub(flags);
-      await printResult(flags, shown, scrubText(shown));
-      done(scrubStatus(shown));
+      const summary = await runScrub(flags);
+      await printResult(flags, summary, scrubText(summary));
+      setStatus(scrubExitStatus(summary));
     });
 }
 
 function collectPartition(text: string, earlier: readonly number[]): readonly number[] {
-  return [...earlier, count(0, 2 ** 32 - 1)(text)];
+  return [...earlier, integerParser(0, 2 ** 32 - 1)(text)];
 }

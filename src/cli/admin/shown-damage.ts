@@ -1,23 +1,23 @@
 /** What nodes tell of damage, as lines for people. Keys are quoted as in JSON, so that none of them speaks to the terminal. */
-import type { DamageReport, Finding, KeyPlace, LostRange } from '../../common/damage.ts';
+import type { DamageReport, Finding, KeyPosition, LostRange } from '../../common/damage.ts';
 import { keyJson } from '../../common/text.ts';
 import type { StatusReply } from '../../wire/protocol/index.ts';
-import { figuresIn } from '../shared/index.ts';
+import { statsFromStatus } from '../shared/index.ts';
 
 /** Returns the report in a node's own status; null in one of an older node. */
 export function damageIn(status: StatusReply): DamageReport | null {
-  return figuresIn<{ damage: DamageReport }>(status).damage ?? null;
+  return statsFromStatus<{ damage: DamageReport }>(status).damage ?? null;
 }
 
 /** A bound that ends with a zero byte is the first one behind the key without it. */
-function boundOf({ keyspace, key }: KeyPlace): { readonly name: string; readonly isBehind: boolean } {
+function boundOf({ keyspace, key }: KeyPosition): { readonly name: string; readonly isAfterKey: boolean } {
   const bytes = Buffer.from(key, 'base64');
-  const isBehind = bytes.at(-1) === 0;
+  const isAfterKey = bytes.at(-1) === 0;
   const name =
-    keyJson(isBehind ? bytes.subarray(0, -1) : bytes) +
+    keyJson(isAfterKey ? bytes.subarray(0, -1) : bytes) +
     (keyspace === '' ? '' : ` in keyspace ${JSON.stringify(keyspace)}`);
   // JSON leaves the upper control characters as they are.
-  return { isBehind, name: name.replace(/\p{Cc}/gu, (sign) => `\\u00${sign.charCodeAt(0).toString(16)}`) };
+  return { isAfterKey, name: name.replace(/\p{Cc}/gu, (sign) => `\\u00${sign.charCodeAt(0).toString(16)}`) };
 }
 
 /** Returns which keys of its partition a range has. */
@@ -26,8 +26,8 @@ export function rangeText(range: LostRange): string {
   const [from, to] = [range.from && boundOf(range.from), range.to && boundOf(range.to)];
   if (from === null && to === null) return 'all keys';
   if (from !== null && from.name === to?.name) return `the key ${from.name}`;
-  const begins = from === null ? '' : ` ${from.isBehind ? 'after' : 'from'} ${from.name}`;
-  return `keys${begins}${to === null ? '' : ` ${to.isBehind ? 'up to' : 'before'} ${to.name}`}`;
+  const begins = from === null ? '' : ` ${from.isAfterKey ? 'after' : 'from'} ${from.name}`;
+  return `keys${begins}${to === null ? '' : ` ${to.isAfterKey ? 'up to' : 'before'} ${to.name}`}`;
 }
 
 /** Returns the line of a range that a node has lost. */
@@ -40,23 +40,23 @@ function partitionsText(partitions: readonly number[]): string {
 }
 
 function findingLine(node: string, { at, file, problem, action, partitions }: Finding): string {
-  const hit = partitions.length === 0 ? '' : ` (${partitionsText(partitions)})`;
-  return `${node} found damage at ${new Date(at).toISOString()} in ${file || 'a replica'}: ${problem}\n  ${action}${hit}`;
+  const affectedText = partitions.length === 0 ? '' : ` (${partitionsText(partitions)})`;
+  return `${node} found damage at ${new Date(at).toISOString()} in ${file || 'a replica'}: ${problem}\n  ${action}${affectedText}`;
 }
 
 /** Returns what there is to say of a node, with so many findings and ranges at most. */
 export function damageLines(
   node: string,
   report: DamageReport | null,
-  most = Number.POSITIVE_INFINITY,
+  limit = Number.POSITIVE_INFINITY,
 ): string[] {
   if (report === null) return [];
   const { findings, mending, lost, setAside } = report;
   return [
-    ...findings.slice(-most).map((finding) => findingLine(node, finding)),
+    ...findings.slice(-limit).map((finding) => findingLine(node, finding)),
     ...(mending.length === 0 ? [] : [`${node} waits for new replicas of ${partitionsText(mending)}`]),
     ...setAside.map((path) => `${node} keeps a damaged store in ${path}`),
-    ...lost.slice(0, most).map((range) => lostLine(node, range)),
-    ...(Math.max(findings.length, lost.length) > most ? [`${node} has more: see \`ringkeep damage\``] : []),
+    ...lost.slice(0, limit).map((range) => lostLine(node, range)),
+    ...(Math.max(findings.length, lost.length) > limit ? [`${node} has more: see \`ringkeep damage\``] : []),
   ];
 }

@@ -9,20 +9,20 @@ import {
   planText,
   progressBar,
   progressText,
-  showMoves,
+  summarizeMoves,
 } from './shown-moves.ts';
 
 const MIB = 1024 ** 2;
 
-function move(what: Partial<Move>): Move {
+function move(overrides: Partial<Move>): Move {
   return {
     ...{ partition: 0, from: 'n1', to: 'n4', state: 'waiting', reason: '', bytes: 160 * MIB, copied: 0 },
     sender: 'n1',
-    ...what,
+    ...overrides,
   };
 }
 
-function reply(what: Partial<MovesReply>): MovesReply {
+function reply(overrides: Partial<MovesReply>): MovesReply {
   return {
     ...{
       state: 'running',
@@ -31,7 +31,7 @@ function reply(what: Partial<MovesReply>): MovesReply {
       stuck: [],
       settings: { ...MOVE_SETTINGS, bytesPerSecond: 16 * MIB },
     },
-    ...{ replicationFactor: 3, choices: [], bytesPerSecond: 0, plan: 'p1', overfull: [], ...what },
+    ...{ replicationFactor: 3, choices: [], bytesPerSecond: 0, plan: 'p1', overfull: [], ...overrides },
   };
 }
 
@@ -55,7 +55,7 @@ describe('the estimate', () => {
 
 describe('what is shown of moves', () => {
   it('says how far they are, how fast, and what waits for what, each reason once', () => {
-    const shown = showMoves(
+    const shown = summarizeMoves(
       reply({
         moves: [
           move({ state: 'done', copied: 160 * MIB }),
@@ -75,7 +75,7 @@ describe('what is shown of moves', () => {
 
   it('fits rate and time left into the 80 columns of a terminal', () => {
     const moves = [move({ state: 'done', copied: 160 * MIB }), move({ state: 'active', copied: 80 * MIB })];
-    const bar = (what: Partial<MovesReply>) => progressBar(showMoves(reply(what)));
+    const bar = (overrides: Partial<MovesReply>) => progressBar(summarizeMoves(reply(overrides)));
     expect(bar({ moves, bytesPerSecond: 8 * MIB })).toBe(
       '[##################......] 75 %  1 of 2 moves, 8.0 MiB/s, 10 s left',
     );
@@ -86,23 +86,23 @@ describe('what is shown of moves', () => {
   });
 
   it('promises no end while it is being ended, and says nothing when nothing goes on', () => {
-    const aborting = showMoves(reply({ state: 'aborting', moves: [move({ state: 'active' })] }));
+    const aborting = summarizeMoves(reply({ state: 'aborting', moves: [move({ state: 'active' })] }));
     expect(progressText(aborting)).toBe('Ends its moves: 0 of 1 done, 1 under way; 0 B of 160.0 MiB');
     expect(aborting.secondsLeft).toBeNull();
     for (const state of ['none', 'done', 'aborted'])
-      expect(progressText(showMoves(reply({ state })))).toBe('');
+      expect(progressText(summarizeMoves(reply({ state })))).toBe('');
   });
 
   it('tells what cannot go anywhere, by node', () => {
     const stuck = [0, 1].map((partition) => ({ partition, node: 'n3' }));
-    expect(movesLines(showMoves(reply({ state: 'done', stuck })))).toEqual([
+    expect(movesLines(summarizeMoves(reply({ state: 'done', stuck })))).toEqual([
       '2 replicas on n3 should move, and no other node can take them',
     ]);
   });
 
   it('goes by the pace of the last seconds where copies give way, which has a least', () => {
     const moves = [move({ state: 'active', copied: 60 * MIB })];
-    const left = (bytesPerSecond: number) => showMoves(reply({ moves, bytesPerSecond })).secondsLeft;
+    const left = (bytesPerSecond: number) => summarizeMoves(reply({ moves, bytesPerSecond })).secondsLeft;
     expect([0, 64 * MIB].map(left)).toEqual([7, 7]);
     expect(left(2 * MIB)).toBe(50);
     // Hardly anything: the move is at something else.
@@ -111,27 +111,27 @@ describe('what is shown of moves', () => {
 
   it('promises no end while every move waits, and lets none take time back from others', () => {
     const moves = [move({ reason: 'the disk of n4 is full' })];
-    expect(showMoves(reply({ moves })).secondsLeft).toBeNull();
-    expect(showMoves(reply({ state: 'preview', moves })).secondsLeft).toBe(11);
+    expect(summarizeMoves(reply({ moves })).secondsLeft).toBeNull();
+    expect(summarizeMoves(reply({ state: 'preview', moves })).secondsLeft).toBe(11);
     const over = [move({ state: 'active', copied: 400 * MIB }), move({ partition: 1 })];
-    expect(showMoves(reply({ moves: over })).secondsLeft).toBe(11);
+    expect(summarizeMoves(reply({ moves: over })).secondsLeft).toBe(11);
   });
 
   it('does not reckon with a rate that no node reaches', () => {
     const preview = reply({ state: 'preview', moves: [move({})], settings: MOVE_SETTINGS });
-    expect(showMoves(preview).secondsLeft).toBe(6);
+    expect(summarizeMoves(preview).secondsLeft).toBe(6);
   });
 
   it('does not call replicas empty that are in memory only', () => {
     const moves = [move({ state: 'active', bytes: 0 })];
-    expect(progressText(showMoves(reply({ moves })))).toBe(
+    expect(progressText(summarizeMoves(reply({ moves })))).toBe(
       'Moves replicas (n4 has come): 0 of 1 done, 1 under way, about 1 s left',
     );
-    expect(endText(showMoves(reply({ state: 'done', moves })), 'none')).toBe(
+    expect(endText(summarizeMoves(reply({ state: 'done', moves })), 'none')).toBe(
       'Done: 1 move, less than 16 MiB on each node, or not known yet (n4 has come).',
     );
     const given = [move({ to: '', state: 'done', bytes: 0 })];
-    expect(endText(showMoves(reply({ state: 'done', moves: given })), 'none')).toBe(
+    expect(endText(summarizeMoves(reply({ state: 'done', moves: given })), 'none')).toBe(
       'Done: 1 move (n4 has come).',
     );
   });
@@ -139,18 +139,18 @@ describe('what is shown of moves', () => {
   it('names nodes that have more than their share, or will', () => {
     const overfull = [{ node: 'n4', voters: 24, bound: 23 }];
     const tail = '24 replicas, more than the 23 of its share: no other node has a zone that they need';
-    expect(movesLines(showMoves(reply({ state: 'done', overfull })))).toEqual([`n4 has ${tail}`]);
-    expect(planText(showMoves(reply({ state: 'preview', overfull })))).toBe(
+    expect(movesLines(summarizeMoves(reply({ state: 'done', overfull })))).toEqual([`n4 has ${tail}`]);
+    expect(planText(summarizeMoves(reply({ state: 'preview', overfull })))).toBe(
       `Nothing is to be moved.\nn4 will have ${tail}`,
     );
   });
 
   it('says of an order without a plan what it was asked for, and of an aborted one that it was', () => {
-    expect(endText(showMoves(reply({ state: 'none', plan: '' })), 'No moves are under way.')).toBe(
+    expect(endText(summarizeMoves(reply({ state: 'none', plan: '' })), 'No moves are under way.')).toBe(
       'No moves are under way.',
     );
     const moves = [move({ state: 'done' }), move({ partition: 1 })];
-    expect(endText(showMoves(reply({ state: 'aborted', moves })), '')).toBe(
+    expect(endText(summarizeMoves(reply({ state: 'aborted', moves })), '')).toBe(
       'Aborted: 1 of 2 moves were done.',
     );
   });

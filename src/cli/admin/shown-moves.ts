@@ -5,16 +5,16 @@
 import { formatBytes } from '../../common/format.ts';
 import { MOVE_SETTINGS, type MoveSettings } from '../../common/topology.ts';
 import type { Move, MovesReply, OverfullNode, StuckVoter } from '../../wire/protocol/index.ts';
-import { barText, plural } from '../shared/index.ts';
+import { formatBar, plural } from '../shared/index.ts';
 
 /** Besides its bytes a move takes about so long: rounds between controller and replicas, s. */
 const MOVE_SECONDS = 1;
 /** Bytes per second that copies have at least when they give way to clients, and about at most, whatever their rate is. */
-const LEAST_PACE = 512 * 1024;
-const USUAL_PACE = 32 * 1024 * 1024;
+const COPY_RATE_MIN = 512 * 1024;
+const COPY_RATE_TYPICAL = 32 * 1024 * 1024;
 
 /** What is shown of moves. */
-export interface ShownMoves {
+export interface MovesSummary {
   /** Of the plan; empty: there is none. */
   readonly plan: string;
   readonly state: string;
@@ -47,8 +47,10 @@ export interface ShownMoves {
 export function estimateSeconds(moves: readonly Move[], { bytesPerSecond, perNode }: MoveSettings): number {
   const seconds = new Map<string, number>();
   for (const { to, bytes, copied, sender } of moves) {
-    const own = Math.max(0, bytes - copied) / Math.min(bytesPerSecond, USUAL_PACE) + MOVE_SECONDS / perNode;
-    for (const node of [sender, to]) if (node !== '') seconds.set(node, (seconds.get(node) ?? 0) + own);
+    const moveSeconds =
+      Math.max(0, bytes - copied) / Math.min(bytesPerSecond, COPY_RATE_TYPICAL) + MOVE_SECONDS / perNode;
+    for (const node of [sender, to])
+      if (node !== '') seconds.set(node, (seconds.get(node) ?? 0) + moveSeconds);
   }
   return Math.max(0, ...seconds.values());
 }
@@ -57,20 +59,20 @@ export function estimateSeconds(moves: readonly Move[], { bytesPerSecond, perNod
  * Returns how long open moves go on, about: at their rate, or at the pace of the last seconds where copies give way to clients, which do not
  * go below LEAST_PACE. A pace that is slower than that is one of moves that copy nothing at the moment.
  */
-function estimateLeft(open: readonly Move[], settings: MoveSettings, bytesPerSecond: number): number {
+function estimateSecondsLeft(open: readonly Move[], settings: MoveSettings, bytesPerSecond: number): number {
   const left = open.reduce((sum, { bytes, copied }) => sum + Math.max(0, bytes - copied), 0);
-  const atPace = bytesPerSecond === 0 ? 0 : left / bytesPerSecond;
-  const slowest = { ...settings, bytesPerSecond: Math.min(settings.bytesPerSecond, LEAST_PACE) };
-  return Math.max(estimateSeconds(open, settings), Math.min(atPace, estimateSeconds(open, slowest)));
+  const atCurrentRate = bytesPerSecond === 0 ? 0 : left / bytesPerSecond;
+  const slowest = { ...settings, bytesPerSecond: Math.min(settings.bytesPerSecond, COPY_RATE_MIN) };
+  return Math.max(estimateSeconds(open, settings), Math.min(atCurrentRate, estimateSeconds(open, slowest)));
 }
 
 /** Returns what is shown of a reply. */
-export function showMoves(reply: MovesReply): ShownMoves {
+export function summarizeMoves(reply: MovesReply): MovesSummary {
   const { plan, state, reason, moves, stuck, overfull, replicationFactor, bytesPerSecond } = reply;
   const settings = reply.settings ?? MOVE_SETTINGS;
   const open = moves.filter((move) => move.state !== 'done');
   const active = moves.filter((move) => move.state === 'active').length;
-  const goesOn = (state === 'running' && active > 0) || state === 'preview';
+  const isProgressing = (state === 'running' && active > 0) || state === 'preview';
   return {
     plan,
     state,
@@ -81,7 +83,10 @@ export function showMoves(reply: MovesReply): ShownMoves {
     bytes: moves.reduce((sum, { bytes }) => sum + bytes, 0),
     copied: moves.reduce((sum, { copied }) => sum + copied, 0),
     bytesPerSecond,
-    secondsLeft: goesOn && open.length > 0 ? Math.ceil(estimateLeft(open, settings, bytesPerSecond)) : null,
+    secondsLeft:
+      isProgressing && open.length > 0
+        ? Math.ceil(estimateSecondsLeft(open, settings, bytesPerSecond))
+        : null,
     settings,
     replicationFactor,
     moves,
@@ -99,8 +104,9 @@ function stepText({ partition, from, to, bytes }: Move): string {
 
 /** Returns what becomes of a move that is not done. */
 export function openMoveText(move: Move): string {
-  const how = move.state === 'active' ? 'under way' : `waits${move.reason === '' ? '' : `: ${move.reason}`}`;
-  return `By the plan, ${stepText(move)}: ${how}`;
+  const stateText =
+    move.state === 'active' ? 'under way' : `waits${move.reason === '' ? '' : `: ${move.reason}`}`;
+  return `By the plan, ${stepText(move)}: ${stateText}`;
 }
 
 /** Returns each name with how often it occurs. */
@@ -111,7 +117,7 @@ function tally(names: readonly string[]): [string, number][] {
 }
 
 /** What does not suit, and stays so: voters with nowhere to go, and nodes above their bound. */
-function exceptionLines({ stuck, overfull, state }: ShownMoves): string[] {
+function exceptionLines({ stuck, overfull, state }: MovesSummary): string[] {
   const verb = state === 'preview' ? 'will have' : 'has';
   return [
     ...tally(stuck.map(({ node }) => node)).map(
@@ -125,7 +131,7 @@ function exceptionLines({ stuck, overfull, state }: ShownMoves): string[] {
   ];
 }
 
-function duration(seconds: number): string {
+function formatDuration(seconds: number): string {
   if (seconds < 90) return `${seconds} s`;
   return seconds < 5_400 ? `${Math.round(seconds / 60)} min` : `${(seconds / 3_600).toFixed(1)} h`;
 }
@@ -133,66 +139,72 @@ function duration(seconds: number): string {
 /** Of replicas that are in memory only, which is so much at most, nobody knows the size; nor before nodes have told. */
 const UNKNOWN_SIZE = 'less than 16 MiB on each node, or not known yet';
 
-function counts({ total, bytes, moves }: ShownMoves): string {
+function formatTotals({ total, bytes, moves }: MovesSummary): string {
   const text = plural(total, 'move');
   if (!moves.some(({ to }) => to !== '')) return text;
   return `${text}, ${bytes === 0 ? UNKNOWN_SIZE : formatBytes(bytes)}`;
 }
 
 /** Returns what waits, in a line by reason. */
-export function waitingLines({ moves }: Pick<ShownMoves, 'moves'>): Map<string, string> {
+export function waitingLines({ moves }: Pick<MovesSummary, 'moves'>): Map<string, string> {
   const waiting = moves.filter(({ state, reason }) => state === 'waiting' && reason !== '');
   const reasons = tally(waiting.map(({ reason }) => reason));
   return new Map(reasons.map(([reason, times]) => [reason, `${times} waiting: ${reason}`]));
 }
 
 /** Returns how the moves stand, in one line; empty: there is nothing to tell. */
-export function progressText(shown: ShownMoves): string {
-  const { state, reason, total, done, active, bytes, copied, bytesPerSecond, secondsLeft } = shown;
+export function progressText(summary: MovesSummary): string {
+  const { state, reason, total, done, active, bytes, copied, bytesPerSecond, secondsLeft } = summary;
   if (state !== 'running' && state !== 'aborting') return '';
-  const what = state === 'running' ? `Moves replicas (${reason})` : 'Ends its moves';
+  const heading = state === 'running' ? `Moves replicas (${reason})` : 'Ends its moves';
   const size = bytes === 0 ? '' : `; ${formatBytes(copied)} of ${formatBytes(bytes)}`;
   const rate = bytesPerSecond === 0 ? '' : `, ${formatBytes(bytesPerSecond)}/s`;
-  const left = secondsLeft === null ? '' : `, about ${duration(secondsLeft)} left`;
-  return `${what}: ${done} of ${total} done, ${active} under way${size}${rate}${left}`;
+  const left = secondsLeft === null ? '' : `, about ${formatDuration(secondsLeft)} left`;
+  return `${heading}: ${done} of ${total} done, ${active} under way${size}${rate}${left}`;
 }
 
 /** Returns the line that is redrawn while moves are waited for. It fits 80 columns, which `progressText` does not. */
-export function progressBar(shown: ShownMoves): string {
-  const { state, total, done, bytes, copied, bytesPerSecond, secondsLeft } = shown;
-  if (state !== 'running' || total === 0) return progressText(shown);
+export function progressBar(summary: MovesSummary): string {
+  const { state, total, done, bytes, copied, bytesPerSecond, secondsLeft } = summary;
+  if (state !== 'running' || total === 0) return progressText(summary);
   const rate = bytesPerSecond === 0 ? '' : `, ${formatBytes(bytesPerSecond)}/s`;
-  const left = secondsLeft === null ? '' : `, ${duration(secondsLeft)} left`;
-  return `${barText(bytes === 0 ? done / total : copied / bytes)}  ${done} of ${plural(total, 'move')}${rate}${left}`;
+  const left = secondsLeft === null ? '' : `, ${formatDuration(secondsLeft)} left`;
+  return `${formatBar(bytes === 0 ? done / total : copied / bytes)}  ${done} of ${plural(total, 'move')}${rate}${left}`;
 }
 
 /** Returns the lines that `status` has of moves. */
-export function movesLines(shown: ShownMoves): string[] {
-  const progress = progressText(shown);
-  return [...(progress === '' ? [] : [progress, ...waitingLines(shown).values()]), ...exceptionLines(shown)];
+export function movesLines(summary: MovesSummary): string[] {
+  const progress = progressText(summary);
+  return [
+    ...(progress === '' ? [] : [progress, ...waitingLines(summary).values()]),
+    ...exceptionLines(summary),
+  ];
 }
 
 /** Returns what `rebalance --plan` tells. */
-export function planText(shown: ShownMoves): string {
-  if (shown.total === 0) return ['Nothing is to be moved.', ...exceptionLines(shown)].join('\n');
-  const left = shown.secondsLeft === null ? '' : `, about ${duration(shown.secondsLeft)}`;
-  const rate = `${formatBytes(shown.settings.bytesPerSecond)}/s per node, ${shown.settings.perNode} at a time`;
-  return [...shown.moves.map(stepText), `${counts(shown)}${left} at ${rate}`, ...exceptionLines(shown)].join(
-    '\n',
-  );
+export function planText(summary: MovesSummary): string {
+  if (summary.total === 0) return ['Nothing is to be moved.', ...exceptionLines(summary)].join('\n');
+  const left = summary.secondsLeft === null ? '' : `, about ${formatDuration(summary.secondsLeft)}`;
+  const rate = `${formatBytes(summary.settings.bytesPerSecond)}/s per node, ${summary.settings.perNode} at a time`;
+  return [
+    ...summary.moves.map(stepText),
+    `${formatTotals(summary)}${left} at ${rate}`,
+    ...exceptionLines(summary),
+  ].join('\n');
 }
 
 /** Returns how a plan has ended that was asked for, or was asked to end; `none` is said if there is none. */
-export function endText(shown: ShownMoves, none: string): string {
-  if (shown.state === 'none' || shown.total === 0) return [none, ...exceptionLines(shown)].join('\n');
-  if (shown.state === 'aborted') return `Aborted: ${shown.done} of ${shown.total} moves were done.`;
-  return [`Done: ${counts(shown)} (${shown.reason}).`, ...exceptionLines(shown)].join('\n');
+export function endText(summary: MovesSummary, emptyText: string): string {
+  if (summary.state === 'none' || summary.total === 0)
+    return [emptyText, ...exceptionLines(summary)].join('\n');
+  if (summary.state === 'aborted') return `Aborted: ${summary.done} of ${summary.total} moves were done.`;
+  return [`Done: ${formatTotals(summary)} (${summary.reason}).`, ...exceptionLines(summary)].join('\n');
 }
 
 /** Returns what `rebalance --show` tells of settings. */
-export function settingsText({ settings, replicationFactor }: ShownMoves): string {
+export function settingsText({ settings, replicationFactor }: MovesSummary): string {
   const { bytesPerSecond, perNode, lostAfterSeconds, automatic, leaderZone } = settings;
-  const lost = lostAfterSeconds === 0 ? 'never' : `after ${duration(lostAfterSeconds)}`;
+  const lost = lostAfterSeconds === 0 ? 'never' : `after ${formatDuration(lostAfterSeconds)}`;
   return [
     `Each partition is on ${replicationFactor} nodes.`,
     `Moves begin ${automatic ? 'by themselves' : 'when they are asked for'}, at ${formatBytes(bytesPerSecond)}/s per node, ${perNode} at a time.`,

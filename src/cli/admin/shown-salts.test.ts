@@ -1,7 +1,7 @@
 import { afterEach, expect, it } from 'vitest';
 import { listen, recorder } from '../../../test/support/fixtures/wire.ts';
 import type { WireServer } from '../../wire/server/server.ts';
-import { askSalts, saltsTable, showSalts } from './shown-salts.ts';
+import { fetchSalts, saltsTable, summarizeSalts } from './shown-salts.ts';
 
 let server: WireServer | null = null;
 afterEach(async () => {
@@ -12,9 +12,9 @@ afterEach(async () => {
 it('finds no salted keys in a cluster that does not know of any, and where nobody answers', async () => {
   server = await listen({ keyValue: recorder(() => undefined) });
   const flags = { url: `ringkeep://${server.address}`, timeout: 60_000, json: false };
-  expect(await askSalts(flags)).toEqual([]);
+  expect(await fetchSalts(flags)).toEqual([]);
   await server.stop(0);
-  expect(await askSalts(flags)).toEqual([]);
+  expect(await fetchSalts(flags)).toEqual([]);
 });
 
 it('shows keys that are no text as bytes', () => {
@@ -22,6 +22,6 @@ it('shows keys that are no text as bytes', () => {
     ...{ keyspace: '', key: Buffer.of(255), partition: 5, node: '', waitingWrites: 0, automatic: true },
     copies: [],
   };
-  expect(showSalts([salted])[0]!.key).toEqual({ $base64: '/w==' });
+  expect(summarizeSalts([salted])[0]!.key).toEqual({ $base64: '/w==' });
   expect(saltsTable([salted]).split('\n')[1]).toContain('{"$base64":"/w=="}');
 });

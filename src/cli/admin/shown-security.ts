@@ -4,10 +4,10 @@
  */
 import { CERTIFICATE_WARNING_MS } from '../../common/limits.ts';
 import type { Security } from '../../wire/protocol/index.ts';
-import { plural, red, timeText } from '../shared/index.ts';
+import { formatTime, plural, red } from '../shared/index.ts';
 
 /** The field `security` of a node or a router. */
-export interface ShownSecurity extends Pick<Security, 'tls' | 'exposed' | 'plainConnections'> {
+export interface SecuritySummary extends Pick<Security, 'tls' | 'exposed' | 'plainConnections'> {
   /** Of its certificate or that one's authority, in ms since 1970; null: it has none. */
   readonly expiresAt: number | null;
   /** Within 30 days, or it has run out. */
@@ -15,43 +15,43 @@ export interface ShownSecurity extends Pick<Security, 'tls' | 'exposed' | 'plain
 }
 
 /** A node or a router. */
-export interface Protected {
+export interface ProcessSecurity {
   readonly id: string;
   /** Absent: plain text on loopback, or not known. */
-  readonly security?: ShownSecurity;
+  readonly security?: SecuritySummary;
 }
 
 const DAY_MS = 24 * 3_600_000;
 
 /** Returns the field that shows what a process has said. */
-export function showSecurity(said: Security | null | undefined): Pick<Protected, 'security'> {
-  if (!said) return {};
-  const { tls, exposed, plainConnections } = said;
-  const expiresAt = said.expiresAt || null;
+export function summarizeSecurity(reported: Security | null | undefined): Pick<ProcessSecurity, 'security'> {
+  if (!reported) return {};
+  const { tls, exposed, plainConnections } = reported;
+  const expiresAt = reported.expiresAt || null;
   const expiresSoon = expiresAt !== null && expiresAt - Date.now() <= CERTIFICATE_WARNING_MS;
   return { security: { tls, exposed, plainConnections, expiresAt, expiresSoon } };
 }
 
 /** Returns a table with the rows of exposed processes in red; they follow its head in this order. */
-export function withExposedInRed(table: string, processes: readonly Protected[]): string {
+export function highlightExposed(table: string, processes: readonly ProcessSecurity[]): string {
   const lines = table.split('\n');
   return lines.map((line, at) => (processes[at - 1]?.security?.exposed ? red(line) : line)).join('\n');
 }
 
-function expiryLine({ id, security }: Protected): string {
+function expiryLine({ id, security }: ProcessSecurity): string {
   const expiresAt = security?.expiresAt ?? 0;
   const leftMs = expiresAt - Date.now();
   const when = leftMs <= 0 ? 'has run out' : `ends within ${plural(Math.ceil(leftMs / DAY_MS), 'day')}`;
-  const line = `The certificate of ${id} ${when} (${timeText(expiresAt)}): run \`ringkeep certs renew\`.`;
+  const line = `The certificate of ${id} ${when} (${formatTime(expiresAt)}): run \`ringkeep certs renew\`.`;
   return leftMs <= 0 ? red(line) : line;
 }
 
 /** Returns what is to be said of the processes; nothing if all is well. */
-export function securityLines(processes: readonly Protected[]): string[] {
-  const having = (holds: (security: ShownSecurity) => boolean) =>
-    processes.filter(({ security }) => security !== undefined && holds(security));
-  const exposed = having(({ exposed }) => exposed).map(({ id }) => id);
-  const open = having(({ tls }) => tls === 'both').map(
+export function securityLines(processes: readonly ProcessSecurity[]): string[] {
+  const processesWhere = (predicate: (security: SecuritySummary) => boolean) =>
+    processes.filter(({ security }) => security !== undefined && predicate(security));
+  const exposed = processesWhere(({ exposed }) => exposed).map(({ id }) => id);
+  const open = processesWhere(({ tls }) => tls === 'both').map(
     ({ id, security }) => `${id} ${security?.plainConnections}`,
   );
   const danger = `Not secure: plain text from other machines is taken by ${exposed.join(', ')}. Whoever connects may do anything.`;
@@ -60,6 +60,6 @@ export function securityLines(processes: readonly Protected[]): string[] {
     ...(open.length > 0
       ? [`Switching to TLS (--allow-plain). Open connections in plain text: ${open.join(', ')}.`]
       : []),
-    ...having(({ expiresSoon }) => expiresSoon).map(expiryLine),
+    ...processesWhere(({ expiresSoon }) => expiresSoon).map(expiryLine),
   ];
 }

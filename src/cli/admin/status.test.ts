@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { formatBytes } from '../../common/format.ts';
-import { storageFigures } from '../../node/store/storage-figures.ts';
-import { NO_VIEWS } from '../../node/store/views.ts';
+import { computeStorageStats } from '../../node/store/storage-figures.ts';
+import { EMPTY_VIEW_STATS } from '../../node/store/views.ts';
 import type { ReplicaReport, StatusReply } from '../../wire/protocol/messages.ts';
 import { routersIn } from './shown-routers.ts';
-import { protocolText, showStatus, statusText, storageCells, storageIn } from './status.ts';
+import { protocolText, statusText, storageCells, storageIn, summarizeStatus } from './status.ts';
 
 function report(partition: number, replica: string, commitIndex: number): ReplicaReport {
   return {
@@ -15,10 +15,10 @@ function report(partition: number, replica: string, commitIndex: number): Replic
   };
 }
 
-const STORAGE = storageFigures(2_000_000, 3_000_000, {
+const STORAGE = computeStorageStats(2_000_000, 3_000_000, {
   ...{ level0Files: 3, tableBytes: 1_250, deepestBytes: 1_000, tableBytesWritten: 5_000_000 },
   ...{ batches: 9, batchBytes: 1_100, slowBatches: 2, slowBatchMs: 1_234, longestBatchMs: 1_100 },
-  ...NO_VIEWS,
+  ...EMPTY_VIEW_STATS,
 });
 
 const REPLY: StatusReply = {
@@ -46,7 +46,7 @@ const REPLY: StatusReply = {
 
 describe('showStatus', () => {
   it('names nodes by id, in order, with what they lead and why they are thought dead', () => {
-    const { nodes } = showStatus(REPLY);
+    const { nodes } = summarizeStatus(REPLY);
     expect(nodes.map(({ id, alive, leads, votes }) => ({ id, alive, leads, votes }))).toEqual([
       { id: 'n2', alive: true, leads: 1, votes: 2 },
       { id: 'n10', alive: false, leads: 0, votes: 2 },
@@ -56,7 +56,7 @@ describe('showStatus', () => {
   });
 
   it('gives each partition its leader and the commit index that this leader told', () => {
-    expect(showStatus(REPLY).partitions).toEqual([
+    expect(summarizeStatus(REPLY).partitions).toEqual([
       {
         ...{ partition: 0, epoch: 2, leader: 'n2', established: true, voters: ['n2', 'n10'] },
         ...{ previousVoters: [], learners: [], commitIndex: 41, reason: '' },
@@ -73,7 +73,7 @@ describe('showStatus', () => {
     const json = JSON.stringify({ replicas: 1, storage: STORAGE });
     expect(storageIn({ ...own, json })).toEqual(STORAGE);
     expect([storageIn(own), storageIn({ ...own, json: '' }), storageIn(REPLY)]).toEqual([null, null, null]);
-    const { nodes } = showStatus(REPLY, { nodes: new Map([['n10', { ...own, json }]]) });
+    const { nodes } = summarizeStatus(REPLY, { nodes: new Map([['n10', { ...own, json }]]) });
     expect(nodes.map(({ id, storage }) => [id, storage])).toEqual([
       ['n2', null],
       ['n10', STORAGE],
@@ -81,17 +81,17 @@ describe('showStatus', () => {
   });
 
   it('tells the default levels, quorum where a topology has none', () => {
-    expect(showStatus(REPLY).acks).toEqual({ cluster: 'quorum', keyspaces: [] });
+    expect(summarizeStatus(REPLY).acks).toEqual({ cluster: 'quorum', keyspaces: [] });
     const keyspaces = [{ keyspace: 'orders', ack: 'ACK_ALL' as const }];
     const topology = { ...REPLY.topology!, acks: { cluster: 'ACK_LEADER' as const, keyspaces } };
-    expect(showStatus({ ...REPLY, topology }).acks).toEqual({
+    expect(summarizeStatus({ ...REPLY, topology }).acks).toEqual({
       cluster: 'leader',
       keyspaces: [{ keyspace: 'orders', ack: 'all' }],
     });
   });
 
   it('shows an empty cluster before there is one', () => {
-    const empty = showStatus({ topology: null, nodes: [], replicas: [], json: '' });
+    const empty = summarizeStatus({ topology: null, nodes: [], replicas: [], json: '' });
     const acks = { cluster: 'quorum', keyspaces: [] };
     const nothing = {
       clusterId: '',
@@ -118,14 +118,14 @@ describe('wrong addresses', () => {
   it('are shown as the router tells them, and none of a router that knows of no such thing', () => {
     const addressTroubles = [{ node: 'n2', address: 'n2:1', trouble: 'this is node "n3"' }];
     const json = JSON.stringify({ waitingFor: '', unavailable: [], addressTroubles });
-    expect(showStatus({ ...REPLY, json }).addressTroubles).toEqual(addressTroubles);
-    expect(showStatus(REPLY).addressTroubles).toEqual([]);
+    expect(summarizeStatus({ ...REPLY, json }).addressTroubles).toEqual(addressTroubles);
+    expect(summarizeStatus(REPLY).addressTroubles).toEqual([]);
   });
 });
 
 describe('protocols', () => {
   const told = (protocol: number, protocols: readonly { node: string; protocol: number }[]) =>
-    showStatus({ ...REPLY, json: JSON.stringify({ waitingFor: '', protocol, protocols }) });
+    summarizeStatus({ ...REPLY, json: JSON.stringify({ waitingFor: '', protocol, protocols }) });
 
   it('are shown of every process that has said its own', () => {
     const status = told(2, [{ node: 'n2', protocol: 1 }]);
@@ -141,7 +141,7 @@ describe('protocols', () => {
     const both = ['n2', 'n10'].map((node) => ({ node, protocol: 2 }));
     expect(protocolText(told(2, both))).toBe('All processes speak protocol 2.');
     expect(protocolText(told(1, both))).toBe('They speak protocols up to: router 1, n2 2, n10 2.');
-    expect(showStatus(REPLY)).toMatchObject({
+    expect(summarizeStatus(REPLY)).toMatchObject({
       protocol: null,
       nodes: [{ protocol: null }, { protocol: null }],
     });
@@ -161,8 +161,8 @@ describe('routers', () => {
     expect(routersIn(of({}), 'r2:2')).toEqual([
       { ...record('r2', 'embedded', true), address: 'r2:2', answers: true, version: null, storeTrouble: '' },
     ]);
-    expect(showStatus(of({}))).toMatchObject({ controller: 'r2', store: 'embedded' });
-    expect(statusText(showStatus(of({})), false)).not.toMatch(/ROUTER|topology|controller/);
+    expect(summarizeStatus(of({}))).toMatchObject({ controller: 'r2', store: 'embedded' });
+    expect(statusText(summarizeStatus(of({})), false)).not.toMatch(/ROUTER|topology|controller/);
   });
 
   it('are two where the one that was asked follows an earlier build', () => {
@@ -174,7 +174,10 @@ describe('routers', () => {
 
   it('are a table with etcd, beside the zones of nodes and after the trouble of one', () => {
     const routers = [record('r1', 'etcd://e:1', true), record('r2', 'etcd://e:1')];
-    const text = statusText(showStatus(of({ routers, store: 'etcd://e:1', storeTrouble: 'refused' })), false);
+    const text = statusText(
+      summarizeStatus(of({ routers, store: 'etcd://e:1', storeTrouble: 'refused' })),
+      false,
+    );
     expect(text).toMatch(/^Router r2 does not reach etcd:\/\/e:1: refused\n/);
     expect(text).toContain('The topology is in etcd://e:1.');
     expect(text).toMatch(/^r2 +r2:2 +7 +serves, without etcd$/m);
@@ -192,7 +195,7 @@ describe('routers', () => {
     const headless = { ...of(figures), nodes: [], replicas: [] };
 
     it('say so first, and show as unknown what nobody has told', () => {
-      const status = showStatus(headless);
+      const status = summarizeStatus(headless);
       expect(status).toMatchObject({ controller: null, store, storeTrouble: 'refused' });
       expect([status.nodes[0]?.diskBytes, status.partitions[0]?.commitIndex]).toEqual([null, null]);
       const text = statusText(status, false);
@@ -206,7 +209,7 @@ describe('routers', () => {
 
     it('take the figures from the nodes', () => {
       const word = { ...REPLY, json: JSON.stringify({ protocol: 5, version: '1.0.0', pid: 9 }) };
-      const status = showStatus(headless, { nodes: new Map([['n2', word]]) });
+      const status = summarizeStatus(headless, { nodes: new Map([['n2', word]]) });
       expect(status.nodes[0]).toMatchObject({ diskBytes: 2_048, protocol: 5, version: '1.0.0', pid: 9 });
       expect(status.partitions[0]?.commitIndex).toBe(41);
       expect(statusText(status, false)).toContain('1 of 2 partitions take writes');

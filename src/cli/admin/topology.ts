@@ -6,9 +6,9 @@ import { Argument, type Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
 import { type MoveTopologyReply, makeHello } from '../../wire/protocol/index.ts';
 import {
-  atCluster,
   type ClusterOptions,
-  note,
+  callCluster,
+  printNote,
   printResult,
   resolveCluster,
   statusAt,
@@ -21,7 +21,7 @@ interface MoveFlags extends ClusterOptions {
 }
 
 /** Longer than a router waits for all steps together. */
-const MOVE_MS = 70_000;
+const MOVE_TIMEOUT_MS = 70_000;
 
 const HELP = `
 Reads and writes go on. For about four seconds nothing fails over. A router with etcd's certificates or user is started with them
@@ -32,39 +32,45 @@ Examples:
   ringkeep topology move --to embedded
 `;
 
-function text({ state, from, to, router, records, copy }: MoveTopologyReply): string {
-  const at = (place: string): string => (place === 'embedded' ? `the embedded store of ${router}` : place);
-  if (state === 'there') return `The topology is in ${at(to)} already.`;
-  const what = `${records} records from ${at(from)} to ${at(to)}`;
-  if (state === 'possible') return `Nothing speaks against moving ${what}.`;
+function formatResult({ state, from, to, router, records, copy }: MoveTopologyReply): string {
+  const formatLocation = (location: string): string =>
+    location === 'embedded' ? `the embedded store of ${router}` : location;
+  if (state === 'there') return `The topology is in ${formatLocation(to)} already.`;
+  const movedText = `${records} records from ${formatLocation(from)} to ${formatLocation(to)}`;
+  if (state === 'possible') return `Nothing speaks against moving ${movedText}.`;
   const next =
     to === 'embedded'
       ? `From now on, start ${router} without --topology, and other routers with --topology and the URL of ${router}.`
       : `From now on, start all routers with --topology ${to}`;
-  return [`Moved ${what}.`, `A copy stays in ${copy}.`, next].join('\n');
+  return [`Moved ${movedText}.`, `A copy stays in ${copy}.`, next].join('\n');
 }
 
 async function move(flags: MoveFlags): Promise<void> {
   // Only one router is asked for the move: whether a silent one has begun it, nobody knows.
-  const address = await atCluster(flags, (each, timeoutMs, connector) =>
+  const address = await callCluster(flags, (each, timeoutMs, connector) =>
     statusAt(each, timeoutMs, connector).then(() => each),
   );
-  const ask = (onlyCheck: boolean): Promise<MoveTopologyReply> =>
+  const requestMove = (onlyCheck: boolean): Promise<MoveTopologyReply> =>
     resolveCluster(flags)
-      .connector.moveTopology(address, makeHello({ role: 'client' }), { to: flags.to, onlyCheck }, MOVE_MS)
+      .connector.moveTopology(
+        address,
+        makeHello({ role: 'client' }),
+        { to: flags.to, onlyCheck },
+        MOVE_TIMEOUT_MS,
+      )
       .catch((error: RingkeepError) => {
         if (error.code === 'VERSION_MISMATCH')
           throw new RingkeepError(error.code, 'this router is too old to move the topology: update it');
         if (!onlyCheck && error.outcome === 'unknown' && !flags.json)
-          note('Run the command again to finish the move.');
+          printNote('Run the command again to finish the move.');
         throw error;
       });
-  let reply = await ask(true);
+  let reply = await requestMove(true);
   if (reply.state === 'possible' && !flags.dryRun) {
-    if (!flags.json) note(`Checked. Moving ${reply.records} records...`);
-    reply = await ask(false);
+    if (!flags.json) printNote(`Checked. Moving ${reply.records} records...`);
+    reply = await requestMove(false);
   }
-  await printResult(flags, reply, text(reply));
+  await printResult(flags, reply, formatResult(reply));
 }
 
 /** Adds the command `topology`. */

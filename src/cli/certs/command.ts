@@ -11,21 +11,21 @@ import { CERTIFICATE_WARNING_MS } from '../../common/limits.ts';
 import { parseAddress } from '../../wire/dial/index.ts';
 import {
   collect,
-  count,
-  given,
-  helpWith,
-  invalid,
-  note,
+  escapeText,
+  formatHelp,
+  formatTable,
+  formatTime,
+  integerParser,
+  invalidArgument,
+  omitUndefined,
   plural,
+  printNote,
   printResult,
-  shellWord,
-  shownText,
-  table,
-  timeText,
+  shellQuote,
   withJson,
 } from '../shared/index.ts';
-import { initAuthority, issue, renew } from './authority.ts';
-import { type Listed, LOOPBACK_HOSTS, listCertificates } from './listing.ts';
+import { initCa, issue, renew } from './authority.ts';
+import { type CertificateSummary, LOOPBACK_HOSTS, listCertificates } from './listing.ts';
 
 interface CertsFlags {
   readonly dir: string;
@@ -40,9 +40,9 @@ interface IssueFlags extends CertsFlags {
 
 const CERTS_DEFAULT = './certs';
 const DAY_MS = 24 * 3_600_000;
-const days = count(1, 36_500);
+const days = integerParser(1, 36_500);
 
-const KEY_STAYS =
+const CA_KEY_WARNING =
   'Whoever has ca.key can make any certificate: it goes to no machine of the cluster, and to no client.';
 
 function isHost(name: string): boolean {
@@ -57,7 +57,7 @@ function isHost(name: string): boolean {
 /** What to do with the files of a holder, once they are in a folder DIR of its machine. */
 function usage(role: CertificateRole, name: string): string[] {
   const { ca, cert, key } = certificateFiles('DIR', role, name);
-  const whereTo = role === 'user' ? `that only ${name} can read` : `on the machine of ${name}`;
+  const destination = role === 'user' ? `that only ${name} can read` : `on the machine of ${name}`;
   const start = {
     node: [`ringkeep node --id ${name} --certs DIR ...`],
     router: [`ringkeep router --id ${name} --certs DIR ...`],
@@ -70,7 +70,7 @@ function usage(role: CertificateRole, name: string): string[] {
     ],
   }[role];
   const files = `${basename(ca)}, ${basename(cert)} and ${basename(key)}`;
-  return [`Copy ${files} into a folder DIR ${whereTo}, and then:`, ...start.map((line) => `  ${line}`)];
+  return [`Copy ${files} into a folder DIR ${destination}, and then:`, ...start.map((line) => `  ${line}`)];
 }
 
 function requireAbsent(
@@ -81,19 +81,19 @@ function requireAbsent(
 ): void {
   const { cert, key } = certificateFiles(certs, role, name);
   const found = force ? undefined : [cert, key].find((file) => existsSync(file));
-  if (found !== undefined) throw invalid(`${found} is there already: ${advice}`);
+  if (found !== undefined) throw invalidArgument(`${found} is there already: ${advice}`);
 }
 
 async function init(flags: CertsFlags): Promise<void> {
   const { dir: certs } = flags;
   if (!existsSync(join(certs, 'ca.crt')))
     requireAbsent(flags, 'user', ADMIN, 'name another folder with --dir');
-  const authority = await initAuthority(certs, flags.days);
+  const authority = await initCa(certs, flags.days);
   const admin = await issue(certs, { role: 'user', name: ADMIN });
-  const where = certs === CERTS_DEFAULT ? '' : ` --dir ${shellWord(certs)}`;
+  const where = certs === CERTS_DEFAULT ? '' : ` --dir ${shellQuote(certs)}`;
   const text = [
-    `Made an authority in ${certs}, until ${timeText(authority.expiresAt)}, and the certificate of the first user, ${ADMIN}.`,
-    KEY_STAYS,
+    `Made an authority in ${certs}, until ${formatTime(authority.expiresAt)}, and the certificate of the first user, ${ADMIN}.`,
+    CA_KEY_WARNING,
     'Every process and every client needs ca.crt, which is no secret.',
     '',
     'Next, one certificate for each process, with the names and addresses that clients dial:',
@@ -105,7 +105,7 @@ async function init(flags: CertsFlags): Promise<void> {
   await printResult(flags, { authority, admin }, text.join('\n'));
 }
 
-async function make(role: CertificateRole, name: string, flags: IssueFlags): Promise<void> {
+async function issueCertificate(role: CertificateRole, name: string, flags: IssueFlags): Promise<void> {
   const { dir: certs, host = [] } = flags;
   requireAbsent(
     flags,
@@ -114,32 +114,32 @@ async function make(role: CertificateRole, name: string, flags: IssueFlags): Pro
     '`ringkeep certs renew` makes it last longer, --force replaces it and its key',
   );
   const hosts = role === 'user' ? [] : [...new Set([...host, ...[name].filter(isHost), ...LOOPBACK_HOSTS])];
-  const { expiresAt } = await issue(certs, { role, name, hosts, ...given({ days: flags.days }) });
+  const { expiresAt } = await issue(certs, { role, name, hosts, ...omitUndefined({ days: flags.days }) });
   const files = certificateFiles(certs, role, name);
   const text = [
-    `Made ${files.cert} and its key, until ${timeText(expiresAt)}.`,
+    `Made ${files.cert} and its key, until ${formatTime(expiresAt)}.`,
     role === 'user'
       ? `It signs in the user ${name}, whom \`ringkeep user add ${name} --no-password\` makes known.`
       : `It is for ${hosts.join(', ')}.${host.length > 0 ? '' : ' If another name or address is dialed, add --host and --force.'}`,
     ...usage(role, name),
-    KEY_STAYS,
+    CA_KEY_WARNING,
   ];
   await printResult(flags, { role, name, ...files, hosts, expiresAt }, text.join('\n'));
 }
 
-function listed({ dir: certs }: CertsFlags): Listed[] {
+function requireCertificates({ dir: certs }: CertsFlags): CertificateSummary[] {
   const all = existsSync(certs) ? listCertificates(certs) : [];
   if (all.length > 0) return all;
-  throw invalid(
+  throw invalidArgument(
     `there are no certificates in ${certs}: name their folder with --dir, or run \`ringkeep certs init\``,
   );
 }
 
 async function renewAll(flags: CertsFlags & { readonly withinDays?: number }): Promise<void> {
-  const foreign = listed(flags).filter(({ trouble }) => trouble !== '');
-  const renewed = await renew(flags.dir, given({ days: flags.days, withinDays: flags.withinDays }));
+  const foreign = requireCertificates(flags).filter(({ trouble }) => trouble !== '');
+  const renewed = await renew(flags.dir, omitUndefined({ days: flags.days, withinDays: flags.withinDays }));
   const lines = renewed.map(
-    ({ file, expiresAt }) => `Renewed ${shownText(file)}, until ${timeText(expiresAt)}.`,
+    ({ file, expiresAt }) => `Renewed ${escapeText(file)}, until ${formatTime(expiresAt)}.`,
   );
   const next = 'Copy these files over the old ones. The keys stay, and nodes and routers need no restart.';
   await printResult(
@@ -147,36 +147,40 @@ async function renewAll(flags: CertsFlags & { readonly withinDays?: number }): P
     { renewed },
     lines.length === 0 ? 'Nothing needs renewing.' : [...lines, next].join('\n'),
   );
-  if (!flags.json) for (const { file, trouble } of foreign) note(`warning: ${shownText(file)}: ${trouble}`);
+  if (!flags.json)
+    for (const { file, trouble } of foreign) printNote(`warning: ${escapeText(file)}: ${trouble}`);
 }
 
-function stateOf({ trouble, expiresAt }: Listed): string {
+function stateOf({ trouble, expiresAt }: CertificateSummary): string {
   const leftMs = (expiresAt ?? 0) - Date.now();
   if (trouble !== '' || leftMs <= 0) return trouble || 'has run out';
   return leftMs > CERTIFICATE_WARNING_MS ? 'ok' : `ends within ${plural(Math.ceil(leftMs / DAY_MS), 'day')}`;
 }
 
 function list(flags: CertsFlags): Promise<void> {
-  const certificates = listed(flags);
+  const certificates = requireCertificates(flags);
   const rows = certificates.map((one) => [
     ...[
       basename(one.file),
-      one.expiresAt === null ? '-' : timeText(one.expiresAt),
+      one.expiresAt === null ? '-' : formatTime(one.expiresAt),
       one.hasKey ? 'here' : '-',
     ],
     ...[stateOf(one), one.hosts.join(' ') || '-'],
   ]);
-  const text = table([['FILE', 'ENDS', 'KEY', 'STATE', 'HOSTS'], ...rows.map((row) => row.map(shownText))]);
+  const text = formatTable([
+    ['FILE', 'ENDS', 'KEY', 'STATE', 'HOSTS'],
+    ...rows.map((row) => row.map(escapeText)),
+  ]);
   return printResult(flags, { certificates }, text);
 }
 
-function described(command: Command, description: string, ...examples: string[]): Command {
+function defineCommand(command: Command, description: string, ...examples: string[]): Command {
   return withJson(command.description(description))
     .option('--dir <dir>', 'the folder of the authority and its certificates', CERTS_DEFAULT)
-    .addHelpText('after', helpWith(examples));
+    .addHelpText('after', formatHelp(examples));
 }
 
-const HOLDERS = [
+const LEAF_ROLES = [
   ['node', 'a node', 'its --id', 'n1 --host n1.example.com --host 10.0.0.1'],
   [
     'router',
@@ -192,24 +196,24 @@ const HOLDERS = [
 export function addCertsCommand(program: Command): void {
   const certs = program.command('certs').description('make and renew the certificates of a secure cluster');
   const examples = ['certs init', 'certs router r1 --host db.example.com', 'certs node n1 --host 10.0.0.1'];
-  certs.addHelpText('after', helpWith(examples, KEY_STAYS));
-  described(
+  certs.addHelpText('after', formatHelp(examples, CA_KEY_WARNING));
+  defineCommand(
     certs.command('init'),
     `make an authority, and the certificate of the user ${ADMIN}`,
     'certs init',
   )
     .option('--days <n>', 'how long the authority lasts (default: 3650)', days)
     .action(init);
-  for (const [role, whom, name, example] of HOLDERS) {
-    const command = described(
+  for (const [role, subjectText, name, example] of LEAF_ROLES) {
+    const command = defineCommand(
       certs.command(role),
-      `make the certificate of ${whom}`,
+      `make the certificate of ${subjectText}`,
       `certs ${role} ${example}`,
     )
       .argument('<name>', name)
       .option('--days <n>', 'how long it lasts (default: 365)', days)
       .option('--force', 'replace the one that is there, and its key')
-      .action((holder: string, flags: IssueFlags) => make(role, holder, flags));
+      .action((holder: string, flags: IssueFlags) => issueCertificate(role, holder, flags));
     if (role !== 'user')
       command.option(
         '--host <host>',
@@ -218,7 +222,7 @@ export function addCertsCommand(program: Command): void {
         [],
       );
   }
-  described(
+  defineCommand(
     certs.command('renew'),
     'sign the certificates anew, with their keys and hosts',
     'certs renew',
@@ -227,5 +231,5 @@ export function addCertsCommand(program: Command): void {
     .option('--days <n>', 'how long they last from now (default: 365)', days)
     .option('--within-days <n>', 'only those that end so soon', days)
     .action(renewAll);
-  described(certs.command('list'), 'list the certificates, and when they end', 'certs list').action(list);
+  defineCommand(certs.command('list'), 'list the certificates, and when they end', 'certs list').action(list);
 }

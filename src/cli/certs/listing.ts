@@ -3,10 +3,10 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type CertificateRole, readPem } from '../../common/disk/certificate-files.ts';
-import { holderOf } from '../../wire/dial/index.ts';
+import { parseIdentity } from '../../wire/dial/index.ts';
 
 /** A certificate in the output of `certs list --json`. */
-export interface Listed {
+export interface CertificateSummary {
   readonly file: string;
   /** This and the name are those of the file. */
   readonly role: CertificateRole | 'authority';
@@ -42,8 +42,8 @@ function hostsOf({ subjectAltName = '' }: X509Certificate): string[] {
 }
 
 /** Returns the certificates of a directory, the authority first. */
-export function listCertificates(directory: string): Listed[] {
-  const authorities = certificatesIn(join(directory, 'ca.crt'));
+export function listCertificates(directory: string): CertificateSummary[] {
+  const caCertificates = certificatesIn(join(directory, 'ca.crt'));
   const names = readdirSync(directory).filter((name) => FILE.test(name));
   return names
     .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
@@ -52,18 +52,18 @@ export function listCertificates(directory: string): Listed[] {
       const [, role = 'authority', name = 'ca'] = FILE.exec(fileName)!;
       const known = {
         file,
-        role: role as Listed['role'],
+        role: role as CertificateSummary['role'],
         name,
         hasKey: existsSync(file.replace(/crt$/, 'key')),
       };
-      const [own, ...between] = certificatesIn(file);
-      if (own === undefined) return { ...known, hosts: [], expiresAt: null, trouble: 'cannot be read' };
-      const holder = holderOf(own.toLegacyObject());
-      const isSigned = authorities.some(({ publicKey }) =>
-        [own, ...between].some((one) => one.verify(publicKey)),
+      const [leaf, ...intermediates] = certificatesIn(file);
+      if (leaf === undefined) return { ...known, hosts: [], expiresAt: null, trouble: 'cannot be read' };
+      const holder = parseIdentity(leaf.toLegacyObject());
+      const isSigned = caCertificates.some(({ publicKey }) =>
+        [leaf, ...intermediates].some((one) => one.verify(publicKey)),
       );
       const misnamed = holder?.role === role && holder.name === name ? '' : 'made for somebody else';
       const trouble = role === 'authority' ? '' : isSigned ? misnamed : 'not signed by ca.crt';
-      return { ...known, hosts: hostsOf(own), expiresAt: Date.parse(own.validTo), trouble };
+      return { ...known, hosts: hostsOf(leaf), expiresAt: Date.parse(leaf.validTo), trouble };
     });
 }

@@ -1,5 +1,5 @@
 /** The completion scripts of bash (3.2 and newer), zsh and fish. Each holds the whole outline, so that a Tab starts no Node.js. */
-import { shellWord } from '../shared/index.ts';
+import { shellQuote } from '../shared/index.ts';
 import type { CommandOutline, OptionOutline, Outline, Values } from './outline.ts';
 
 function flagsOf(options: readonly OptionOutline[]): string {
@@ -8,8 +8,8 @@ function flagsOf(options: readonly OptionOutline[]): string {
 
 /** Returns the arms of `_ringkeep_offer` for a command. */
 function bashArms({ name, options, args }: Omit<CommandOutline, 'description'>): string[] {
-  const arm = (place: string | number, values: Values) =>
-    `    ${name}:${place}) offer=${shellWord(typeof values === 'string' ? `<${values}>` : values.join(' '))} ;;`;
+  const arm = (position: string | number, values: Values) =>
+    `    ${name}:${position}) offer=${shellQuote(typeof values === 'string' ? `<${values}>` : values.join(' '))} ;;`;
   return [
     arm('options', [flagsOf(options)]),
     ...options.flatMap(({ flags, values }) =>
@@ -76,7 +76,7 @@ function zshArguments(options: readonly OptionOutline[], args: readonly string[]
         : `*${flag}${flag.startsWith('--') ? '=' : '+'}${text}${zshAction(values)}`,
     );
   });
-  return ['_arguments -S :', ...[...specs, ...args].map(shellWord)].join(' \\\n      ');
+  return ['_arguments -S :', ...[...specs, ...args].map(shellQuote)].join(' \\\n      ');
 }
 
 function zsh({ options, commands }: Outline): string {
@@ -87,7 +87,7 @@ function zsh({ options, commands }: Outline): string {
 
 _ringkeep() {
   local -a described=(
-${commands.map(({ name, description }) => `    ${shellWord(`${name}:${description}`)}`).join('\n')}
+${commands.map(({ name, description }) => `    ${shellQuote(`${name}:${description}`)}`).join('\n')}
   )
   if (( CURRENT == 2 )); then
     ${zshArguments(options, [':command:{_describe command described}'])}
@@ -124,14 +124,14 @@ function fishOption({ flags, description, values }: OptionOutline): string[] {
 
 function fish({ options, commands }: Outline): string {
   const line = (condition: string, words: readonly string[]) =>
-    ['complete', '-c', 'ringkeep', '-n', condition, ...words].map(shellWord).join(' ');
+    ['complete', '-c', 'ringkeep', '-n', condition, ...words].map(shellQuote).join(' ');
   const lines = commands.flatMap(({ name, description, options: own, args }) => {
-    const valued = flagsOf(own.filter(({ values }) => values !== null));
+    const flagsWithValue = flagsOf(own.filter(({ values }) => values !== null));
     return [
       line('__fish_use_subcommand', ['-a', name, '-d', description]),
       ...own.map((option) => line(`__ringkeep_in ${name}`, fishOption(option))),
       ...args.map((values, at) =>
-        line(`__ringkeep_in ${name}; and __ringkeep_at ${at} ${valued}`, fishValues(values)),
+        line(`__ringkeep_in ${name}; and __ringkeep_at ${at} ${flagsWithValue}`, fishValues(values)),
       ),
     ];
   });

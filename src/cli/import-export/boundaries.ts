@@ -2,7 +2,7 @@
  * Where a record ends, in each format, found without reading it: so one that is wrong can be left out whole, and an import can go on
  * behind any of them.
  */
-import { invalid } from '../shared/index.ts';
+import { invalidArgument } from '../shared/index.ts';
 
 /** Is shown each byte of an input once, in order. */
 export interface Boundary {
@@ -82,7 +82,7 @@ export function elementEnds(newline: number): Boundary {
   });
   const finish = (): void => {
     if (isInList)
-      throw invalid('the JSON array does not end: it is cut off, or a bracket or a quote is missing');
+      throw invalidArgument('the JSON array does not end: it is cut off, or a bracket or a quote is missing');
   };
   return { newline, find, finish };
 }

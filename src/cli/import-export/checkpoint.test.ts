@@ -7,9 +7,9 @@ import {
   BAD_LINES_KEPT,
   type BadLine,
   Checkpoint,
-  type Done,
   DonePrefix,
-  NOTHING_DONE,
+  type ImportProgress,
+  NO_PROGRESS,
 } from './checkpoint.ts';
 import type { Line } from './line-splitter.ts';
 
@@ -51,7 +51,7 @@ describe('DonePrefix', () => {
   });
 
   it('counts the bad lines up to its position and no others, and keeps the first few', () => {
-    const prefix = new DonePrefix({ ...NOTHING_DONE, bad: 1, badLines: [badLine(1)] });
+    const prefix = new DonePrefix({ ...NO_PROGRESS, bad: 1, badLines: [badLine(1)] });
     const finish = Array.from({ length: 40 }, (_, index) => prefix.add(line(index + 2)));
     for (const [index, done] of finish.entries()) if (index > 0) done(badLine(index + 2));
     expect(prefix.done).toMatchObject({ number: 0, bad: 1, badLines: [badLine(1)] });
@@ -76,8 +76,14 @@ describe('Checkpoint', () => {
   it('reads back what was written, and nothing once it is removed', () => {
     const checkpoint = new Checkpoint(path, identity);
     expect(checkpoint.read()).toBeNull();
-    const done: Done = { number: 12, end: 3_456, checksum: 0xdeadbeef, bad: 3, badLines: [badLine(4)] };
-    checkpoint.write(NOTHING_DONE);
+    const done: ImportProgress = {
+      number: 12,
+      end: 3_456,
+      checksum: 0xdeadbeef,
+      bad: 3,
+      badLines: [badLine(4)],
+    };
+    checkpoint.write(NO_PROGRESS);
     checkpoint.write(done);
     expect(new Checkpoint(path, identity).read()).toEqual(done);
     checkpoint.remove();
@@ -85,7 +91,7 @@ describe('Checkpoint', () => {
   });
 
   it('does not count for another cluster, keyspace, key field or codec', () => {
-    new Checkpoint(path, identity).write({ ...NOTHING_DONE, number: 12, end: 3_456 });
+    new Checkpoint(path, identity).write({ ...NO_PROGRESS, number: 12, end: 3_456 });
     for (const other of [
       { cluster: 'c2' },
       { keyspace: '' },
@@ -98,7 +104,7 @@ describe('Checkpoint', () => {
 
   it('refuses one that fails its checksum, and reads one that has none', () => {
     const checkpoint = new Checkpoint(path, identity);
-    checkpoint.write({ ...NOTHING_DONE, bad: 1 });
+    checkpoint.write({ ...NO_PROGRESS, bad: 1 });
     const text = readFileSync(path, 'utf8');
     writeFileSync(path, text.replace('"bad":1', '"bad":0'));
     expect(() => checkpoint.read()).toThrow('DAMAGED');

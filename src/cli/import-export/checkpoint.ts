@@ -10,7 +10,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { crc32c } from '../../common/crc32c.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { isCount } from '../../common/json-shape.ts';
-import { invalid, parseJson, replaceFile, unlessAbsent } from '../shared/index.ts';
+import { invalidArgument, nullIfMissing, parseJson, replaceFile } from '../shared/index.ts';
 import { type Line, type Position, START } from './line-splitter.ts';
 import type { RecordCodec } from './records.ts';
 
@@ -36,16 +36,16 @@ export interface BadLine {
 }
 
 /** What is done: every line up to a position, and which of them were left out. */
-export interface Done extends Position {
+export interface ImportProgress extends Position {
   readonly bad: number;
   /** The first BAD_LINES_KEPT of them. */
   readonly badLines: readonly BadLine[];
 }
 
 /** What is done before an import. */
-export const NOTHING_DONE: Done = { ...START, bad: 0, badLines: [] };
+export const NO_PROGRESS: ImportProgress = { ...START, bad: 0, badLines: [] };
 
-interface Saved extends ImportIdentity, Done {
+interface CheckpointFile extends ImportIdentity, ImportProgress {
   readonly format: number;
   /** CRC32C of the JSON of all the rest; absent in those of earlier builds. */
   readonly crc?: number;
@@ -57,10 +57,10 @@ export class DonePrefix {
   #bad: number;
   readonly #badLines: BadLine[];
   /** Lines after the position, in their order. */
-  readonly #open: { readonly position: Position; done: boolean; bad: BadLine | null }[] = [];
+  readonly #pending: { readonly position: Position; done: boolean; bad: BadLine | null }[] = [];
   #first = 0;
 
-  constructor({ bad, badLines, ...position }: Done = NOTHING_DONE) {
+  constructor({ bad, badLines, ...position }: ImportProgress = NO_PROGRESS) {
     this.#position = position;
     this.#bad = bad;
     this.#badLines = [...badLines];
@@ -72,20 +72,20 @@ export class DonePrefix {
   }
 
   /** The position with the bad lines up to there. */
-  get done(): Done {
+  get done(): ImportProgress {
     return { ...this.#position, bad: this.#bad, badLines: [...this.#badLines] };
   }
 
   /** Lines that are remembered behind the first one that is not done. */
   get waiting(): number {
-    return this.#open.length - this.#first;
+    return this.#pending.length - this.#first;
   }
 
   /** Adds the next line and returns what marks it as done, or as left out. */
   add(line: Line): (bad?: BadLine) => void {
     const { number, end, checksum } = line;
     const entry = { position: { number, end, checksum }, done: false, bad: null as BadLine | null };
-    this.#open.push(entry);
+    this.#pending.push(entry);
     return (bad) => {
       entry.done = true;
       entry.bad = bad ?? null;
@@ -94,14 +94,14 @@ export class DonePrefix {
   }
 
   #advance(): void {
-    for (let entry = this.#open[this.#first]; entry?.done === true; entry = this.#open[this.#first]) {
+    for (let entry = this.#pending[this.#first]; entry?.done === true; entry = this.#pending[this.#first]) {
       this.#position = entry.position;
       if (entry.bad !== null) this.#countBad(entry.bad);
       this.#first++;
     }
     // Moving the rest down at every step would be quadratic.
-    if (this.#first > 1_024 && this.#first * 2 > this.#open.length) {
-      this.#open.splice(0, this.#first);
+    if (this.#first > 1_024 && this.#first * 2 > this.#pending.length) {
+      this.#pending.splice(0, this.#first);
       this.#first = 0;
     }
   }
@@ -112,11 +112,11 @@ export class DonePrefix {
   }
 }
 
-function crcOf(saved: Partial<Saved>): number {
+function crcOf(saved: Partial<CheckpointFile>): number {
   return crc32c(Buffer.from(JSON.stringify(saved)));
 }
 
-function isDone({ number, end, checksum, bad, badLines }: Partial<Saved>): boolean {
+function isProgress({ number, end, checksum, bad, badLines }: Partial<CheckpointFile>): boolean {
   return [number, end, checksum, bad].every(isCount) && Array.isArray(badLines);
 }
 
@@ -134,8 +134,8 @@ export class Checkpoint {
    * Returns what was done when the import was interrupted, or null if there is no checkpoint or it is of another import.
    * @throws RingkeepError INVALID_ARGUMENT if the file is there and is no checkpoint, DAMAGED if it fails its checksum
    */
-  read(): Done | null {
-    const text = unlessAbsent(() => readFileSync(this.path, 'utf8'));
+  read(): ImportProgress | null {
+    const text = nullIfMissing(() => readFileSync(this.path, 'utf8'));
     if (text === null) return null;
     const saved = this.#parse(text);
     const { cluster, keyspace, key, codec, reading = '' } = this.#identity;
@@ -145,21 +145,21 @@ export class Checkpoint {
     return { number, end, checksum, bad, badLines };
   }
 
-  #parse(text: string): Saved {
+  #parse(text: string): CheckpointFile {
     // It may be any file that was named by mistake.
-    const saved = (parseJson(text) ?? {}) as Partial<Saved>;
-    if (saved.format !== FORMAT || !isDone(saved))
-      throw invalid(`${this.path} is no import checkpoint; remove it to start anew`);
+    const saved = (parseJson(text) ?? {}) as Partial<CheckpointFile>;
+    if (saved.format !== FORMAT || !isProgress(saved))
+      throw invalidArgument(`${this.path} is no import checkpoint; remove it to start anew`);
     const { crc, ...rest } = saved;
     if (crc !== undefined && crc !== crcOf(rest))
       throw new RingkeepError('DAMAGED', `${this.path} fails its checksum; remove it to start anew`);
-    return saved as Saved;
+    return saved as CheckpointFile;
   }
 
   /** Writes it, whole or not at all. An older one that a power cut leaves behind only means more to repeat. */
-  write(done: Done): void {
+  write(done: ImportProgress): void {
     const { number, end, checksum, bad, badLines } = done;
-    const saved: Saved = { format: FORMAT, ...this.#identity, number, end, checksum, bad, badLines };
+    const saved: CheckpointFile = { format: FORMAT, ...this.#identity, number, end, checksum, bad, badLines };
     replaceFile(this.path, JSON.stringify({ ...saved, crc: crcOf(saved) }), { flush: false });
   }
 

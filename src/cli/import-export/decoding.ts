@@ -6,14 +6,14 @@ import { pipeline, Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import iconv from 'iconv-lite';
 import type { RingkeepError } from '../../common/errors.ts';
-import { encodingOf } from '../../common/saved-text.ts';
-import { invalid } from '../shared/index.ts';
+import { detectEncoding } from '../../common/saved-text.ts';
+import { invalidArgument } from '../shared/index.ts';
 
 /** Bytes as they come. */
 export type Chunks = AsyncIterable<Uint8Array>;
 
 /** What cannot be read, by its first bytes. */
-const FOREIGN = {
+const UNSUPPORTED_FORMATS = {
   '504b0304': 'a zip archive or a workbook (.xlsx, .ods); unpack it, or save it as CSV',
   d0cf11e0: 'a workbook (.xls); save it as CSV',
   '28b52ffd': 'packed with zstd; pipe it through zstdcat',
@@ -24,11 +24,11 @@ const FOREIGN = {
 /** Reads until the `head` is `enough` or nothing is left. `all` gives the head again, and the rest. */
 export async function peek<T>(
   source: AsyncIterable<T>,
-  enough: (head: readonly T[]) => boolean,
+  isEnough: (head: readonly T[]) => boolean,
 ): Promise<{ readonly head: readonly T[]; readonly all: AsyncIterable<T> }> {
   const rest = source[Symbol.asyncIterator]();
   const head: T[] = [];
-  while (!enough(head)) {
+  while (!isEnough(head)) {
     const next = await rest.next();
     if (next.done) break;
     head.push(next.value);
@@ -45,13 +45,13 @@ async function firstBytes(chunks: Chunks): Promise<[Buffer, Chunks]> {
   return [Buffer.concat(head).subarray(0, 4), all];
 }
 
-async function* unpacked(chunks: Chunks): Chunks {
+async function* gunzip(chunks: Chunks): Chunks {
   try {
     yield* pipeline(Readable.from(chunks, { objectMode: false }), createGunzip(), () => {});
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (!code?.startsWith('Z_')) throw error;
-    throw invalid(`the gzip data is damaged or cut off: ${message}`);
+    throw invalidArgument(`the gzip data is damaged or cut off: ${message}`);
   }
 }
 
@@ -75,11 +75,11 @@ function decoderOf(encoding: string): (chunk?: Uint8Array) => string | null {
   };
 }
 
-async function* converted(chunks: Chunks, encoding: string): Chunks {
+async function* convertToUtf8(chunks: Chunks, encoding: string): Chunks {
   const decode = decoderOf(encoding);
   const utf8 = (text: string | null): Uint8Array => {
     if (text !== null) return Buffer.from(text);
-    throw invalid(`the input is cut off, or has bytes that are not ${encoding}`);
+    throw invalidArgument(`the input is cut off, or has bytes that are not ${encoding}`);
   };
   for await (const chunk of chunks) yield utf8(decode(chunk));
   yield utf8(decode());
@@ -94,25 +94,25 @@ export function isEncoding(name: string): boolean {
  * Returns an input as UTF-8. What its first bytes show counts before the encoding that is `named`.
  * It and the text reject with RingkeepError INVALID_ARGUMENT.
  */
-export async function decoded(
+export async function decodeInput(
   input: Chunks,
-  named = 'utf-8',
+  defaultEncoding = 'utf-8',
 ): Promise<{ readonly text: Chunks; readonly isConverted: boolean }> {
   let [first, chunks] = await firstBytes(input);
-  if (first[0] === 0x1f && first[1] === 0x8b) [first, chunks] = await firstBytes(unpacked(chunks));
-  const foreign = FOREIGN[first.toString('hex')];
-  if (foreign !== undefined) throw invalid(`the input is ${foreign}`);
-  const encoding = encodingOf(first) ?? named;
+  if (first[0] === 0x1f && first[1] === 0x8b) [first, chunks] = await firstBytes(gunzip(chunks));
+  const unsupported = UNSUPPORTED_FORMATS[first.toString('hex')];
+  if (unsupported !== undefined) throw invalidArgument(`the input is ${unsupported}`);
+  const encoding = detectEncoding(first) ?? defaultEncoding;
   const isConverted = !/^utf-?8$/i.test(encoding);
-  return { text: isConverted ? converted(chunks, encoding) : chunks, isConverted };
+  return { text: isConverted ? convertToUtf8(chunks, encoding) : chunks, isConverted };
 }
 
 /** Returns the error of a line that is not UTF-8, with one of its words in three code pages. */
-export function notUtf8(line: Uint8Array): RingkeepError {
+export function notUtf8Error(line: Uint8Array): RingkeepError {
   const [word = ''] =
     /\w{0,12}[\x80-\xff][\w\x80-\xff]{0,12}/.exec(Buffer.from(line).toString('latin1')) ?? [];
   const readings = ['windows-1252', 'windows-1250', 'windows-1251'].map(
     (page) => `${page} reads "${iconv.decode(Buffer.from(word, 'latin1'), page)}"`,
   );
-  return invalid(`the line is not UTF-8; name its code page: --encoding ${readings.join(', ')}`);
+  return invalidArgument(`the line is not UTF-8; name its code page: --encoding ${readings.join(', ')}`);
 }

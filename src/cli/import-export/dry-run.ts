@@ -2,17 +2,17 @@
 import { CODEC_TAGS } from '../../client/calls/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CODEC_COUNTER, keyJson } from '../../common/text.ts';
-import { describe } from '../../wire/protocol/index.ts';
-import { EXIT, note, print, printJson } from '../shared/index.ts';
-import { type Row, shown } from './export-row.ts';
+import { messageWithoutCode } from '../../wire/protocol/index.ts';
+import { EXIT, print, printJson, printNote } from '../shared/index.ts';
+import { formatRowValue, type Row } from './export-row.ts';
 import type { Input } from './input.ts';
-import { OtherTable } from './table.ts';
+import { SecondHeaderError } from './table.ts';
 
 const RECORDS = 10;
 const CODECS = Object.entries({ ...CODEC_TAGS, counter: CODEC_COUNTER });
 
 function rowText(line: number, row: Row, json: boolean): string {
-  const [key, value] = [keyJson(row.key), shown(row).source];
+  const [key, value] = [keyJson(row.key), formatRowValue(row).source];
   const codec = CODECS.find(([, tag]) => tag === row.codec)?.[0] ?? `tag ${row.codec}`;
   if (!json)
     return `${key}\t${codec}\t${value}${row.expiresAt === 0 ? '' : `\tuntil ${new Date(row.expiresAt).toJSON()}`}`;
@@ -30,15 +30,15 @@ export async function dryRun(input: Input, json: boolean): Promise<number> {
       good++;
       await print(rowText(line.number, row, json));
     } catch (error) {
-      if (!(error instanceof RingkeepError) || error instanceof OtherTable) throw error;
+      if (!(error instanceof RingkeepError) || error instanceof SecondHeaderError) throw error;
       bad++;
-      if (json) await printJson({ line: line.number, code: error.code, message: describe(error) });
-      else note(`line ${line.number}: ${error.code} ${describe(error)}`);
+      if (json) await printJson({ line: line.number, code: error.code, message: messageWithoutCode(error) });
+      else printNote(`line ${line.number}: ${error.code} ${messageWithoutCode(error)}`);
     }
     if (good + bad === RECORDS) break;
   }
   if (!json)
-    note(
+    printNote(
       `nothing was written${good + bad === RECORDS ? `; only the first ${RECORDS} records were read` : ''}`,
     );
   return bad > 0 ? EXIT.FAILED : EXIT.OK;

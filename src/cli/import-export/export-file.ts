@@ -7,96 +7,103 @@ import { readFileSync, rmSync } from 'node:fs';
 import { type FileHandle, open, rename } from 'node:fs/promises';
 import { crc32c } from '../../common/crc32c.ts';
 import { isCount, parseFields } from '../../common/json-shape.ts';
-import { invalid, replaceFile, unlessAbsent } from '../shared/index.ts';
-import { BEGINNING, type Piece, type Place, type Wanted } from './export-pages.ts';
+import { invalidArgument, nullIfMissing, replaceFile } from '../shared/index.ts';
+import { EXPORT_START, type ExportChunk, type ExportOptions, type ExportPosition } from './export-pages.ts';
 
 const FORMAT = 1;
 
 /** What must be the same for an export to go on. */
-export interface ExportIdentity extends Wanted {
+export interface ExportIdentity extends ExportOptions {
   readonly cluster: string;
 }
 
 /** See the head of this file. Everything rejects with the system's errors. */
 export class ExportFile {
   /** Behind what is written. */
-  place = BEGINNING;
+  position = EXPORT_START;
   readonly #path: string;
-  readonly #part: string;
-  readonly #note: string;
+  readonly #partPath: string;
+  readonly #checkpointPath: string;
   #file!: FileHandle;
   #bytes = 0;
   #checksum = 0;
 
   constructor(path: string) {
     this.#path = path;
-    this.#part = `${path}.part`;
-    this.#note = `${path}.ringkeep-export`;
+    this.#partPath = `${path}.part`;
+    this.#checkpointPath = `${path}.ringkeep-export`;
   }
 
   async begin(): Promise<void> {
-    rmSync(this.#note, { force: true });
-    this.#file = await open(this.#part, 'w');
+    rmSync(this.#checkpointPath, { force: true });
+    this.#file = await open(this.#partPath, 'w');
   }
 
   /** Goes on behind an interrupted export, or begins if there is none. Rejects with RingkeepError INVALID_ARGUMENT if it cannot. */
   async resume(identity: ExportIdentity): Promise<void> {
-    const text = unlessAbsent(() => readFileSync(this.#note, 'utf8'));
+    const text = nullIfMissing(() => readFileSync(this.#checkpointPath, 'utf8'));
     if (text === null) return this.begin();
-    const refuse = (why: string) => invalid(`${why}; without --resume the export begins anew`);
+    const refuse = (reason: string) => invalidArgument(`${reason}; without --resume the export begins anew`);
     const { crc, ...saved } = parseFields(text) ?? {};
     const { format, partition, cursor, rows, bytes, checksum } = saved;
-    const isWhole = crc === crcOf(saved) && format === FORMAT && typeof cursor === 'string';
-    if (!isWhole || !isCount(partition) || !isCount(rows) || !isCount(bytes))
-      throw refuse(`${this.#note} is damaged`);
+    const isIntact = crc === crcOf(saved) && format === FORMAT && typeof cursor === 'string';
+    if (!isIntact || !isCount(partition) || !isCount(rows) || !isCount(bytes))
+      throw refuse(`${this.#checkpointPath} is damaged`);
     const other = Object.entries(identity).find(([name, value]) => saved[name] !== value)?.[0];
     if (other !== undefined)
       throw refuse(
         `the interrupted export differs in ${other === 'withKeys' ? '--with-keys' : `its ${other}`}`,
       );
-    this.#file = await open(this.#part, 'a+');
+    this.#file = await open(this.#partPath, 'a+');
     for await (const chunk of this.#file.createReadStream({ start: 0, autoClose: false }))
-      this.#took(chunk.subarray(0, bytes - this.#bytes));
+      this.#track(chunk.subarray(0, bytes - this.#bytes));
     if (this.#bytes !== bytes || this.#checksum !== checksum) {
       await this.#file.close();
-      throw refuse(`${this.#part} is not what the interrupted export has left`);
+      throw refuse(`${this.#partPath} is not what the interrupted export has left`);
     }
     await this.#file.truncate(bytes);
-    this.place = { partition, cursor: Buffer.from(cursor, 'base64'), rows };
+    this.position = { partition, cursor: Buffer.from(cursor, 'base64'), rows };
   }
 
-  #took(bytes: Uint8Array): void {
+  #track(bytes: Uint8Array): void {
     this.#bytes += bytes.length;
     this.#checksum = crc32c(bytes, this.#checksum);
   }
 
-  async add({ bytes, place }: Piece): Promise<void> {
+  async add({ bytes, position: place }: ExportChunk): Promise<void> {
     await this.#file.writeFile(bytes);
-    this.#took(bytes);
-    this.place = place;
+    this.#track(bytes);
+    this.position = place;
   }
 
   /** Gives it its name. */
   async complete(): Promise<void> {
     await this.#file.sync();
     await this.#file.close();
-    await rename(this.#part, this.#path);
-    rmSync(this.#note, { force: true });
+    await rename(this.#partPath, this.#path);
+    rmSync(this.#checkpointPath, { force: true });
   }
 
   /** Leaves it for `resume`. */
   async interrupt(identity: ExportIdentity): Promise<void> {
     await this.#file.close();
-    const { partition, cursor, rows }: Place = this.place;
-    const place = { partition, cursor: Buffer.from(cursor).toString('base64'), rows };
-    const saved = { format: FORMAT, ...identity, ...place, bytes: this.#bytes, checksum: this.#checksum };
-    replaceFile(this.#note, JSON.stringify({ ...saved, crc: crcOf(saved) }));
+    const { partition, cursor, rows }: ExportPosition = this.position;
+    const savedPosition = { partition, cursor: Buffer.from(cursor).toString('base64'), rows };
+    const saved = {
+      format: FORMAT,
+      ...identity,
+      ...savedPosition,
+      bytes: this.#bytes,
+      checksum: this.#checksum,
+    };
+    replaceFile(this.#checkpointPath, JSON.stringify({ ...saved, crc: crcOf(saved) }));
   }
 
   /** Removes it, unless an earlier interruption has left a place to go on from. */
   async abandon(): Promise<void> {
     await this.#file.close();
-    if (unlessAbsent(() => readFileSync(this.#note)) === null) rmSync(this.#part, { force: true });
+    if (nullIfMissing(() => readFileSync(this.#checkpointPath)) === null)
+      rmSync(this.#partPath, { force: true });
   }
 }
 

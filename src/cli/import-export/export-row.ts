@@ -13,10 +13,10 @@ import { asBuffer } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { type Fields, isCount } from '../../common/json-shape.ts';
 import { CODEC_COUNTER, keyJson, textOf, toJson } from '../../common/text.ts';
-import { invalid, isJson, parseExact, sourceOf } from '../shared/index.ts';
+import { fieldSource, invalidArgument, isJson, parseExact } from '../shared/index.ts';
 
 /** The field that tells a row of an export from a person's own record. */
-export const MARK = '$ringkeep';
+export const EXPORT_MARKER = '$ringkeep';
 const FORMAT = 2;
 
 /** What is stored under a key. */
@@ -40,7 +40,7 @@ export function valueLine(row: Row): string {
 }
 
 /** Returns V, and whether the stored bytes follow from it. */
-export function shown(row: Row): { readonly source: string; readonly isExact: boolean } {
+export function formatRowValue(row: Row): { readonly source: string; readonly isExact: boolean } {
   const text = row.codec === CODEC_TAGS.json ? textOf(row.value) : null;
   // Most rows.
   if (text !== null && !hasLineEnd(text) && text.trim() === text && isJson(text))
@@ -76,16 +76,16 @@ function crcOf({ key, value, codec, expiresAt }: Row, source: string): number {
 
 /** Returns a row as one line, without its end. */
 export function rowLine(row: Row & { readonly version: number }): string {
-  const { source, isExact } = shown(row);
+  const { source, isExact } = formatRowValue(row);
   const expiry = row.expiresAt ? `,"expiresAt":${row.expiresAt}` : '';
   const bytes = isExact ? '' : `,"bytes":"${asBuffer(row.value).toString('base64')}"`;
   const rows = row.rows === undefined ? '' : `,"rows":${row.rows}`;
   const mark = `{"format":${FORMAT},"codec":${row.codec}${expiry}${bytes},"crc":${crcOf(row, isExact ? '' : source)}${rows}}`;
-  return `{"key":${keyJson(row.key)},"value":${source},"version":${row.version},"${MARK}":${mark}}`;
+  return `{"key":${keyJson(row.key)},"value":${source},"version":${row.version},"${EXPORT_MARKER}":${mark}}`;
 }
 
-function bad(why: string): never {
-  throw invalid(why);
+function refuse(reason: string): never {
+  throw invalidArgument(reason);
 }
 
 /** Returns the bytes of `{"$base64":"..."}`; null for all else. */
@@ -97,12 +97,12 @@ function bytesOf(value: unknown): Uint8Array | null {
 }
 
 function keyOf({ key, value }: Fields): Uint8Array {
-  if (value === undefined) bad('the row has no field "value"');
+  if (value === undefined) refuse('the row has no field "value"');
   if (typeof key === 'string') return encodeValue('string', key);
-  return bytesOf(key) ?? bad('field "key" of the row is neither text nor bytes');
+  return bytesOf(key) ?? refuse('field "key" of the row is neither text nor bytes');
 }
 
-function encoded(codec: number, value: unknown, source: string): Uint8Array {
+function encodeRowValue(codec: number, value: unknown, source: string): Uint8Array {
   if (codec === CODEC_TAGS.json || codec === CODEC_COUNTER) return Buffer.from(source);
   if (codec === CODEC_TAGS.string) return encodeValue('string', value);
   if (codec === CODEC_TAGS.msgpack)
@@ -110,27 +110,38 @@ function encoded(codec: number, value: unknown, source: string): Uint8Array {
       'msgpack',
       parseExact(source, (part) => bytesOf(part) ?? part),
     );
-  return bytesOf(value) ?? bad('the bytes of the row are not {"$base64":"..."}');
+  return bytesOf(value) ?? refuse('the bytes of the row are not {"$base64":"..."}');
 }
 
 /**
  * Reads a marked row: `fields` as parsed from `line`.
  * @throws RingkeepError INVALID_ARGUMENT
  */
-export function markedRow(fields: Fields, line: string): Row {
-  const { format, codec, expiresAt = 0, bytes, crc, rows, ...others } = (fields[MARK] ?? {}) as Fields;
-  if (isCount(format) && format > FORMAT) bad(`the row has format ${format}, which needs a later Ringkeep`);
+export function parseMarkedRow(fields: Fields, line: string): Row {
+  const {
+    format,
+    codec,
+    expiresAt = 0,
+    bytes,
+    crc,
+    rows,
+    ...others
+  } = (fields[EXPORT_MARKER] ?? {}) as Fields;
+  if (isCount(format) && format > FORMAT)
+    refuse(`the row has format ${format}, which needs a later Ringkeep`);
   if (format !== FORMAT || !isCount(codec) || !isCount(expiresAt) || Object.keys(others).length > 0)
-    bad(`field "${MARK}" is not as export writes it`);
+    refuse(`field "${EXPORT_MARKER}" is not as export writes it`);
   const key = keyOf(fields);
-  const source = sourceOf(line, 'value');
+  const source = fieldSource(line, 'value');
   const value =
     bytes === undefined
-      ? encoded(codec, fields.value, source)
-      : (bytesOf({ $base64: bytes }) ?? bad('"bytes" is not base64'));
+      ? encodeRowValue(codec, fields.value, source)
+      : (bytesOf({ $base64: bytes }) ?? refuse('"bytes" is not base64'));
   const row = { key, value, codec, expiresAt };
   if (crc !== undefined && crc !== crcOf(row, bytes === undefined ? '' : source))
-    bad('the row fails its checksum; if you have edited it, remove "crc", and for a new value "bytes" too');
+    refuse(
+      'the row fails its checksum; if you have edited it, remove "crc", and for a new value "bytes" too',
+    );
   return isCount(rows) ? { ...row, rows } : row;
 }
 
@@ -138,12 +149,12 @@ export function markedRow(fields: Fields, line: string): Row {
  * Reads a row of format 1, which names no codec: bytes become bytes, what contains bytes msgpack, the rest `usual`.
  * @throws RingkeepError INVALID_ARGUMENT
  */
-export function oldRow(fields: Fields, line: string, usual: number): Row {
+export function parseLegacyRow(fields: Fields, line: string, defaultCodec: number): Row {
   if (Object.keys(fields).some((name) => !['key', 'value', 'version'].includes(name)))
-    bad('the line has other fields than key, value and version, so it is no row of an export');
+    refuse('the line has other fields than key, value and version, so it is no row of an export');
   const key = keyOf(fields);
-  const source = sourceOf(line, 'value');
-  const structure = source.includes('{"$base64":"') ? CODEC_TAGS.msgpack : usual;
+  const source = fieldSource(line, 'value');
+  const structure = source.includes('{"$base64":"') ? CODEC_TAGS.msgpack : defaultCodec;
   const codec = bytesOf(fields.value) === null ? structure : CODEC_TAGS.bytes;
-  return { key, value: encoded(codec, fields.value, source), codec, expiresAt: 0 };
+  return { key, value: encodeRowValue(codec, fields.value, source), codec, expiresAt: 0 };
 }

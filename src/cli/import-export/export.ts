@@ -9,18 +9,18 @@ import { countPartition } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import {
   EXIT,
+  isProgressVisible,
   type KeyspaceFlags,
-  note,
+  printNote,
   requireWritable,
   type SetStatus,
   showProgress,
-  showsProgress,
   withClient,
   withKeyspace,
   write,
 } from '../shared/index.ts';
 import { ExportFile, type ExportIdentity } from './export-file.ts';
-import { BEGINNING, exportPieces, type Piece, type Place } from './export-pages.ts';
+import { EXPORT_START, type ExportChunk, type ExportPosition, exportChunks } from './export-pages.ts';
 
 interface ExportFlags extends KeyspaceFlags {
   readonly withKeys: boolean;
@@ -32,11 +32,11 @@ const TIMEOUT_MS = 60_000;
 
 /** Writes the pieces from a place on; resolves with whether it has come to their end. */
 type Sink = (
-  pieces: (start: Place, signal?: AbortSignal) => AsyncGenerator<Piece>,
+  chunks: (start: ExportPosition, signal?: AbortSignal) => AsyncGenerator<ExportChunk>,
   cluster: string,
 ) => Promise<boolean>;
 
-async function isSpecial(path: string): Promise<boolean> {
+async function isSpecialFile(path: string): Promise<boolean> {
   try {
     return path.startsWith('/dev/fd/') || !(await stat(path)).isFile();
   } catch {
@@ -45,20 +45,24 @@ async function isSpecial(path: string): Promise<boolean> {
 }
 
 /** Shows how far `place` is, and guesses the whole from the first partition: keys are spread by their hashes. */
-function showExport(client: RingkeepClient, keyspace: string, place: () => Place): () => void {
+function showExportProgress(
+  client: RingkeepClient,
+  keyspace: string,
+  position: () => ExportPosition,
+): () => void {
   let total: number | null = null;
   const { context } = keyspace === '' ? client : client.keyspace(keyspace);
-  const guess = async (): Promise<void> => {
+  const estimateTotal = async (): Promise<void> => {
     total = (await client.partitions()) * (await countPartition(context, 0));
   };
   // A cluster that cannot count gets a line without a bar.
-  guess().catch(() => undefined);
-  return showProgress(() => ({ count: place().rows, of: 'records', total }));
+  estimateTotal().catch(() => undefined);
+  return showProgress(() => ({ count: position().rows, of: 'records', total }));
 }
 
 /** Ctrl-C leaves a file that `--resume` goes on with. */
 function fileSink(path: string, flags: ExportFlags): Sink {
-  return async (pieces, cluster) => {
+  return async (chunks, cluster) => {
     const { keyspace, withKeys } = flags;
     const identity: ExportIdentity = { cluster, keyspace, withKeys };
     const file = new ExportFile(path);
@@ -66,7 +70,7 @@ function fileSink(path: string, flags: ExportFlags): Sink {
     const stop = new AbortController();
     process.once('SIGINT', () => stop.abort());
     try {
-      for await (const piece of pieces(file.place, stop.signal)) await file.add(piece);
+      for await (const chunk of chunks(file.position, stop.signal)) await file.add(chunk);
       await file.complete();
       return true;
     } catch (error) {
@@ -77,15 +81,15 @@ function fileSink(path: string, flags: ExportFlags): Sink {
   };
 }
 
-async function sinkOf(path: string, flags: ExportFlags, command: Command): Promise<Sink> {
+async function openSink(path: string, flags: ExportFlags, command: Command): Promise<Sink> {
   // Of a file that is there, only the folder has to be writable.
   if (path !== '-' && !existsSync(path)) requireWritable(path);
-  if (path !== '-' && !(await isSpecial(path))) return fileSink(path, flags);
+  if (path !== '-' && !(await isSpecialFile(path))) return fileSink(path, flags);
   if (flags.resume)
     command.error('error: --resume needs a file; what has gone into a pipe cannot be gone on with');
-  return async (pieces) => {
+  return async (chunks) => {
     async function* all(): AsyncGenerator<Buffer> {
-      for await (const { bytes } of pieces(BEGINNING)) yield bytes;
+      for await (const { bytes } of chunks(EXPORT_START)) yield bytes;
     }
     if (path !== '-') await writeFile(path, all());
     else for await (const bytes of all()) await write(bytes);
@@ -94,32 +98,33 @@ async function sinkOf(path: string, flags: ExportFlags, command: Command): Promi
 }
 
 async function runExport(path: string, flags: ExportFlags, command: Command): Promise<number> {
-  const sink = await sinkOf(path, flags, command);
+  const sink = await openSink(path, flags, command);
   return withClient(flags, async (client) => {
-    let place = BEGINNING;
+    let position = EXPORT_START;
     let hide = (): void => {};
-    async function* pieces(start: Place, signal?: AbortSignal): AsyncGenerator<Piece> {
-      place = start;
+    async function* chunks(start: ExportPosition, signal?: AbortSignal): AsyncGenerator<ExportChunk> {
+      position = start;
       // Not among lines that go to the same terminal.
-      if (showsProgress() && !(path === '-' && process.stdout.isTTY))
-        hide = showExport(client, flags.keyspace, () => place);
-      for await (const piece of exportPieces(client, flags, start, signal)) {
-        yield piece;
-        place = piece.place;
+      if (isProgressVisible() && !(path === '-' && process.stdout.isTTY))
+        hide = showExportProgress(client, flags.keyspace, () => position);
+      for await (const chunk of exportChunks(client, flags, start, signal)) {
+        yield chunk;
+        position = chunk.position;
       }
     }
-    const isWhole = await sink(pieces, client.context.cluster.clusterId).finally(() => hide());
-    const { rows } = place;
+    const isComplete = await sink(chunks, client.context.cluster.clusterId).finally(() => hide());
+    const { rows } = position;
     const values = `${rows.toLocaleString('en')} values`;
-    if (flags.json) note(JSON.stringify({ event: isWhole ? 'exported' : 'interrupted', rows }));
-    else if (!isWhole) note(`stopped after ${values}; the same command with --resume goes on from there`);
-    else if (path !== '-') note(`exported ${values} to ${path}`);
-    return isWhole ? EXIT.OK : EXIT.INTERRUPTED;
+    if (flags.json) printNote(JSON.stringify({ event: isComplete ? 'exported' : 'interrupted', rows }));
+    else if (!isComplete)
+      printNote(`stopped after ${values}; the same command with --resume goes on from there`);
+    else if (path !== '-') printNote(`exported ${values} to ${path}`);
+    return isComplete ? EXIT.OK : EXIT.INTERRUPTED;
   });
 }
 
 /** Adds the command `export`. */
-export function addExportCommand(program: Command, done: SetStatus): void {
+export function addExportCommand(program: Command, setStatus: SetStatus): void {
   withKeyspace(program.command('export'), TIMEOUT_MS)
     .description('print the values of a keyspace as JSON Lines')
     .argument('[file]', 'where to write; - is stdout', '-')
@@ -132,6 +137,6 @@ export function addExportCommand(program: Command, done: SetStatus): void {
         '\nExamples:\n  ringkeep export users.jsonl --keyspace users\n  ringkeep export --with-keys | gzip > backup.jsonl.gz\n',
     )
     .action(async (file: string, flags: ExportFlags, command: Command) =>
-      done(await runExport(file === '/dev/stdout' ? '-' : file, flags, command)),
+      setStatus(await runExport(file === '/dev/stdout' ? '-' : file, flags, command)),
     );
 }

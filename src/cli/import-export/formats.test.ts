@@ -5,15 +5,15 @@ import iconv from 'iconv-lite';
 import { describe, expect, it } from 'vitest';
 import { crc32c } from '../../common/crc32c.ts';
 import { rowLine } from './export-row.ts';
-import { beginReading, type ReadingOptions } from './formats.ts';
+import { openReader, type ReaderOptions } from './formats.ts';
 
 /** `KEY=VALUE` or `LINE: ERROR` for each record of an input that comes in pieces of three bytes. */
-async function read(input: string | Uint8Array, options: Partial<ReadingOptions> = {}): Promise<string[]> {
+async function read(input: string | Uint8Array, options: Partial<ReaderOptions> = {}): Promise<string[]> {
   const bytes = Buffer.from(input);
   const pieces = Array.from({ length: Math.ceil(bytes.length / 3) }, (_, at) =>
     bytes.subarray(3 * at, 3 * at + 3),
   );
-  const { lines, rowOf } = await beginReading(Readable.from(pieces), {
+  const { lines, rowOf } = await openReader(Readable.from(pieces), {
     key: 'id',
     codec: 'json',
     ...options,
@@ -30,7 +30,7 @@ async function read(input: string | Uint8Array, options: Partial<ReadingOptions>
   return found;
 }
 
-const told = (pattern: RegExp) => expect.stringMatching(pattern);
+const matching = (pattern: RegExp) => expect.stringMatching(pattern);
 const RECORDS = [
   { id: '007', name: 'Zoë "Z", €', price: '1.10' },
   { id: '8', name: '5" disk', price: '' },
@@ -67,7 +67,7 @@ describe('a file as people save it', () => {
     expect(await read(gzipSync(Buffer.from(clean, 'utf16le')))).toEqual(STORED);
     const western = iconv.encode(clean, 'windows-1252');
     expect(await read(western, { encoding: 'windows-1252' })).toEqual(STORED);
-    expect(await read(western)).toEqual([told(/--encoding windows-1252 reads "Zoë"/), STORED[1]]);
+    expect(await read(western)).toEqual([matching(/--encoding windows-1252 reads "Zoë"/), STORED[1]]);
   });
 
   it.each([
@@ -108,14 +108,14 @@ describe('a table', () => {
     expect(await read('id:a\n1:2\n', { delimiter: ':' })).toEqual(['1={"id":"1","a":"2"}']);
   });
 
-  it.each<[string, Partial<ReadingOptions>, unknown[]]>([
+  it.each<[string, Partial<ReaderOptions>, unknown[]]>([
     ['id,a\n1,x\n2,x|id|y|z\n', {}, ['1={"id":"1","a":"x"}', '2={"id":"2","a":"x|id|y|z"}']],
     ['id,a\n1,id\n2,5\x1a', {}, ['1={"id":"1","a":"id"}', '2={"id":"2","a":"5"}']],
     ['By,id\n\nid,a\n1,x\n', { headerLine: 3 }, ['1={"id":"1","a":"x"}']],
     ['Title\nid,"a\nb"\r1,x\r\n', {}, ['1={"id":"1","a\\nb":"x"}']],
-    ['id\ta\n1\t"x\n2\t5"\n', {}, [told(/--no-quotes/)]],
+    ['id\ta\n1\t"x\n2\t5"\n', {}, [matching(/--no-quotes/)]],
     ['id\ta\n1\t"x\n2\t5"\n', { quotes: false }, ['1={"id":"1","a":"\\"x"}', '2={"id":"2","a":"5\\""}']],
-    ['id,a\nID,A\na,id\n', {}, [told(/second header/)]],
+    ['id,a\nID,A\na,id\n', {}, [matching(/second header/)]],
   ])('is not misread: %j %j', async (text, options, records) => {
     expect(await read(text, options)).toEqual(records);
   });
@@ -123,16 +123,16 @@ describe('a table', () => {
   it('warns of padded keys, and of UTF-8 in a code page', async () => {
     const warnings: string[] = [];
     await read('a,id\nZoë, 1\n', { encoding: 'windows-1252', warn: (text) => warnings.push(text) });
-    expect(warnings).toEqual([told(/UTF-8/), told(/space/)]);
+    expect(warnings).toEqual([matching(/UTF-8/), matching(/space/)]);
   });
 
   it('leaves out rows that do not match the header, by the line where they begin', async () => {
     expect(await read('id,a\n1,"x\ny"\n2,1,5\n3\n4,"open\n5,"b"\n,c\n6,d\n')).toEqual([
       '1={"id":"1","a":"x\\ny"}',
-      told(/^4: .*this row has 3/),
-      told(/^5: .*this row has 1/),
-      told(/^6: .*quote.*2 lines/),
-      told(/^8: .*"id" is empty/),
+      matching(/^4: .*this row has 3/),
+      matching(/^5: .*this row has 1/),
+      matching(/^6: .*quote.*2 lines/),
+      matching(/^8: .*"id" is empty/),
       '6={"id":"6","a":"d"}',
     ]);
   });
@@ -142,7 +142,7 @@ describe('JSON', () => {
   it('keeps the numbers of an array, and goes on behind a bad element', async () => {
     expect(await read('[\n{"id": 1,\n"n": [1.10, "] ,\\""]},\n{"id": 2 3},\n{"id": 4}\n]')).toEqual([
       '1={"id":1,"n":[1.10,"] ,\\""]}',
-      told(/^4: .*not JSON/),
+      matching(/^4: .*not JSON/),
       '4={"id":4}',
     ]);
   });
@@ -150,7 +150,7 @@ describe('JSON', () => {
   it.each(['[1]', '[{"id":9}]', '{', 'a, b', 'id', '-- select a, id, b', '["x","id","y"]'])(
     'stays JSON Lines behind the bad line %s',
     async (first) => {
-      expect(await read(`${first}\n{"id":1}\n`)).toEqual([told(/^1: /), '1={"id":1}']);
+      expect(await read(`${first}\n{"id":1}\n`)).toEqual([matching(/^1: /), '1={"id":1}']);
     },
   );
 });
@@ -162,14 +162,17 @@ describe('a row of an export', () => {
   it('is restored with or without its key named, and a record that looks like it stays whole', async () => {
     const own = '{"key":"k","value":1,"version":2}';
     expect(await read(`${line}\n${own}`, { key: 'key' })).toEqual(['k=1', `k=${own}`]);
-    expect(await read(`${line}\n${own}`, { key: undefined })).toEqual(['k=1', told(/records need --key/)]);
+    expect(await read(`${line}\n${own}`, { key: undefined })).toEqual([
+      'k=1',
+      matching(/records need --key/),
+    ]);
     expect(await read('{"key":"k","value":1,"more":2}', { key: undefined, oldExport: true })).toEqual([
-      told(/other fields/),
+      matching(/other fields/),
     ]);
   });
 
   it('is refused or the same, whichever byte has changed', async () => {
-    const { rowOf } = await beginReading(Readable.from([]), { codec: 'json' });
+    const { rowOf } = await openReader(Readable.from([]), { codec: 'json' });
     const taken = new Set<string>();
     for (let bit = 0; bit < 8 * line.length; bit++) {
       const bytes = Buffer.from(line);
@@ -185,7 +188,7 @@ describe('a row of an export', () => {
 
   it('can be edited as its refusal says', async () => {
     const edited = line.replace('49', '50');
-    expect(await read(edited, { key: undefined })).toEqual([told(/remove "crc"/)]);
+    expect(await read(edited, { key: undefined })).toEqual([matching(/remove "crc"/)]);
     expect(await read(edited.replace(/,"bytes.*/, '}}'), { key: undefined })).toEqual(['k=2']);
   });
 });

@@ -5,20 +5,20 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { IMPORT_LINE_BYTES_MAX, IMPORT_ROW_BYTES_MAX } from '../../common/limits.ts';
 import { textOf } from '../../common/text.ts';
-import { compact, invalid, isJson } from '../shared/index.ts';
+import { compactJson, invalidArgument, isJson } from '../shared/index.ts';
 import { type Boundary, CR, elementEnds, LF, lineEnds, rowEnds } from './boundaries.ts';
-import { type Chunks, decoded, notUtf8, peek } from './decoding.ts';
+import { type Chunks, decodeInput, notUtf8Error, peek } from './decoding.ts';
 import type { Row } from './export-row.ts';
 import { columnOf, findHeader, type TableOptions } from './header.ts';
 import { type Line, LineSplitter } from './line-splitter.ts';
 import { mayRestore, parseRecord, type RecordOptions } from './records.ts';
-import { type Header, listed, rowReader } from './table.ts';
+import { formatNames, type Header, rowReader } from './table.ts';
 
 /** Formats by the names that `--format` takes. */
 export const FORMATS = ['jsonl', 'json', 'csv', 'tsv'] as const;
 
 /** What a person has said of an input. */
-export interface ReadingOptions extends RecordOptions, TableOptions {
+export interface ReaderOptions extends RecordOptions, TableOptions {
   readonly format?: (typeof FORMATS)[number];
   readonly encoding?: string;
   /** Is told what may be a mistake, perhaps more than once. */
@@ -26,7 +26,7 @@ export interface ReadingOptions extends RecordOptions, TableOptions {
 }
 
 /** An input whose format is known. */
-export interface Reading {
+export interface RecordReader {
   /** Of a table. */
   readonly header: Header | null;
   /** Whether the lines have another encoding than the input. */
@@ -67,15 +67,21 @@ function jsonArray(newline: number, options: RecordOptions): Format {
     header: null,
     boundary: elementEnds(newline),
     isRecord: ({ bytes }) => bytes?.some((byte) => byte > 0x20) ?? true,
-    rowOf: (text) => parseRecord(text.trim(), options, compact),
+    rowOf: (text) => parseRecord(text.trim(), options, compactJson),
   };
 }
 
-function table(newline: number, header: Header, { key: wanted, codec, warn }: ReadingOptions): Format {
+function tableFormat(
+  newline: number,
+  header: Header,
+  { key: keyOption, codec, warn }: ReaderOptions,
+): Format {
   const jsonOf = rowReader(header);
-  const key = columnOf(header, wanted);
-  if (wanted !== undefined && key === undefined)
-    throw invalid(`there is no column "${wanted}"; line ${header.line.number} has ${listed(header.names)}`);
+  const key = columnOf(header, keyOption);
+  if (keyOption !== undefined && key === undefined)
+    throw invalidArgument(
+      `there is no column "${keyOption}"; line ${header.line.number} has ${formatNames(header.names)}`,
+    );
   return {
     header,
     boundary: rowEnds(newline, header),
@@ -90,7 +96,7 @@ function table(newline: number, header: Header, { key: wanted, codec, warn }: Re
   };
 }
 
-function formatOf(head: Buffer, options: ReadingOptions): Format {
+function detectFormat(head: Buffer, options: ReaderOptions): Format {
   const format = options.format ?? ((options.delimiter ?? options.headerLine) === undefined ? null : 'csv');
   const text = head.toString();
   const newline = /^[^\r\n]*\r+[^\r\n]/.test(text) && !JSON_LINE.test(text) ? CR : LF;
@@ -102,7 +108,7 @@ function formatOf(head: Buffer, options: ReadingOptions): Format {
   if (header === undefined) return jsonLines(newline, options);
   const hasKey = columnOf(header, options.key) !== undefined;
   const isTable = format !== null || hasKey || (header.names.length > 1 && !/^\ufeff?[ \t]*[{[]/m.test(text));
-  return isTable ? table(newline, header, options) : jsonLines(newline, options);
+  return isTable ? tableFormat(newline, header, options) : jsonLines(newline, options);
 }
 
 async function* linesOf(
@@ -117,20 +123,20 @@ async function* linesOf(
 }
 
 /** Reads as much of an input as tells its format. Rejects with RingkeepError INVALID_ARGUMENT. */
-export async function beginReading(input: Chunks, options: ReadingOptions): Promise<Reading> {
-  const { text, isConverted } = await decoded(input, options.encoding);
+export async function openReader(input: Chunks, options: ReaderOptions): Promise<RecordReader> {
+  const { text, isConverted } = await decodeInput(input, options.encoding);
   let seen = Buffer.alloc(0);
   const { all } = await peek(text, (head) => {
     seen = Buffer.concat([seen, ...head.slice(-1)]);
     return seen.length >= HEAD_BYTES || JSON_LINE.test(seen.toString());
   });
-  const format = formatOf(seen.subarray(0, HEAD_BYTES), options);
+  const format = detectFormat(seen.subarray(0, HEAD_BYTES), options);
   const bytesMax = mayRestore(options) ? IMPORT_ROW_BYTES_MAX : IMPORT_LINE_BYTES_MAX;
   const rowOf = ({ bytes }: Line): Row | null => {
     if (bytes === null)
       throw new RingkeepError('VALUE_TOO_LARGE', 'the line is too long, also for the file of rejected lines');
     const line = textOf(bytes);
-    if (line === null) throw notUtf8(bytes);
+    if (line === null) throw notUtf8Error(bytes);
     if (isConverted && options.encoding !== undefined && GARBLED.test(line))
       options.warn?.('some lines look like UTF-8, which --encoding garbles');
     // DOS programs end a file with Ctrl-Z.

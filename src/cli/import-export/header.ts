@@ -2,10 +2,10 @@
  * Which row of a table is its header, and what separates cells: the first row that names the key and fits the rows below it.
  * Where another row could be the header as well, the person is asked.
  */
-import { invalid } from '../shared/index.ts';
+import { invalidArgument } from '../shared/index.ts';
 import { type Dialect, rowEnds } from './boundaries.ts';
 import { LineSplitter } from './line-splitter.ts';
-import { cellsOf, filled, folded, type Header, listed } from './table.ts';
+import { cellsOf, countNonBlank, formatNames, type Header, normalizeName } from './table.ts';
 
 const DELIMITERS = [', ', '; ', ',', ';', '\t', '|'];
 /** Rows among which the header is looked for. */
@@ -49,20 +49,31 @@ function hasItsDelimiter({ line, delimiter, names }: Header): boolean {
 
 /** Returns the name of the column `key`, in whatever letter case the header has it. */
 export function columnOf({ names }: Header, key: string | undefined): string | undefined {
-  return key === undefined || names.includes(key) ? key : names.find((name) => folded(name) === folded(key));
+  return key === undefined || names.includes(key)
+    ? key
+    : names.find((name) => normalizeName(name) === normalizeName(key));
 }
 
 /** Returns a row that could be the header too, among the `rows` of its delimiter. */
-function rivalOf(header: Candidate, rows: readonly Candidate[], key: string | undefined): Header | undefined {
+function findOtherHeader(
+  header: Candidate,
+  rows: readonly Candidate[],
+  key: string | undefined,
+): Header | undefined {
   const follows = (at: number): boolean => rows[at - 1]?.nextLine === rows[at]!.line.number;
   const own = rows.indexOf(header);
   let top = own;
-  while (header.names.length > 1 && follows(top) && filled(rows[top - 1]!.names) >= filled(header.names))
+  while (
+    header.names.length > 1 &&
+    follows(top) &&
+    countNonBlank(rows[top - 1]!.names) >= countNonBlank(header.names)
+  )
     top--;
   if (top < own) return rows[top];
   return rows.find((row, at) => {
     const isOther =
-      columnOf(row, key) !== undefined && folded(row.names.join()) !== folded(header.names.join());
+      columnOf(row, key) !== undefined &&
+      normalizeName(row.names.join()) !== normalizeName(header.names.join());
     return at > own && isOther && (!follows(at) || row.names.length > header.names.length);
   });
 }
@@ -91,12 +102,13 @@ export function findHeader(head: Uint8Array, newline: number, options: TableOpti
   const keyed = all.filter((row) => columnOf(row, key) !== undefined);
   const candidates = keyed.length > 0 ? keyed : all;
   const header = candidates.find(fits) ?? candidates.find(({ names }) => names.length > 1) ?? candidates[0];
-  if (headerLine !== undefined && header === undefined) throw invalid(`no row begins in line ${headerLine}`);
+  if (headerLine !== undefined && header === undefined)
+    throw invalidArgument(`no row begins in line ${headerLine}`);
   if (header === undefined || headerLine !== undefined || keyed.length === 0) return header;
-  const rival = rivalOf(header, tables.get(header.delimiter)!, key);
-  if (rival === undefined) return header;
-  const both = [header, rival]
-    .map(({ line, names }) => `line ${line.number} (${listed(names)})`)
+  const otherHeader = findOtherHeader(header, tables.get(header.delimiter)!, key);
+  if (otherHeader === undefined) return header;
+  const both = [header, otherHeader]
+    .map(({ line, names }) => `line ${line.number} (${formatNames(names)})`)
     .join(' or ');
-  throw invalid(`the header may be ${both}; check --key, or name it with --header-line`);
+  throw invalidArgument(`the header may be ${both}; check --key, or name it with --header-line`);
 }

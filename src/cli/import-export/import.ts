@@ -1,32 +1,32 @@
 /** The command `import`: its options, and where a run begins. */
 import { existsSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { Loader } from '../../client/features/index.ts';
+import { BulkLoader } from '../../client/features/index.ts';
 import type { Ack } from '../../client/index.ts';
 import {
   ackOption,
-  count,
   inKeyspace,
-  invalid,
+  integerParser,
+  invalidArgument,
   isJson,
   type KeyOperations,
   type KeyspaceFlags,
-  note,
+  printNote,
   type SetStatus,
   withClient,
   withKeyspace,
 } from '../shared/index.ts';
-import { Checkpoint, NOTHING_DONE } from './checkpoint.ts';
+import { Checkpoint, NO_PROGRESS } from './checkpoint.ts';
 import { isEncoding } from './decoding.ts';
 import { dryRun } from './dry-run.ts';
-import { MARK } from './export-row.ts';
-import { FORMATS, type ReadingOptions } from './formats.ts';
+import { EXPORT_MARKER } from './export-row.ts';
+import { FORMATS, type ReaderOptions } from './formats.ts';
 import type { ImporterOptions } from './importer.ts';
-import { firstLines, type Input, isInput, openInput, skipTo } from './input.ts';
-import { ImportRun, type RunFlags, type Start, warner } from './run.ts';
-import { listed } from './table.ts';
+import { firstLines, type Input, isInputFile, openInput, skipTo } from './input.ts';
+import { createWarnOnce, ImportRun, type ImportStart, type RunFlags } from './run.ts';
+import { formatNames } from './table.ts';
 
-interface ImportFlags extends KeyspaceFlags, Omit<ReadingOptions, 'warn'>, RunFlags {
+interface ImportFlags extends KeyspaceFlags, Omit<ReaderOptions, 'warn'>, RunFlags {
   readonly ack?: Ack;
   readonly dryRun?: boolean;
 }
@@ -47,9 +47,10 @@ Examples:
 `;
 
 /** Returns what writes rows into a keyspace. */
-function writerTo(keys: KeyOperations, { ack }: ImportFlags): ImporterOptions['put'] {
-  const loader = new Loader(keys.context, ack);
-  return ({ key, value, codec }, ttlMs, ended) => loader.put(key, { value, codec, ttlMs: ttlMs ?? 0 }, ended);
+function createWriter(keys: KeyOperations, { ack }: ImportFlags): ImporterOptions['put'] {
+  const loader = new BulkLoader(keys.context, ack);
+  return ({ key, value, codec }, ttlMs, onDone) =>
+    loader.put(key, { value, codec, ttlMs: ttlMs ?? 0 }, onDone);
 }
 
 /** Opens what is imported without `--key`; unless that is an export, the command line is wrong. */
@@ -57,7 +58,10 @@ async function openExport(file: string, flags: ImportFlags, command: Command): P
   if (file !== '-' && !existsSync(file))
     command.error(`error: there is no file ${file}; name an export, or a file of records and their --key`);
   const [lines, input] = await firstLines(await openInput(file, flags));
-  if (input.header === null && (lines.length === 0 || lines.some((line) => line.includes(`"${MARK}"`))))
+  if (
+    input.header === null &&
+    (lines.length === 0 || lines.some((line) => line.includes(`"${EXPORT_MARKER}"`)))
+  )
     return input;
   const record = lines.find((line) => line.trimStart().startsWith('{') && isJson(line)) ?? '{}';
   const names = input.header?.names ?? Object.keys(JSON.parse(record));
@@ -66,11 +70,11 @@ async function openExport(file: string, flags: ImportFlags, command: Command): P
       `error: ${input.name} looks like an old export: --old-export restores its values, --key key stores whole lines`,
     );
   return command.error(
-    `error: name the field that is the key with --key <field>; ${input.name} has ${listed(names)}`,
+    `error: name the field that is the key with --key <field>; ${input.name} has ${formatNames(names)}`,
   );
 }
 
-async function checkpointOf(input: Input, flags: ImportFlags): Promise<Checkpoint | null> {
+async function openCheckpoint(input: Input, flags: ImportFlags): Promise<Checkpoint | null> {
   const { resume, keyspace, key = '', codec, format, delimiter, quotes, headerLine, oldExport } = flags;
   if (resume === false || (resume === true && input.size === null)) return null;
   // Not from the status, which only administrators may ask for.
@@ -80,22 +84,22 @@ async function checkpointOf(input: Input, flags: ImportFlags): Promise<Checkpoin
   return new Checkpoint(path, { cluster, keyspace, key, codec, reading });
 }
 
-async function startOf(input: Input, flags: ImportFlags): Promise<Start> {
-  const checkpoint = await checkpointOf(input, flags);
-  const done = checkpoint?.read() ?? NOTHING_DONE;
+async function findStart(input: Input, flags: ImportFlags): Promise<ImportStart> {
+  const checkpoint = await openCheckpoint(input, flags);
+  const done = checkpoint?.read() ?? NO_PROGRESS;
   if (done.end === 0) return { input, done, checkpoint };
   if (await skipTo(input, done)) {
     const bad = done.bad === 0 ? '' : `, ${done.bad} bad lines left out so far`;
-    if (!flags.json) note(`going on after line ${done.number} (${checkpoint?.path})${bad}`);
+    if (!flags.json) printNote(`going on after line ${done.number} (${checkpoint?.path})${bad}`);
     return { input, done, checkpoint };
   }
   input.close();
   if (input.size === null) {
     const text = `${input.name} does not begin as it did when the import was interrupted; remove ${checkpoint?.path} to start anew`;
-    throw invalid(text);
+    throw invalidArgument(text);
   }
-  if (!flags.json) note(`${input.name} has changed; starting from its beginning`);
-  return { input: await openInput(input.name, flags), done: NOTHING_DONE, checkpoint };
+  if (!flags.json) printNote(`${input.name} has changed; starting from its beginning`);
+  return { input: await openInput(input.name, flags), done: NO_PROGRESS, checkpoint };
 }
 
 async function runImport(file: string, flags: ImportFlags, command: Command): Promise<number> {
@@ -103,13 +107,13 @@ async function runImport(file: string, flags: ImportFlags, command: Command): Pr
   const input = await (key === undefined && !oldExport
     ? openExport(file, flags, command)
     : openInput(file, flags));
-  if (rejected !== undefined && isInput(file, rejected))
+  if (rejected !== undefined && isInputFile(file, rejected))
     command.error('error: --rejected would write over the input; name another file');
   const headerAt = input.header?.line.number ?? 1;
   if (headerAt > 1) warn(`line ${headerAt} is the header; what stands above it is left out`);
   if (flags.dryRun) return dryRun(input, json);
-  const start = await startOf(input, flags);
-  return inKeyspace(flags, (keys) => new ImportRun(writerTo(keys, flags), start, flags).run());
+  const start = await findStart(input, flags);
+  return inKeyspace(flags, (keys) => new ImportRun(createWriter(keys, flags), start, flags).run());
 }
 
 function parseEncoding(text: string): string {
@@ -126,7 +130,7 @@ function parseDelimiter(text: string): string {
 }
 
 /** Adds the command `import`. */
-export function addImportCommand(program: Command, done: SetStatus): void {
+export function addImportCommand(program: Command, setStatus: SetStatus): void {
   const command = program.command('import').description('write the records of a file, or restore an export');
   withKeyspace(command, TIMEOUT_MS)
     .argument('<file>', 'JSON Lines, a JSON array, CSV or TSV; - reads stdin')
@@ -137,7 +141,7 @@ export function addImportCommand(program: Command, done: SetStatus): void {
     )
     .addOption(new Option('--format <format>', 'instead of what the content shows').choices(FORMATS))
     .option('--delimiter <char>', 'between the cells of a table (default: , ; | or tab)', parseDelimiter)
-    .option('--header-line <n>', 'where the header of a table is', count(1, 2 ** 31))
+    .option('--header-line <n>', 'where the header of a table is', integerParser(1, 2 ** 31))
     .option('--quotes', 'cells of a table may stand in quotes, also over lines that look like rows')
     .option('--no-quotes', 'quotes in a table are text, as in the TSV of databases')
     .option(
@@ -151,8 +155,8 @@ export function addImportCommand(program: Command, done: SetStatus): void {
         .default('json'),
     )
     .addOption(ackOption())
-    .option('--concurrency <n>', 'writes that are open at once', count(1, 4_096), 4_096)
-    .option('--max-errors <n>', 'bad lines to leave out before giving up', count(0, 2 ** 31), 100)
+    .option('--concurrency <n>', 'writes that are open at once', integerParser(1, 4_096), 4_096)
+    .option('--max-errors <n>', 'bad lines to leave out before giving up', integerParser(0, 2 ** 31), 100)
     .option('--rejected <file>', 'where to keep bad lines (default: <file>.rejected)')
     .addOption(
       new Option('--resume <file>', 'where to keep how far it came').default(true, '<file>.ringkeep-import'),
@@ -160,6 +164,6 @@ export function addImportCommand(program: Command, done: SetStatus): void {
     .option('--no-resume', 'start from the beginning and remember nothing')
     .addHelpText('after', HELP)
     .action(async (file: string, flags: ImportFlags) =>
-      done(await runImport(file, { ...flags, warn: warner(flags.json) }, command)),
+      setStatus(await runImport(file, { ...flags, warn: createWarnOnce(flags.json) }, command)),
     );
 }

@@ -2,13 +2,13 @@ import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { decodeValue } from '../../client/calls/codec.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
-import { type BadLine, NOTHING_DONE } from './checkpoint.ts';
+import { type BadLine, NO_PROGRESS } from './checkpoint.ts';
 import type { Row } from './export-row.ts';
-import { beginReading } from './formats.ts';
+import { openReader } from './formats.ts';
 import { Importer, type ImporterOptions } from './importer.ts';
 import { type Line, LineSplitter } from './line-splitter.ts';
 
-const { rowOf } = await beginReading(Readable.from([]), { key: 'id', codec: 'json' });
+const { rowOf } = await openReader(Readable.from([]), { key: 'id', codec: 'json' });
 
 /** A store whose writes end when the test says so. */
 class SlowStore {
@@ -64,10 +64,10 @@ function start(
     rowOf,
     concurrency: 4,
     errorsMax: 100,
-    done: NOTHING_DONE,
+    done: NO_PROGRESS,
     put: withCallback(store.put),
     onBadLine: (line) => badLines.push(line),
-    onEnding: () => {},
+    onStopping: () => {},
     ...more,
   });
   const result = importer.run(typeof text === 'string' ? lines(text) : text);
@@ -224,7 +224,7 @@ describe('Importer', () => {
       yield* lines(record('a'));
       await closed;
     }
-    const run = start(forever(), store, { onEnding: () => close() });
+    const run = start(forever(), store, { onStopping: () => close() });
     await settle();
     store.open[0]?.finish();
     await settle();

@@ -7,12 +7,12 @@
 import { toLatin1 } from '../../common/bytes.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { TTL_MS_MAX } from '../../common/limits.ts';
-import { describe } from '../../wire/protocol/index.ts';
-import { invalid } from '../shared/index.ts';
-import { type BadLine, type Done, DonePrefix } from './checkpoint.ts';
+import { messageWithoutCode } from '../../wire/protocol/index.ts';
+import { invalidArgument } from '../shared/index.ts';
+import { type BadLine, DonePrefix, type ImportProgress } from './checkpoint.ts';
 import type { Row } from './export-row.ts';
 import type { Line, Position } from './line-splitter.ts';
-import { OtherTable } from './table.ts';
+import { SecondHeaderError } from './table.ts';
 
 export interface ImporterOptions {
   /** Returns what is stored of a line, null for a blank one; throws RingkeepError. */
@@ -22,13 +22,13 @@ export interface ImporterOptions {
   /** Bad lines that are put up with, those of earlier runs included. */
   readonly errorsMax: number;
   /** What earlier runs have done; the lines begin after it. */
-  readonly done: Done;
+  readonly done: ImportProgress;
   /** Writes one record. `ended` is told later, with a RingkeepError if it has failed: promises for each record cost a third of the time. */
-  readonly put: (row: Row, ttlMs: number | null, ended: (error?: unknown) => void) => void;
+  readonly put: (row: Row, ttlMs: number | null, onDone: (error?: unknown) => void) => void;
   /** Told of every bad line; with its bytes, unless they are too many or the import stops before it. */
-  readonly onBadLine: (line: BadLine, leftOut: Uint8Array | null) => void;
+  readonly onBadLine: (line: BadLine, rejectedBytes: Uint8Array | null) => void;
   /** Told once no further lines are wanted, so that a wait for input can be ended. */
-  readonly onEnding: () => void;
+  readonly onStopping: () => void;
 }
 
 /** Counts of this run. */
@@ -42,12 +42,12 @@ export interface ImportCounts {
 }
 
 /** Value bytes that are open at once. */
-const OPEN_BYTES_MAX = 32 * 1024 * 1024;
+const IN_FLIGHT_BYTES_MAX = 32 * 1024 * 1024;
 /** Lines behind one that is not done yet. */
 const WAITING_MAX = 65_536;
 
 /** Errors that are the line's own: the next line may be fine. */
-const LINE_CODES: ReadonlySet<ErrorCode> = new Set([
+const LINE_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
   'INVALID_ARGUMENT',
   'KEY_TOO_LARGE',
   'VALUE_TOO_LARGE',
@@ -57,8 +57,8 @@ const LINE_CODES: ReadonlySet<ErrorCode> = new Set([
 export class Importer {
   readonly #options: ImporterOptions;
   readonly #prefix: DonePrefix;
-  readonly #openKeys = new Set<string>();
-  #openBytes = 0;
+  readonly #inFlightKeys = new Set<string>();
+  #inFlightBytes = 0;
   #imported = 0;
   #blank = 0;
   #expired = 0;
@@ -74,7 +74,7 @@ export class Importer {
   }
 
   /** What this run and the earlier ones have done. */
-  get done(): Done {
+  get done(): ImportProgress {
     return this.#prefix.done;
   }
 
@@ -91,14 +91,14 @@ export class Importer {
   /** Takes no further lines; what is open ends, and then `run` rejects with `error`. */
   abort(error: unknown): void {
     this.#fail(error);
-    this.#changed();
+    this.#notifyChange();
   }
 
   /** Takes no further lines; what is open ends. */
   stop(): void {
     this.#stopped = true;
-    this.#options.onEnding();
-    this.#changed();
+    this.#options.onStopping();
+    this.#notifyChange();
   }
 
   /**
@@ -108,23 +108,23 @@ export class Importer {
   async run(lines: AsyncIterable<Line>): Promise<boolean> {
     try {
       for await (const line of lines) {
-        while (!this.#ending && this.#prefix.waiting >= WAITING_MAX) await this.#change();
-        const row = this.#ending ? null : this.#read(line);
+        while (!this.#isStopping && this.#prefix.waiting >= WAITING_MAX) await this.#waitForChange();
+        const row = this.#isStopping ? null : this.#read(line);
         const key = row === null ? '' : toLatin1(row.key);
-        while (row !== null && !this.#ending && !this.#hasRoomFor(key)) await this.#change();
-        if (row !== null && !this.#ending) this.#write(line, key, row);
-        if (this.#ending) break;
+        while (row !== null && !this.#isStopping && !this.#canWrite(key)) await this.#waitForChange();
+        if (row !== null && !this.#isStopping) this.#write(line, key, row);
+        if (this.#isStopping) break;
       }
     } catch (error) {
       // Once nothing more is wanted, an input that breaks off is as good as its end.
-      if (!this.#ending) this.#fail(error);
+      if (!this.#isStopping) this.#fail(error);
     }
-    while (this.#openKeys.size > 0) await this.#change();
+    while (this.#inFlightKeys.size > 0) await this.#waitForChange();
     if (this.#failure !== null) throw this.#failure;
     return !this.#stopped;
   }
 
-  get #ending(): boolean {
+  get #isStopping(): boolean {
     return this.#stopped || this.#failure !== null;
   }
 
@@ -136,14 +136,15 @@ export class Importer {
       this.#blank++;
       this.#prefix.add(line)();
     } catch (error) {
-      this.#refuse(line, error, this.#prefix.add(line));
+      this.#reject(line, error, this.#prefix.add(line));
     }
     return null;
   }
 
-  #hasRoomFor(key: string): boolean {
-    const isFull = this.#openKeys.size >= this.#options.concurrency || this.#openBytes >= OPEN_BYTES_MAX;
-    return !isFull && !this.#openKeys.has(key);
+  #canWrite(key: string): boolean {
+    const isFull =
+      this.#inFlightKeys.size >= this.#options.concurrency || this.#inFlightBytes >= IN_FLIGHT_BYTES_MAX;
+    return !isFull && !this.#inFlightKeys.has(key);
   }
 
   #write(line: Line, key: string, row: Row): void {
@@ -155,49 +156,53 @@ export class Importer {
     }
     // The line is held until the write has ended, in case it is refused.
     const bytes = Math.max(row.value.length, line.bytes!.length);
-    this.#openKeys.add(key);
-    this.#openBytes += bytes;
+    this.#inFlightKeys.add(key);
+    this.#inFlightBytes += bytes;
     this.#options.put(row, ttlMs, (error) => {
-      if (error !== undefined) this.#refuse(line, error, done);
+      if (error !== undefined) this.#reject(line, error, done);
       else {
         this.#imported++;
         done();
       }
-      this.#openKeys.delete(key);
-      this.#openBytes -= bytes;
-      this.#changed();
+      this.#inFlightKeys.delete(key);
+      this.#inFlightBytes -= bytes;
+      this.#notifyChange();
     });
   }
 
-  #refuse(line: Line, error: unknown, done: (bad: BadLine) => void): void {
-    if (!(error instanceof RingkeepError) || error instanceof OtherTable || !LINE_CODES.has(error.code)) {
+  #reject(line: Line, error: unknown, done: (bad: BadLine) => void): void {
+    if (
+      !(error instanceof RingkeepError) ||
+      error instanceof SecondHeaderError ||
+      !LINE_ERROR_CODES.has(error.code)
+    ) {
       this.#fail(error);
       return;
     }
     const { errorsMax, onBadLine } = this.#options;
     this.#bad++;
-    const bad: BadLine = { line: line.number, code: error.code, message: describe(error) };
+    const bad: BadLine = { line: line.number, code: error.code, message: messageWithoutCode(error) };
     onBadLine(bad, this.#bad <= errorsMax ? line.bytes : null);
     if (this.#bad <= errorsMax) done(bad);
     else {
       const text = `more than ${errorsMax} bad lines, the last one is line ${line.number}`;
-      this.#fail(invalid(`${text} (${describe(error)}); --max-errors allows more`));
+      this.#fail(invalidArgument(`${text} (${messageWithoutCode(error)}); --max-errors allows more`));
     }
   }
 
   #fail(error: unknown): void {
     if (this.#failure !== null) return;
     this.#failure = error;
-    this.#options.onEnding();
+    this.#options.onStopping();
   }
 
-  #change(): Promise<void> {
+  #waitForChange(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
     });
   }
 
-  #changed(): void {
+  #notifyChange(): void {
     this.#wake?.();
     this.#wake = null;
   }

@@ -5,16 +5,16 @@
 import { createReadStream, fstatSync, openSync, statSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
-import { invalid } from '../shared/index.ts';
+import { invalidArgument } from '../shared/index.ts';
 import { type Chunks, peek } from './decoding.ts';
-import { beginReading, type Reading, type ReadingOptions } from './formats.ts';
+import { openReader, type ReaderOptions, type RecordReader } from './formats.ts';
 import type { Line, Position } from './line-splitter.ts';
 
 const CHUNK_BYTES = 64 * 1024;
 const STDIN = ['-', '/dev/stdin', '/dev/fd/0'];
 
 /** An input that can be read once. */
-export interface Input extends Reading {
+export interface Input extends RecordReader {
   readonly name: string;
   /** Length in bytes of a file, which can be read again and has a folder; null for all else. */
   readonly size: number | null;
@@ -26,36 +26,36 @@ export interface Input extends Reading {
 
 function openStream(path: string): { readonly stream: Readable; readonly size: number | null } {
   if (STDIN.includes(path)) return { stream: process.stdin, size: null };
-  const about = statSync(path);
-  if (about.isDirectory()) throw invalid(`${path} is a directory; name a file`);
+  const stats = statSync(path);
+  if (stats.isDirectory()) throw invalidArgument(`${path} is a directory; name a file`);
   const fd = openSync(path, 'r');
   // Read as a file, a silent pipe would hold a thread, and with it the exit. On macOS a socket misses the end of a named one.
-  if (about.isFIFO() && process.platform === 'linux')
+  if (stats.isFIFO() && process.platform === 'linux')
     return { stream: new Socket({ fd, writable: false }), size: null };
-  const size = about.isFile() && !/^\/(dev|proc\/\w+)\/fd\//.test(path) ? about.size : null;
+  const size = stats.isFile() && !/^\/(dev|proc\/\w+)\/fd\//.test(path) ? stats.size : null;
   return { stream: createReadStream(path, { fd, highWaterMark: CHUNK_BYTES }), size };
 }
 
 /** Whether `other` names the file that is read as `path`. */
-export function isInput(path: string, other: string): boolean {
+export function isInputFile(path: string, other: string): boolean {
   const read = STDIN.includes(path) ? fstatSync(0) : statSync(path);
   const named = statSync(other, { throwIfNoEntry: false });
   return read.isFile() && read.dev === named?.dev && read.ino === named.ino;
 }
 
 /** Opens a path, or stdin for `-`. Rejects with the system's error, such as ENOENT, or with RingkeepError INVALID_ARGUMENT. */
-export async function openInput(path: string, options: ReadingOptions): Promise<Input> {
+export async function openInput(path: string, options: ReaderOptions): Promise<Input> {
   const { stream, size } = openStream(path);
   let read = 0;
-  async function* counted(): Chunks {
+  async function* countBytes(): Chunks {
     for await (const chunk of stream as Chunks) {
       read += chunk.length;
       yield chunk;
     }
   }
-  const reading = await beginReading(counted(), options);
+  const reader = await openReader(countBytes(), options);
   return {
-    ...reading,
+    ...reader,
     name: path === '-' ? 'stdin' : path,
     size,
     bytesRead: () => read,
@@ -76,10 +76,13 @@ export async function skipTo({ lines }: Input, position: Position): Promise<bool
 
 /** Returns the first few lines that are not blank, as text, and the input with all of its lines. */
 export async function firstLines(input: Input): Promise<[string[], Input]> {
-  const isFilled = ({ bytes }: Line): boolean => bytes?.some((byte) => byte > 0x20) ?? false;
+  const isNonBlank = ({ bytes }: Line): boolean => bytes?.some((byte) => byte > 0x20) ?? false;
   const { head, all } = await peek(
     input.lines,
-    (seen) => seen.length >= 100 || seen.filter(isFilled).length >= 3,
+    (seen) => seen.length >= 100 || seen.filter(isNonBlank).length >= 3,
   );
-  return [head.filter(isFilled).map(({ bytes }) => Buffer.from(bytes!).toString()), { ...input, lines: all }];
+  return [
+    head.filter(isNonBlank).map(({ bytes }) => Buffer.from(bytes!).toString()),
+    { ...input, lines: all },
+  ];
 }

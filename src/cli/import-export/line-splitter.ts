@@ -28,7 +28,7 @@ export const START: Position = { number: 0, end: 0, checksum: 0 };
 
 const BYTE_ORDER_MARK = Uint8Array.of(0xef, 0xbb, 0xbf);
 
-function startsWithMark(bytes: Uint8Array): boolean {
+function startsWithBom(bytes: Uint8Array): boolean {
   return BYTE_ORDER_MARK.every((byte, index) => bytes[index] === byte);
 }
 
@@ -53,11 +53,11 @@ export class LineSplitter {
   *push(chunk: Uint8Array): Generator<Line, void, undefined> {
     let from = 0;
     for (let at = this.#boundary.find(chunk, 0); at >= 0; at = this.#boundary.find(chunk, from)) {
-      this.#take(chunk.subarray(from, at + 1), at - from);
+      this.#append(chunk.subarray(from, at + 1), at - from);
       from = at + 1;
       yield this.#finish();
     }
-    if (from < chunk.length) this.#take(chunk.subarray(from), chunk.length - from);
+    if (from < chunk.length) this.#append(chunk.subarray(from), chunk.length - from);
   }
 
   /** Yields the last line if it lacks its end. */
@@ -66,7 +66,7 @@ export class LineSplitter {
   }
 
   /** Takes bytes of the open line; the first `length` of them are its content. */
-  #take(bytes: Uint8Array, length: number): void {
+  #append(bytes: Uint8Array, length: number): void {
     const { newline } = this.#boundary;
     for (let at = 0; this.#isBlank && at < length; at++) {
       if (bytes[at] === newline) this.#number++;
@@ -86,7 +86,7 @@ export class LineSplitter {
       bytes = this.#parts.length === 1 ? this.#parts[0]! : Buffer.concat(this.#parts);
       if (bytes[bytes.length - 1] === CR)
         bytes = bytes.subarray(0, bytes.findLastIndex((byte) => byte !== CR) + 1);
-      if (this.#end === this.#partBytes && startsWithMark(bytes))
+      if (this.#end === this.#partBytes && startsWithBom(bytes))
         bytes = bytes.subarray(BYTE_ORDER_MARK.length);
     }
     const line = { number: this.#number, bytes, end: this.#end, checksum: this.#checksum };

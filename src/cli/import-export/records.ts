@@ -8,9 +8,9 @@
 import { CODEC_TAGS, encodeKey, encodeValue } from '../../client/calls/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { type Fields, isFields } from '../../common/json-shape.ts';
-import { invalid, parseExact, parseJson, sourceOf } from '../shared/index.ts';
-import { MARK, markedRow, oldRow, type Row } from './export-row.ts';
-import { listed } from './table.ts';
+import { fieldSource, invalidArgument, parseExact, parseJson } from '../shared/index.ts';
+import { EXPORT_MARKER, parseLegacyRow, parseMarkedRow, type Row } from './export-row.ts';
+import { formatNames } from './table.ts';
 
 /** Codecs that can hold a JSON record. */
 export type RecordCodec = 'json' | 'msgpack';
@@ -30,17 +30,18 @@ export function mayRestore({ key = 'key' }: RecordOptions): boolean {
 
 function keyOf(record: Fields, field: string, text: string): string {
   const value = Object.hasOwn(record, field) ? record[field] : undefined;
-  if (value === undefined) throw invalid(`there is no field "${field}" among ${listed(Object.keys(record))}`);
-  if (value === null) throw invalid(`field "${field}" is null`);
+  if (value === undefined)
+    throw invalidArgument(`there is no field "${field}" among ${formatNames(Object.keys(record))}`);
+  if (value === null) throw invalidArgument(`field "${field}" is null`);
   if (value === '')
     throw new RingkeepError('KEY_TOO_LARGE', `field "${field}" is empty; a key has 1 byte at least`);
   if (typeof value === 'string') return value;
-  if (typeof value !== 'number') throw invalid(`field "${field}" is neither text nor a number`);
+  if (typeof value !== 'number') throw invalidArgument(`field "${field}" is neither text nor a number`);
   const key = String(value);
-  const source = sourceOf(text, field);
+  const source = fieldSource(text, field);
   // Read as numbers, 9007199254740993 and 9007199254740992 are the same, and so are 1e2, 100.0 and 100.
   if (!Number.isSafeInteger(value) || source !== key) {
-    throw invalid(
+    throw invalidArgument(
       `field "${field}" is the number ${source.slice(0, 40)}, which is not exact as a key: quote it`,
     );
   }
@@ -53,14 +54,16 @@ function keyOf(record: Fields, field: string, text: string): string {
  */
 export function parseRecord(line: string, options: RecordOptions, tidy = (json: string) => json): Row {
   const fields = parseJson(line);
-  if (fields === undefined) throw invalid('the line is not JSON');
-  if (!isFields(fields)) throw invalid('the line is not a JSON object');
+  if (fields === undefined) throw invalidArgument('the line is not JSON');
+  if (!isFields(fields)) throw invalidArgument('the line is not a JSON object');
   const text = tidy(line);
   const codec = CODEC_TAGS[options.codec];
-  if (MARK in fields && mayRestore(options)) return markedRow(fields, text);
-  if (options.oldExport) return oldRow(fields, text, codec);
+  if (EXPORT_MARKER in fields && mayRestore(options)) return parseMarkedRow(fields, text);
+  if (options.oldExport) return parseLegacyRow(fields, text, codec);
   if (options.key === undefined)
-    throw invalid(`the line has no field "${MARK}", as rows of an export have; records need --key`);
+    throw invalidArgument(
+      `the line has no field "${EXPORT_MARKER}", as rows of an export have; records need --key`,
+    );
   const key = encodeKey(keyOf(fields, options.key, text));
   const value =
     options.codec === 'json' ? Buffer.from(text, 'utf8') : encodeValue('msgpack', parseExact(text));

@@ -11,18 +11,18 @@ import type { Input } from './input.ts';
 const END = Uint8Array.of(LF);
 
 /** Keeps the rejected lines of one run. */
-export class Rejected {
+export class RejectedLines {
   readonly #input: Input;
-  readonly #named: string | undefined;
+  readonly #requestedPath: string | undefined;
   readonly #isResumed: boolean;
   #fd: number | null = null;
   /** Null as long as there is no such file. */
   path: string | null = null;
 
   /** `isResumed`: the file has the lines of earlier runs, which stay. */
-  constructor(input: Input, named: string | undefined, isResumed: boolean) {
+  constructor(input: Input, requestedPath: string | undefined, isResumed: boolean) {
     this.#input = input;
-    this.#named = named;
+    this.#requestedPath = requestedPath;
     this.#isResumed = isResumed;
   }
 
@@ -39,7 +39,7 @@ export class Rejected {
   }
 
   #begin(): number {
-    if (this.#named !== undefined) return this.#open(this.#named);
+    if (this.#requestedPath !== undefined) return this.#open(this.#requestedPath);
     try {
       if (this.#input.size !== null) return this.#open(`${this.#input.name}.rejected`);
     } catch {

@@ -2,11 +2,11 @@
  * One run of an import: puts the input, the importer, the checkpoint and the file of rejected lines together, and says how it went.
  * INVARIANT: the checkpoint is removed only when every line was taken; in every other case it stays or is written.
  */
-import { EXIT, note, print, printJson, showProgress } from '../shared/index.ts';
-import { BAD_LINES_KEPT, type BadLine, type Checkpoint, type Done } from './checkpoint.ts';
+import { EXIT, print, printJson, printNote, showProgress } from '../shared/index.ts';
+import { BAD_LINES_KEPT, type BadLine, type Checkpoint, type ImportProgress } from './checkpoint.ts';
 import { type ImportCounts, Importer, type ImporterOptions } from './importer.ts';
 import type { Input } from './input.ts';
-import { Rejected } from './rejected.ts';
+import { RejectedLines } from './rejected.ts';
 
 /** The options of the command that a run goes by. */
 export interface RunFlags {
@@ -22,9 +22,9 @@ export interface RunFlags {
 }
 
 /** Where a run begins. `done`: what earlier runs have done, up to where the input goes on. */
-export interface Start {
+export interface ImportStart {
   readonly input: Input;
-  readonly done: Done;
+  readonly done: ImportProgress;
   readonly checkpoint: Checkpoint | null;
 }
 
@@ -45,58 +45,58 @@ interface Summary extends ImportCounts {
 }
 
 /** Returns what tells a person, once each, what they should know and what stops nothing. */
-export function warner(json: boolean): (message: string) => void {
-  const told = new Set<string>();
+export function createWarnOnce(json: boolean): (message: string) => void {
+  const warned = new Set<string>();
   return (message) => {
-    if (!told.has(message)) note(json ? JSON.stringify({ event: 'warning', message }) : message);
-    told.add(message);
+    if (!warned.has(message)) printNote(json ? JSON.stringify({ event: 'warning', message }) : message);
+    warned.add(message);
   };
 }
 
 function summaryText(
   { imported, expired, bad, ms, lines, complete, rejected }: Summary,
-  goesOn: boolean,
+  isResumable: boolean,
 ): string {
   const rate = Math.round(imported / Math.max(ms / 1_000, 0.001)).toLocaleString('en');
   let text = `imported ${imported.toLocaleString('en')} records in ${(ms / 1_000).toFixed(1)} s (${rate}/s)`;
   if (expired !== undefined) text += `, ${expired} left out since their time to live is over`;
   if (bad > 0) text += `, ${bad} bad lines left out`;
   if (!complete)
-    text += `; stopped after line ${lines}${goesOn ? ', the same command goes on from there' : ''}`;
+    text += `; stopped after line ${lines}${isResumable ? ', the same command goes on from there' : ''}`;
   return rejected === undefined ? text : `${text}; mend the bad lines in ${rejected}, and import that file`;
 }
 
 /** Reads, writes, remembers how far it came. */
 export class ImportRun {
   readonly #flags: RunFlags;
-  readonly #start: Start;
+  readonly #start: ImportStart;
   readonly #importer: Importer;
   readonly #badLines: BadLine[];
   readonly #startedAt = performance.now();
   #checkpoint: Checkpoint | null;
-  #rejected: Rejected | null;
+  #rejected: RejectedLines | null;
   /** Rows of the export, once its last one has told them. */
-  #exported: number | undefined;
+  #exportedRows: number | undefined;
 
-  constructor(put: ImporterOptions['put'], start: Start, flags: RunFlags) {
+  constructor(put: ImporterOptions['put'], start: ImportStart, flags: RunFlags) {
     const { input, done, checkpoint } = start;
     this.#flags = flags;
     this.#start = start;
     this.#badLines = [...done.badLines];
     this.#checkpoint = checkpoint;
-    this.#rejected = new Rejected(input, flags.rejected, done.bad > 0);
+    this.#rejected = new RejectedLines(input, flags.rejected, done.bad > 0);
     this.#importer = new Importer({
       rowOf: (line) => {
         const row = input.rowOf(line);
-        if (row?.rows !== undefined) this.#exported = (this.#exported ?? 0) + row.rows;
+        if (row?.rows !== undefined) this.#exportedRows = (this.#exportedRows ?? 0) + row.rows;
         return row;
       },
       concurrency: flags.concurrency,
       errorsMax: flags.maxErrors,
       done,
       put,
-      onBadLine: (line, leftOut) => this.#badLine(line, leftOut),
-      onEnding: () => input.close(),
+      onBadLine: (line, rejectedBytes) => this.#onBadLine(line, rejectedBytes),
+      onStopping: () => input.close(),
     });
   }
 
@@ -105,8 +105,8 @@ export class ImportRun {
     const { input } = this.#start;
     const stop = () => this.#importer.stop();
     process.once('SIGINT', stop).once('SIGTERM', stop);
-    const saving = setInterval(() => {
-      const failure = this.#save(false);
+    const checkpointTimer = setInterval(() => {
+      const failure = this.#saveCheckpoint(false);
       if (failure !== null) this.#importer.abort(failure);
     }, CHECKPOINT_MS);
     const endProgress = showProgress(() => ({
@@ -120,34 +120,34 @@ export class ImportRun {
     try {
       complete = await this.#importer.run(input.lines);
     } finally {
-      clearInterval(saving);
+      clearInterval(checkpointTimer);
       endProgress();
       process.off('SIGINT', stop).off('SIGTERM', stop);
       this.#rejected?.close();
-      failure = this.#save(complete);
-      await this.#showSummary(complete);
+      failure = this.#saveCheckpoint(complete);
+      await this.#printSummary(complete);
     }
     if (failure !== null) throw failure;
     if (!complete) return EXIT.INTERRUPTED;
-    if (this.#flags.key === undefined && !this.#flags.oldExport) this.#checkWhole();
+    if (this.#flags.key === undefined && !this.#flags.oldExport) this.#warnIfIncomplete();
     return this.#importer.counts.bad > 0 ? EXIT.FAILED : EXIT.OK;
   }
 
   /** Only warns: a part of an export may be what was wanted. */
-  #checkWhole(): void {
+  #warnIfIncomplete(): void {
     const { imported, expired = 0, bad } = this.#importer.counts;
     const { input, done } = this.#start;
-    const met = imported + expired + bad;
-    if (this.#exported === undefined)
+    const rowsSeen = imported + expired + bad;
+    if (this.#exportedRows === undefined)
       this.#flags.warn(
         `${input.name} lacks the last row of its export: it is empty, cut off, or a part of one`,
       );
-    else if (done.end === 0 && met < this.#exported)
-      this.#flags.warn(`${input.name} has ${met} of the ${this.#exported} rows that were exported`);
+    else if (done.end === 0 && rowsSeen < this.#exportedRows)
+      this.#flags.warn(`${input.name} has ${rowsSeen} of the ${this.#exportedRows} rows that were exported`);
   }
 
   /** Writes the checkpoint, or removes it. Returns the error if that fails for one that was asked for by name. */
-  #save(complete: boolean): unknown {
+  #saveCheckpoint(complete: boolean): unknown {
     const { done } = this.#importer;
     try {
       if (complete) this.#checkpoint?.remove();
@@ -161,20 +161,20 @@ export class ImportRun {
     return null;
   }
 
-  #badLine(line: BadLine, leftOut: Uint8Array | null): void {
+  #onBadLine(line: BadLine, rejectedBytes: Uint8Array | null): void {
     if (this.#badLines.length < BAD_LINES_KEPT) {
       this.#badLines.push(line);
-      if (!this.#flags.json) note(`line ${line.line}: ${line.code} ${line.message}`);
+      if (!this.#flags.json) printNote(`line ${line.line}: ${line.code} ${line.message}`);
     }
     try {
-      if (leftOut !== null) this.#rejected?.add(leftOut);
+      if (rejectedBytes !== null) this.#rejected?.add(rejectedBytes);
     } catch (error) {
       this.#rejected = null;
       this.#flags.warn(`bad lines from line ${line.line} on are not kept (${(error as Error).message})`);
     }
   }
 
-  #showSummary(complete: boolean): Promise<void> {
+  #printSummary(complete: boolean): Promise<void> {
     const { position, counts } = this.#importer;
     const rejected = this.#rejected?.path;
     const summary: Summary = {

@@ -6,9 +6,9 @@
 import Papa from 'papaparse';
 import { RingkeepError } from '../../common/errors.ts';
 import { textOf } from '../../common/text.ts';
-import { invalid } from '../shared/index.ts';
+import { invalidArgument } from '../shared/index.ts';
 import type { Dialect } from './boundaries.ts';
-import { notUtf8 } from './decoding.ts';
+import { notUtf8Error } from './decoding.ts';
 import type { Line } from './line-splitter.ts';
 
 /** A row that is, or may be, the header. */
@@ -19,7 +19,7 @@ export interface Header extends Dialect {
 }
 
 /** Of a row behind which the others would be misread: it ends the import. */
-export class OtherTable extends RingkeepError {}
+export class SecondHeaderError extends RingkeepError {}
 
 /** Returns the cells of a row; null if its quotes are wrong. */
 export function cellsOf(row: string, { delimiter, quotes }: Dialect): string[] | null {
@@ -35,34 +35,38 @@ export function cellsOf(row: string, { delimiter, quotes }: Dialect): string[] |
 }
 
 /** Returns how many cells are not blank. */
-export const filled = (cells: readonly string[]): number => cells.filter((cell) => cell.trim() !== '').length;
+export const countNonBlank = (cells: readonly string[]): number =>
+  cells.filter((cell) => cell.trim() !== '').length;
 
 /** Returns a name as it is compared. */
-export const folded = (name: string): string => name.trim().normalize().toLowerCase();
+export const normalizeName = (name: string): string => name.trim().normalize().toLowerCase();
 
 /** Returns the names of fields or columns for a message. */
-export function listed(names: readonly string[]): string {
+export function formatNames(names: readonly string[]): string {
   const some = names.slice(0, 12).map((name) => JSON.stringify(name.slice(0, 40)));
   return [...some, ...(names.length > some.length ? ['...'] : [])].join(', ') || 'none';
 }
 
-function checkedCells(row: string, header: Header): string[] {
+function parseCells(row: string, header: Header): string[] {
   const { delimiter, quotes, names } = header;
   const cells = cellsOf(row, header);
   const lines = row.split(/\r\n?|\n/);
   const taken = lines.length > 1 ? `, which takes ${lines.length} lines with it` : '';
   if (cells === null)
-    throw invalid(
+    throw invalidArgument(
       `a cell begins with a quote and does not end with one${taken}; --no-quotes reads quotes as text`,
     );
   // Databases write TSV without quoting.
-  const isWhole = (line: string): boolean => line.split('\t').length === names.length;
-  if (delimiter === '\t' && quotes === undefined && lines.length > 1 && lines.every(isWhole))
-    throw invalid(
+  const isCompleteRow = (line: string): boolean => line.split('\t').length === names.length;
+  if (delimiter === '\t' && quotes === undefined && lines.length > 1 && lines.every(isCompleteRow))
+    throw invalidArgument(
       `${lines.length} lines are one row with --quotes, and a row each with --no-quotes; say which`,
     );
-  if (filled(cells) > 0 && (cells.length < names.length || filled(cells.slice(names.length)) > 0))
-    throw invalid(
+  if (
+    countNonBlank(cells) > 0 &&
+    (cells.length < names.length || countNonBlank(cells.slice(names.length)) > 0)
+  )
+    throw invalidArgument(
       `the header has ${names.length} cells between ${JSON.stringify(delimiter)}, this row has ${cells.length}`,
     );
   return cells.slice(0, names.length);
@@ -74,24 +78,24 @@ function checkedCells(row: string, header: Header): string[] {
  */
 export function rowReader(header: Header): (row: string) => string | null {
   const { line, names } = header;
-  if (textOf(line.bytes!) === null) throw notUtf8(line.bytes!);
+  if (textOf(line.bytes!) === null) throw notUtf8Error(line.bytes!);
   const fields = names.map((name, at) => JSON.stringify(name || `column ${at + 1}`));
-  const twice = fields.toSorted().find((field, at, sorted) => sorted[at + 1] === field);
-  if (twice !== undefined)
-    throw invalid(`the header in line ${line.number} has the column ${twice} twice; rename one`);
-  const known = new Set(names.map(folded));
+  const duplicate = fields.toSorted().find((field, at, sorted) => sorted[at + 1] === field);
+  if (duplicate !== undefined)
+    throw invalidArgument(`the header in line ${line.number} has the column ${duplicate} twice; rename one`);
+  const known = new Set(names.map(normalizeName));
   return (row) => {
-    const cells = checkedCells(row, header);
-    if (filled(cells) === 0) return null;
+    const cells = parseCells(row, header);
+    if (countNonBlank(cells) === 0) return null;
     if (
       known.size > 1 &&
-      cells.every((cell) => known.has(folded(cell))) &&
+      cells.every((cell) => known.has(normalizeName(cell))) &&
       new Set(cells).size >= known.size
     ) {
-      if (cells.every((cell, at) => folded(cell) === folded(names[at]!))) return null;
-      throw new OtherTable(
+      if (cells.every((cell, at) => normalizeName(cell) === normalizeName(names[at]!))) return null;
+      throw new SecondHeaderError(
         'INVALID_ARGUMENT',
-        `a second header has another order, ${listed(cells)}; import each table by itself`,
+        `a second header has another order, ${formatNames(cells)}; import each table by itself`,
       );
     }
     const members = fields.flatMap((field, at) =>

@@ -7,24 +7,24 @@ import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { JsonText } from '../../client/calls/index.ts';
 import type { BatchOperation, BatchReceipt } from '../../client/index.ts';
-import { savedText } from '../../common/saved-text.ts';
+import { decodeText } from '../../common/saved-text.ts';
 import { toJson } from '../../common/text.ts';
 import {
-  answerByStatus,
-  compact,
+  compactJson,
   EXIT,
+  fieldSource,
   inKeyspace,
-  invalid,
-  note,
+  invalidArgument,
   parseExact,
   parseJson,
   print,
+  printNote,
   requireFile,
+  reserveExitOne,
   type SetStatus,
-  sourceOf,
   withKeyspace,
 } from '../shared/index.ts';
-import { DISKS, heldText, type WriteFlags, withWrite, writeOptions } from './writes.ts';
+import { DURABILITY_TEXT, formatKeyState, type WriteFlags, withWrite, writeOptions } from './writes.ts';
 
 const HELP = `
 Each line is one operation: put (value, ttlMs), delete, increment (delta, ttlMs) or check, with a key, and but for increments
@@ -39,41 +39,43 @@ Example:
 Exit status: 0 if it was written; 1 if a condition did not hold; 4 after an error.
 `;
 
-function operationOf(line: string, number: number): BatchOperation {
+function parseOperation(line: string, number: number): BatchOperation {
   const operation = parseJson(line) as { value?: unknown; delta?: unknown } | null | undefined;
-  if (operation === undefined) throw invalid(`line ${number} is not JSON; write each operation on one line`);
-  if (operation?.value !== undefined) operation.value = new JsonText(compact(sourceOf(line, 'value')));
-  if (typeof operation?.delta === 'number') operation.delta = parseExact(sourceOf(line, 'delta'));
+  if (operation === undefined)
+    throw invalidArgument(`line ${number} is not JSON; write each operation on one line`);
+  if (operation?.value !== undefined) operation.value = new JsonText(compactJson(fieldSource(line, 'value')));
+  if (typeof operation?.delta === 'number') operation.delta = parseExact(fieldSource(line, 'delta'));
   return operation as BatchOperation;
 }
 
 /** Reads one operation per line; what is wrong with them the SDK says. */
-function operationsOf(input: Uint8Array): BatchOperation[] {
-  const text = savedText(input);
-  if (text === null) throw invalid('the batch is not UTF-8 text, nor UTF-16; save it as UTF-8');
+function parseOperations(input: Uint8Array): BatchOperation[] {
+  const text = decodeText(input);
+  if (text === null) throw invalidArgument('the batch is not UTF-8 text, nor UTF-16; save it as UTF-8');
   const lines = text.split(text.includes('\n') ? '\n' : '\r');
-  return lines.flatMap((line, at) => (line.trim() === '' ? [] : operationOf(line, at + 1)));
+  return lines.flatMap((line, at) => (line.trim() === '' ? [] : parseOperation(line, at + 1)));
 }
 
-async function show(operations: readonly BatchOperation[], receipt: BatchReceipt): Promise<void> {
+async function printReceipt(operations: readonly BatchOperation[], receipt: BatchReceipt): Promise<void> {
   const { applied, version, durability, results } = receipt;
-  if (applied) await print(`wrote ${operations.length} keys (version ${version}, on ${DISKS[durability]})`);
+  if (applied)
+    await print(`wrote ${operations.length} keys (version ${version}, on ${DURABILITY_TEXT[durability]})`);
   for (const [at, { key, type }] of operations.entries()) {
-    const { failed, version: held, exact } = results[at]!;
-    if (failed) note(`not written: ${heldText(key, held)}`);
+    const { failed, version: currentVersion, exact } = results[at]!;
+    if (failed) printNote(`not written: ${formatKeyState(key, currentVersion)}`);
     else if (applied && type === 'increment' && exact !== null) await print(`${key} ${exact}`);
   }
 }
 
 async function batch(file: string, flags: WriteFlags): Promise<number> {
   if (file !== '-') requireFile(file);
-  const operations = operationsOf(file === '-' ? await buffer(process.stdin) : await readFile(file));
+  const operations = parseOperations(file === '-' ? await buffer(process.stdin) : await readFile(file));
   return inKeyspace(
     flags,
     async (keys, client) => {
       const receipt = await keys.batch(operations, writeOptions(flags));
       if (flags.json) await print(toJson({ ...receipt, session: client.defaultSession.token }));
-      else await show(operations, receipt);
+      else await printReceipt(operations, receipt);
       return receipt.applied ? EXIT.OK : EXIT.FAILED;
     },
     { codec: 'json' },
@@ -81,11 +83,11 @@ async function batch(file: string, flags: WriteFlags): Promise<number> {
 }
 
 /** Adds the command `batch`. */
-export function addBatchCommand(program: Command, done: SetStatus): void {
+export function addBatchCommand(program: Command, setStatus: SetStatus): void {
   withWrite(withKeyspace(program.command('batch')))
     .description('write several keys of one hash tag, all or nothing; status 1 if a condition fails')
     .argument('<file>', 'lines of JSON; - reads them from stdin')
     .addHelpText('after', HELP)
-    .hook('preAction', answerByStatus)
-    .action(async (file: string, flags: WriteFlags) => done(await batch(file, flags)));
+    .hook('preAction', reserveExitOne)
+    .action(async (file: string, flags: WriteFlags) => setStatus(await batch(file, flags)));
 }

@@ -8,27 +8,27 @@ import type { CodecName } from '../../client/calls/index.ts';
 import { getStored } from '../../client/features/index.ts';
 import type { ReadLevel } from '../../client/index.ts';
 import { TTL_MS_MAX, VALUE_BYTES_CEILING } from '../../common/limits.ts';
-import { markedEncoding } from '../../common/saved-text.ts';
+import { encodingFromBom } from '../../common/saved-text.ts';
 import { isInt64, toJson } from '../../common/text.ts';
 import {
-  answerByStatus,
   EXIT,
-  given,
   inKeyspace,
   type KeyspaceFlags,
-  millisecondsOf,
-  note,
+  omitUndefined,
+  parseDurationMs,
   print,
   printJson,
+  printNote,
   printResult,
+  reserveExitOne,
   type SetStatus,
   withKeyspace,
   write,
 } from '../shared/index.ts';
 import { encodeInput, parseCodec } from './input-value.ts';
-import { shownValue } from './shown-value.ts';
+import { formatValue } from './shown-value.ts';
 import {
-  DISKS,
+  DURABILITY_TEXT,
   ifVersionOption,
   type WriteFlags,
   withConditions,
@@ -59,7 +59,7 @@ async function readInput(): Promise<Uint8Array> {
 }
 
 function parseTtl(text: string): number {
-  const ms = millisecondsOf(text);
+  const ms = parseDurationMs(text);
   if (ms >= 1 && ms <= TTL_MS_MAX) return ms;
   throw new InvalidArgumentError(
     'A time to live is a number with its unit, as in 500ms, 30s, 15m, 2h or 7d.',
@@ -74,8 +74,8 @@ function parseDelta(text: string): bigint {
 async function put(key: string, text: string, flags: PutFlags): Promise<number> {
   const input = text === '-' ? await readInput() : Buffer.from(text, 'utf8');
   const { bytes, codec } = encodeInput(input, flags.codec ?? 'auto');
-  if (!flags.json && !flags.codec && bytes === input && markedEncoding(input)?.startsWith('utf-16'))
-    note(
+  if (!flags.json && !flags.codec && bytes === input && encodingFromBom(input)?.startsWith('utf-16'))
+    printNote(
       'the value looks like UTF-16 and is not JSON: it is stored as bytes; --codec string stores it as text',
     );
   return writeKey('wrote', key, flags, (keys, options) => keys.putEncoded(key, bytes, codec, options));
@@ -84,14 +84,14 @@ async function put(key: string, text: string, flags: PutFlags): Promise<number> 
 function get(key: string, flags: GetFlags): Promise<number> {
   return inKeyspace(flags, async (keys, client) => {
     const session = flags.session === undefined ? undefined : client.session(flags.session);
-    const options = given({ read: flags.read, maxStalenessMs: flags.maxStaleness, session });
+    const options = omitUndefined({ read: flags.read, maxStalenessMs: flags.maxStaleness, session });
     const entry = await getStored(keys.context, key, options);
     if (!entry.found) {
       if (flags.json) await printJson({ key, found: false });
-      else note(`${key} is absent`);
+      else printNote(`${key} is absent`);
       return EXIT.FAILED;
     }
-    const { json, bare } = shownValue(entry);
+    const { json, bare } = formatValue(entry);
     const { version, epoch, partition, expiresAt, stalenessMs } = entry;
     const expiry = expiresAt === 0 ? '' : `,"expiresAt":${expiresAt}`;
     const age = flags.read !== 'stale' ? '' : `,"stalenessMs":${stalenessMs}`;
@@ -113,7 +113,7 @@ function increment(key: string, flags: CounterFlags): Promise<void> {
 function add(key: string, flags: CounterFlags): Promise<void> {
   return inKeyspace(flags, async (keys, client) => {
     const receipt = await keys.add(key, flags.by, writeOptions(flags));
-    const text = `${receipt.repeated ? 'before: ' : ''}added ${flags.by} to ${key} (on ${DISKS[receipt.durability]})`;
+    const text = `${receipt.repeated ? 'before: ' : ''}added ${flags.by} to ${key} (on ${DURABILITY_TEXT[receipt.durability]})`;
     await printResult(flags, { key, ...receipt, session: client.defaultSession.token }, text);
   });
 }
@@ -131,11 +131,11 @@ function withExpiry(command: Command): Command {
       'after',
       '\nExit status: 0 if it was changed; 1 if the key is absent or has another version; 4 after an error.',
     )
-    .hook('preAction', answerByStatus);
+    .hook('preAction', reserveExitOne);
 }
 
 /** Adds the commands of this file. */
-export function addKeyCommands(program: Command, done: SetStatus): void {
+export function addKeyCommands(program: Command, setStatus: SetStatus): void {
   const codec = new Option(
     '--codec <codec>',
     'how it is stored (default: json if the value is JSON, else string, else bytes)',
@@ -149,7 +149,7 @@ export function addKeyCommands(program: Command, done: SetStatus): void {
       'after',
       '\nExamples:\n  ringkeep put user:1 \'{"name":"Ada"}\'\n  ringkeep put photo:1 - --codec bytes < photo.jpg\n  ringkeep put lock:1 me --if-absent\n',
     )
-    .action(async (key: string, text: string, flags: PutFlags) => done(await put(key, text, flags)));
+    .action(async (key: string, text: string, flags: PutFlags) => setStatus(await put(key, text, flags)));
 
   const read = new Option('--read <level>', 'how fresh the answer is').default('linearizable');
   withKeyspace(program.command('get').description('print the value of a key; status 1 if it is absent'))
@@ -162,8 +162,8 @@ export function addKeyCommands(program: Command, done: SetStatus): void {
       '\nExit status: 0 if the key has a value; 1 if it is absent; 4 after an error.\n' +
         '\nExamples:\n  ringkeep get user:1\n  ringkeep get photo:1 > photo.jpg\n  ringkeep get user:1 --read stale --max-staleness 500ms\n',
     )
-    .hook('preAction', answerByStatus)
-    .action(async (key: string, flags: GetFlags) => done(await get(key, flags)));
+    .hook('preAction', reserveExitOne)
+    .action(async (key: string, flags: GetFlags) => setStatus(await get(key, flags)));
 
   withCounter(program.command('incr').description('add to a counter and print it'))
     .addHelpText('after', '\nExamples:\n  ringkeep incr visits\n  ringkeep incr stock:7 --by -3\n')
@@ -178,12 +178,12 @@ export function addKeyCommands(program: Command, done: SetStatus): void {
     .argument('<time>', 'as in 500ms, 30s, 15m, 2h or 7d', parseTtl)
     .addHelpText('after', '\nExample:\n  ringkeep expire session:1 30m\n')
     .action(async (key: string, ttlMs: number, flags: WriteFlags) =>
-      done(await writeKey('changed', key, flags, (keys, options) => keys.expire(key, ttlMs, options))),
+      setStatus(await writeKey('changed', key, flags, (keys, options) => keys.expire(key, ttlMs, options))),
     );
 
   withExpiry(program.command('persist').description('let what a key holds stay, whatever time it had'))
     .addHelpText('after', '\nExample:\n  ringkeep persist session:1\n')
     .action(async (key: string, flags: WriteFlags) =>
-      done(await writeKey('changed', key, flags, (keys, options) => keys.persist(key, options))),
+      setStatus(await writeKey('changed', key, flags, (keys, options) => keys.persist(key, options))),
     );
 }

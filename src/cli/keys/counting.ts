@@ -1,6 +1,6 @@
 /** Counts keys for `scan --count` and `clear`, with a progress bar where one is seen. */
 import { type CountOptions, countRows } from '../../client/features/index.ts';
-import { type KeyOperations, showProgress, showsProgress } from '../shared/index.ts';
+import { isProgressVisible, type KeyOperations, showProgress } from '../shared/index.ts';
 
 /** Resolves with the number of keys that begin with `prefix`. Rejects as `count` of the SDK does. */
 export function countKeys(
@@ -8,10 +8,10 @@ export function countKeys(
   prefix: string,
   options: CountOptions = {},
 ): Promise<number> {
-  if (!showsProgress()) return keyspace.count(prefix, options);
-  let far: { count: number; total: number | null } = { count: 0, total: null };
-  const hide = showProgress(() => ({ ...far, of: 'keys' }));
+  if (!isProgressVisible()) return keyspace.count(prefix, options);
+  let progress: { count: number; total: number | null } = { count: 0, total: null };
+  const hide = showProgress(() => ({ ...progress, of: 'keys' }));
   return countRows(keyspace.context, prefix, options, (count, total) => {
-    far = { count, total };
+    progress = { count, total };
   }).finally(hide);
 }

@@ -10,16 +10,16 @@ import {
   confirm,
   EXIT,
   inKeyspace,
-  isPersonThere,
+  isInteractive,
+  isProgressVisible,
   type KeyOperations,
-  note,
   print,
   printJson,
+  printNote,
   resolveCluster,
   type SetStatus,
-  shownError,
   showProgress,
-  showsProgress,
+  summarizeError,
   withKeyspace,
 } from '../shared/index.ts';
 import { countKeys } from './counting.ts';
@@ -37,25 +37,25 @@ interface DeletionFlags extends WriteFlags {
   readonly all?: boolean;
 }
 
-function counted(keys: number): string {
+function formatKeyCount(keys: number): string {
   return `${keys.toLocaleString('en')} ${keys === 1 ? 'key' : 'keys'}`;
 }
 
-function isAsked({ yes }: DeletionFlags): boolean {
-  return !yes && isPersonThere();
+function shouldConfirm({ yes }: DeletionFlags): boolean {
+  return !yes && isInteractive();
 }
 
-async function isDeclined(what: string, flags: DeletionFlags): Promise<boolean> {
+async function userDeclines(description: string, flags: DeletionFlags): Promise<boolean> {
   const [{ keyspace }, { url }] = [flags, resolveCluster(flags)];
   const where = keyspace === '' ? 'the default keyspace' : `keyspace ${keyspace}`;
-  if (await confirm(`Delete ${what} in ${where} at ${url}?`)) return false;
-  note('Nothing was deleted.');
+  if (await confirm(`Delete ${description} in ${where} at ${url}?`)) return false;
+  printNote('Nothing was deleted.');
   return true;
 }
 
-function tell(deleted: number, client: RingkeepClient, flags: DeletionFlags): Promise<void> {
+function printDeleted(deleted: number, client: RingkeepClient, flags: DeletionFlags): Promise<void> {
   if (flags.json) return printJson({ deleted, session: client.defaultSession.token });
-  return print(`deleted ${counted(deleted)}`);
+  return print(`deleted ${formatKeyCount(deleted)}`);
 }
 
 /** Deletes keys, tells of each that has failed, and resolves with the exit status. */
@@ -69,20 +69,20 @@ function deleteKeys(named: readonly string[], flags: DeletionFlags, command: Com
     );
   const keys = new Set(named);
   return inKeyspace(flags, async (target, client) => {
-    if (isAsked(flags) && (await isDeclined(counted(keys.size), flags))) return EXIT.FAILED;
+    if (shouldConfirm(flags) && (await userDeclines(formatKeyCount(keys.size), flags))) return EXIT.FAILED;
     const failed = (await target.deleteMany(keys, writeOptions(flags))).filter((result) => !result.ok);
     for (const { key, error: cause } of failed) {
-      const error = shownError(cause)!;
-      if (flags.json) note(JSON.stringify({ key, error }));
-      else note(`error: ${error.code} ${JSON.stringify(key)}: ${error.message}`);
+      const error = summarizeError(cause)!;
+      if (flags.json) printNote(JSON.stringify({ key, error }));
+      else printNote(`error: ${error.code} ${JSON.stringify(key)}: ${error.message}`);
     }
-    await tell(keys.size - failed.length, client, flags);
+    await printDeleted(keys.size - failed.length, client, flags);
     return failed.length === 0 ? EXIT.OK : EXIT.FAILED;
   });
 }
 
 /** Clears with a progress bar; resolves with the number of deleted keys. */
-function clearShown(
+function clearWithProgress(
   target: KeyOperations,
   prefix: string,
   flags: DeletionFlags,
@@ -101,29 +101,34 @@ function clearShown(
 function clearKeys(prefix: string, flags: DeletionFlags, command: Command): Promise<number> {
   if (flags.all && prefix !== '')
     command.error('error: --all is every key of the keyspace, and takes no prefix');
-  if (prefix === '' && !flags.all && !isAsked(flags))
+  if (prefix === '' && !flags.all && !shouldConfirm(flags))
     command.error('error: the prefix is missing or empty; to delete every key of the keyspace, add --all');
   return inKeyspace(flags, async (target, client) => {
     let found: number | null = null;
-    if (isAsked(flags)) found = await countKeys(target, prefix);
+    if (shouldConfirm(flags)) found = await countKeys(target, prefix);
     // Only for the bar.
-    else if (showsProgress()) found = (await countKeys(target, prefix).catch(() => null)) || null;
-    if (found && isAsked(flags)) {
-      const which = prefix === '' ? ', all that there are,' : ` with the prefix ${JSON.stringify(prefix)}`;
-      if (await isDeclined(`${counted(found)}${which}`, flags)) return EXIT.FAILED;
+    else if (isProgressVisible()) found = (await countKeys(target, prefix).catch(() => null)) || null;
+    if (found && shouldConfirm(flags)) {
+      const scopeText =
+        prefix === '' ? ', all that there are,' : ` with the prefix ${JSON.stringify(prefix)}`;
+      if (await userDeclines(`${formatKeyCount(found)}${scopeText}`, flags)) return EXIT.FAILED;
     }
-    await tell(found === 0 ? 0 : await clearShown(target, prefix, flags, found), client, flags);
+    await printDeleted(
+      found === 0 ? 0 : await clearWithProgress(target, prefix, flags, found),
+      client,
+      flags,
+    );
     return EXIT.OK;
   });
 }
 
 /** Adds the commands `del` and `clear`. */
-export function addDeleteCommands(program: Command, done: SetStatus): void {
+export function addDeleteCommands(program: Command, setStatus: SetStatus): void {
   withWrite(withConditions(withKeyspace(program.command('del').alias('delete').description('delete keys'))))
     .argument('<key...>')
     .option('-y, --yes', 'do not ask at a terminal before several keys are deleted', false)
     .addHelpText('after', '\nExamples:\n  ringkeep del user:1\n  ringkeep del user:1 user:2 user:3\n')
-    .action(async (keys, flags, command) => done(await deleteKeys(keys, flags, command)));
+    .action(async (keys, flags, command) => setStatus(await deleteKeys(keys, flags, command)));
   withKeyspace(program.command('clear').description('delete all keys that begin with a prefix'))
     .argument('[prefix]', 'what the keys begin with', '')
     .option('--all', 'every key of the keyspace, instead of a prefix')
@@ -134,5 +139,5 @@ export function addDeleteCommands(program: Command, done: SetStatus): void {
       '\nAt a terminal it counts the keys, and asks. Where it does not ask, it needs a prefix or --all.\n' +
         '\nExamples:\n  ringkeep clear session:\n  ringkeep clear --all --keyspace drafts --yes\n',
     )
-    .action(async (prefix, flags, command) => done(await clearKeys(prefix, flags, command)));
+    .action(async (prefix, flags, command) => setStatus(await clearKeys(prefix, flags, command)));
 }

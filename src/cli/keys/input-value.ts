@@ -4,9 +4,9 @@
  */
 import { InvalidArgumentError } from 'commander';
 import { CODEC_TAGS, type CodecName, encodeValue, isCodecName } from '../../client/calls/index.ts';
-import { markedEncoding, savedText } from '../../common/saved-text.ts';
+import { decodeText, encodingFromBom } from '../../common/saved-text.ts';
 import { textOf } from '../../common/text.ts';
-import { invalid, isJson, parseExact } from '../shared/index.ts';
+import { invalidArgument, isJson, parseExact } from '../shared/index.ts';
 
 /** Bytes with the tag of their codec, as they are stored. */
 export interface EncodedValue {
@@ -28,17 +28,17 @@ export function parseCodec(text: string): CodecName {
 export function encodeInput(input: Uint8Array, codec: CodecName | 'auto'): EncodedValue {
   if (codec === 'bytes') return { bytes: input, codec: CODEC_TAGS.bytes };
   const isUtf8 = textOf(input) !== null;
-  const text = savedText(input);
+  const text = decodeText(input);
   // Without a mark, a few bytes of anything may look like a number in UTF-16.
   const isText =
-    text !== null && (markedEncoding(input) !== null || !input.includes(0) || /^\s*[[{]/.test(text));
+    text !== null && (encodingFromBom(input) !== null || !input.includes(0) || /^\s*[[{]/.test(text));
   if (codec !== 'string' && isText && isJson(text)) {
     if (codec === 'msgpack')
       return { bytes: encodeValue('msgpack', parseExact(text)), codec: CODEC_TAGS.msgpack };
     return { bytes: Buffer.from(text.trim()), codec: CODEC_TAGS.json };
   }
   if (codec === 'auto') return { bytes: input, codec: isUtf8 ? CODEC_TAGS.string : CODEC_TAGS.bytes };
-  if (!isUtf8 && !isText) throw invalid('the value is not UTF-8 text, nor UTF-16; use --codec bytes');
+  if (!isUtf8 && !isText) throw invalidArgument('the value is not UTF-8 text, nor UTF-16; use --codec bytes');
   if (codec === 'string') return { bytes: isUtf8 ? input : Buffer.from(text!), codec: CODEC_TAGS.string };
-  throw invalid('the value is not JSON; quote text, or use --codec string');
+  throw invalidArgument('the value is not JSON; quote text, or use --codec string');
 }

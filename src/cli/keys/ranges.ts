@@ -7,17 +7,17 @@ import { type Stored, scanStored, watchStored } from '../../client/features/inde
 import type { RangeOptions, ScannedEntry, ScannedKey, Watch } from '../../client/index.ts';
 import { keyJson } from '../../common/text.ts';
 import {
-  count,
-  given,
   inKeyspace,
+  integerParser,
   type KeyspaceFlags,
-  note,
+  omitUndefined,
   print,
+  printNote,
   printResult,
   withKeyspace,
 } from '../shared/index.ts';
 import { countKeys } from './counting.ts';
-import { shownValue } from './shown-value.ts';
+import { formatValue } from './shown-value.ts';
 
 interface RangeFlags extends KeyspaceFlags, RangeOptions {
   readonly keys: boolean;
@@ -44,30 +44,30 @@ function withRange(command: Command): Command {
     .option('--lt <key>', 'keys before this one only')
     .addOption(new Option('--lte <key>', 'this key and those before it only').conflicts('lt'))
     .option('--keys', 'without values', false)
-    .option('--limit <n>', 'end after so many', count(1, LIMIT_MAX));
+    .option('--limit <n>', 'end after so many', integerParser(1, LIMIT_MAX));
 }
 
 function boundsOf({ gt, gte, lt, lte }: RangeFlags): RangeOptions {
-  return given({ gt, gte, lt, lte });
+  return omitUndefined({ gt, gte, lt, lte });
 }
 
 /** Whether text can stand between tabs on a line of a terminal. */
-function isLine(text: string): boolean {
+function isPrintable(text: string): boolean {
   return !/\p{Cc}/u.test(text);
 }
 
 /** A value on one line: text as it is where that is a line, else JSON. */
 function valueText(value: Stored): string {
-  const { json, bare } = shownValue(value);
-  return typeof bare === 'string' && isLine(bare) ? bare : json;
+  const { json, bare } = formatValue(value);
+  return typeof bare === 'string' && isPrintable(bare) ? bare : json;
 }
 
 /** Returns what a scan has met as a line: JSON, or the key and a tab before its value. */
 function entryLine(entry: ScannedKey & { readonly value?: Stored | undefined }, json: boolean): string {
   const { key, keyBytes, version, expiresAt, value: stored } = entry;
-  const name = isLine(key) && !key.includes('\ufffd') ? key : keyJson(keyBytes);
+  const name = isPrintable(key) && !key.includes('\ufffd') ? key : keyJson(keyBytes);
   if (!json) return stored === undefined ? name : `${name}\t${valueText(stored)}`;
-  const value = stored === undefined ? '' : `,"value":${shownValue(stored).json}`;
+  const value = stored === undefined ? '' : `,"value":${formatValue(stored).json}`;
   const expiry = expiresAt === null ? '' : `,"expiresAt":${expiresAt}`;
   return `{"key":${keyJson(keyBytes)}${value},"version":${version}${expiry}}`;
 }
@@ -79,7 +79,7 @@ async function scan(prefix: string, flags: ScanFlags): Promise<void> {
       const found = await countKeys(keyspace, prefix, { ...boundsOf(flags), timeoutMs });
       return printResult(flags, { count: found }, `${found}`);
     }
-    const options = { ...boundsOf(flags), timeoutMs, reverse, ...given({ limit }) };
+    const options = { ...boundsOf(flags), timeoutMs, reverse, ...omitUndefined({ limit }) };
     const found: AsyncIterable<ScannedKey | ScannedEntry<Stored>> = keys
       ? keyspace.keys(prefix, options)
       : scanStored(keyspace.context, prefix, options);
@@ -87,19 +87,19 @@ async function scan(prefix: string, flags: ScanFlags): Promise<void> {
   });
 }
 
-async function tell(
+async function printChanges(
   changes: Watch<Stored>,
   { json, limit = Number.POSITIVE_INFINITY }: WatchFlags,
 ): Promise<void> {
-  let told = 0;
+  let printed = 0;
   for await (const { type, partition, initial, ...entry } of changes) {
     const line = entryLine(entry, json);
     if (json) {
       const more = `"type":"${type}","partition":${partition},"initial":${initial},"token":"${changes.token}"`;
       await print(`{${more},${line.slice(1)}`);
     } else await print(`${type}\t${line}`);
-    told += 1;
-    if (told >= limit) return;
+    printed += 1;
+    if (printed >= limit) return;
   }
 }
 
@@ -112,9 +112,9 @@ async function watch(prefix: string, flags: WatchFlags): Promise<void> {
     process.once('SIGINT', stop).once('SIGTERM', stop);
     try {
       await changes.ready();
-      await tell(changes, flags);
+      await printChanges(changes, flags);
       // With JSON, every line has it.
-      if (!flags.json) note(`to go on from here: --from ${changes.token}`);
+      if (!flags.json) printNote(`to go on from here: --from ${changes.token}`);
     } finally {
       process.off('SIGINT', stop).off('SIGTERM', stop);
     }

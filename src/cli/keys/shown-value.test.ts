@@ -2,11 +2,11 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CODEC_TAGS, encodeValue } from '../../client/calls/codec.ts';
 import { toJson } from '../../common/text.ts';
-import { shownValue } from './shown-value.ts';
+import { formatValue } from './shown-value.ts';
 
-const ofJson = (text: string) => shownValue({ codec: CODEC_TAGS.json, value: Buffer.from(text) });
+const ofJson = (text: string) => formatValue({ codec: CODEC_TAGS.json, value: Buffer.from(text) });
 const ofPacked = (value: unknown) =>
-  shownValue({ codec: CODEC_TAGS.msgpack, value: encodeValue('msgpack', value) });
+  formatValue({ codec: CODEC_TAGS.msgpack, value: encodeValue('msgpack', value) });
 
 describe('a value that is printed', () => {
   it.each([
@@ -36,7 +36,7 @@ describe('a value that is printed', () => {
     expect(ofPacked({ a: [-1 / 0, new Date(Number.NaN)] }).bare).toBe(
       '{"a":[{"$number":"-Infinity"},{"$date":"invalid"}]}',
     );
-    expect(shownValue({ codec: CODEC_TAGS.msgpack, value: Buffer.from('ca80000000', 'hex') }).json).toBe(
+    expect(formatValue({ codec: CODEC_TAGS.msgpack, value: Buffer.from('ca80000000', 'hex') }).json).toBe(
       '-0',
     );
     const others = { at: new Date(5), bytes: Buffer.of(1), big: 2n ** 62n, none: undefined };
@@ -45,6 +45,6 @@ describe('a value that is printed', () => {
 
   it.each([CODEC_TAGS.json, 99])('is its bytes where codec %i cannot read it', (codec) => {
     const value = Buffer.from('01');
-    expect(shownValue({ codec, value })).toEqual({ json: '{"$base64":"MDE="}', bare: value });
+    expect(formatValue({ codec, value })).toEqual({ json: '{"$base64":"MDE="}', bare: value });
   });
 });

@@ -10,7 +10,7 @@ import { textOf, toJson } from '../../common/text.ts';
 import { replaceNumbers } from '../shared/index.ts';
 
 /** The two forms of a value. */
-export interface ShownValue {
+export interface FormattedValue {
   /** On one line. */
   readonly json: string;
   /** Text and bytes as they are; else as `json`. */
@@ -21,15 +21,15 @@ export interface ShownValue {
 function compact(json: string): string {
   const numbers: string[] = [];
   const parsed = JSON.parse(replaceNumbers(json, (number) => `${numbers.push(number) - 1}`));
-  return replaceNumbers(JSON.stringify(parsed), (place) => numbers[Number(place)]!);
+  return replaceNumbers(JSON.stringify(parsed), (index) => numbers[Number(index)]!);
 }
 
-function isBeyondJson(value: unknown): boolean {
+function isNonFinite(value: unknown): boolean {
   return typeof value === 'number' && !Number.isFinite(value);
 }
 
 function jsonOf(value: unknown): string {
-  if (isBeyondJson(value)) return `{"$number":"${value}"}`;
+  if (isNonFinite(value)) return `{"$number":"${value}"}`;
   if (Object.is(value, -0)) return '-0';
   if (value instanceof Date) return Number.isNaN(value.getTime()) ? '{"$date":"invalid"}' : toJson(value);
   if (Array.isArray(value)) return `[${value.map(jsonOf).join(',')}]`;
@@ -39,14 +39,14 @@ function jsonOf(value: unknown): string {
 }
 
 /** Returns how a value is printed. */
-export function shownValue({ codec, value: bytes }: Stored): ShownValue {
+export function formatValue({ codec, value: bytes }: Stored): FormattedValue {
   try {
     const value = decodeValue(codec, bytes);
     const json = codec === CODEC_TAGS.json ? compact(textOf(bytes)!) : jsonOf(value);
     // UTF-8 has no form for half of a surrogate pair; JSON has.
     if (value instanceof Uint8Array || (typeof value === 'string' && !/\p{Surrogate}/u.test(value)))
       return { json, bare: value };
-    return { json, bare: codec !== CODEC_TAGS.json && isBeyondJson(value) ? `${value}` : json };
+    return { json, bare: codec !== CODEC_TAGS.json && isNonFinite(value) ? `${value}` : json };
   } catch (error) {
     // RangeError: it is nested deeper than the stack goes.
     if (!(error instanceof RingkeepError || error instanceof RangeError)) throw error;

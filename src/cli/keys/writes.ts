@@ -3,15 +3,15 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { Ack, Key, Receipt } from '../../client/index.ts';
 import {
   ackOption,
-  answerByStatus,
   EXIT,
-  given,
   inKeyspace,
   type KeyOperations,
   type KeyspaceFlags,
-  note,
+  omitUndefined,
   print,
   printJson,
+  printNote,
+  reserveExitOne,
 } from '../shared/index.ts';
 
 /** A command has those that make sense for it. */
@@ -25,11 +25,11 @@ export interface WriteFlags extends KeyspaceFlags {
 }
 
 /** What holds a write, by its level. */
-export const DISKS = { leader: "the leader's disk", quorum: 'a quorum of disks', all: 'all disks' };
+export const DURABILITY_TEXT = { leader: "the leader's disk", quorum: 'a quorum of disks', all: 'all disks' };
 
 /** Returns the options that were given as the SDK takes them. */
 export function writeOptions({ ack, idempotencyKey, ifAbsent, ifExists, ifVersion, ttl }: WriteFlags) {
-  return given({ ack, idempotencyKey, ifAbsent, ifExists, ifVersion, ttlMs: ttl });
+  return omitUndefined({ ack, idempotencyKey, ifAbsent, ifExists, ifVersion, ttlMs: ttl });
 }
 
 /** Adds `--ack` and `--idempotency-key`. */
@@ -63,7 +63,7 @@ export function withConditions(command: Command): Command {
       '\nExit status: with a condition, 1 if it does not hold and 4 after an error; without one, 1 after an error.',
     )
     .hook('preAction', () => {
-      if (hasCondition(command.opts())) answerByStatus();
+      if (hasCondition(command.opts())) reserveExitOne();
     })
     .addOption(new Option('--if-absent', 'only if the key is absent').conflicts(['ifExists', 'ifVersion']))
     .addOption(new Option('--if-exists', 'only if the key has a value').conflicts(['ifVersion']))
@@ -71,7 +71,7 @@ export function withConditions(command: Command): Command {
 }
 
 /** Says what a condition that did not hold has met. */
-export function heldText(key: Key, version: number): string {
+export function formatKeyState(key: Key, version: number): string {
   return `${key} ${version === 0 ? 'is absent' : `has version ${version}`}`;
 }
 
@@ -86,10 +86,11 @@ export function writeKey(
     const receipt = await send(keys, writeOptions(flags));
     const { applied, repeated, version, durability } = receipt;
     if (flags.json) await printJson({ key, ...receipt, session: client.defaultSession.token });
-    else if (!applied) note(`not ${verb === 'wrote' ? 'written' : verb}: ${heldText(key, version)}`);
+    else if (!applied)
+      printNote(`not ${verb === 'wrote' ? 'written' : verb}: ${formatKeyState(key, version)}`);
     else
       await print(
-        `${repeated ? 'before: ' : ''}${verb} ${key} (version ${version}, on ${DISKS[durability]})`,
+        `${repeated ? 'before: ' : ''}${verb} ${key} (version ${version}, on ${DURABILITY_TEXT[durability]})`,
       );
     return applied ? EXIT.OK : EXIT.FAILED;
   });

@@ -20,16 +20,22 @@ import { LOG_LEVELS, type Log } from '../../common/log.ts';
 import type { NodeOptions } from '../../node/shell/index.ts';
 import type { RouterOptions } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
-import { count, given, newClusterAckOption, type SetStatus, withJson } from '../shared/index.ts';
+import {
+  integerParser,
+  newClusterAckOption,
+  omitUndefined,
+  type SetStatus,
+  withJson,
+} from '../shared/index.ts';
 import { type ProcessFlags, runService } from './process.ts';
-import { type SecurityFlags, securityIn, startClosed, withSecurity } from './security.ts';
+import { type SecurityFlags, securityFromFlags, startWithPrivateFiles, withSecurity } from './security.ts';
 
 const NODES_MAX = 1_000;
 /** Sizes of logs: a few records to a terabyte. */
-const bytes = count(4_096, 2 ** 40);
+const bytes = integerParser(4_096, 2 ** 40);
 /** A second to a month. */
-const interval = count(1_000, 31 * 24 * 3_600_000);
-const protocol = count(PROTOCOL_MIN, PROTOCOL_MAX);
+const interval = integerParser(1_000, 31 * 24 * 3_600_000);
+const protocol = integerParser(PROTOCOL_MIN, PROTOCOL_MAX);
 
 /** Flags that are handed on as they are, since node and router have options of these names. */
 type CommonName =
@@ -42,14 +48,14 @@ type CommonName =
   | 'insecure'
   | 'protocolMax';
 type SizeName = 'valueBytesMax' | 'checkpointBytes' | 'walRetentionBytes' | 'walSegmentBytes';
-type PaceName = 'scrubIntervalMs' | 'scrubBytesPerSecond' | 'tableCheckIntervalMs' | 'saltReadsPerSecond';
+type RateName = 'scrubIntervalMs' | 'scrubBytesPerSecond' | 'tableCheckIntervalMs' | 'saltReadsPerSecond';
 type ShapeName = 'initialNodes' | 'partitions' | 'replicationFactor';
 
 interface ServiceFlags extends ProcessFlags, SecurityFlags {
   readonly peer: ReadonlyMap<string, string>;
 }
 
-interface NodeFlags extends ServiceFlags, Pick<NodeOptions, CommonName | SizeName | PaceName> {
+interface NodeFlags extends ServiceFlags, Pick<NodeOptions, CommonName | SizeName | RateName> {
   readonly data: string;
   readonly router: readonly string[];
   readonly join?: readonly string[];
@@ -73,7 +79,7 @@ function collectPeer(text: string, earlier: ReadonlyMap<string, string>): Readon
   return new Map(earlier).set(text.slice(0, equals), text.slice(equals + 1));
 }
 
-function routersAt(url: string): readonly string[] {
+function parseRouterUrl(url: string): readonly string[] {
   try {
     return parseClusterUrl(url).map(formatAddress);
   } catch (error) {
@@ -84,7 +90,7 @@ function routersAt(url: string): readonly string[] {
 
 function collectRouters(text: string, earlier: readonly string[]): readonly string[] {
   // Taken for an address, a URL would leave the node waiting in silence.
-  return [...earlier, ...(/^(ringkeeps?|https?):\/\//.test(text) ? routersAt(text) : [text])];
+  return [...earlier, ...(/^(ringkeeps?|https?):\/\//.test(text) ? parseRouterUrl(text) : [text])];
 }
 
 function parseNodeId(text: string): string {
@@ -114,20 +120,24 @@ function withService(command: Command, listen: string): Command {
         protocol,
       )
       .addOption(logLevel.env('RINGKEEP_LOG'))
-      .addOption(parentPid.argParser(count(1, 2 ** 31)).hideHelp()),
+      .addOption(parentPid.argParser(integerParser(1, 2 ** 31)).hideHelp()),
   );
 }
 
 /** Adds the command `node`. */
-export function addNodeCommand(program: Command, done: SetStatus): void {
+export function addNodeCommand(program: Command, setStatus: SetStatus): void {
   const command = program.command('node').description('run one storage node');
   command.requiredOption('--data <dir>', 'data directory');
   withService(command, '127.0.0.1:0')
     .requiredOption('--id <id>', 'name of the node, unique in its cluster for ever', parseNodeId)
     .option('--router <host:port>', 'a router to attach to; repeatable', collectRouters, [])
-    .option('--join <url>', 'a cluster that exists, by its URL: ringkeep://HOST:PORT[,HOST:PORT]', routersAt)
+    .option(
+      '--join <url>',
+      'a cluster that exists, by its URL: ringkeep://HOST:PORT[,HOST:PORT]',
+      parseRouterUrl,
+    )
     .option('--zone <zone>', 'failure zone; the replicas of a partition are spread over zones')
-    .option('--value-bytes-max <n>', 'longest value in bytes', count(1, VALUE_BYTES_CEILING))
+    .option('--value-bytes-max <n>', 'longest value in bytes', integerParser(1, VALUE_BYTES_CEILING))
     .option('--checkpoint-bytes <n>', 'log growth between two checkpoints', bytes)
     .option('--wal-retention-bytes <n>', 'log kept for followers that come back', bytes)
     .option('--wal-segment-bytes <n>', 'size of a log file', bytes)
@@ -137,7 +147,7 @@ export function addNodeCommand(program: Command, done: SetStatus): void {
     .option(
       '--salt-reads-per-second <n>',
       'copy keys that are read this often to other nodes; 0: never',
-      count(0, 1e9),
+      integerParser(0, 1e9),
     )
     .addHelpText(
       'after',
@@ -155,17 +165,17 @@ export function addNodeCommand(program: Command, done: SetStatus): void {
         routers,
         peers: peer,
         ...(join && { joins: true }),
-        security: securityIn(flags),
+        security: securityFromFlags(flags),
       };
       // Loaded only where it runs: a router and the help do without it.
       const start = async (log: Log) =>
-        startClosed((await import('../../node/node.ts')).startNode, { ...options, log });
-      done(await runService('node', flags, start));
+        startWithPrivateFiles((await import('../../node/node.ts')).startNode, { ...options, log });
+      setStatus(await runService('node', flags, start));
     });
 }
 
 /** Adds the command `router`. */
-export function addRouterCommand(program: Command, done: SetStatus): void {
+export function addRouterCommand(program: Command, setStatus: SetStatus): void {
   const command = program.command('router').description('run a router; one of them is the controller');
   const fromEnv = (flags: string, text: string, name: string) =>
     new Option(flags, text).env(`RINGKEEP_${name}`);
@@ -186,16 +196,24 @@ export function addRouterCommand(program: Command, done: SetStatus): void {
     .option(
       '--lease-seconds <n>',
       `a lost controller is replaced after so long; default: ${CONTROLLER_LEASE_SECONDS}`,
-      count(CONTROLLER_LEASE_SECONDS, 60),
+      integerParser(CONTROLLER_LEASE_SECONDS, 60),
     )
-    .option('--initial-nodes <n>', 'form a new cluster once this many nodes are here', count(1, NODES_MAX))
-    .option('--partitions <n>', 'partitions of a new cluster', count(1, PARTITIONS_MAX))
-    .option('--replication-factor <n>', 'nodes that hold each partition', count(1, REPLICATION_FACTOR_MAX))
+    .option(
+      '--initial-nodes <n>',
+      'form a new cluster once this many nodes are here',
+      integerParser(1, NODES_MAX),
+    )
+    .option('--partitions <n>', 'partitions of a new cluster', integerParser(1, PARTITIONS_MAX))
+    .option(
+      '--replication-factor <n>',
+      'nodes that hold each partition',
+      integerParser(1, REPLICATION_FACTOR_MAX),
+    )
     .addOption(newClusterAckOption())
     // For tests only: the SDK's watches count on the default credit.
     .addOption(
       fromEnv('--stream-in-flight-max <n>', 'credit of each stream of requests', 'STREAM_IN_FLIGHT_MAX')
-        .argParser(count(1, STREAM_IN_FLIGHT_MAX))
+        .argParser(integerParser(1, STREAM_IN_FLIGHT_MAX))
         .hideHelp(),
     )
     .addHelpText(
@@ -212,13 +230,13 @@ export function addRouterCommand(program: Command, done: SetStatus): void {
       const etcd = { ca, cert, key, user, password: process.env.RINGKEEP_ETCD_PASSWORD, leaseSeconds };
       const options = {
         ...flags,
-        ...given({ dataDirectory: data, ack: ack && ACKS[ack] }),
+        ...omitUndefined({ dataDirectory: data, ack: ack && ACKS[ack] }),
         etcd,
         peers: peer,
-        security: securityIn(flags),
+        security: securityFromFlags(flags),
       };
       const start = async (log: Log) =>
-        startClosed((await import('../../router/index.ts')).startRouter, { ...options, log });
-      done(await runService('router', flags, start));
+        startWithPrivateFiles((await import('../../router/index.ts')).startRouter, { ...options, log });
+      setStatus(await runService('router', flags, start));
     });
 }

@@ -9,8 +9,16 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { DRAIN_MS } from '../../common/limits.ts';
 import { createLog, type Log, type LogLevel } from '../../common/log.ts';
-import { onPulse } from '../../common/pulse.ts';
-import { asError, EXIT, given, note, printResult, showError, surviveClosedOutput } from '../shared/index.ts';
+import { onSlowTick } from '../../common/pulse.ts';
+import {
+  asError,
+  EXIT,
+  ignoreClosedOutput,
+  omitUndefined,
+  printError,
+  printNote,
+  printResult,
+} from '../shared/index.ts';
 
 /** A started node or router. */
 interface Service {
@@ -39,8 +47,8 @@ const STOP_SLACK_MS = 1_500;
 const COMMAND_BYTES_MAX = 1024;
 
 /** Ends this process when its parent is gone; calls `stop` when it asks for it. */
-function followParent(parentPid: number, log: Log, stop: (graceMs: number) => void): void {
-  const gone = (how: string) => {
+function watchParent(parentPid: number, log: Log, stop: (graceMs: number) => void): void {
+  const onParentGone = (how: string) => {
     log.warn('parent_gone', { parentPid, how });
     process.exit(EXIT.OK);
   };
@@ -51,15 +59,15 @@ function followParent(parentPid: number, log: Log, stop: (graceMs: number) => vo
     const command = /^stop (\d{1,6})\n/m.exec(text);
     if (command !== null) stop(Number(command[1]));
   });
-  process.stdin.on('end', () => gone('its pipe is closed'));
-  process.stdin.on('error', () => gone('its pipe is broken'));
+  process.stdin.on('end', () => onParentGone('its pipe is closed'));
+  process.stdin.on('error', () => onParentGone('its pipe is broken'));
   // The pipe is enough on its own, unless something else holds its other end open.
-  onPulse(() => {
-    if (process.ppid !== parentPid) gone('it has ended');
+  onSlowTick(() => {
+    if (process.ppid !== parentPid) onParentGone('it has ended');
   });
 }
 
-function endOnBugs(log: Log): void {
+function exitOnBugs(log: Log): void {
   const end = (error: unknown) => {
     log.fatal('bug', { error: asError(error) });
     process.exit(EXIT.BUG);
@@ -76,7 +84,7 @@ export async function runService(
 ): Promise<number> {
   // Standard output carries the ready line alone. Pipes and files are written synchronously here.
   const destination = { write: (line: string) => process.stderr.write(line) };
-  const log = createLog({ process: kind, ...given({ level: logLevel }), destination });
+  const log = createLog({ process: kind, ...omitUndefined({ level: logLevel }), destination });
   let service: Service | null = null;
   let isStopping = false;
 
@@ -101,21 +109,21 @@ export async function runService(
   const onSignal = (signal: NodeJS.Signals): void => {
     if (signal === 'SIGINT' && parentPid !== undefined) return;
     if (isStopping) process.exit(EXIT.OK);
-    if (!json) note(`${signal}: stopping; once more to stop at once`);
+    if (!json) printNote(`${signal}: stopping; once more to stop at once`);
     stop(DRAIN_MS);
   };
 
-  surviveClosedOutput();
-  endOnBugs(log);
+  ignoreClosedOutput();
+  exitOnBugs(log);
   process.on('SIGTERM', onSignal).on('SIGHUP', onSignal).on('SIGINT', onSignal);
-  if (parentPid !== undefined) followParent(parentPid, log, stop);
+  if (parentPid !== undefined) watchParent(parentPid, log, stop);
   service = await start(log);
   const { id, address, httpAddress: http } = service;
   const scheme = (certs ?? tlsCert) === undefined ? 'http' : 'https';
   const text = `${kind} ${id} listens on ${address}${http === null ? '' : `, metrics on ${scheme}://${http}`}`;
   await printResult({ json }, { event: 'ready', id, address, http, pid: process.pid }, text);
   const failure = await service.failed;
-  const status = showError(failure, json);
+  const status = printError(failure, json);
   // An operating error is for whoever started it to put right: starting it again would not help.
   return failure instanceof RingkeepError ? status : EXIT.BUG;
 }

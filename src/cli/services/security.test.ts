@@ -2,7 +2,7 @@ import { chmodSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { startClosed } from './security.ts';
+import { startWithPrivateFiles } from './security.ts';
 
 const security = { certs: 'certs' };
 let dataDirectory: string;
@@ -27,23 +27,25 @@ async function start(): Promise<string> {
 
 describe('startClosed', () => {
   it('closes the directory of a secure process, and what that makes while it starts', async () => {
-    expect(await startClosed(start, { security, dataDirectory })).toBe('started');
+    expect(await startWithPrivateFiles(start, { security, dataDirectory })).toBe('started');
     expect([modeOf('.'), modeOf('file')]).toEqual(['700', '600']);
   });
 
   it('closes nothing of an open process', async () => {
-    await startClosed(start, { security: undefined, dataDirectory });
+    await startWithPrivateFiles(start, { security: undefined, dataDirectory });
     expect([modeOf('.'), modeOf('file')]).toEqual(['755', '644']);
   });
 
   it('leaves a directory as it is in which the start is refused', async () => {
     const refuse = () => Promise.reject(new Error('not its own'));
-    await expect(startClosed(refuse, { security, dataDirectory })).rejects.toThrow('not its own');
+    await expect(startWithPrivateFiles(refuse, { security, dataDirectory })).rejects.toThrow('not its own');
     expect(modeOf('.')).toBe('755');
   });
 
   it('starts a process that has no directory, or has made none', async () => {
-    expect(await startClosed(start, { security })).toBe('started');
-    expect(await startClosed(start, { security, dataDirectory: join(dataDirectory, 'no') })).toBe('started');
+    expect(await startWithPrivateFiles(start, { security })).toBe('started');
+    expect(await startWithPrivateFiles(start, { security, dataDirectory: join(dataDirectory, 'no') })).toBe(
+      'started',
+    );
   });
 });

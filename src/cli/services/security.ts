@@ -28,17 +28,17 @@ export function withSecurity(command: Command): Command {
 }
 
 /** Returns what the flags say; undefined: nothing. */
-export function securityIn(flags: SecurityFlags): SecurityOptions | undefined {
+export function securityFromFlags(flags: SecurityFlags): SecurityOptions | undefined {
   const { certs, tlsCa: ca, tlsCert: cert, tlsKey: key, tlsMin, allowPlain, auditLog } = flags;
   const options = { certs, ca, cert, key, tlsMin, allowPlain, auditLog };
   return Object.values(options).some((value) => value !== undefined) ? options : undefined;
 }
 
 /** Starts a process whose files, if it is secure, no other user of the machine gets at. Only a start shows that the directory is its own. */
-export async function startClosed<Options extends { security: unknown; dataDirectory?: string }, Service>(
-  start: (options: Options) => Promise<Service>,
-  options: Options,
-): Promise<Service> {
+export async function startWithPrivateFiles<
+  Options extends { security: unknown; dataDirectory?: string },
+  Service,
+>(start: (options: Options) => Promise<Service>, options: Options): Promise<Service> {
   if (options.security === undefined) return start(options);
   process.umask(0o077);
   const service = await start(options);

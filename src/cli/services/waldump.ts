@@ -4,7 +4,15 @@ import { basename, dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { NodeDisk } from '../../common/disk/node-disk.ts';
 import { type DumpLine, dumpWal } from '../../node/wal/index.ts';
-import { answerByStatus, count, EXIT, invalid, print, type SetStatus, withJson } from '../shared/index.ts';
+import {
+  EXIT,
+  integerParser,
+  invalidArgument,
+  print,
+  reserveExitOne,
+  type SetStatus,
+  withJson,
+} from '../shared/index.ts';
 
 interface WaldumpFlags {
   readonly partition?: number;
@@ -14,7 +22,7 @@ interface WaldumpFlags {
 const WAL_NAME = 'wal';
 const PARTITION_CEILING = 0xffff_fffe;
 
-function mark(line: DumpLine & { kind: 'record' }): string {
+function formatDetails(line: DumpLine & { kind: 'record' }): string {
   if (line.meta !== undefined) {
     const { replica, promiseEpoch, configuration, voters, baseIndex } = line.meta;
     const nodes = voters.map(({ node }) => node).join(' ');
@@ -34,13 +42,13 @@ export function dumpText(line: DumpLine): string {
       return `  ${line.offset} BAD ${line.length} bytes: ${line.reason}`;
     case 'record': {
       const where = line.partition === null ? '' : ` partition ${line.partition}`;
-      const place = line.type === 'mark' ? '' : ` index ${line.index} epoch ${line.epoch}`;
-      return `  ${line.offset} lsn ${line.lsn} ${line.type}${where}${place}${mark(line)}`;
+      const position = line.type === 'mark' ? '' : ` index ${line.index} epoch ${line.epoch}`;
+      return `  ${line.offset} lsn ${line.lsn} ${line.type}${where}${position}${formatDetails(line)}`;
     }
   }
 }
 
-function concerns(line: DumpLine, partition: number | undefined): boolean {
+function matchesPartition(line: DumpLine, partition: number | undefined): boolean {
   return partition === undefined || line.kind !== 'record' || line.partition === partition;
 }
 
@@ -49,26 +57,27 @@ function locate(directory: string): NodeDisk {
   const path = resolve(directory);
   if (existsSync(join(path, WAL_NAME))) return new NodeDisk(path);
   if (basename(path) === WAL_NAME && existsSync(path)) return new NodeDisk(dirname(path));
-  throw invalid(`${directory} is not the data directory of a node, such as ringkeep-data/n1`);
+  throw invalidArgument(`${directory} is not the data directory of a node, such as ringkeep-data/n1`);
 }
 
 /** Adds the command `waldump`. `done` is told its exit status: 1 if there are bytes that are no record. */
-export function addWaldumpCommand(program: Command, done: SetStatus): void {
+export function addWaldumpCommand(program: Command, setStatus: SetStatus): void {
   withJson(program.command('waldump').description("print a node's write-ahead log; changes nothing"))
     .argument('<dir>', 'data directory of a node')
-    .option('--partition <n>', 'records of this partition only', count(0, PARTITION_CEILING))
+    .option('--partition <n>', 'records of this partition only', integerParser(0, PARTITION_CEILING))
     .addHelpText(
       'after',
       '\nThe status is 1 if any bytes are no record; the end of a log that is in use may look so. It is 4 after an error.\n' +
         '\nExample:\n  ringkeep waldump ringkeep-data/n1 --partition 7\n',
     )
-    .hook('preAction', answerByStatus)
+    .hook('preAction', reserveExitOne)
     .action(async (directory: string, flags: WaldumpFlags) => {
       let bad = false;
       for (const line of dumpWal(locate(directory), WAL_NAME)) {
         if (line.kind === 'bad' || (line.kind === 'manifest' && line.problem !== null)) bad = true;
-        if (concerns(line, flags.partition)) await print(flags.json ? JSON.stringify(line) : dumpText(line));
+        if (matchesPartition(line, flags.partition))
+          await print(flags.json ? JSON.stringify(line) : dumpText(line));
       }
-      done(bad ? EXIT.FAILED : EXIT.OK);
+      setStatus(bad ? EXIT.FAILED : EXIT.OK);
     });
 }

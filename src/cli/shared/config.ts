@@ -7,14 +7,14 @@ import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, writeFil
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import type { RingkeepError } from '../../common/errors.ts';
-import { savedText } from '../../common/saved-text.ts';
+import { decodeText } from '../../common/saved-text.ts';
 import { parseClusterUrl } from '../../wire/dial/index.ts';
-import { describe } from '../../wire/protocol/index.ts';
+import { messageWithoutCode } from '../../wire/protocol/index.ts';
 import { parseJson } from './json-source.ts';
-import { invalid } from './wording.ts';
+import { invalidArgument } from './wording.ts';
 
 /** Whom to trust and what to show. All but `token` and `servername` are paths. */
-export interface Stored {
+export interface StoredCredentials {
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
@@ -24,7 +24,7 @@ export interface Stored {
   readonly token?: string | undefined;
 }
 
-export interface Context extends Stored {
+export interface Context extends StoredCredentials {
   readonly url: string;
   /** What the login was given for its `token`: `password` or `token`. */
   readonly tokenBy?: string | undefined;
@@ -56,31 +56,31 @@ function homeOfAccount(): string {
 }
 
 /** Returns the text of a file, or of stdin for 0, however it was saved. `what` names it in errors. @throws RingkeepError INVALID_ARGUMENT */
-export function readSavedText(what: string, file: string | 0): string {
+export function readTextFile(label: string, file: string | 0): string {
   let text: string | null;
   try {
-    text = savedText(readFileSync(file));
+    text = decodeText(readFileSync(file));
   } catch (cause) {
-    throw invalid(`${what} cannot be read: ${(cause as NodeJS.ErrnoException).code}`, cause);
+    throw invalidArgument(`${label} cannot be read: ${(cause as NodeJS.ErrnoException).code}`, cause);
   }
-  if (text === null) throw invalid(`${what} is neither UTF-8 nor UTF-16: save it as UTF-8`);
+  if (text === null) throw invalidArgument(`${label} is neither UTF-8 nor UTF-16: save it as UTF-8`);
   return text;
 }
 
 /** Returns the one line of a file, or of stdin for `-`, without its end. @throws RingkeepError INVALID_ARGUMENT */
 export function readSecret(kind: 'password' | 'token', file: string): string {
   // What names no file may be the secret itself.
-  const what = file === '-' ? 'stdin' : `the ${kind} file${existsSync(file) ? ` ${file}` : ''}`;
-  const secret = readSavedText(what, file === '-' ? 0 : file).replace(/[\r\n]+$/, '');
-  if (secret === '') throw invalid(`${what} is empty`);
-  if (/[\r\n]/.test(secret)) throw invalid(`${what} has several lines: it takes the ${kind} alone`);
+  const label = file === '-' ? 'stdin' : `the ${kind} file${existsSync(file) ? ` ${file}` : ''}`;
+  const secret = readTextFile(label, file === '-' ? 0 : file).replace(/[\r\n]+$/, '');
+  if (secret === '') throw invalidArgument(`${label} is empty`);
+  if (/[\r\n]/.test(secret)) throw invalidArgument(`${label} has several lines: it takes the ${kind} alone`);
   return secret;
 }
 
 const isRecord = (value: unknown): value is Record<string, unknown> =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
-function syntaxTrouble(text: string): string {
+function describeSyntaxError(text: string): string {
   try {
     JSON.parse(text);
     return 'is no JSON object';
@@ -90,8 +90,8 @@ function syntaxTrouble(text: string): string {
   }
 }
 
-function contextIn(file: string, name: string, fields: unknown): Context {
-  const refuse = (why: string) => invalid(`context ${name} in ${file} ${why}`);
+function parseContext(file: string, name: string, fields: unknown): Context {
+  const refuse = (reason: string) => invalidArgument(`context ${name} in ${file} ${reason}`);
   if (!isRecord(fields) || fields.url === undefined) throw refuse('has no "url"');
   const entries = Object.entries(fields).map(([field, value]) => {
     if (!FIELDS.includes(field)) throw refuse(`has a field "${field}"; there are ${FIELDS.join(', ')}`);
@@ -101,7 +101,7 @@ function contextIn(file: string, name: string, fields: unknown): Context {
   try {
     parseClusterUrl(fields.url as string);
   } catch (error) {
-    throw refuse(`has a wrong "url": ${describe(error as RingkeepError)}`);
+    throw refuse(`has a wrong "url": ${messageWithoutCode(error as RingkeepError)}`);
   }
   return Object.fromEntries(entries);
 }
@@ -109,26 +109,26 @@ function contextIn(file: string, name: string, fields: unknown): Context {
 /** Returns the configuration; without a file an empty one. @throws RingkeepError INVALID_ARGUMENT */
 export function readConfig(): Config {
   const file = configFile();
-  const text = existsSync(file) ? readSavedText(file, file) : '';
+  const text = existsSync(file) ? readTextFile(file, file) : '';
   const saved = text.trim() === '' ? {} : parseJson(text);
-  if (!isRecord(saved)) throw invalid(`${file} ${syntaxTrouble(text)}: mend it, or delete it`);
+  if (!isRecord(saved)) throw invalidArgument(`${file} ${describeSyntaxError(text)}: mend it, or delete it`);
   const { current = null, contexts = {}, ...rest } = saved;
   if (
     (current !== null && typeof current !== 'string') ||
     !isRecord(contexts) ||
     Object.keys(rest).length > 0
   )
-    throw invalid(`${file} must have the form {"current": NAME, "contexts": {NAME: {"url": URL}}}`);
-  const read = Object.entries(contexts).map(([name, one]) => [name, contextIn(file, name, one)] as const);
+    throw invalidArgument(`${file} must have the form {"current": NAME, "contexts": {NAME: {"url": URL}}}`);
+  const read = Object.entries(contexts).map(([name, one]) => [name, parseContext(file, name, one)] as const);
   return { current, contexts: new Map(read) };
 }
 
 /** Returns the context of that name. @throws RingkeepError INVALID_ARGUMENT */
-export function contextNamed({ contexts }: Config, name: string): Context {
+export function requireContext({ contexts }: Config, name: string): Context {
   const context = contexts.get(name);
   if (context !== undefined) return context;
   const known = contexts.size === 0 ? 'none' : [...contexts.keys()].join(', ');
-  throw invalid(`there is no context ${name}: ${configFile()} has ${known}`);
+  throw invalidArgument(`there is no context ${name}: ${configFile()} has ${known}`);
 }
 
 /** Writes JSON that no other user can read; through a link, to where that leads. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { RingkeepError } from '../../common/errors.ts';
-import { atCluster, REACH_MS, unreachable } from './connection.ts';
-import { reachWith, type SignIn } from './reach.ts';
+import { callCluster, FIRST_REPLY_TIMEOUT_MS, unreachableError } from './connection.ts';
+import { type LoginCredentials, secureEndpoint } from './reach.ts';
 
 const URL = 'ringkeep://127.0.0.1:7500';
 
@@ -10,7 +10,7 @@ describe('unreachable', () => {
     const node = new RingkeepError('UNAVAILABLE', '127.0.0.1:7500 is a node, not a router');
     const waited = new RingkeepError('UNAVAILABLE', node.message, 'not_applied', { cause: node });
     for (const error of [node, waited]) {
-      const told = unreachable(URL, error);
+      const told = unreachableError(URL, error);
       expect(told).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not_applied', cause: error });
       expect(told.message).toBe(
         `UNAVAILABLE: no cluster answers at ${URL}: 127.0.0.1:7500 is a node, not a router; ` +
@@ -21,18 +21,18 @@ describe('unreachable', () => {
 
   it('leaves errors alone that say that somebody answered', () => {
     const error = new RingkeepError('WRONG_CLUSTER', 'it belongs to another cluster');
-    expect(unreachable(URL, error)).toBe(error);
+    expect(unreachableError(URL, error)).toBe(error);
   });
 });
 
 describe('atCluster', () => {
-  const limitOf = (signIn: SignIn, timeout: number): Promise<number> => {
-    const options = { url: URL, json: false, timeout, reach: reachWith(URL, {}, signIn) };
-    return atCluster(options, async (_, timeoutMs) => timeoutMs);
+  const limitOf = (signIn: LoginCredentials, timeout: number): Promise<number> => {
+    const options = { url: URL, json: false, timeout, reach: secureEndpoint(URL, {}, signIn) };
+    return callCluster(options, async (_, timeoutMs) => timeoutMs);
   };
 
   it('gives up on a silent address early, unless the server has a password to hash', async () => {
-    expect(await limitOf({ token: 'secret' }, 15_000)).toBe(REACH_MS);
+    expect(await limitOf({ token: 'secret' }, 15_000)).toBe(FIRST_REPLY_TIMEOUT_MS);
     expect(await limitOf({ token: 'secret' }, 200)).toBe(200);
     expect(await limitOf({ username: 'ada', password: 'correct horse' }, 15_000)).toBe(15_000);
   });

@@ -1,28 +1,33 @@
 /** How a command reaches its cluster: by a client that is always closed, or by the calls of administration. */
 import { type ConnectOptions, connect, type Keyspace, type RingkeepClient } from '../../client/index.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { maskedUrl } from '../../common/secrets.ts';
+import { maskUrl } from '../../common/secrets.ts';
 import { formatAddress, grpcConnector, parseClusterUrl } from '../../wire/dial/index.ts';
-import { type Connector, describe, makeHello, type StatusReply } from '../../wire/protocol/index.ts';
+import {
+  type Connector,
+  makeHello,
+  messageWithoutCode,
+  type StatusReply,
+} from '../../wire/protocol/index.ts';
 import type { ClusterOptions, KeyspaceFlags } from './options.ts';
-import { type Reach, resolveCluster } from './reach.ts';
+import { type ClusterEndpoint, resolveCluster } from './reach.ts';
 
 /** A cluster that cannot be reached at all is reported after this, though a request may take longer. */
-export const REACH_MS = 3_000;
+export const FIRST_REPLY_TIMEOUT_MS = 3_000;
 
 /**
  * Returns how long to wait for the first answer of a cluster, in ms. A sign-in with a password gets the whole `--timeout`, because a
  * busy server may need seconds to hash it.
  */
-function firstAnswerMs({ timeout }: ClusterOptions, { access }: Reach): number {
-  return access.password === undefined ? Math.min(timeout, REACH_MS) : timeout;
+function firstReplyTimeoutMs({ timeout }: ClusterOptions, { access }: ClusterEndpoint): number {
+  return access.password === undefined ? Math.min(timeout, FIRST_REPLY_TIMEOUT_MS) : timeout;
 }
 
 /** Returns what was met at the address itself: the innermost error, without codes in front. */
 function reasonOf(error: RingkeepError): string {
   let innermost = error;
   while (innermost.cause instanceof RingkeepError) innermost = innermost.cause;
-  return describe(innermost)
+  return messageWithoutCode(innermost)
     .replace(/^UNAVAILABLE: /, '')
     .replace(/No connection established\. Last error: (Error: )?/, '')
     .replace(/[\s.]*(Resolution note:)?\s*$/, '');
@@ -32,9 +37,9 @@ function reasonOf(error: RingkeepError): string {
  * Returns the error of a cluster that cannot be reached: what is wrong there, such as a name that is not found, a refused
  * connection or a node in the place of a router, and what to do. Other errors are returned as they are.
  */
-export function unreachable(url: string, error: RingkeepError): RingkeepError {
+export function unreachableError(url: string, error: RingkeepError): RingkeepError {
   if (error.code !== 'UNAVAILABLE' && error.code !== 'DEADLINE_EXCEEDED') return error;
-  const text = `no cluster answers at ${maskedUrl(url)}: ${reasonOf(error)}; start one with \`ringkeep up\`, or name it with --url`;
+  const text = `no cluster answers at ${maskUrl(url)}: ${reasonOf(error)}; start one with \`ringkeep up\`, or name it with --url`;
   return new RingkeepError('UNAVAILABLE', text, 'not_applied', { cause: error });
 }
 
@@ -44,12 +49,12 @@ const ADVICE: Partial<Record<string, string>> = {
 };
 
 /** As `unreachable`; says too what helps against a refusal, and which context has led there. */
-export function notReached({ url, context }: Reach, met: RingkeepError): RingkeepError {
-  const error = unreachable(url, met);
+export function connectionError({ url, context }: ClusterEndpoint, original: RingkeepError): RingkeepError {
+  const error = unreachableError(url, original);
   const advice = ADVICE[error.code];
-  if (advice === undefined && (error === met || context === undefined)) return error;
-  const text = `${describe(error)}${advice ? `; ${advice}` : ''}${context ? ` (context ${context})` : ''}`;
-  return new RingkeepError(error.code, text, error.outcome, { cause: met });
+  if (advice === undefined && (error === original || context === undefined)) return error;
+  const text = `${messageWithoutCode(error)}${advice ? `; ${advice}` : ''}${context ? ` (context ${context})` : ''}`;
+  return new RingkeepError(error.code, text, error.outcome, { cause: original });
 }
 
 /**
@@ -61,13 +66,13 @@ export async function withClient<T>(
   use: (client: RingkeepClient) => Promise<T>,
   more: Partial<ConnectOptions> = {},
 ): Promise<T> {
-  const reach = resolveCluster(options);
-  const client = connect(reach.url, { requestTimeoutMs: options.timeout, ...reach.access, ...more });
+  const endpoint = resolveCluster(options);
+  const client = connect(endpoint.url, { requestTimeoutMs: options.timeout, ...endpoint.access, ...more });
   try {
-    await client.ready({ timeoutMs: firstAnswerMs(options, reach) });
+    await client.ready({ timeoutMs: firstReplyTimeoutMs(options, endpoint) });
   } catch (error) {
     client.destroy();
-    throw error instanceof RingkeepError ? notReached(reach, error) : error;
+    throw error instanceof RingkeepError ? connectionError(endpoint, error) : error;
   }
   try {
     const result = await use(client);
@@ -107,16 +112,16 @@ export function statusAt(
 }
 
 /** Asks the cluster's addresses, one after the other, until one answers. Rejects with the last RingkeepError. */
-export async function atCluster<T>(
+export async function callCluster<T>(
   options: ClusterOptions,
-  ask: (address: string, timeoutMs: number, connector: Connector) => Promise<T>,
+  call: (address: string, timeoutMs: number, connector: Connector) => Promise<T>,
 ): Promise<T> {
-  const reach = resolveCluster(options);
-  const timeoutMs = firstAnswerMs(options, reach);
+  const endpoint = resolveCluster(options);
+  const timeoutMs = firstReplyTimeoutMs(options, endpoint);
   let failure: unknown;
-  for (const address of parseClusterUrl(reach.url).map(formatAddress)) {
+  for (const address of parseClusterUrl(endpoint.url).map(formatAddress)) {
     try {
-      return await ask(address, timeoutMs, reach.connector);
+      return await call(address, timeoutMs, endpoint.connector);
     } catch (error) {
       failure = error;
       // The others would say the same, or hide it by their silence.
@@ -124,15 +129,15 @@ export async function atCluster<T>(
     }
   }
   assert(failure !== undefined, 'a cluster URL has an address');
-  throw failure instanceof RingkeepError ? notReached(reach, failure) : failure;
+  throw failure instanceof RingkeepError ? connectionError(endpoint, failure) : failure;
 }
 
 /** Asks the cluster's addresses, one after the other, for its status. Rejects with the last RingkeepError. */
 export function clusterStatus(options: ClusterOptions): Promise<StatusReply> {
-  return atCluster(options, statusAt);
+  return callCluster(options, statusAt);
 }
 
 /** Returns the figures in a status. Any may be missing: the process may be of another kind, or older. */
-export function figuresIn<Figures>({ json }: StatusReply): Partial<Figures> {
+export function statsFromStatus<Stats>({ json }: StatusReply): Partial<Stats> {
   return json === '' ? {} : JSON.parse(json);
 }

@@ -27,7 +27,7 @@ export function requireWritable(path: string | undefined): void {
 }
 
 /** Returns what `read` does; null if its file is not there. */
-export function unlessAbsent<T>(read: () => T): T | null {
+export function nullIfMissing<T>(read: () => T): T | null {
   try {
     return read();
   } catch (error) {

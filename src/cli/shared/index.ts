@@ -1,28 +1,36 @@
 /** What commands share: their common options, the connection to a cluster, output and exit statuses. No command is in here. */
 export * from './config.ts';
 export * from './connection.ts';
-export { replaceFile, requireFile, requireWritable, unlessAbsent } from './files.ts';
+export { nullIfMissing, replaceFile, requireFile, requireWritable } from './files.ts';
 export * from './json-source.ts';
 export * from './local-clusters.ts';
 export * from './options.ts';
 export {
-  answerByStatus,
   confirm,
   EXIT,
-  endOnClosedOutput,
-  isPersonThere,
-  note,
+  exitOnClosedOutput,
+  formatTable,
+  ignoreClosedOutput,
+  isInteractive,
   print,
+  printError,
   printJson,
+  printNote,
   printResult,
   red,
-  showError,
-  showLine,
-  shownError,
-  surviveClosedOutput,
-  table,
+  reserveExitOne,
+  showStatusLine,
+  summarizeError,
   write,
 } from './output.ts';
-export { barText, leftText, showProgress, showsProgress } from './progress.ts';
+export { formatBar, formatTimeLeft, isProgressVisible, showProgress } from './progress.ts';
 export * from './reach.ts';
-export { asError, helpWith, invalid, plural, shellWord, shownText, timeText } from './wording.ts';
+export {
+  asError,
+  escapeText,
+  formatHelp,
+  formatTime,
+  invalidArgument,
+  plural,
+  shellQuote,
+} from './wording.ts';

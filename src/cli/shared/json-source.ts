@@ -2,7 +2,7 @@
  * JSON as it is written. `JSON.parse` rounds numbers, so what is stored is cut from the text instead. Apart from
  * `parseJson` and `isJson`, the functions take valid JSON only.
  */
-import { invalid } from './wording.ts';
+import { invalidArgument } from './wording.ts';
 
 /** Returns the value of a text; undefined if it is not JSON. */
 export function parseJson(text: string): unknown {
@@ -29,7 +29,7 @@ function endOfString(text: string, from: number): number {
   }
 }
 
-function betweenStrings(text: string, change: (part: string) => string): string {
+function mapOutsideStrings(text: string, change: (part: string) => string): string {
   let changed = '';
   let from = 0;
   for (let at = text.indexOf('"'); at >= 0; at = text.indexOf('"', from)) {
@@ -42,16 +42,16 @@ function betweenStrings(text: string, change: (part: string) => string): string 
 
 /** Replaces the numbers of JSON. */
 export function replaceNumbers(text: string, replace: (digits: string) => string): string {
-  return betweenStrings(text, (part) => part.replace(/-?\d[\d.eE+-]*/g, replace));
+  return mapOutsideStrings(text, (part) => part.replace(/-?\d[\d.eE+-]*/g, replace));
 }
 
 /** Returns JSON without the space between its tokens. */
-export function compact(text: string): string {
-  return betweenStrings(text, (part) => part.replace(/\s+/g, ''));
+export function compactJson(text: string): string {
+  return mapOutsideStrings(text, (part) => part.replace(/\s+/g, ''));
 }
 
 /** Returns the text of an object's last field of that name, the one that `JSON.parse` takes; empty if there is none. */
-export function sourceOf(text: string, field: string): string {
+export function fieldSource(text: string, field: string): string {
   let [depth, nameAt, valueAt] = [0, text.indexOf('{') + 1, 0];
   let source = '';
   for (let at = 0; at < text.length; at++) {
@@ -69,7 +69,7 @@ export function sourceOf(text: string, field: string): string {
 }
 
 /** Whether a number needs a bigint. Throws if neither that nor a double holds it. */
-function isBig(digits: string): boolean {
+function needsBigInt(digits: string): boolean {
   const number = Number(digits);
   if (/[.e]/i.test(digits)) {
     if (Number.isFinite(number) && (number !== 0 || !/^[-0.]*[1-9]/.test(digits))) return false;
@@ -79,7 +79,7 @@ function isBig(digits: string): boolean {
     if (String(number) === digits) return false;
   }
   const text = `the number ${digits.slice(0, 40)} does not fit into 64 bits; only text and the codec json keep it`;
-  throw invalid(text);
+  throw invalidArgument(text);
 }
 
 /**
@@ -88,13 +88,17 @@ function isBig(digits: string): boolean {
  */
 export function parseExact(text: string, revive = (part: unknown) => part): unknown {
   // Begins the strings that carry big integers through `JSON.parse`.
-  const big = crypto.randomUUID();
-  const quoted = replaceNumbers(text, (digits) => (isBig(digits) ? `"${big}${digits}"` : digits));
+  const bigIntMarker = crypto.randomUUID();
+  const quoted = replaceNumbers(text, (digits) =>
+    needsBigInt(digits) ? `"${bigIntMarker}${digits}"` : digits,
+  );
   try {
     return JSON.parse(quoted, (_, part: unknown) =>
-      typeof part === 'string' && part.startsWith(big) ? BigInt(part.slice(big.length)) : revive(part),
+      typeof part === 'string' && part.startsWith(bigIntMarker)
+        ? BigInt(part.slice(bigIntMarker.length))
+        : revive(part),
     );
   } catch (error) {
-    throw error instanceof RangeError ? invalid('the JSON is nested too deeply') : error;
+    throw error instanceof RangeError ? invalidArgument('the JSON is nested too deeply') : error;
   }
 }

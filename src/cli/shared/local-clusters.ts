@@ -18,7 +18,7 @@ const folder = (): string => `${configFile()}.up`;
 const fileOf = (pid: number): string => join(folder(), `${pid}.json`);
 
 /** Returns what tells a process from a later one with its pid, where the system says it; null: it does not run. */
-function birthOf(pid: number): string | null {
+function processStartTime(pid: number): string | null {
   try {
     // Signal 0 only asks.
     process.kill(pid, 0);
@@ -31,42 +31,42 @@ function birthOf(pid: number): string | null {
   }
 }
 
-function notes(): LocalCluster[] {
+function readRecords(): LocalCluster[] {
   try {
     if (!existsSync(folder())) return [];
     const names = readdirSync(folder()).filter((name) => /^\d+\.json$/.test(name));
-    return names.flatMap(readNote);
+    return names.flatMap(readRecord);
   } catch {
     return [];
   }
 }
 
-function readNote(name: string): LocalCluster[] {
+function readRecord(name: string): LocalCluster[] {
   try {
-    const note: LocalCluster = JSON.parse(readFileSync(join(folder(), name), 'utf8'));
-    return typeof note.url === 'string' && name === `${note.pid}.json` ? [note] : [];
+    const record: LocalCluster = JSON.parse(readFileSync(join(folder(), name), 'utf8'));
+    return typeof record.url === 'string' && name === `${record.pid}.json` ? [record] : [];
   } catch {
     // Its `up` has just ended.
     return [];
   }
 }
 
-const runs = ({ pid, birth }: LocalCluster): boolean => birthOf(pid) === birth;
+const isRunning = ({ pid, birth }: LocalCluster): boolean => processStartTime(pid) === birth;
 
 /** Returns the clusters that run. Never throws. */
 export function localClusters(): LocalCluster[] {
-  return notes().filter(runs);
+  return readRecords().filter(isRunning);
 }
 
 /** Writes a note anew. */
-export function saveLocalCluster(note: LocalCluster): void {
-  writePrivate(fileOf(note.pid), note);
+export function saveLocalCluster(record: LocalCluster): void {
+  writePrivate(fileOf(record.pid), record);
 }
 
 /** Leaves the note of this process until it exits, and removes those of processes that were killed. */
-export function announceLocalCluster(context: Context): void {
+export function registerLocalCluster(context: Context): void {
   const { pid } = process;
-  for (const note of notes()) if (!runs(note)) rmSync(fileOf(note.pid), { force: true });
-  saveLocalCluster({ ...context, pid, birth: birthOf(pid) ?? '' });
+  for (const record of readRecords()) if (!isRunning(record)) rmSync(fileOf(record.pid), { force: true });
+  saveLocalCluster({ ...context, pid, birth: processStartTime(pid) ?? '' });
   process.once('exit', () => rmSync(fileOf(pid), { force: true }));
 }

@@ -7,7 +7,7 @@ import { REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.
 export type SetStatus = (status: number) => void;
 
 /** Adds commands to the program. */
-export type AddCommands = (program: Command, done: SetStatus) => void | Promise<void>;
+export type AddCommands = (program: Command, setStatus: SetStatus) => void | Promise<void>;
 
 /** Where a cluster is looked for when nothing says otherwise. */
 export const URL_DEFAULT = 'ringkeep://127.0.0.1:7400';
@@ -40,15 +40,15 @@ export interface KeyspaceFlags extends ClusterOptions {
   readonly keyspace: string;
 }
 
-type Given<T> = { [K in keyof T]?: Exclude<T[K], undefined> };
+type Defined<T> = { [K in keyof T]?: Exclude<T[K], undefined> };
 
 /** Returns the fields that are set: optional options are left out, never undefined. */
-export function given<T extends object>(record: T): Given<T> {
-  return Object.fromEntries(Object.entries(record).filter(([, value]) => value !== undefined)) as Given<T>;
+export function omitUndefined<T extends object>(record: T): Defined<T> {
+  return Object.fromEntries(Object.entries(record).filter(([, value]) => value !== undefined)) as Defined<T>;
 }
 
 /** Returns a parser of whole numbers in [min, max]. */
-export function count(min: number, max: number): (text: string) => number {
+export function integerParser(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text);
     if (!/^\d+$/.test(text) || value < min || value > max) {
@@ -67,16 +67,16 @@ const UNITS_MS: Readonly<Record<string, number>> = {
 };
 
 /** Returns the milliseconds of a number with its unit, as in 15m; NaN of anything else. */
-export function millisecondsOf(text: string): number {
+export function parseDurationMs(text: string): number {
   const [, digits, unit = ''] = /^(\d{1,15})(ms|s|m|h|d)$/.exec(text) ?? [];
   return Number(digits) * (UNITS_MS[unit] ?? Number.NaN);
 }
 
 /** Returns a parser of such times in [min, max]. */
-export function duration(min: string, max: string): (text: string) => number {
+export function durationParser(min: string, max: string): (text: string) => number {
   return (text) => {
-    const ms = millisecondsOf(text);
-    if (ms >= millisecondsOf(min) && ms <= millisecondsOf(max)) return ms;
+    const ms = parseDurationMs(text);
+    if (ms >= parseDurationMs(min) && ms <= parseDurationMs(max)) return ms;
     throw new InvalidArgumentError(
       `It must be a number with its unit (s, m, h or d), from ${min} to ${max}.`,
     );
@@ -121,7 +121,7 @@ export function withUrl(command: Command): Command {
 export function withCluster(command: Command, timeoutMs: number = REQUEST_TIMEOUT_MS): Command {
   const text = 'how long one request may take, with its retries';
   return withJson(
-    withUrl(command).option('--timeout <ms>', text, count(1, REQUEST_TIMEOUT_MS_MAX), timeoutMs),
+    withUrl(command).option('--timeout <ms>', text, integerParser(1, REQUEST_TIMEOUT_MS_MAX), timeoutMs),
   );
 }
 

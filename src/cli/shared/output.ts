@@ -11,8 +11,8 @@ import {
   type Outcome,
   RingkeepError,
 } from '../../common/errors.ts';
-import { masked } from '../../common/secrets.ts';
-import { describe } from '../../wire/protocol/index.ts';
+import { maskSecrets } from '../../common/secrets.ts';
+import { messageWithoutCode } from '../../wire/protocol/index.ts';
 
 /**
  * Exit statuses. `FAILED` is the answer no, such as an absent key, or an operating error of a call that has no such answer; `UNANSWERED` is an
@@ -29,20 +29,20 @@ export const EXIT = {
 } as const;
 
 /** The code of an error whose code is none of ours: the system's name of it, such as EACCES. */
-export interface ShownError {
+export interface ErrorSummary {
   readonly code: ErrorCode | string;
   readonly message: string;
   readonly outcome?: Outcome;
 }
 
-const LINE_MS = 200;
+const REDRAW_MS = 200;
 const ERASE = '\r\u001b[K';
 
 let isLineShown = false;
 let errorStatus: number = EXIT.FAILED;
 
 /** Says that status 1 is an answer of this process: from now on an operating error ends it with `UNANSWERED`, wherever it is met. */
-export function answerByStatus(): void {
+export function reserveExitOne(): void {
   errorStatus = EXIT.UNANSWERED;
 }
 
@@ -68,7 +68,7 @@ export function printResult(flags: { readonly json: boolean }, value: object, te
 }
 
 /** Returns rows, the head first, with their columns under each other. */
-export function table(rows: readonly (readonly string[])[]): string {
+export function formatTable(rows: readonly (readonly string[])[]): string {
   const widths = rows[0]?.map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0))) ?? [];
   const line = (row: readonly string[]) => row.map((cell, column) => cell.padEnd(widths[column] ?? 0));
   return rows.map((row) => line(row).join('  ').trimEnd()).join('\n');
@@ -77,21 +77,21 @@ export function table(rows: readonly (readonly string[])[]): string {
 /** Returns a text for stdout in red, if that is a terminal or FORCE_COLOR is set, and NO_COLOR is not. */
 export function red(text: string): string {
   const { NO_COLOR, FORCE_COLOR, TERM } = process.env;
-  const isWanted = FORCE_COLOR ? FORCE_COLOR !== '0' : process.stdout.isTTY && TERM !== 'dumb';
-  return isWanted && !NO_COLOR ? `\u001b[31m${text}\u001b[39m` : text;
+  const isColorEnabled = FORCE_COLOR ? FORCE_COLOR !== '0' : process.stdout.isTTY && TERM !== 'dumb';
+  return isColorEnabled && !NO_COLOR ? `\u001b[31m${text}\u001b[39m` : text;
 }
 
 /** Writes a line to stderr, for people; nothing depends on it. */
-export function note(text: string): void {
+export function printNote(text: string): void {
   process.stderr.write(`${isLineShown ? ERASE : ''}${text}\n`);
 }
 
 /** Redraws a line on stderr until the returned function is called; on a terminal only, so that logs of scripts stay readable. */
-export function showLine(text: () => string): () => void {
+export function showStatusLine(text: () => string): () => void {
   if (!process.stderr.isTTY) return () => {};
   // A line that wraps cannot be drawn over.
   const draw = () => process.stderr.write(`${ERASE}${text().slice(0, (process.stderr.columns || 200) - 1)}`);
-  const timer = setInterval(draw, LINE_MS);
+  const timer = setInterval(draw, REDRAW_MS);
   isLineShown = true;
   return () => {
     clearInterval(timer);
@@ -101,16 +101,16 @@ export function showLine(text: () => string): () => void {
 }
 
 /** Ends a command quietly when the reader of its output goes away. */
-export function endOnClosedOutput(): void {
+export function exitOnClosedOutput(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') process.exit(EXIT.OK);
-    process.exit(showError(error, process.argv.includes('--json')));
+    process.exit(printError(error, process.argv.includes('--json')));
   });
   process.stderr.on('error', () => {});
 }
 
 /** Lets a service go on when nobody reads what it prints. */
-export function surviveClosedOutput(): void {
+export function ignoreClosedOutput(): void {
   process.stdout.removeAllListeners('error');
   process.stdout.on('error', () => {});
 }
@@ -122,9 +122,9 @@ const BY_ERRNO: Readonly<Record<string, ErrorCode>> = {
 };
 
 /** Returns what is shown of an operating error, or null if it is none: then it is a bug. */
-export function shownError(error: unknown): ShownError | null {
+export function summarizeError(error: unknown): ErrorSummary | null {
   if (error instanceof RingkeepError) {
-    return { code: error.code, message: describe(error), outcome: error.outcome };
+    return { code: error.code, message: messageWithoutCode(error), outcome: error.outcome };
   }
   if (error instanceof AssertionError || error instanceof FailStop || !(error instanceof Error)) return null;
   const { code } = error as NodeJS.ErrnoException;
@@ -136,20 +136,22 @@ export function shownError(error: unknown): ShownError | null {
 }
 
 /** Writes an error to stderr and returns the exit status it stands for. */
-export function showError(error: unknown, json: boolean): number {
-  const shown = shownError(error);
-  if (shown === null) {
+export function printError(error: unknown, json: boolean): number {
+  const summary = summarizeError(error);
+  if (summary === null) {
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    note(json ? JSON.stringify({ error: { code: 'INTERNAL', message: text } }) : `error: INTERNAL ${text}`);
+    printNote(
+      json ? JSON.stringify({ error: { code: 'INTERNAL', message: text } }) : `error: INTERNAL ${text}`,
+    );
     return EXIT.BUG;
   }
-  const message = masked(shown.message);
-  note(json ? JSON.stringify({ error: { ...shown, message } }) : `error: ${shown.code} ${message}`);
+  const message = maskSecrets(summary.message);
+  printNote(json ? JSON.stringify({ error: { ...summary, message } }) : `error: ${summary.code} ${message}`);
   return errorStatus;
 }
 
 /** Returns whether somebody sees a question, and can answer it: a script is never left waiting. */
-export function isPersonThere(): boolean {
+export function isInteractive(): boolean {
   return Boolean(process.stdin.isTTY && process.stderr.isTTY);
 }
 

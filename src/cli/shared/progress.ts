@@ -2,7 +2,7 @@
  * A progress bar on stderr, for a terminal only; silent everywhere else, so that logs of scripts stay readable.
  */
 import { formatBytes } from '../../common/format.ts';
-import { showLine } from './output.ts';
+import { showStatusLine } from './output.ts';
 
 const BAR_CELLS = 24;
 
@@ -17,21 +17,21 @@ export interface Progress {
   readonly total: number | null;
 }
 
-function timeText(seconds: number): string {
+function formatDuration(seconds: number): string {
   if (seconds < 100) return `${Math.ceil(seconds)} s`;
   return seconds < 6_000 ? `${Math.round(seconds / 60)} min` : `${(seconds / 3_600).toFixed(1)} h`;
 }
 
 /** Returns the end of a line for so many seconds that are left; nothing where they are not known. */
-export function leftText(seconds: number): string {
-  return seconds > 0 && Number.isFinite(seconds) ? `, ${timeText(seconds)} left` : '';
+export function formatTimeLeft(seconds: number): string {
+  return seconds > 0 && Number.isFinite(seconds) ? `, ${formatDuration(seconds)} left` : '';
 }
 
 /** Returns a bar with its percentage; a `part` above 1 counts as the whole. */
-export function barText(part: number): string {
-  const shown = Math.min(1, part);
-  const cells = Math.floor(shown * BAR_CELLS);
-  return `[${'#'.repeat(cells)}${'.'.repeat(BAR_CELLS - cells)}] ${Math.floor(shown * 100)} %`;
+export function formatBar(fraction: number): string {
+  const clamped = Math.min(1, fraction);
+  const cells = Math.floor(clamped * BAR_CELLS);
+  return `[${'#'.repeat(cells)}${'.'.repeat(BAR_CELLS - cells)}] ${Math.floor(clamped * 100)} %`;
 }
 
 /** Returns the text of a progress line, `seconds` after the command has begun at `first`. */
@@ -42,17 +42,17 @@ export function progressText(now: Progress, seconds: number, first: Progress): s
   if (total === null || total === 0) return bytes === undefined ? tail : `${formatBytes(bytes)}, ${tail}`;
   const done = bytes ?? count;
   const left = (seconds * (total - done)) / (done - (first.bytes ?? first.count));
-  return `${barText(done / total)}  ${tail}${leftText(left)}`;
+  return `${formatBar(done / total)}  ${tail}${formatTimeLeft(left)}`;
 }
 
 /** Redraws the progress line from `progress` until the returned function is called. */
 export function showProgress(progress: () => Progress): () => void {
   const startedAt = performance.now();
   const first = progress();
-  return showLine(() => progressText(progress(), (performance.now() - startedAt) / 1_000, first));
+  return showStatusLine(() => progressText(progress(), (performance.now() - startedAt) / 1_000, first));
 }
 
 /** Whether progress is shown, and so worth finding out. */
-export function showsProgress(): boolean {
+export function isProgressVisible(): boolean {
   return process.stderr.isTTY === true;
 }

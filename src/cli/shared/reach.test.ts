@@ -26,7 +26,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true });
 });
 
-function reached(flags: Partial<AccessFlags> = {}): string {
+function describeResolved(flags: Partial<AccessFlags> = {}): string {
   const { url, access } = resolveCluster({
     url: URL_DEFAULT,
     urlFrom: flags.url ? 'cli' : 'default',
@@ -45,28 +45,28 @@ it.each([
   [{ url: 'ringkeeps://a:3' }, 'ringkeeps://a:3 nobody'],
   [{ url: 'ringkeep://a:1' }, 'ringkeep://a:1 nobody'],
   [{ url: 'ringkeeps://ada:secret@a:1' }, 'ringkeeps://a:1 ada'],
-] as const)('%j leads to %s', (flags, expected) => expect(reached(flags)).toBe(expected));
+] as const)('%j leads to %s', (flags, expected) => expect(describeResolved(flags)).toBe(expected));
 
 it('takes flags before the environment, and that before the current context', () => {
   vi.stubEnv('RINGKEEP_TOKEN', 'of-environment');
   vi.stubEnv('RINGKEEP_CONTEXT', 'b');
   writeFileSync(join(folder, 'token'), 'of-file\n');
-  expect(reached()).toBe('ringkeeps://b:1 of-environment');
-  expect(reached({ context: 'a' })).toContain('of-a');
-  expect(reached({ context: 'a', tokenFile: join(folder, 'token') })).toContain('of-file');
+  expect(describeResolved()).toBe('ringkeeps://b:1 of-environment');
+  expect(describeResolved({ context: 'a' })).toContain('of-a');
+  expect(describeResolved({ context: 'a', tokenFile: join(folder, 'token') })).toContain('of-file');
 });
 
 it('sends the token of the environment to no context of another cluster', () => {
   writeFileSync(configFile(), JSON.stringify({ contexts: { b: { url: 'ringkeeps://b:1' } } }));
   vi.stubEnv('RINGKEEP_TOKEN', 'of-environment');
-  expect(reached({ context: 'b' })).toContain('of-environment');
+  expect(describeResolved({ context: 'b' })).toContain('of-environment');
   vi.stubEnv('RINGKEEP_URL', 'ringkeeps://a:1');
-  expect(reached({ context: 'b' })).toContain('nobody');
+  expect(describeResolved({ context: 'b' })).toContain('nobody');
 });
 
 it('refuses to send credentials to other addresses, or in plain text', () => {
-  expect(() => reached({ context: 'a', url: 'ringkeeps://b:1' })).toThrow('other addresses');
-  expect(() => reached({ url: 'ringkeep://a:1', tokenFile: 'token' })).toThrow('only by TLS');
+  expect(() => describeResolved({ context: 'a', url: 'ringkeeps://b:1' })).toThrow('other addresses');
+  expect(() => describeResolved({ url: 'ringkeep://a:1', tokenFile: 'token' })).toThrow('only by TLS');
 });
 
 it.runIf(process.platform === 'linux')(
@@ -74,7 +74,7 @@ it.runIf(process.platform === 'linux')(
   () => {
     saveLocalCluster({ url: 'ringkeeps://127.0.0.1:7400', token: 'local', pid: process.pid, birth: '1' });
     writeFileSync(`${configFile()}.up/1.json`, '{');
-    expect(reached({ url: URL_DEFAULT })).toBe(`${URL_DEFAULT} nobody`);
+    expect(describeResolved({ url: URL_DEFAULT })).toBe(`${URL_DEFAULT} nobody`);
   },
 );
 
@@ -86,7 +86,7 @@ it.each(['utf8', 'utf16le'] as const)(
       `\ufeff${JSON.stringify(CONFIG, null, 2).replaceAll('\n', '\r\n')}`,
       encoding,
     );
-    expect(reached()).toContain('of-a');
+    expect(describeResolved()).toContain('of-a');
   },
 );
 
@@ -99,9 +99,9 @@ it.each([
   [Buffer.from('{"current":"\xe4"}', 'latin1'), 'neither UTF-8 nor UTF-16'],
 ])('says what is wrong with %s, and does not need it for an open cluster', (text, why) => {
   writeFileSync(configFile(), text);
-  expect(() => reached()).toThrow(why);
-  expect(() => reached()).not.toThrow('secret');
-  expect(reached({ url: URL_DEFAULT })).toContain('nobody');
+  expect(() => describeResolved()).toThrow(why);
+  expect(() => describeResolved()).not.toThrow('secret');
+  expect(describeResolved({ url: URL_DEFAULT })).toContain('nobody');
 });
 
 it('says what is wrong with the file of a secret, and repeats no secret that stands in its place', () => {

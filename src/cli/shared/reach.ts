@@ -6,15 +6,15 @@
  */
 import { type AccessOptions, credentialsOf } from '../../client/api/index.ts';
 import { readPem } from '../../common/disk/certificate-files.ts';
-import { connectorWith, formatAddress, parseClusterUrl, parseUrlAccess } from '../../wire/dial/index.ts';
+import { createConnector, formatAddress, parseClusterUrl, parseUrlAccess } from '../../wire/dial/index.ts';
 import type { Connector } from '../../wire/protocol/index.ts';
-import { type Context, contextNamed, readConfig, readSecret, type Stored } from './config.ts';
+import { type Context, readConfig, readSecret, requireContext, type StoredCredentials } from './config.ts';
 import { type LocalCluster, localClusters } from './local-clusters.ts';
-import { type AccessFlags, given } from './options.ts';
-import { invalid } from './wording.ts';
+import { type AccessFlags, omitUndefined } from './options.ts';
+import { invalidArgument } from './wording.ts';
 
 /** The way into a cluster. */
-export interface Reach {
+export interface ClusterEndpoint {
   /** It may be printed. */
   readonly url: string;
   /** For `connect`; empty for an open cluster. */
@@ -26,7 +26,7 @@ export interface Reach {
 }
 
 /** What is stored of the cluster that a command means. */
-export interface Found {
+export interface ClusterTarget {
   /** As it was given. */
   readonly url: string;
   readonly context?: string;
@@ -35,7 +35,7 @@ export interface Found {
 }
 
 /** Who signs in; one way of these. */
-export type SignIn = Pick<Stored, 'token' | 'tokenFile' | 'cert' | 'key'> & {
+export type LoginCredentials = Pick<StoredCredentials, 'token' | 'tokenFile' | 'cert' | 'key'> & {
   readonly username?: string | undefined;
   readonly password?: string | undefined;
 };
@@ -52,19 +52,19 @@ export function secureUrl(url: string): string {
 }
 
 /** Tells whether a URL names no address but those of `own`. */
-export function isWithin(url: string, own: string): boolean {
-  const spelled = (text: string) =>
+export function isAddressSubset(url: string, own: string): boolean {
+  const normalize = (text: string) =>
     addressesOf(text).map((address) => address.toLowerCase().replace(/^localhost:/, '127.0.0.1:'));
-  const known = spelled(own);
-  return spelled(url).every((address) => known.includes(address));
+  const known = normalize(own);
+  return normalize(url).every((address) => known.includes(address));
 }
 
 /** The context of a URL that was given: the current one, or the only one with these addresses. */
-function contextAt(url: string): Pick<Found, 'context' | 'stored'> {
+function contextAt(url: string): Pick<ClusterTarget, 'context' | 'stored'> {
   const { current, contexts } = readConfig();
-  const fitting = [...contexts].filter(([, one]) => isWithin(url, one.url));
-  const found = fitting.length === 1 ? fitting[0] : fitting.find(([name]) => name === current);
-  return found === undefined ? {} : { context: found[0], stored: found[1] };
+  const matching = [...contexts].filter(([, one]) => isAddressSubset(url, one.url));
+  const match = matching.length === 1 ? matching[0] : matching.find(([name]) => name === current);
+  return match === undefined ? {} : { context: match[0], stored: match[1] };
 }
 
 /** Returns the name of the context that counts where no URL is given. */
@@ -73,14 +73,14 @@ export function currentContext(): string | null {
 }
 
 /** Returns the URL that a command means, and what is stored for it. @throws RingkeepError INVALID_ARGUMENT */
-export function findStored(flags: AccessFlags): Found {
+export function findTarget(flags: AccessFlags): ClusterTarget {
   const { url, urlFrom = 'cli' } = flags;
   const context = flags.context ?? (urlFrom === 'default' ? currentContext() : null);
   if (context !== null) {
-    const stored = contextNamed(readConfig(), context);
+    const stored = requireContext(readConfig(), context);
     if (urlFrom !== 'cli') return { url: stored.url, context, stored };
-    if (!isWithin(url, stored.url))
-      throw invalid(
+    if (!isAddressSubset(url, stored.url))
+      throw invalidArgument(
         `--url names other addresses than context ${context}, whose credentials are not for them`,
       );
     return {
@@ -89,20 +89,21 @@ export function findStored(flags: AccessFlags): Found {
       stored,
     };
   }
-  const local = localClusters().find((one) => isWithin(url, one.url));
+  const local = localClusters().find((one) => isAddressSubset(url, one.url));
   if (local !== undefined) return { url, local, stored: local };
   return { url, ...(parseUrlAccess(url).isSecure && contextAt(url)) };
 }
 
 /** Returns what the flags say of trust and credentials. */
-export function storedIn(flags: AccessFlags): Stored {
+export function credentialsFromFlags(flags: AccessFlags): StoredCredentials {
   const { tlsCa: ca, tlsCert: cert, tlsKey: key, tlsServername: servername, tokenFile } = flags;
-  if ((cert === undefined) !== (key === undefined)) throw invalid('--tls-cert and --tls-key go together');
-  return given({ ca, cert, key, servername, tokenFile });
+  if ((cert === undefined) !== (key === undefined))
+    throw invalidArgument('--tls-cert and --tls-key go together');
+  return omitUndefined({ ca, cert, key, servername, tokenFile });
 }
 
 /** Returns what the environment says of them. */
-export function storedInEnvironment(): Stored & SignIn {
+export function credentialsFromEnv(): StoredCredentials & LoginCredentials {
   const [ca, cert, key, token, username, password] = [
     'CA',
     'CERT',
@@ -111,79 +112,93 @@ export function storedInEnvironment(): Stored & SignIn {
     'USERNAME',
     'PASSWORD',
   ].map(fromEnvironment);
-  return given({ ca, cert, key, token, ...(token === undefined && { username, password }) });
+  return omitUndefined({ ca, cert, key, token, ...(token === undefined && { username, password }) });
 }
 
 /** The same for a cluster that was found: nothing, if that is by a context and RINGKEEP_URL names another one. */
-export function environmentFor({ url, context }: Found): Stored & SignIn {
+export function envCredentialsFor({ url, context }: ClusterTarget): StoredCredentials & LoginCredentials {
   const own = fromEnvironment('URL');
-  return context !== undefined && own !== undefined && !isWithin(url, own) ? {} : storedInEnvironment();
+  return context !== undefined && own !== undefined && !isAddressSubset(url, own) ? {} : credentialsFromEnv();
 }
 
 /** Tells whether something names who signs in. */
-export function signsIn({ token, tokenFile, username, cert }: SignIn): boolean {
+export function hasIdentity({ token, tokenFile, username, cert }: LoginCredentials): boolean {
   return (token ?? tokenFile ?? username ?? cert) !== undefined;
 }
 
 /** Returns the way into a secure cluster with just these credentials. @throws RingkeepError INVALID_ARGUMENT */
-export function reachWith(url: string, { ca, servername }: Stored, signIn: SignIn): Reach {
-  const { tokenFile, username, password } = signIn;
-  const pem = (what: string, file?: string) => (file === undefined ? undefined : readPem(what, file));
-  const token = signIn.token ?? (tokenFile === undefined ? undefined : readSecret('token', tokenFile));
-  const showsOwn = (token ?? username) === undefined;
-  const tls = given({
+export function secureEndpoint(
+  url: string,
+  { ca, servername }: StoredCredentials,
+  credentials: LoginCredentials,
+): ClusterEndpoint {
+  const { tokenFile, username, password } = credentials;
+  const pem = (label: string, file?: string) => (file === undefined ? undefined : readPem(label, file));
+  const token = credentials.token ?? (tokenFile === undefined ? undefined : readSecret('token', tokenFile));
+  const usesCertificate = (token ?? username) === undefined;
+  const tls = omitUndefined({
     ca: pem('the authority', ca),
     servername,
-    ...(showsOwn && { cert: pem('the certificate', signIn.cert), key: pem('the key', signIn.key) }),
+    ...(usesCertificate && {
+      cert: pem('the certificate', credentials.cert),
+      key: pem('the key', credentials.key),
+    }),
   });
-  const access = { tls, ...given({ token, username, password }) };
-  return { url: secureUrl(url), access, connector: connectorWith(credentialsOf(undefined, access)) };
+  const access = { tls, ...omitUndefined({ token, username, password }) };
+  return { url: secureUrl(url), access, connector: createConnector(credentialsOf(undefined, access)) };
 }
 
 /** Returns the way into an open cluster. */
-export function openReach(url: string): Reach {
-  return { url, access: {}, connector: connectorWith(null) };
+export function plainEndpoint(url: string): ClusterEndpoint {
+  return { url, access: {}, connector: createConnector(null) };
 }
 
 /** Returns the way to what was found; `signIn` takes the place of all other credentials. @throws RingkeepError INVALID_ARGUMENT */
-export function reachOfFound(flags: AccessFlags, found: Found, signIn?: SignIn): Reach {
-  const { url, context, local, stored = {} } = found;
-  const { isSecure, ...ofUrl } = parseUrlAccess(url);
-  const ofFlags = storedIn(flags);
+export function resolveEndpoint(
+  flags: AccessFlags,
+  target: ClusterTarget,
+  credentials?: LoginCredentials,
+): ClusterEndpoint {
+  const { url, context, local, stored = {} } = target;
+  const { isSecure, ...fromUrl } = parseUrlAccess(url);
+  const fromFlags = credentialsFromFlags(flags);
   if (!isSecure && local === undefined) {
-    if (signIn === undefined && Object.keys(ofFlags).length === 0)
-      return { ...openReach(url), ...given({ context }) };
+    if (credentials === undefined && Object.keys(fromFlags).length === 0)
+      return { ...plainEndpoint(url), ...omitUndefined({ context }) };
     if (flags.urlFrom !== 'default' || context !== undefined)
-      throw invalid(`${url} is plain text, and credentials are sent only by TLS: write ringkeeps://`);
+      throw invalidArgument(`${url} is plain text, and credentials are sent only by TLS: write ringkeeps://`);
   }
-  const later = [environmentFor(found), stored];
-  const sources: (Stored & SignIn)[] = [
-    ofFlags,
-    ofUrl,
-    ...(flags.context === undefined ? later : later.reverse()),
+  const fallbacks = [envCredentialsFor(target), stored];
+  const sources: (StoredCredentials & LoginCredentials)[] = [
+    fromFlags,
+    fromUrl,
+    ...(flags.context === undefined ? fallbacks : fallbacks.reverse()),
   ];
   const first = (field: 'ca' | 'servername') => sources.find((one) => one[field] !== undefined)?.[field];
   const trust = { ca: first('ca'), servername: first('servername') };
-  return { ...reachWith(url, trust, signIn ?? sources.find(signsIn) ?? {}), ...given({ context }) };
+  return {
+    ...secureEndpoint(url, trust, credentials ?? sources.find(hasIdentity) ?? {}),
+    ...omitUndefined({ context }),
+  };
 }
 
-const resolved = new WeakMap<AccessFlags, Reach>();
+const resolved = new WeakMap<AccessFlags, ClusterEndpoint>();
 
 /**
  * Returns the cluster that a command means, and the way into it; the same each time for the same flags.
  * @throws RingkeepError INVALID_ARGUMENT
  */
-export function resolveCluster(flags: AccessFlags & { readonly reach?: Reach }): Reach {
-  const reach = flags.reach ?? resolved.get(flags) ?? reachOfFound(flags, findStored(flags));
-  resolved.set(flags, reach);
-  return reach;
+export function resolveCluster(flags: AccessFlags & { readonly reach?: ClusterEndpoint }): ClusterEndpoint {
+  const endpoint = flags.reach ?? resolved.get(flags) ?? resolveEndpoint(flags, findTarget(flags));
+  resolved.set(flags, endpoint);
+  return endpoint;
 }
 
 /** Returns the flags for one address of their cluster, with the same credentials. */
-export function atAddress<Flags extends AccessFlags>(
+export function pinToAddress<Flags extends AccessFlags>(
   flags: Flags,
   address: string,
-): Flags & { reach: Reach } {
-  const reach = resolveCluster(flags);
-  return { ...flags, reach: { ...reach, url: `ringkeep${reach.access.tls ? 's' : ''}://${address}` } };
+): Flags & { reach: ClusterEndpoint } {
+  const endpoint = resolveCluster(flags);
+  return { ...flags, reach: { ...endpoint, url: `ringkeep${endpoint.access.tls ? 's' : ''}://${address}` } };
 }

@@ -7,15 +7,15 @@ export function plural(count: number, one: string, many = `${one}s`): string {
 }
 
 /** Returns a word as it is typed into bash, zsh or fish. */
-export function shellWord(word: string): string {
+export function shellQuote(word: string): string {
   if (/^[\w@+:,./-][\w@%+=:,./-]*$/.test(word)) return word;
   // Backslashes outside of the quotes too: fish reads them inside.
   return `'${word.replace(/['\\]/g, "'\\$&'")}'`;
 }
 
 /** Returns the error that says what is wrong with something that a user has given. */
-export function invalid(why: string, cause?: unknown): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', why, 'not_applied', { cause });
+export function invalidArgument(reason: string, cause?: unknown): RingkeepError {
+  return new RingkeepError('INVALID_ARGUMENT', reason, 'not_applied', { cause });
 }
 
 /** Returns what was thrown as an error, which has a message. */
@@ -24,17 +24,17 @@ export function asError(thrown: unknown): Error {
 }
 
 /** Returns the end of a command's help: a text, and examples without their `ringkeep`. */
-export function helpWith(examples: readonly string[], help = ''): string {
+export function formatHelp(examples: readonly string[], help = ''): string {
   const lines = examples.map((example) => `  ringkeep ${example}\n`).join('');
   return `${help === '' ? '' : `\n${help}\n`}\nExamples:\n${lines}`;
 }
 
 /** Returns what others have written as text that does nothing to a terminal: control and invisible characters are escaped. */
-export function shownText(text: string): string {
+export function escapeText(text: string): string {
   return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (one) => `\\u{${one.codePointAt(0)!.toString(16)}}`);
 }
 
 /** Returns a time in ms since 1970, to the minute. */
-export function timeText(ms: number): string {
+export function formatTime(ms: number): string {
   return new Date(ms).toISOString().replace(/T(\d\d:\d\d).*/, ' $1 UTC');
 }

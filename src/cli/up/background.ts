@@ -23,9 +23,9 @@ export async function startInBackground(args: readonly string[]): Promise<number
   child.stderr?.pipe(process.stderr);
   for (const signal of STOP_SIGNALS) process.on(signal, () => child.kill('SIGTERM'));
   const closed = once(child, 'close');
-  const [greeting] = await Promise.race([once(child, 'message'), closed]);
-  if (typeof greeting === 'string' && !child.killed) {
-    await print(greeting);
+  const [banner] = await Promise.race([once(child, 'message'), closed]);
+  if (typeof banner === 'string' && !child.killed) {
+    await print(banner);
     return EXIT.OK;
   }
   await closed;
@@ -36,6 +36,6 @@ export async function startInBackground(args: readonly string[]): Promise<number
 }
 
 /** Hands the greeting to the command that waits for it. If that was killed, the cluster runs on: `down` finds it. */
-export function handOver(greeting: string): void {
-  process.send?.(greeting, () => {});
+export function sendBanner(banner: string): void {
+  process.send?.(banner, () => {});
 }

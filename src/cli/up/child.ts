@@ -23,7 +23,7 @@ export interface ReadyLine {
 }
 
 /** Why a child ended. */
-export interface ChildEnd {
+export interface ChildExit {
   /** For people: a signal, or the last error it wrote, or its exit status. */
   readonly reason: string;
   /** The operating error it ended with, if it wrote one. */
@@ -36,7 +36,7 @@ export interface Child {
   /** Resolves when it is ready; never, if it ends before. */
   readonly ready: Promise<ReadyLine>;
   /** Resolves once it is gone and everything it wrote has been read. Never rejects. */
-  readonly ended: Promise<ChildEnd>;
+  readonly exited: Promise<ChildExit>;
   /** Asks it to stop within `graceMs`. */
   stop(graceMs: number): void;
   kill(): void;
@@ -55,7 +55,7 @@ function eachLine(stream: NodeJS.ReadableStream, onLine: (line: string) => void)
   });
 }
 
-interface WrittenError {
+interface LoggedError {
   readonly code?: unknown;
   readonly message?: unknown;
 }
@@ -64,15 +64,15 @@ interface WrittenError {
 interface LogLine {
   readonly level?: unknown;
   readonly event?: unknown;
-  readonly error?: WrittenError;
+  readonly error?: LoggedError;
 }
 
 function parse<T>(line: string): T | undefined {
   return line.startsWith('{') ? (parseJson(line) as T | undefined) : undefined;
 }
 
-function toError(name: string, written: WrittenError): RingkeepError | null {
-  const { code, message } = written;
+function toError(name: string, logged: LoggedError): RingkeepError | null {
+  const { code, message } = logged;
   if (typeof code !== 'string' || typeof message !== 'string' || !isErrorCode(code)) return null;
   const prefix = `${code}: `;
   const text = message.startsWith(prefix) ? message.slice(prefix.length) : message;
@@ -95,8 +95,8 @@ export function startChild(
   log: RotatingFile,
   onRefused: (error: RingkeepError) => void,
 ): Child {
-  const own = ['--json', '--parent-pid', `${process.pid}`];
-  const child = spawn(process.execPath, [...process.execArgv, PROGRAM, ...args, ...own], {
+  const supervisorArgs = ['--json', '--parent-pid', `${process.pid}`];
+  const child = spawn(process.execPath, [...process.execArgv, PROGRAM, ...args, ...supervisorArgs], {
     stdio: ['pipe', 'pipe', 'pipe'],
     env: { ...process.env, UV_THREADPOOL_SIZE: process.env.UV_THREADPOOL_SIZE ?? '8' },
   });
@@ -125,7 +125,7 @@ export function startChild(
       if (event?.event === 'ready') resolve(event);
     });
   });
-  const ended = new Promise<ChildEnd>((resolve) => {
+  const exited = new Promise<ChildExit>((resolve) => {
     child.on('error', (error) => {
       // Without a pid it never ran and `close` may not come.
       if (child.pid === undefined) resolve({ reason: `cannot be started: ${error.message}`, error: null });
@@ -138,7 +138,7 @@ export function startChild(
   return {
     pid: child.pid ?? 0,
     ready,
-    ended,
+    exited,
     stop: (graceMs) => child.stdin.write(`stop ${graceMs}\n`),
     kill: () => child.kill('SIGKILL'),
   };

@@ -9,17 +9,17 @@ import type { Ack } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { LogLevel } from '../../common/log.ts';
 import type { Topology } from '../../common/topology.ts';
-import type { RouterFigures } from '../../router/index.ts';
-import { describe } from '../../wire/protocol/index.ts';
+import type { RouterStats } from '../../router/index.ts';
+import { messageWithoutCode } from '../../wire/protocol/index.ts';
 import { unavailableIn } from '../admin/status.ts';
-import { asError, figuresIn, openReach, type Reach, statusAt } from '../shared/index.ts';
+import { asError, type ClusterEndpoint, plainEndpoint, statsFromStatus, statusAt } from '../shared/index.ts';
 import type { ReadyLine } from './child.ts';
 import { requireEmptyEtcd } from './empty-etcd.ts';
 import { type Layout, urlOf } from './layout.ts';
 import { commandFor } from './place.ts';
-import { attachedBoots, lacksQuorum, routersAwaited, whatIsMissing } from './readiness.ts';
-import { certsIn, ownReach, provideCertificates } from './secure.ts';
-import { ANY_ADDRESS, type ProcessReporter, Supervised } from './supervised.ts';
+import { attachedBoots, lacksQuorum, notReadyReason, pendingRouters } from './readiness.ts';
+import { certsIn, ensureCertificates, routerEndpoint } from './secure.ts';
+import { ANY_ADDRESS, type ProcessReporter, SupervisedProcess } from './supervised.ts';
 
 export interface ClusterFlags {
   /** Port of the first router; 0 takes a free one. */
@@ -51,12 +51,12 @@ export interface ReadyCluster {
 }
 
 /** How a start stands. */
-interface Look {
+interface StartupState {
   readonly topology: Topology | null;
   /** Why it takes no writes; null: it does. */
   readonly missing: string | null;
   /** Nodes that are not attached. */
-  readonly away: readonly Supervised[];
+  readonly unattached: readonly SupervisedProcess[];
   /** What the routers wait for among themselves. */
   readonly awaited?: string | null;
 }
@@ -76,34 +76,38 @@ const NODES_STOP_MS = 4_000;
 const ROUTER_STOP_MS = 2_000;
 
 /** Settles as `work` does, or resolves with null when that has taken `ms`. */
-function within<T>(ms: number, work: Promise<T>): Promise<T | null> {
+function withTimeout<T>(ms: number, work: Promise<T>): Promise<T | null> {
   return Promise.race([work, delay(Math.max(0, ms), null, { ref: false })]);
 }
 
 /** Asks processes to stop, kills those that are late, and resolves when all are gone. */
-async function stopAll(processes: readonly Supervised[], graceMs: number, killMs: number): Promise<void> {
+async function stopAll(
+  processes: readonly SupervisedProcess[],
+  graceMs: number,
+  killMs: number,
+): Promise<void> {
   for (const process of processes) process.stop(graceMs);
-  const late = setTimeout(() => {
+  const killTimer = setTimeout(() => {
     for (const process of processes) process.kill();
   }, killMs);
-  await Promise.all(processes.map((process) => process.ended()));
-  clearTimeout(late);
+  await Promise.all(processes.map((process) => process.waitForExit()));
+  clearTimeout(killTimer);
 }
 
 /** See the head of this file. */
 export class Cluster {
   readonly #layout: Layout;
   readonly #flags: ClusterFlags;
-  readonly #routers: readonly Supervised[];
+  readonly #routers: readonly SupervisedProcess[];
   readonly #reporter: ProcessReporter;
-  #nodes: Supervised[] = [];
+  #nodes: SupervisedProcess[] = [];
   #stopping: Promise<void> | null = null;
-  #scaling: NodeJS.Timeout | undefined;
+  #scaleTimer: NodeJS.Timeout | undefined;
   #started = false;
   /** When the cluster must take writes. */
-  #until = 0;
+  #deadline = 0;
   /** What the start waits for, for people. */
-  waitsFor = 'the router';
+  waitingFor = 'the router';
 
   constructor(layout: Layout, flags: ClusterFlags, reporter: ProcessReporter) {
     this.#layout = layout;
@@ -114,26 +118,28 @@ export class Cluster {
 
   /** Starts everything; resolves when the cluster takes writes. Rejects with what prevents it; then call `stop`. */
   async start(): Promise<ReadyCluster> {
-    this.#until = performance.now() + this.#flags.startMs;
-    if (this.#layout.secure) await this.#provideCertificates();
+    this.#deadline = performance.now() + this.#flags.startMs;
+    if (this.#layout.secure) await this.#ensureCertificates();
     await this.#startRouters();
     if (this.#stopping !== null) throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
     this.#layout.save({ ...this.#layout.addresses, ...this.#addresses() }, true);
     this.#nodes = this.#layout.nodeNames().map((name) => this.#newNode(name, '--router'));
-    const { topology, away } = await this.#startNodes();
+    const { topology, unattached } = await this.#startNodes();
     this.#started = true;
-    this.#layout.isSwitching = false;
+    this.#layout.isSwitchingToTls = false;
     this.#layout.save(this.#addresses(), true);
-    this.#watch();
+    this.#pollScaleRequests();
     return {
       url: this.#url(),
       clusterId: topology?.clusterId ?? '',
-      nodes: this.#nodes.filter((node) => !away.includes(node)).map((node) => this.#shown(node)),
-      absent: away.map(({ spec, failure }) => ({
+      nodes: this.#nodes
+        .filter((node) => !unattached.includes(node))
+        .map((node) => this.#describeProcess(node)),
+      absent: unattached.map(({ spec, failure }) => ({
         id: spec.name,
         reason: failure?.message ?? `it has not attached yet; see ${spec.logPath}`,
       })),
-      routers: this.#routers.map((router) => this.#shown(router)),
+      routers: this.#routers.map((router) => this.#describeProcess(router)),
     };
   }
 
@@ -144,49 +150,49 @@ export class Cluster {
     );
   }
 
-  #reach(address: string): Reach {
-    return this.#layout.secure ? ownReach(this.#layout.directory, address) : openReach(address);
+  #endpoint(address: string): ClusterEndpoint {
+    return this.#layout.secure ? routerEndpoint(this.#layout.directory, address) : plainEndpoint(address);
   }
 
   /** Rejects if the cluster was stopped meanwhile: nothing may be started then. */
-  async #provideCertificates(): Promise<void> {
+  async #ensureCertificates(): Promise<void> {
     const { directory, routers } = this.#layout;
-    await provideCertificates(directory, [...routers.names, ...this.#layout.nodeNames()]);
+    await ensureCertificates(directory, [...routers.names, ...this.#layout.nodeNames()]);
     if (this.#stopping !== null) throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
   }
 
   /** The one with the embedded store comes first: the others are told its address. */
   async #startRouters(): Promise<void> {
-    const keeper = this.#layout.routers.keeper();
-    const first = this.#router('router' in keeper ? keeper.router : 'router');
+    const owner = this.#layout.routers.topologyOwner();
+    const first = this.#router('router' in owner ? owner.router : 'router');
     await this.#startAll([first]);
-    if ('url' in keeper && this.#layout.isBlank()) {
-      this.waitsFor = keeper.url;
-      await requireEmptyEtcd(this.#reach(first.address), keeper.url, () => this.#stopping !== null);
+    if ('url' in owner && this.#layout.isBlank()) {
+      this.waitingFor = owner.url;
+      await requireEmptyEtcd(this.#endpoint(first.address), owner.url, () => this.#stopping !== null);
     }
     await this.#startAll(this.#routers.filter((router) => router !== first));
   }
 
   /** Rejects with the error that one of them ends with, or if one does not say in time that it listens. */
-  async #startAll(processes: readonly Supervised[]): Promise<void> {
+  async #startAll(processes: readonly SupervisedProcess[]): Promise<void> {
     const started = Promise.all(processes.map((process) => process.start()));
-    if ((await within(this.#until - performance.now(), started)) !== null) return;
-    const silent = processes.filter(({ running }) => running === null).map(({ spec }) => spec.name);
-    throw this.#tooLate(`${silent.join(', ')} did not start`);
+    if ((await withTimeout(this.#deadline - performance.now(), started)) !== null) return;
+    const notStarted = processes.filter(({ running }) => running === null).map(({ spec }) => spec.name);
+    throw this.#timeoutError(`${notStarted.join(', ')} did not start`);
   }
 
-  #tooLate(why: string): RingkeepError {
+  #timeoutError(reason: string): RingkeepError {
     const { directory, ephemeral } = this.#layout;
     const logs = ephemeral ? '' : `; see \`${commandFor('logs', directory)}\``;
-    const text = `the cluster takes no writes after ${this.#flags.startMs} ms: ${why}`;
+    const text = `the cluster takes no writes after ${this.#flags.startMs} ms: ${reason}`;
     return new RingkeepError('NOT_READY', text + logs);
   }
 
-  #router(name: string): Supervised {
+  #router(name: string): SupervisedProcess {
     return this.#routers.find(({ spec }) => spec.name === name)!;
   }
 
-  async #startNodes(): Promise<Look> {
+  async #startNodes(): Promise<StartupState> {
     if (this.#layout.existed) {
       for (const node of this.#nodes) {
         node.startWithRetries((ready) => {
@@ -203,11 +209,12 @@ export class Cluster {
   }
 
   /** Does what `ringkeep scale` asks for, one thing after the other. */
-  #watch(): void {
-    const nodes = this.#layout.takeWanted();
+  #pollScaleRequests(): void {
+    const nodes = this.#layout.takeScaleRequest();
     const done = nodes === null ? Promise.resolve() : this.#scale(nodes);
     void done.then(() => {
-      if (this.#stopping === null) this.#scaling = setTimeout(() => this.#watch(), SCALE_POLL_MS);
+      if (this.#stopping === null)
+        this.#scaleTimer = setTimeout(() => this.#pollScaleRequests(), SCALE_POLL_MS);
     });
   }
 
@@ -218,7 +225,7 @@ export class Cluster {
     const names = this.#layout.nodeNames();
     if (nodes > shape.nodes) {
       try {
-        if (this.#layout.secure) await this.#provideCertificates();
+        if (this.#layout.secure) await this.#ensureCertificates();
         // Before any of them runs, and may vote: an `up` after this one, whenever this one is killed, starts them.
         this.#layout.save(this.#addresses(), true);
       } catch (error) {
@@ -227,28 +234,28 @@ export class Cluster {
         return;
       }
     }
-    const more = names.slice(shape.nodes).map((name) => this.#newNode(name, '--join'));
-    const fewer = this.#nodes.filter(({ spec }) => !names.includes(spec.name));
-    this.#nodes = [...this.#nodes.filter((node) => !fewer.includes(node)), ...more];
-    await stopAll(fewer, NODE_GRACE_MS, NODES_STOP_MS);
-    for (const { spec } of fewer) this.#reporter.left(spec.name);
-    const add = async (node: Supervised): Promise<void> => {
+    const added = names.slice(shape.nodes).map((name) => this.#newNode(name, '--join'));
+    const removed = this.#nodes.filter(({ spec }) => !names.includes(spec.name));
+    this.#nodes = [...this.#nodes.filter((node) => !removed.includes(node)), ...added];
+    await stopAll(removed, NODE_GRACE_MS, NODES_STOP_MS);
+    for (const { spec } of removed) this.#reporter.left(spec.name);
+    const add = async (node: SupervisedProcess): Promise<void> => {
       try {
         const { startMs } = this.#flags;
-        const ready = await within(startMs, node.start());
+        const ready = await withTimeout(startMs, node.start());
         if (ready === null) throw new RingkeepError('NOT_READY', `it did not start within ${startMs} ms`);
         this.#reporter.joined(node.spec.name, ready);
       } catch (error) {
         this.#reporter.failed(node.spec.name, asError(error).message);
       }
     };
-    await Promise.all(more.map(add));
+    await Promise.all(added.map(add));
     this.#layout.save(this.#addresses(), true);
   }
 
   /** Ends all processes, the nodes first. Idempotent; never rejects. */
   stop(): Promise<void> {
-    this.#stopping ??= this.#end();
+    this.#stopping ??= this.#stopProcesses();
     return this.#stopping;
   }
 
@@ -262,15 +269,15 @@ export class Cluster {
     [...this.#nodes, ...this.#routers].find(({ spec }) => spec.name === name)?.restart();
   }
 
-  async #end(): Promise<void> {
-    clearTimeout(this.#scaling);
+  async #stopProcesses(): Promise<void> {
+    clearTimeout(this.#scaleTimer);
     // A signal to the whole process group may end them before their turn.
-    for (const router of this.#routers) router.leave();
+    for (const router of this.#routers) router.disableRestart();
     await stopAll(this.#nodes, NODE_GRACE_MS, NODES_STOP_MS);
     await stopAll(this.#routers, ROUTER_GRACE_MS, ROUTER_STOP_MS);
   }
 
-  #newRouter(name: string): Supervised {
+  #newRouter(name: string): SupervisedProcess {
     const { nodes, partitions, replicationFactor } = this.#layout.shape;
     const { port, ack } = this.#flags;
     const shape = ['--initial-nodes', `${nodes}`, '--partitions', `${partitions}`];
@@ -281,18 +288,18 @@ export class Cluster {
 
   /** Made at every start of a router: the topology may have been moved since the last one. */
   #topologyFlags(name: string): string[] {
-    const keeper = this.#layout.routers.keeper();
-    if ('url' in keeper) return ['--topology', keeper.url];
-    return keeper.router === name ? [] : ['--topology', urlOf([this.#router(keeper.router).address])];
+    const owner = this.#layout.routers.topologyOwner();
+    if ('url' in owner) return ['--topology', owner.url];
+    return owner.router === name ? [] : ['--topology', urlOf([this.#router(owner.router).address])];
   }
 
-  #newNode(name: string, how: '--router' | '--join'): Supervised {
+  #newNode(name: string, joinFlag: '--router' | '--join'): SupervisedProcess {
     const listen = this.#layout.addresses[name] ?? ANY_ADDRESS;
     const { nodeArgs = [] } = this.#flags;
-    return this.#supervise(name, listen, 'node', () => [how, this.#url(), ...nodeArgs]);
+    return this.#supervise(name, listen, 'node', () => [joinFlag, this.#url(), ...nodeArgs]);
   }
 
-  #supervise(name: string, listen: string, command: string, options: () => string[]): Supervised {
+  #supervise(name: string, listen: string, command: string, options: () => string[]): SupervisedProcess {
     const { logLevel, allowPlain } = this.#flags;
     const { secure, directory } = this.#layout;
     const dataDirectory = this.#layout.dataOf(name);
@@ -305,7 +312,10 @@ export class Cluster {
     ];
     const logPath = this.#layout.logOf(name);
     const portMayChange = name !== 'router';
-    return new Supervised({ name, listen, portMayChange, logPath, dataDirectory, args }, this.#reporter);
+    return new SupervisedProcess(
+      { name, listen, portMayChange, logPath, dataDirectory, args },
+      this.#reporter,
+    );
   }
 
   #addresses(): Record<string, string> {
@@ -313,7 +323,7 @@ export class Cluster {
     return Object.fromEntries(all.map(({ spec, running }) => [spec.name, running?.address ?? spec.listen]));
   }
 
-  #shown({ spec, running }: Supervised): RunningProcess {
+  #describeProcess({ spec, running }: SupervisedProcess): RunningProcess {
     if (running === null)
       throw new RingkeepError('NOT_READY', `${spec.name} ended while the cluster started`);
     const { address, http, pid } = running;
@@ -321,61 +331,77 @@ export class Cluster {
   }
 
   /** Throws why nodes have failed, if there is no quorum without them. `settled`: the others have had their time to attach. */
-  #requireQuorum(topology: Topology | null, away: readonly Supervised[], settled: boolean): void {
-    const failures = away.flatMap(({ failure }) => failure ?? []);
+  #requireQuorum(
+    topology: Topology | null,
+    unattached: readonly SupervisedProcess[],
+    isSettled: boolean,
+  ): void {
+    const failures = unattached.flatMap(({ failure }) => failure ?? []);
     const [first] = failures;
     if (first === undefined) return;
-    const failed = away.filter(({ failure }) => failure !== null).map(({ spec }) => spec.name);
+    const failed = unattached.filter(({ failure }) => failure !== null).map(({ spec }) => spec.name);
     const formed =
       topology !== null && topology.partitions > 0 && topology.records.length === topology.partitions;
-    if (failed.length === this.#nodes.length || lacksQuorum(topology, failed) || (settled && !formed)) {
-      throw new RingkeepError(first.code, failures.map(describe).join('; '));
+    if (failed.length === this.#nodes.length || lacksQuorum(topology, failed) || (isSettled && !formed)) {
+      throw new RingkeepError(first.code, failures.map(messageWithoutCode).join('; '));
     }
   }
 
   /** Resolves once the cluster takes writes, and no node is worth waiting for any more. */
-  async #whenWritable(): Promise<Look> {
-    const until = this.#until;
-    let unledAt = performance.now();
-    let startingAt = unledAt;
+  async #whenWritable(): Promise<StartupState> {
+    const deadline = this.#deadline;
+    let leaderlessAt = performance.now();
+    let startingAt = leaderlessAt;
     for (;;) {
-      const look = await this.#look();
-      const { topology, missing, away, awaited } = look;
+      const state = await this.#pollStartup();
+      const { topology, missing, unattached, awaited } = state;
       const now = performance.now();
-      this.waitsFor = awaited ?? (away.map(({ spec }) => spec.name).join(', ') || 'leaders');
-      if (away.some(({ running, failure }) => running === null && failure === null)) startingAt = now;
+      this.waitingFor = awaited ?? (unattached.map(({ spec }) => spec.name).join(', ') || 'leaders');
+      if (unattached.some(({ running, failure }) => running === null && failure === null)) startingAt = now;
       if (missing === null) {
-        const waited = now > Math.min(until, unledAt + STRAGGLER_MS);
-        if (waited || away.every(({ failure }) => failure !== null)) return look;
+        const waited = now > Math.min(deadline, leaderlessAt + STRAGGLER_MS);
+        if (waited || unattached.every(({ failure }) => failure !== null)) return state;
       } else {
-        unledAt = now;
-        this.#requireQuorum(topology, away, now > startingAt + STRAGGLER_MS);
+        leaderlessAt = now;
+        this.#requireQuorum(topology, unattached, now > startingAt + STRAGGLER_MS);
       }
       if (this.#stopping !== null) throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
-      if (now > until) {
-        const causes = away.map(({ spec, failure }) => failure?.message ?? `${spec.name} is not attached`);
-        throw this.#tooLate([missing, ...causes].join('; '));
+      if (now > deadline) {
+        const causes = unattached.map(
+          ({ spec, failure }) => failure?.message ?? `${spec.name} is not attached`,
+        );
+        throw this.#timeoutError([missing, ...causes].join('; '));
       }
       await delay(startingAt === now ? STARTING_POLL_MS : STATUS_POLL_MS);
     }
   }
 
-  async #look(): Promise<Look> {
+  async #pollStartup(): Promise<StartupState> {
     const router = this.#router('router').running;
-    if (router === null) return { topology: null, away: this.#nodes, missing: 'the router does not run' };
+    if (router === null)
+      return { topology: null, unattached: this.#nodes, missing: 'the router does not run' };
     try {
-      const status = await statusAt(router.address, STATUS_TIMEOUT_MS, this.#reach(router.address).connector);
+      const status = await statusAt(
+        router.address,
+        STATUS_TIMEOUT_MS,
+        this.#endpoint(router.address).connector,
+      );
       const { topology } = status;
       const pids = new Map(this.#nodes.map(({ spec, running }) => [spec.name, running?.pid ?? -1]));
       const boots = attachedBoots(topology, pids);
-      const away = this.#nodes.filter(({ spec }) => !boots.has(spec.name));
-      if (this.#layout.existed) for (const { spec } of away) pids.delete(spec.name);
-      const awaited = routersAwaited(figuresIn<RouterFigures>(status), this.#layout.routers.names);
-      const missing = whatIsMissing(topology, pids, unavailableIn(status));
-      return { topology, away, awaited, missing: awaited === null ? missing : `it waits for ${awaited}` };
+      const unattached = this.#nodes.filter(({ spec }) => !boots.has(spec.name));
+      if (this.#layout.existed) for (const { spec } of unattached) pids.delete(spec.name);
+      const awaited = pendingRouters(statsFromStatus<RouterStats>(status), this.#layout.routers.names);
+      const missing = notReadyReason(topology, pids, unavailableIn(status));
+      return {
+        topology,
+        unattached,
+        awaited,
+        missing: awaited === null ? missing : `it waits for ${awaited}`,
+      };
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      return { topology: null, away: this.#nodes, missing: error.message };
+      return { topology: null, unattached: this.#nodes, missing: error.message };
     }
   }
 }

@@ -8,29 +8,29 @@ import type { Ack } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from '../../common/limits.ts';
 import { LOG_LEVELS, type LogLevel } from '../../common/log.ts';
-import { describe } from '../../wire/protocol/index.ts';
+import { messageWithoutCode } from '../../wire/protocol/index.ts';
 import {
   asError,
-  count,
   EXIT,
-  given,
-  invalid,
+  ignoreClosedOutput,
+  integerParser,
+  invalidArgument,
   newClusterAckOption,
+  omitUndefined,
   type SetStatus,
-  showLine,
-  surviveClosedOutput,
+  showStatusLine,
   withJson,
 } from '../shared/index.ts';
 import { STOP_SIGNALS, startInBackground } from './background.ts';
 import { Cluster } from './cluster.ts';
-import { type Layout, NODES_MAX, openLayout, type WantedShape } from './layout.ts';
+import { type Layout, NODES_MAX, openLayout, type RequestedShape } from './layout.ts';
 import { DATA_DEFAULT, shortPath } from './place.ts';
-import { Report } from './report.ts';
+import { UpReporter } from './report.ts';
 import { ROUTERS_MAX } from './routers.ts';
-import { announce, closeToOthers, keepCertificates } from './secure.ts';
+import { makePrivate, publishCredentials, scheduleRenewal } from './secure.ts';
 import { Watchdog } from './watchdog.ts';
 
-interface UpFlags extends WantedShape {
+interface UpFlags extends RequestedShape {
   readonly ack?: Ack;
   readonly data?: string;
   readonly ephemeral: boolean;
@@ -49,40 +49,42 @@ const START_MS = 120_000;
 const STOP_MS_MAX = 7_500;
 
 /** Resolves with the first signal to stop; further ones call `again`. */
-function whenTold(again: () => void): Promise<NodeJS.Signals> {
+function waitForStopSignal(onRepeat: () => void): Promise<NodeJS.Signals> {
   return new Promise((resolve) => {
-    let told = false;
+    let isSignalled = false;
     const onSignal = (signal: NodeJS.Signals) => {
-      if (told) again();
-      told = true;
+      if (isSignalled) onRepeat();
+      isSignalled = true;
       resolve(signal);
     };
     for (const signal of STOP_SIGNALS) process.on(signal, onSignal);
   });
 }
 
-function withAdvice(error: unknown): unknown {
+function addPortAdvice(error: unknown): unknown {
   if (!(error instanceof RingkeepError) || error.code !== 'ADDRESS_IN_USE') return error;
   const advice =
     'If that is another cluster, `ringkeep down` in its folder stops it; or name another port with --port (0 takes a free one)';
-  return new RingkeepError(error.code, `${describe(error)}. ${advice}`, error.outcome, { cause: error });
+  return new RingkeepError(error.code, `${messageWithoutCode(error)}. ${advice}`, error.outcome, {
+    cause: error,
+  });
 }
 
 /** Shows what a start waits for, once it has taken a second, until the returned function is called. */
 function showWaiting(cluster: Cluster): () => void {
-  const began = performance.now();
-  return showLine(() => {
-    const seconds = Math.floor((performance.now() - began) / 1_000);
-    return seconds === 0 ? '' : `waiting for ${cluster.waitsFor}, ${seconds} s`;
+  const startedAt = performance.now();
+  return showStatusLine(() => {
+    const seconds = Math.floor((performance.now() - startedAt) / 1_000);
+    return seconds === 0 ? '' : `waiting for ${cluster.waitingFor}, ${seconds} s`;
   });
 }
 
 async function run(layout: Layout, flags: UpFlags): Promise<void> {
   const { port, json, logLevel, startTimeout, ack, handedOver = false, allowPlain = false } = flags;
   if (allowPlain && !layout.secure)
-    throw invalid('--allow-plain is for a cluster that is switched to --secure');
-  if (layout.secure) closeToOthers(layout.directory);
-  const report = new Report(layout, { json, background: handedOver });
+    throw invalidArgument('--allow-plain is for a cluster that is switched to --secure');
+  if (layout.secure) makePrivate(layout.directory);
+  const report = new UpReporter(layout, { json, background: handedOver });
   const warn = (text: string) => report.warn(text);
   if (layout.existed && ack !== undefined)
     report.note('--ack is ignored: it is for a new cluster; `ringkeep ack LEVEL` changes this one');
@@ -91,41 +93,41 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
     warn,
     restart: (name) => cluster.restart(name),
   });
-  const asked = watchdog.keep().then(() => 'ringkeep down');
+  const downRequested = watchdog.run().then(() => 'ringkeep down');
   // An orderly end would write into what may be a new cluster's directory by now.
-  asked.catch(() => cluster.kill());
-  const told = Promise.race([whenTold(() => cluster.kill()), asked]);
+  downRequested.catch(() => cluster.kill());
+  const stopRequested = Promise.race([waitForStopSignal(() => cluster.kill()), downRequested]);
   try {
     report.note(layout.existed ? `starting the cluster in ${shortPath(layout.directory)}` : 'starting');
     for (const text of layout.warnings) report.warn(text);
     if (allowPlain)
       warn('anybody on this machine may do anything in plain text, until a start without --allow-plain');
-    const started = await Promise.race([cluster.start(), told]).finally(showWaiting(cluster));
+    const started = await Promise.race([cluster.start(), stopRequested]).finally(showWaiting(cluster));
     if (typeof started === 'object') {
       watchdog.started = true;
       if (layout.secure) {
-        announce(layout.directory, started.url, warn);
-        keepCertificates(layout.directory, warn);
+        publishCredentials(layout.directory, started.url, warn);
+        scheduleRenewal(layout.directory, warn);
       }
       await report.ready(started);
     }
-    const by = await told;
+    const by = await stopRequested;
     report.log.info('stopping', { by });
     if (watchdog.started)
       report.note(`${by}: stopping${by.startsWith('SIG') ? '; once more to stop at once' : ''}`);
   } catch (error) {
     layout.restoreLogs();
     report.log.error('stopping', { reason: asError(error).message });
-    throw withAdvice(error);
+    throw addPortAdvice(error);
   } finally {
-    watchdog.end();
+    watchdog.stop();
     setTimeout(() => process.exit(EXIT.FAILED), STOP_MS_MAX).unref();
     await cluster.stop();
   }
 }
 
 /** The options that were typed, without `--background`. */
-function typedOptions(command: Command): string[] {
+function explicitOptions(command: Command): string[] {
   return command.options.flatMap((option) => {
     const name = option.attributeName();
     if (name === 'background' || command.getOptionValueSource(name) !== 'cli') return [];
@@ -134,10 +136,11 @@ function typedOptions(command: Command): string[] {
 }
 
 /** Returns `--topology` as routers write it, before anything is made of it. Rejects with RingkeepError INVALID_ARGUMENT. */
-async function checkedTopology(text: string | undefined): Promise<string | undefined> {
+async function normalizeTopology(text: string | undefined): Promise<string | undefined> {
   if (text === undefined || text === 'embedded') return text;
   const { formatEtcdUrl, isEtcdUrl, parseEtcdUrl } = await import('../../wire/etcd/index.ts');
-  if (!isEtcdUrl(text)) throw invalid('--topology is embedded, or etcd://HOST:PORT[,HOST:PORT...][/PREFIX]');
+  if (!isEtcdUrl(text))
+    throw invalidArgument('--topology is embedded, or etcd://HOST:PORT[,HOST:PORT...][/PREFIX]');
   return formatEtcdUrl(parseEtcdUrl(text));
 }
 
@@ -155,7 +158,7 @@ Examples:
 `;
 
 /** Adds the command `up`. */
-export function addUpCommand(program: Command, done: SetStatus): void {
+export function addUpCommand(program: Command, setStatus: SetStatus): void {
   const logLevel = new Option('--log-level <level>', 'what the processes log').choices(LOG_LEVELS);
   const command = program.command('up').description('run a cluster on this machine');
   withJson(command)
@@ -163,30 +166,39 @@ export function addUpCommand(program: Command, done: SetStatus): void {
     .addOption(new Option('--handed-over').hideHelp())
     .option('--secure', 'TLS, users and rights, with you as the administrator; later starts remember it')
     .option('--allow-plain', 'while switching to --secure: let anybody in without TLS too')
-    .option('--nodes <n>', 'storage nodes (default: 3)', count(1, NODES_MAX))
-    .option('--routers <n>', 'routers; all but the first take free ports (default: 1)', count(1, ROUTERS_MAX))
+    .option('--nodes <n>', 'storage nodes (default: 3)', integerParser(1, NODES_MAX))
+    .option(
+      '--routers <n>',
+      'routers; all but the first take free ports (default: 1)',
+      integerParser(1, ROUTERS_MAX),
+    )
     .option('--topology <place>', 'embedded (default), or etcd://HOST:PORT,... of an etcd that you run')
     .option(
       '--replication-factor <n>',
       'nodes that hold each partition (default: 3, or as many as there are)',
-      count(1, REPLICATION_FACTOR_MAX),
+      integerParser(1, REPLICATION_FACTOR_MAX),
     )
-    .option('--partitions <n>', 'partitions of a new cluster (default: 12)', count(1, PARTITIONS_MAX))
+    .option('--partitions <n>', 'partitions of a new cluster (default: 12)', integerParser(1, PARTITIONS_MAX))
     .addOption(newClusterAckOption())
     .option('--data <dir>', `data directory, kept (default: ${DATA_DEFAULT})`)
     .option('--ephemeral', 'use a temporary directory, removed at the end', false)
-    .option('--port <n>', 'port for clients; 0 takes a free one', count(0, 65_535), 7400)
-    .option('--start-timeout <ms>', 'give up when it takes no writes by then', count(1, 3_600_000), START_MS)
+    .option('--port <n>', 'port for clients; 0 takes a free one', integerParser(0, 65_535), 7400)
+    .option(
+      '--start-timeout <ms>',
+      'give up when it takes no writes by then',
+      integerParser(1, 3_600_000),
+      START_MS,
+    )
     .addOption(logLevel.env('RINGKEEP_LOG'))
     .addHelpText('after', HELP)
     .action(async (flags: UpFlags) => {
       if (flags.ephemeral && flags.data !== undefined) {
         command.error("error: options '--ephemeral' and '--data <dir>' exclude each other");
       }
-      if (flags.background) return done(await startInBackground(typedOptions(command)));
-      surviveClosedOutput();
-      const wanted = { ...flags, ...given({ topology: await checkedTopology(flags.topology) }) };
-      const layout = await openLayout(flags.ephemeral ? null : (flags.data ?? DATA_DEFAULT), wanted);
+      if (flags.background) return setStatus(await startInBackground(explicitOptions(command)));
+      ignoreClosedOutput();
+      const requested = { ...flags, ...omitUndefined({ topology: await normalizeTopology(flags.topology) }) };
+      const layout = await openLayout(flags.ephemeral ? null : (flags.data ?? DATA_DEFAULT), requested);
       await run(layout, flags).finally(() => layout.close());
     });
 }

@@ -111,7 +111,7 @@ describe('while it runs', () => {
     const restarted: string[] = [];
     const watchdog = new Watchdog(layout, { warn: () => {}, restart: (name) => restarted.push(name) });
     watchdog.started = true;
-    for (let n = 0; n < times; n++) watchdog.look();
+    for (let n = 0; n < times; n++) watchdog.check();
     return restarted;
   }
 
@@ -159,11 +159,11 @@ describe('down', () => {
   it('names an up that does not stop; the next one is not stopped in its place', async () => {
     await form();
     await expect(stopUp(data, 1)).rejects.toThrow(`pid ${process.pid}`);
-    expect(layout.isAskedToStop()).toBe(true);
+    expect(layout.isStopRequested()).toBe(true);
     await layout.close();
     writeFileSync(join(data, 'stop'), '');
     layout = await openLayout(data, {});
-    expect(layout.isAskedToStop()).toBe(false);
+    expect(layout.isStopRequested()).toBe(false);
   });
 
   it('points from another folder to the cluster nearby', async () => {

@@ -13,7 +13,7 @@ import { CERTS_NAME } from './place.ts';
 import { isRouter } from './routers.ts';
 
 /** Tells whether nothing is at a path. What cannot be looked at is not known to be gone. */
-export function isGone(path: string): boolean {
+export function isMissing(path: string): boolean {
   try {
     statSync(path);
     return false;
@@ -23,13 +23,13 @@ export function isGone(path: string): boolean {
 }
 
 /** Returns those of the processes, which have all run before, whose data is gone. */
-export function emptiedOf(directory: string, names: readonly string[]): string[] {
-  const marks = (name: string) => (isRouter(name) ? ['topology'] : ['FORMAT', 'FORMAT.copy']);
-  return names.filter((name) => marks(name).every((mark) => isGone(join(directory, name, mark))));
+export function findWiped(directory: string, names: readonly string[]): string[] {
+  const markerFiles = (name: string) => (isRouter(name) ? ['topology'] : ['FORMAT', 'FORMAT.copy']);
+  return names.filter((name) => markerFiles(name).every((mark) => isMissing(join(directory, name, mark))));
 }
 
 /** The newest topology that the nodes have kept. */
-function keptTopology(directory: string, names: readonly string[]): Topology | undefined {
+function newestStoredTopology(directory: string, names: readonly string[]): Topology | undefined {
   return names
     .filter((name) => existsSync(join(directory, name, TOPOLOGY_NAME)))
     .flatMap((name) => readTopology(new NodeDisk(join(directory, name))) ?? [])
@@ -37,55 +37,58 @@ function keptTopology(directory: string, names: readonly string[]): Topology | u
 }
 
 /** Returns how to give a cluster up. */
-export function startAnew(directory: string): string {
+export function recreateAdvice(directory: string): string {
   return `For a new, empty cluster, delete all of ${directory} and run \`ringkeep up\` again`;
 }
 
 /** What a cluster cannot do without. */
-export interface Loss {
+export interface DataLoss {
   readonly error: RingkeepError;
   /** No partition is left. */
   readonly isTotal: boolean;
 }
 
 /** Returns what the cluster of the processes `names` loses with the data of the `emptied` ones; null: nothing. */
-export function lossOf(directory: string, names: readonly string[], emptied: readonly string[]): Loss | null {
-  if (emptied.length === 0) return null;
-  const left = names.filter((name) => !isRouter(name) && !emptied.includes(name));
-  const records = keptTopology(directory, left)?.records ?? [];
+export function assessLoss(
+  directory: string,
+  names: readonly string[],
+  wiped: readonly string[],
+): DataLoss | null {
+  if (wiped.length === 0) return null;
+  const survivors = names.filter((name) => !isRouter(name) && !wiped.includes(name));
+  const records = newestStoredTopology(directory, survivors)?.records ?? [];
   // One of two voters has every acknowledged write.
   const isLost = (set: readonly { readonly node: string }[]) =>
-    set.filter(({ node }) => !emptied.includes(node)).length <
-    (set.length === 2 ? 1 : quorumSize(set.length));
+    set.filter(({ node }) => !wiped.includes(node)).length < (set.length === 2 ? 1 : quorumSize(set.length));
   const lost = records.filter(({ voters, previousVoters }) => isLost(voters) && isLost(previousVoters));
-  if (left.length > 0 && lost.length === 0) return null;
+  if (survivors.length > 0 && lost.length === 0) return null;
   const effect =
-    left.length === 0
+    survivors.length === 0
       ? 'no keys are left'
-      : `what is left on ${left.join(', ')} is not enough for ${lost.length} of ${records.length} partitions`;
-  const text = `the data of ${emptied.join(', ')} was deleted or moved from ${directory}: ${effect}`;
+      : `what is left on ${survivors.join(', ')} is not enough for ${lost.length} of ${records.length} partitions`;
+  const text = `the data of ${wiped.join(', ')} was deleted or moved from ${directory}: ${effect}`;
   const error = new RingkeepError(
     'DAMAGED',
-    `${text}. If it was moved, put it back. ${startAnew(directory)}`,
+    `${text}. If it was moved, put it back. ${recreateAdvice(directory)}`,
   );
   return { error, isTotal: lost.length === records.length };
 }
 
 /** Returns what becomes of an emptied process that the cluster can do without. */
-export function emptiedText(directory: string, name: string): string {
+export function formatWiped(directory: string, name: string): string {
   const path = join(directory, name);
   const happened = `the data of ${name} was deleted or moved`;
   if (isRouter(name)) return `${happened}: it held no keys, and is rebuilt from what the nodes know`;
-  return !isGone(path) && readdirSync(path).some((file) => file !== LOCK_NAME)
+  return !isMissing(path) && readdirSync(path).some((file) => file !== LOCK_NAME)
     ? `a part of ${happened}: delete the rest, ${path}, and it is rebuilt from the other nodes`
     : `${happened}: it is rebuilt from the other nodes`;
 }
 
 /** Returns what to do with a directory that has the folders `names` of a cluster, and not its `file` with the shape. */
-export function withoutShapeText(directory: string, file: string, names: readonly string[]): string {
+export function formatMissingShape(directory: string, file: string, names: readonly string[]): string {
   const happened = `${directory} has parts of a cluster (${names.join(', ')}), but its ${file} is gone`;
-  const topology = keptTopology(directory, names);
-  if (topology === undefined || topology.partitions === 0) return `${happened}. ${startAnew(directory)}`;
+  const topology = newestStoredTopology(directory, names);
+  if (topology === undefined || topology.partitions === 0) return `${happened}. ${recreateAdvice(directory)}`;
   const { partitions, replicationFactor } = topology;
   const nodes = topology.nodes.filter(({ membership }) => membership !== 'NODE_GONE').length;
   // One of the further routers may have the topology.
@@ -93,5 +96,5 @@ export function withoutShapeText(directory: string, file: string, names: readonl
   const more = routers > 1 ? { routers } : {};
   const kind = existsSync(join(directory, CERTS_NAME)) ? { format: 2, secure: true } : { format: 1 };
   const shape = JSON.stringify({ ...kind, nodes, replicationFactor, partitions, ...more });
-  return `${happened}. To keep the keys, write ${shape} into ${join(directory, file)}. ${startAnew(directory)}`;
+  return `${happened}. To keep the keys, write ${shape} into ${join(directory, file)}. ${recreateAdvice(directory)}`;
 }

@@ -6,9 +6,9 @@ import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
-import { count, printResult, withJson } from '../shared/index.ts';
-import { isInUse, pidIn, wantStop } from './layout.ts';
-import { commandFor, findCluster, shortPath, withData } from './place.ts';
+import { integerParser, printResult, withJson } from '../shared/index.ts';
+import { isInUse, readPid, requestStop } from './layout.ts';
+import { commandFor, findCluster, shortPath, withDataOption } from './place.ts';
 
 interface DownFlags {
   readonly data: string;
@@ -21,7 +21,7 @@ const TIMEOUT_MS = 30_000;
 /** Longer than an `up` takes to stop. Afterwards the lock alone counts: the pid may be of another container. */
 const PID_TRUSTED_MS = 10_000;
 
-function exists(pid: number): boolean {
+function isProcessAlive(pid: number): boolean {
   try {
     // Signal 0 only asks.
     process.kill(pid, 0);
@@ -34,15 +34,15 @@ function exists(pid: number): boolean {
 /** Stops the `up` of a directory; false if none ran. Rejects with RingkeepError DEADLINE_EXCEEDED; the request then stands. */
 export async function stopUp(directory: string, timeoutMs: number): Promise<boolean> {
   if (!(await isInUse(directory))) return false;
-  const pid = pidIn(directory);
-  wantStop(directory);
-  const askedAt = performance.now();
+  const pid = readPid(directory);
+  requestStop(directory);
+  const requestedAt = performance.now();
   for (;;) {
     await delay(POLL_MS);
-    const waitedMs = performance.now() - askedAt;
+    const waitedMs = performance.now() - requestedAt;
     // Trying the lock writes into the directory, which an ephemeral cluster is removing.
-    const runs = pid !== null && waitedMs < Math.min(timeoutMs, PID_TRUSTED_MS) && exists(pid);
-    if (!runs && !(await isInUse(directory))) return true;
+    const isRunning = pid !== null && waitedMs < Math.min(timeoutMs, PID_TRUSTED_MS) && isProcessAlive(pid);
+    if (!isRunning && !(await isInUse(directory))) return true;
     if (waitedMs < timeoutMs) continue;
     const advice =
       pid === null
@@ -62,8 +62,10 @@ function downText(directory: string, stopped: boolean): string {
 
 /** Adds the command `down`. */
 export function addDownCommand(program: Command): void {
-  withData(withJson(program.command('down').description('stop the cluster that `up` runs; its data stays')))
-    .option('--timeout <ms>', 'how long to wait for its end', count(1, 3_600_000), TIMEOUT_MS)
+  withDataOption(
+    withJson(program.command('down').description('stop the cluster that `up` runs; its data stays')),
+  )
+    .option('--timeout <ms>', 'how long to wait for its end', integerParser(1, 3_600_000), TIMEOUT_MS)
     .addHelpText(
       'after',
       '\nIt returns when all processes have ended. The status is 0 also if the cluster was not running.\n' +

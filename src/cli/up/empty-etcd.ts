@@ -5,13 +5,19 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
-import type { RouterFigures } from '../../router/index.ts';
+import type { RouterStats } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
-import { asError, figuresIn, invalid, type Reach, statusAt } from '../shared/index.ts';
+import {
+  asError,
+  type ClusterEndpoint,
+  invalidArgument,
+  statsFromStatus,
+  statusAt,
+} from '../shared/index.ts';
 
 /** Enough for an etcd to elect, and for the lease of a router that was killed to run out. */
-const PATIENCE_MS = 10_000;
-const STATUS_MS = 2_000;
+const TIMEOUT_MS = 10_000;
+const STATUS_TIMEOUT_MS = 2_000;
 const POLL_MS = 25;
 
 /**
@@ -19,27 +25,27 @@ const POLL_MS = 25;
  * Rejects with RingkeepError INVALID_ARGUMENT if `etcd` has a cluster, NOT_READY if it does not answer.
  */
 export async function requireEmptyEtcd(
-  { url, connector }: Reach,
+  { url, connector }: ClusterEndpoint,
   etcd: string,
   isStopped: () => boolean,
 ): Promise<void> {
   const [address = ''] = parseClusterUrl(url).map(formatAddress);
-  const until = performance.now() + PATIENCE_MS;
+  const deadline = performance.now() + TIMEOUT_MS;
   while (!isStopped()) {
-    const status = await statusAt(address, STATUS_MS, connector).catch(asError);
-    let why = status instanceof Error ? status.message : '';
+    const status = await statusAt(address, STATUS_TIMEOUT_MS, connector).catch(asError);
+    let reason = status instanceof Error ? status.message : '';
     if (!(status instanceof Error)) {
       const { clusterId = '' } = status.topology ?? {};
       if (clusterId !== '') {
         const text = `${etcd} has the topology of cluster ${clusterId}, of which this directory has no data`;
-        throw invalid(`${text}: name another prefix, as in --topology etcd://HOST:PORT/PREFIX`);
+        throw invalidArgument(`${text}: name another prefix, as in --topology etcd://HOST:PORT/PREFIX`);
       }
-      const { routers = [], pid, storeTrouble } = figuresIn<RouterFigures>(status);
+      const { routers = [], pid, storeTrouble } = statsFromStatus<RouterStats>(status);
       if (routers.some((router) => router.controller && router.pid === pid)) return;
-      why = storeTrouble || 'another router is the controller there';
+      reason = storeTrouble || 'another router is the controller there';
     }
-    if (performance.now() > until)
-      throw new RingkeepError('NOT_READY', `no cluster can be made in ${etcd}: ${why}`);
+    if (performance.now() > deadline)
+      throw new RingkeepError('NOT_READY', `no cluster can be made in ${etcd}: ${reason}`);
     await delay(POLL_MS);
   }
 }

@@ -10,7 +10,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { type Layout, openLayout, readRunning, type WantedShape, wantNodes } from './layout.ts';
+import { type Layout, openLayout, type RequestedShape, readRunning, requestScale } from './layout.ts';
 
 let root: string;
 let directory: string;
@@ -22,37 +22,37 @@ beforeEach(() => {
 afterEach(() => rmSync(root, { recursive: true }));
 
 /** Opens, looks, closes. */
-async function look<T>(wanted: WantedShape, see: (layout: Layout) => T): Promise<T> {
+async function withLayout<T>(wanted: RequestedShape, inspect: (layout: Layout) => T): Promise<T> {
   const layout = await openLayout(directory, wanted);
   try {
-    return see(layout);
+    return inspect(layout);
   } finally {
     await layout.close();
   }
 }
 
-async function form(wanted: WantedShape): Promise<void> {
-  await look(wanted, (layout) => layout.save({ router: '127.0.0.1:7400', n1: '127.0.0.1:7500' }, true));
+async function form(wanted: RequestedShape): Promise<void> {
+  await withLayout(wanted, (layout) => layout.save({ router: '127.0.0.1:7400', n1: '127.0.0.1:7500' }, true));
 }
 
 describe('openLayout', () => {
   it('makes a new directory with the default shape, or as many copies as there are nodes', async () => {
-    expect(await look({}, ({ shape, existed }) => ({ ...shape, existed }))).toEqual({
+    expect(await withLayout({}, ({ shape, existed }) => ({ ...shape, existed }))).toEqual({
       nodes: 3,
       replicationFactor: 3,
       partitions: 12,
       existed: false,
     });
-    expect(await look({ nodes: 1 }, ({ shape }) => shape.replicationFactor)).toBe(1);
-    expect(await look({ nodes: 2 }, ({ shape }) => shape.replicationFactor)).toBe(2);
-    await expect(look({ nodes: 2, replicationFactor: 3 }, () => {})).rejects.toMatchObject({
+    expect(await withLayout({ nodes: 1 }, ({ shape }) => shape.replicationFactor)).toBe(1);
+    expect(await withLayout({ nodes: 2 }, ({ shape }) => shape.replicationFactor)).toBe(2);
+    await expect(withLayout({ nodes: 2, replicationFactor: 3 }, () => {})).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
     });
   });
 
   it('keeps the shape and the addresses of a cluster whose nodes were started', async () => {
     await form({ nodes: 4, partitions: 8 });
-    const again = await look({}, ({ shape, existed, addresses }) => ({ shape, existed, addresses }));
+    const again = await withLayout({}, ({ shape, existed, addresses }) => ({ shape, existed, addresses }));
     expect(again).toEqual({
       shape: { nodes: 4, replicationFactor: 3, partitions: 8 },
       existed: true,
@@ -62,43 +62,43 @@ describe('openLayout', () => {
 
   it('takes more nodes, and refuses to leave nodes out or to change the rest', async () => {
     await form({ nodes: 3, partitions: 8 });
-    expect(await look({ nodes: 3 }, (layout) => layout.nodeNames())).toEqual(['n1', 'n2', 'n3']);
-    expect(await look({ nodes: 5 }, ({ shape }) => shape.nodes)).toBe(5);
+    expect(await withLayout({ nodes: 3 }, (layout) => layout.nodeNames())).toEqual(['n1', 'n2', 'n3']);
+    expect(await withLayout({ nodes: 5 }, ({ shape }) => shape.nodes)).toBe(5);
     for (const wanted of [{ nodes: 2 }, { partitions: 16 }, { replicationFactor: 1 }]) {
-      await expect(look(wanted, () => {})).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+      await expect(withLayout(wanted, () => {})).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
     }
   });
 
   it('takes what `scale` asks of it once, and forgets what was asked of an earlier one', async () => {
     await form({ nodes: 3 });
     expect(readRunning(directory)).toEqual({ nodes: 3, url: 'ringkeep://127.0.0.1:7400' });
-    wantNodes(directory, 4);
-    expect(await look({}, (layout) => layout.takeWanted())).toBeNull();
-    const taken = await look({}, (layout) => {
-      wantNodes(directory, 5);
-      return [layout.takeWanted(), layout.takeWanted()];
+    requestScale(directory, 4);
+    expect(await withLayout({}, (layout) => layout.takeScaleRequest())).toBeNull();
+    const taken = await withLayout({}, (layout) => {
+      requestScale(directory, 5);
+      return [layout.takeScaleRequest(), layout.takeScaleRequest()];
     });
     expect(taken).toEqual([5, null]);
-    const same = await look({}, (layout) => {
-      wantNodes(directory, 3);
-      return layout.takeWanted();
+    const same = await withLayout({}, (layout) => {
+      requestScale(directory, 3);
+      return layout.takeScaleRequest();
     });
     expect(same).toBeNull();
   });
 
   it('lets a shape change as long as no node was started', async () => {
-    await look({ nodes: 5 }, () => {});
-    expect(await look({ nodes: 3 }, ({ shape }) => shape.nodes)).toBe(3);
+    await withLayout({ nodes: 5 }, () => {});
+    expect(await withLayout({ nodes: 3 }, ({ shape }) => shape.nodes)).toBe(3);
   });
 
   it('remembers a new cluster as secure at once, and an open one only when it has run securely', async () => {
-    const isSecure = () => look({}, ({ secure }) => secure);
+    const isSecure = () => withLayout({}, ({ secure }) => secure);
     await form({});
     await form({ secure: true });
     expect(await isSecure()).toBe(false);
-    await look({ secure: true }, (layout) => {
+    await withLayout({ secure: true }, (layout) => {
       expect(layout).toMatchObject({ secure: true, isSwitching: true });
-      layout.isSwitching = false;
+      layout.isSwitchingToTls = false;
       layout.save(layout.addresses, true);
     });
     await form({});
@@ -112,22 +112,24 @@ describe('openLayout', () => {
   it('refuses a directory that somebody else fills, and leaves no trace in it', async () => {
     mkdirSync(directory);
     writeFileSync(join(directory, 'letter.txt'), 'dear');
-    await expect(look({}, () => {})).rejects.toThrow(/INVALID_ARGUMENT.*letter\.txt/);
+    await expect(withLayout({}, () => {})).rejects.toThrow(/INVALID_ARGUMENT.*letter\.txt/);
     expect(readdirSync(directory)).toEqual(['letter.txt']);
   });
 
   it('refuses a file in the place of the directory', async () => {
     writeFileSync(directory, '');
-    await expect(look({}, () => {})).rejects.toThrow(/INVALID_ARGUMENT.*a file in its place/);
+    await expect(withLayout({}, () => {})).rejects.toThrow(/INVALID_ARGUMENT.*a file in its place/);
     directory = join(directory, 'below');
-    await expect(look({}, () => {})).rejects.toThrow(/INVALID_ARGUMENT.*a file in the place of one/);
+    await expect(withLayout({}, () => {})).rejects.toThrow(/INVALID_ARGUMENT.*a file in the place of one/);
   });
 
   it.skipIf(!existsSync('/proc/self'))(
     'refuses a place where no directory can be made, and ends',
     async () => {
       for (directory of ['/proc/ringkeep', '/proc/ringkeep/below']) {
-        await expect(look({}, () => {})).rejects.toThrow(/INVALID_ARGUMENT.*no directory can be made there/);
+        await expect(withLayout({}, () => {})).rejects.toThrow(
+          /INVALID_ARGUMENT.*no directory can be made there/,
+        );
       }
     },
   );
@@ -144,7 +146,7 @@ describe('openLayout', () => {
     ] as const) {
       writeFileSync(path, text);
       await expect(
-        look({}, () => {}),
+        withLayout({}, () => {}),
         text,
       ).rejects.toMatchObject({ code });
       expect(readFileSync(path, 'utf8')).toBe(text);
@@ -155,7 +157,7 @@ describe('openLayout', () => {
     const layout = await openLayout(directory, {});
     await expect(openLayout(directory, {})).rejects.toMatchObject({ code: 'DIRECTORY_IN_USE' });
     await layout.close();
-    await look({}, () => {});
+    await withLayout({}, () => {});
   });
 
   it('removes a temporary directory when it is closed', async () => {

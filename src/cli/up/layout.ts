@@ -35,21 +35,21 @@ import {
 } from '../../common/disk/node-disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_DEFAULT, REPLICATION_FACTOR_DEFAULT } from '../../common/limits.ts';
-import { invalid, replaceFile, unlessAbsent } from '../shared/index.ts';
-import { emptiedOf, emptiedText, isGone, lossOf, withoutShapeText } from './deleted.ts';
+import { invalidArgument, nullIfMissing, replaceFile } from '../shared/index.ts';
+import { assessLoss, findWiped, formatMissingShape, formatWiped, isMissing } from './deleted.ts';
 import { CERTS_NAME, commandFor, ENV_NAME, findCluster, LOG_FILE, LOGS_NAME, SHAPE_NAME } from './place.ts';
 import { type RouterShape, Routers, routerNames } from './routers.ts';
 import { ANY_ADDRESS } from './supervised.ts';
 
 /** Only a secure cluster has the later one: builds that would start it open refuse it. */
 const FORMAT = 2;
-const FORMAT_OPEN = 1;
+const FORMAT_INSECURE = 1;
 const STOP_NAME = 'stop';
 const PID_NAME = 'up.pid';
 const SCALE_NAME = 'scale.json';
 
 /** What was asked for on the command line; undefined: not said. */
-export type WantedShape = Partial<Shape> & RouterShape & { readonly secure?: boolean };
+export type RequestedShape = Partial<Shape> & RouterShape & { readonly secure?: boolean };
 
 /** What a cluster is made of. */
 export interface Shape {
@@ -61,7 +61,7 @@ export interface Shape {
 /** Addresses used last, by process name (`router`, `n1`, ...). */
 export type Addresses = Readonly<Record<string, string>>;
 
-interface Saved extends Shape, RouterShape {
+interface UpFile extends Shape, RouterShape {
   readonly format: number;
   readonly secure?: boolean;
   /** Nodes of this shape were started. */
@@ -78,17 +78,17 @@ export function nodeNames(nodes: number): string[] {
   return Array.from({ length: nodes }, (_, index) => `n${index + 1}`);
 }
 
-function newShape(wanted: WantedShape): Shape {
-  const { nodes = NODES_DEFAULT, partitions = PARTITIONS_DEFAULT } = wanted;
-  const { replicationFactor = Math.min(REPLICATION_FACTOR_DEFAULT, nodes) } = wanted;
+function newShape(requested: RequestedShape): Shape {
+  const { nodes = NODES_DEFAULT, partitions = PARTITIONS_DEFAULT } = requested;
+  const { replicationFactor = Math.min(REPLICATION_FACTOR_DEFAULT, nodes) } = requested;
   if (replicationFactor > nodes) {
-    throw invalid(`replication factor ${replicationFactor} needs as many nodes; there are ${nodes}`);
+    throw invalidArgument(`replication factor ${replicationFactor} needs as many nodes; there are ${nodes}`);
   }
   return { nodes, replicationFactor, partitions };
 }
 
 /** What `up` does not change of a cluster that exists, with its name and what to do instead. */
-const FIXED = [
+const IMMUTABLE_FIELDS = [
   [
     'replicationFactor',
     'replication factor',
@@ -98,16 +98,17 @@ const FIXED = [
 ] as const;
 
 /** Returns the shape of an existing cluster with what was asked for. */
-function keepShape(saved: Saved, wanted: WantedShape): Shape {
-  for (const [field, name, how] of FIXED) {
-    const asked = wanted[field] ?? saved[field];
+function mergeShape(saved: UpFile, requested: RequestedShape): Shape {
+  for (const [field, name, advice] of IMMUTABLE_FIELDS) {
+    const value = requested[field] ?? saved[field];
     const has = `the cluster in this directory has ${name} ${saved[field]}`;
-    if (asked !== saved[field]) throw invalid(`${has}; it cannot be changed to ${asked} here: ${how}`);
+    if (value !== saved[field])
+      throw invalidArgument(`${has}; it cannot be changed to ${value} here: ${advice}`);
   }
-  const { nodes = saved.nodes } = wanted;
+  const { nodes = saved.nodes } = requested;
   if (nodes < saved.nodes) {
     const text = `the cluster in this directory has ${saved.nodes} nodes; ${nodes} would leave data out`;
-    throw invalid(`${text}: start it, and then \`ringkeep scale --nodes ${nodes}\``);
+    throw invalidArgument(`${text}: start it, and then \`ringkeep scale --nodes ${nodes}\``);
   }
   return { nodes, replicationFactor: saved.replicationFactor, partitions: saved.partitions };
 }
@@ -116,9 +117,9 @@ function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 1;
 }
 
-function parse(text: string, path: string): Saved {
+function parse(text: string, path: string): UpFile {
   const advice = 'delete this file, and `ringkeep up` tells what belongs into it';
-  let saved: Partial<Saved> | null;
+  let saved: Partial<UpFile> | null;
   try {
     saved = JSON.parse(text);
   } catch (cause) {
@@ -139,7 +140,7 @@ function parse(text: string, path: string): Saved {
 }
 
 /** Whether `up` makes such an entry, and nothing is lost without it. */
-function isTrace(directory: string, name: string): boolean {
+function isDisposable(directory: string, name: string): boolean {
   if (name === CERTS_NAME) return existsSync(join(directory, name, 'ca.crt'));
   if (name !== LOGS_NAME)
     return [LOCK_NAME, PID_NAME, ENV_NAME, `${SHAPE_NAME}.tmp`, 'lost+found'].includes(name);
@@ -148,7 +149,7 @@ function isTrace(directory: string, name: string): boolean {
 }
 
 /** Whether an entry may be the data directory of a process. What is not is never suggested for deletion. */
-function isOfProcess(directory: string, name: string): boolean {
+function isProcessDirectory(directory: string, name: string): boolean {
   const path = join(directory, name);
   if (!/^(router\d*|n\d+)$/.test(name) || !statSync(path).isDirectory()) return false;
   return readdirSync(path).every((file) =>
@@ -156,14 +157,14 @@ function isOfProcess(directory: string, name: string): boolean {
   );
 }
 
-function readSaved(directory: string): Saved | null {
+function readSaved(directory: string): UpFile | null {
   const path = join(directory, SHAPE_NAME);
   if (existsSync(path)) return parse(readFileSync(path, 'utf8'), path);
-  const names = readdirSync(directory).filter((name) => !isTrace(directory, name));
+  const names = readdirSync(directory).filter((name) => !isDisposable(directory, name));
   if (names.length === 0) return null;
-  const foreign = names.find((name) => !isOfProcess(directory, name));
-  if (foreign === undefined) throw invalid(withoutShapeText(directory, SHAPE_NAME, names));
-  throw invalid(
+  const foreign = names.find((name) => !isProcessDirectory(directory, name));
+  if (foreign === undefined) throw invalidArgument(formatMissingShape(directory, SHAPE_NAME, names));
+  throw invalidArgument(
     `${directory} is not empty and has no ${SHAPE_NAME} (it has ${foreign}); name a new or empty directory with --data`,
   );
 }
@@ -173,7 +174,7 @@ function lockFileOf(directory: string): string {
 }
 
 /** Does what the cluster can run without, as on a full disk. */
-function attempt(action: () => void): void {
+function ignoreErrors(action: () => void): void {
   try {
     action();
   } catch {}
@@ -185,7 +186,7 @@ export class Layout {
   readonly ephemeral: boolean;
   readonly secure: boolean;
   /** It was open, and is saved as such until it has run securely once. */
-  isSwitching: boolean;
+  isSwitchingToTls: boolean;
   shape: Shape;
   readonly routers: Routers;
   /** Whether it already held a cluster. */
@@ -195,22 +196,22 @@ export class Layout {
   readonly warnings: string[] = [];
   readonly #lock: DirectoryLock;
   readonly #lockInode: number;
-  #saved: Saved | null;
+  #saved: UpFile | null;
 
   constructor(
     directory: string,
     ephemeral: boolean,
-    wanted: WantedShape,
-    saved: Saved | null,
+    requested: RequestedShape,
+    saved: UpFile | null,
     lock: DirectoryLock,
   ) {
     this.directory = directory;
     this.ephemeral = ephemeral;
-    this.secure = wanted.secure === true || saved?.secure === true;
-    this.isSwitching = this.secure && saved?.formed === true && !saved.secure;
+    this.secure = requested.secure === true || saved?.secure === true;
+    this.isSwitchingToTls = this.secure && saved?.formed === true && !saved.secure;
     const formed = saved?.formed === true ? saved : null;
-    this.shape = formed === null ? newShape(wanted) : keepShape(formed, wanted);
-    this.routers = new Routers(directory, formed, wanted);
+    this.shape = formed === null ? newShape(requested) : mergeShape(formed, requested);
+    this.routers = new Routers(directory, formed, requested);
     this.existed = formed !== null;
     this.addresses = saved?.addresses ?? {};
     this.#lock = lock;
@@ -219,56 +220,56 @@ export class Layout {
   }
 
   /** Whether the directory at its path is still the one that was locked. */
-  isHeld(): boolean {
+  isLockHeld(): boolean {
     const path = lockFileOf(this.directory);
     try {
       return statSync(path).ino === this.#lockInode;
     } catch {
-      return !isGone(path);
+      return !isMissing(path);
     }
   }
 
   /** Whether `down` asks for the end. */
-  isAskedToStop(): boolean {
+  isStopRequested(): boolean {
     return existsSync(join(this.directory, STOP_NAME));
   }
 
   /** The processes that are known to have run, and so to have had data; none before a node has. */
-  withData(): string[] {
+  processesWithData(): string[] {
     const nodes = this.nodeNames().filter(
       (name) => (this.#saved?.addresses[name] ?? ANY_ADDRESS) !== ANY_ADDRESS,
     );
     if (nodes.length === 0) return [];
-    const keeper = this.routers.keeper();
-    return 'router' in keeper ? [keeper.router, ...nodes] : nodes;
+    const owner = this.routers.topologyOwner();
+    return 'router' in owner ? [owner.router, ...nodes] : nodes;
   }
 
   /** Whether no node has any data. */
   isBlank(): boolean {
-    return emptiedOf(this.directory, this.nodeNames()).length === this.shape.nodes;
+    return findWiped(this.directory, this.nodeNames()).length === this.shape.nodes;
   }
 
   /** Those of its own files that are gone. */
   missingFiles(): string[] {
-    return [SHAPE_NAME, LOGS_NAME].filter((name) => isGone(join(this.directory, name)));
+    return [SHAPE_NAME, LOGS_NAME].filter((name) => isMissing(join(this.directory, name)));
   }
 
   /** Makes them again; false if that cannot be done now. */
   restoreFiles(): boolean {
     this.restoreLogs();
-    attempt(() => this.save(this.#saved?.addresses ?? {}, this.#saved?.formed ?? false));
+    ignoreErrors(() => this.save(this.#saved?.addresses ?? {}, this.#saved?.formed ?? false));
     return this.missingFiles().length === 0;
   }
 
   /** Makes the folder of the logs again, but never the directory itself. */
   restoreLogs(): void {
-    attempt(() => mkdirSync(join(this.directory, LOGS_NAME)));
+    ignoreErrors(() => mkdirSync(join(this.directory, LOGS_NAME)));
   }
 
   /** Takes what `scale` asks for, once; null: nothing that is not so already. */
-  takeWanted(): number | null {
+  takeScaleRequest(): number | null {
     const path = join(this.directory, SCALE_NAME);
-    const text = unlessAbsent(() => readFileSync(path, 'utf8'));
+    const text = nullIfMissing(() => readFileSync(path, 'utf8'));
     if (text === null) return null;
     rmSync(path);
     const { nodes } = JSON.parse(text) as { readonly nodes: unknown };
@@ -293,16 +294,16 @@ export class Layout {
   /** Writes the shape and the addresses, whole or not at all. `formed`: the shape is not to change any more. */
   save(addresses: Addresses, formed: boolean): void {
     const kind =
-      this.secure && !this.isSwitching ? { format: FORMAT, secure: true } : { format: FORMAT_OPEN };
-    const saved: Saved = { ...kind, formed, ...this.shape, ...this.routers.shape, addresses };
+      this.secure && !this.isSwitchingToTls ? { format: FORMAT, secure: true } : { format: FORMAT_INSECURE };
+    const saved: UpFile = { ...kind, formed, ...this.shape, ...this.routers.shape, addresses };
     replaceFile(join(this.directory, SHAPE_NAME), JSON.stringify(saved, null, 2));
     this.#saved = saved;
   }
 
   /** Gives the directory free and removes it if it is ephemeral. Every process in it must have ended. */
   async close(): Promise<void> {
-    if (this.isHeld())
-      for (const name of [PID_NAME, STOP_NAME]) attempt(() => rmSync(join(this.directory, name)));
+    if (this.isLockHeld())
+      for (const name of [PID_NAME, STOP_NAME]) ignoreErrors(() => rmSync(join(this.directory, name)));
     await this.#lock.release();
     if (this.ephemeral) rmSync(this.directory, { recursive: true, force: true, maxRetries: 3 });
   }
@@ -313,7 +314,7 @@ export function urlOf(addresses: readonly string[], secure = false): string {
   return `ringkeep${secure ? 's' : ''}://${addresses.join(',')}`;
 }
 
-function savedUrl(saved: Saved | null): string | null {
+function savedUrl(saved: UpFile | null): string | null {
   const addresses = routerNames(saved?.routers ?? 1).flatMap((name) => saved?.addresses[name] ?? []);
   return addresses.length === 0 ? null : urlOf(addresses, saved?.secure);
 }
@@ -323,24 +324,24 @@ export function readRunning(directory: string): { readonly nodes: number; readon
   const saved = readSaved(findCluster(directory));
   const url = savedUrl(saved);
   if (saved === null || url === null)
-    throw invalid(
+    throw invalidArgument(
       `the cluster in ${directory} has not started yet; wait until \`ringkeep up\` says that it is ready`,
     );
   return { nodes: saved.nodes, url };
 }
 
 /** Asks the `up` that runs in a directory for so many nodes. */
-export function wantNodes(directory: string, nodes: number): void {
+export function requestScale(directory: string, nodes: number): void {
   replaceFile(join(directory, SCALE_NAME), JSON.stringify({ nodes }));
 }
 
 /** Asks the `up` that runs in a directory to stop. The file is empty, so that a full disk takes it. */
-export function wantStop(directory: string): void {
+export function requestStop(directory: string): void {
   writeFileSync(join(directory, STOP_NAME), '');
 }
 
 /** Returns the pid that the last `up` of a directory has left there, which may be another process's by now. */
-export function pidIn(directory: string): number | null {
+export function readPid(directory: string): number | null {
   try {
     const pid = Number(readFileSync(join(directory, PID_NAME), 'utf8'));
     return isCount(pid) ? pid : null;
@@ -355,7 +356,7 @@ function isInUseError(error: unknown): boolean {
 
 /** Tells whether an `up` runs in a directory, by trying its lock. Not for the process that holds it, which would lose it. */
 export async function isInUse(directory: string): Promise<boolean> {
-  if (isGone(lockFileOf(directory))) return false;
+  if (isMissing(lockFileOf(directory))) return false;
   try {
     await (await lockDirectory(directory)).release();
     return false;
@@ -365,7 +366,7 @@ export async function isInUse(directory: string): Promise<boolean> {
   }
 }
 
-async function takeDirectory(directory: string): Promise<DirectoryLock> {
+async function acquireDirectory(directory: string): Promise<DirectoryLock> {
   try {
     return await lockDirectory(directory);
   } catch (cause) {
@@ -378,19 +379,19 @@ async function takeDirectory(directory: string): Promise<DirectoryLock> {
 }
 
 /** Returns what was deleted since the last run. Throws RingkeepError DAMAGED if that was too much. */
-function deletedSince(layout: Layout): string[] {
+function checkDeletedData(layout: Layout): string[] {
   const { directory } = layout;
-  const names = layout.withData();
-  const emptied = emptiedOf(directory, names);
-  const onlyLogs = isGone(join(directory, SHAPE_NAME)) && existsSync(layout.logOf('up'));
-  if (onlyLogs || (names.length > 0 && emptied.length === names.length))
+  const names = layout.processesWithData();
+  const wiped = findWiped(directory, names);
+  const onlyLogs = isMissing(join(directory, SHAPE_NAME)) && existsSync(layout.logOf('up'));
+  if (onlyLogs || (names.length > 0 && wiped.length === names.length))
     return [`all data of the earlier cluster in ${directory} was deleted or moved: this is a new, empty one`];
-  const loss = lossOf(directory, names, emptied);
+  const loss = assessLoss(directory, names, wiped);
   if (loss !== null) throw loss.error;
-  return emptied.map((name) => emptiedText(directory, name));
+  return wiped.map((name) => formatWiped(directory, name));
 }
 
-const WHY: Readonly<Record<string, string>> = {
+const ERRNO_REASONS: Readonly<Record<string, string>> = {
   EEXIST: 'there is a file in its place',
   ENOTDIR: 'there is a file in the place of one of its parents',
   ENOENT: 'no directory can be made there (ENOENT)',
@@ -404,8 +405,8 @@ function makeDirectory(data: string | null): string {
     makeDirectories(data);
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException;
-    const why = WHY[code ?? ''] ?? code ?? (cause as Error).message;
-    throw invalid(`${data} cannot be the data directory: ${why}`, cause);
+    const reason = ERRNO_REASONS[code ?? ''] ?? code ?? (cause as Error).message;
+    throw invalidArgument(`${data} cannot be the data directory: ${reason}`, cause);
   }
   return data;
 }
@@ -414,29 +415,29 @@ function makeDirectory(data: string | null): string {
  * Opens or creates the data directory; `data` null makes a temporary one that `close` removes.
  * Rejects with RingkeepError INVALID_ARGUMENT, DIRECTORY_IN_USE, FORMAT_TOO_NEW, DAMAGED, or DiskError.
  */
-export async function openLayout(data: string | null, wanted: WantedShape): Promise<Layout> {
-  if (data === null) newShape(wanted);
+export async function openLayout(data: string | null, requested: RequestedShape): Promise<Layout> {
+  if (data === null) newShape(requested);
   const directory = makeDirectory(data === null ? null : resolve(data));
   // Before the lock leaves a trace in a directory that is somebody else's.
   readSaved(directory);
-  const lock = await takeDirectory(directory);
+  const lock = await acquireDirectory(directory);
   try {
     const saved = readSaved(directory);
-    const layout = new Layout(directory, data === null, wanted, saved, lock);
+    const layout = new Layout(directory, data === null, requested, saved, lock);
     // Asked of an `up` that has ended since: whoever asked has given up.
     for (const name of [SCALE_NAME, STOP_NAME, PID_NAME]) rmSync(join(directory, name), { force: true });
-    layout.warnings.push(...layout.routers.warnings, ...deletedSince(layout));
+    layout.warnings.push(...layout.routers.warnings, ...checkDeletedData(layout));
     if (
       saved?.secure &&
       saved.formed &&
-      isGone(join(directory, CERTS_NAME, 'ca.crt')) &&
-      isGone(join(directory, CERTS_NAME, 'ca.key'))
+      isMissing(join(directory, CERTS_NAME, 'ca.crt')) &&
+      isMissing(join(directory, CERTS_NAME, 'ca.key'))
     )
       layout.warnings.push(
         'the authority was deleted or moved: there is a new one, and clients need its ca.crt',
       );
-    layout.routers.dropStaleNotes();
-    attempt(() => writeFileSync(join(directory, PID_NAME), `${process.pid}\n`));
+    layout.routers.removeStaleLocations();
+    ignoreErrors(() => writeFileSync(join(directory, PID_NAME), `${process.pid}\n`));
     makeDirectories(join(directory, LOGS_NAME));
     // So that a directory in which `up` is interrupted is known again.
     if (saved === null) layout.save({}, false);

@@ -15,15 +15,15 @@ export interface LogEntry {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-function fieldsOf(line: string): LogEntry['fields'] {
+function parseLine(line: string): LogEntry['fields'] {
   // JSON may be cut off by a crash or a full disk.
   const fields = line.startsWith('{') ? parseJson(line) : undefined;
   return (fields ?? { text: line }) as LogEntry['fields'];
 }
 
 /** Returns the entries of consecutive lines of one process. */
-export function entriesOf(source: string, lines: readonly string[]): LogEntry[] {
-  const all = lines.map(fieldsOf);
+export function parseEntries(source: string, lines: readonly string[]): LogEntry[] {
+  const all = lines.map(parseLine);
   const times = all.map(({ time }) => (typeof time === 'string' ? Date.parse(time) : Number.NaN));
   let at = times.find(Number.isFinite) ?? Number.POSITIVE_INFINITY;
   return all.map((fields, index) => {
@@ -33,22 +33,22 @@ export function entriesOf(source: string, lines: readonly string[]): LogEntry[] 
 }
 
 /** Escapes what a terminal would obey, or would break or turn a line at. JSON stays JSON. */
-function escaped(text: string): string {
+function escapeControls(text: string): string {
   return text.replace(
     /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 }
 
-function word(value: unknown): string {
+function formatField(value: unknown): string {
   return typeof value === 'string' && /^[^\s"=\\]+$/.test(value) ? value : JSON.stringify(value);
 }
 
-function pairs(fields: object, prefix = ''): string[] {
+function formatPairs(fields: object, prefix = ''): string[] {
   return Object.entries(fields).flatMap(([name, value]) =>
     typeof value === 'object' && value !== null && !Array.isArray(value)
-      ? pairs(value, `${prefix}${name}.`)
-      : `${prefix}${name}=${word(value)}`,
+      ? formatPairs(value, `${prefix}${name}.`)
+      : `${prefix}${name}=${formatField(value)}`,
   );
 }
 
@@ -57,12 +57,12 @@ export function entryText({ source, fields }: LogEntry): string {
   const { time = '-', level = '-', event, text, process: _kind, node, ...rest } = fields;
   // A router's event may be about a node.
   const about = node === undefined || node === source ? {} : { node };
-  const head = [word(time).padEnd(24), source.padEnd(6), word(level).toUpperCase().padEnd(5)];
-  const said = [event, text].filter((part) => typeof part === 'string');
-  return escaped([...head, ...said, ...pairs({ ...about, ...rest })].join(' '));
+  const head = [formatField(time).padEnd(24), source.padEnd(6), formatField(level).toUpperCase().padEnd(5)];
+  const messageParts = [event, text].filter((part) => typeof part === 'string');
+  return escapeControls([...head, ...messageParts, ...formatPairs({ ...about, ...rest })].join(' '));
 }
 
 /** Returns an entry as JSON: its fields, and the name of its process as `log`. */
 export function entryJson({ source, fields }: LogEntry): string {
-  return escaped(JSON.stringify({ ...fields, log: source }));
+  return escapeControls(JSON.stringify({ ...fields, log: source }));
 }

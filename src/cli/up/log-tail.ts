@@ -4,7 +4,7 @@
  * INVARIANT: every whole line is returned once and in order, unless more than two rotations happen between two reads.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
-import { unlessAbsent } from '../shared/index.ts';
+import { nullIfMissing } from '../shared/index.ts';
 
 interface OpenFile {
   readonly descriptor: number;
@@ -13,12 +13,12 @@ interface OpenFile {
 }
 
 function open(path: string): OpenFile | null {
-  const descriptor = unlessAbsent(() => openSync(path, 'r'));
+  const descriptor = nullIfMissing(() => openSync(path, 'r'));
   if (descriptor === null) return null;
   return { descriptor, inode: fstatSync(descriptor, { bigint: true }).ino, offset: 0 };
 }
 
-function readOn(file: OpenFile): Buffer {
+function readAppended(file: OpenFile): Buffer {
   const { size } = fstatSync(file.descriptor);
   // Somebody has emptied it.
   if (size < file.offset) file.offset = 0;
@@ -33,7 +33,7 @@ export class LogTail {
   readonly #path: string;
   /** The files of the last read, the older first. While they are open, no other file gets their inodes. */
   #files: OpenFile[] = [];
-  #rest: Buffer = Buffer.alloc(0);
+  #partialLine: Buffer = Buffer.alloc(0);
 
   constructor(path: string) {
     this.#path = path;
@@ -48,17 +48,17 @@ export class LogTail {
       if (files.some(({ inode }) => inode === file.inode)) closeSync(file.descriptor);
       else files.push(file);
     }
-    const bytes = Buffer.concat([this.#rest, ...files.map(readOn)]);
+    const bytes = Buffer.concat([this.#partialLine, ...files.map(readAppended)]);
     this.#files = files.filter((file) => named.some(({ inode }) => inode === file.inode));
     for (const file of files) if (!this.#files.includes(file)) closeSync(file.descriptor);
     const end = bytes.lastIndexOf('\n') + 1;
-    this.#rest = Buffer.from(bytes.subarray(end));
+    this.#partialLine = Buffer.from(bytes.subarray(end));
     return bytes.toString('utf8', 0, end).split('\n').slice(0, -1);
   }
 
   /** Closes the files, and returns a last line that has no end, or the empty string. */
   close(): string {
     for (const { descriptor } of this.#files.splice(0)) closeSync(descriptor);
-    return this.#rest.toString('utf8');
+    return this.#partialLine.toString('utf8');
   }
 }

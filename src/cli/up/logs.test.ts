@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { RotatingFile } from '../../common/disk/rotating-file.ts';
-import { entriesOf, entryJson, entryText } from './log-lines.ts';
+import { entryJson, entryText, parseEntries } from './log-lines.ts';
 import { LogTail } from './log-tail.ts';
 import { ClusterLogs } from './logs.ts';
 
@@ -86,14 +86,14 @@ describe('a printed entry', () => {
   it('has time, process, level, event and fields', () => {
     const head = { level: 'warn', time: '2026-01-02T03:04:05.678Z', process: 'router', event: 'node_dead' };
     const line = JSON.stringify({ ...head, node: 'n2', error: { message: 'no answer' }, partitions: [1, 2] });
-    expect(entriesOf('router', [line]).map(entryText)).toEqual([
+    expect(parseEntries('router', [line]).map(entryText)).toEqual([
       '2026-01-02T03:04:05.678Z router WARN  node_dead node=n2 error.message="no answer" partitions=[1,2]',
     ]);
   });
 
   it('has no control characters, and its JSON keeps the text', () => {
     for (const text of ['a\u001b[2J', 'a\r\nb', '\u009b\u007f\u202e\u2028']) {
-      for (const entry of entriesOf('n1', [text, JSON.stringify({ event: text, [text]: text })])) {
+      for (const entry of parseEntries('n1', [text, JSON.stringify({ event: text, [text]: text })])) {
         expect(entryText(entry) + entryJson(entry)).toMatch(/^[ -~]+$/);
         expect(JSON.parse(entryJson(entry))).toEqual({ ...entry.fields, log: 'n1' });
       }

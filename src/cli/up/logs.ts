@@ -6,10 +6,10 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, InvalidArgumentError } from 'commander';
-import { invalid, note, print, withJson } from '../shared/index.ts';
-import { entriesOf, entryJson, entryText, type LogEntry } from './log-lines.ts';
+import { invalidArgument, print, printNote, withJson } from '../shared/index.ts';
+import { entryJson, entryText, type LogEntry, parseEntries } from './log-lines.ts';
 import { LogTail } from './log-tail.ts';
-import { findCluster, LOG_FILE, LOGS_NAME, withData } from './place.ts';
+import { findCluster, LOG_FILE, LOGS_NAME, withDataOption } from './place.ts';
 
 interface LogsFlags {
   readonly data: string;
@@ -47,7 +47,7 @@ export class ClusterLogs {
     const unknown = names.find((name) => !known.includes(name));
     if (unknown === undefined) return;
     const others = known.length === 0 ? 'nothing has been logged' : `there are logs of ${known.join(', ')}`;
-    throw invalid(`there is no log of ${JSON.stringify(unknown)}; ${others}`);
+    throw invalidArgument(`there is no log of ${JSON.stringify(unknown)}; ${others}`);
   }
 
   /** Returns the last `count` of the new entries, the oldest first. `isLast` closes the files, and takes lines without an end too. */
@@ -60,14 +60,14 @@ export class ClusterLogs {
       // Only what may be shown is parsed, from the event on that gives it a time.
       let from = Math.max(0, lines.length - count);
       while (from > 0 && !lines[from]?.includes('"time":')) from -= 1;
-      return entriesOf(name, lines.slice(from));
+      return parseEntries(name, lines.slice(from));
     });
     entries.sort((a, b) => a.at - b.at);
     return last(count, entries);
   }
 }
 
-function lineCount(text: string): number {
+function parseLineCount(text: string): number {
   if (text === 'all') return ALL;
   if (/^\d+$/.test(text)) return Number(text);
   throw new InvalidArgumentError('It must be a whole number, or all.');
@@ -84,15 +84,17 @@ Examples:
 
 /** Adds the command `logs`. */
 export function addLogsCommand(program: Command): void {
-  withData(withJson(program.command('logs').description('print the logs of the cluster that `up` runs')))
+  withDataOption(
+    withJson(program.command('logs').description('print the logs of the cluster that `up` runs')),
+  )
     .argument('[process...]', 'up, router, router2, ..., n1, n2, ... (default: all)')
-    .option('-n, --lines <n>', 'how many of the newest lines, or all', lineCount, LINES_DEFAULT)
+    .option('-n, --lines <n>', 'how many of the newest lines, or all', parseLineCount, LINES_DEFAULT)
     .option('-f, --follow', 'keep printing new lines until Ctrl-C', false)
     .addHelpText('after', HELP)
     .action(async (names: string[], { data, lines, follow, json }: LogsFlags) => {
       const logs = new ClusterLogs(data, names);
       let entries = logs.read(lines, !follow);
-      if (entries.length === 0 && lines > 0 && !json) note('Nothing has been logged.');
+      if (entries.length === 0 && lines > 0 && !json) printNote('Nothing has been logged.');
       for (;;) {
         for (const entry of entries) await print(json ? entryJson(entry) : entryText(entry));
         if (!follow) return;

@@ -5,7 +5,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { invalid, shellWord } from '../shared/index.ts';
+import { invalidArgument, shellQuote } from '../shared/index.ts';
 
 /** The data directory when none is named. */
 export const DATA_DEFAULT = './ringkeep-data';
@@ -20,7 +20,7 @@ export const ENV_NAME = 'ringkeep.env';
 export const LOG_FILE = /^(up|router\d*|n\d+)\.log(?:\.1)?$/;
 
 /** Adds `--data`. */
-export function withData(command: Command): Command {
+export function withDataOption(command: Command): Command {
   return command.option('--data <dir>', 'data directory that `ringkeep up` was started with', DATA_DEFAULT);
 }
 
@@ -34,32 +34,32 @@ export function shortPath(path: string): string {
 export function commandFor(command: string, directory: string): string {
   const path = shortPath(directory);
   if (path === DATA_DEFAULT) return `ringkeep ${command}`;
-  return `ringkeep ${command} --data ${shellWord(path)}`;
+  return `ringkeep ${command} --data ${shellQuote(path)}`;
 }
 
 function hasCluster(directory: string): boolean {
   return existsSync(join(directory, SHAPE_NAME));
 }
 
-function nearby(directory: string): string | undefined {
-  const places = [join(directory, DATA_DEFAULT)];
+function findNearbyCluster(directory: string): string | undefined {
+  const candidates = [join(directory, DATA_DEFAULT)];
   const parent = dirname(directory);
   try {
-    for (const name of readdirSync(parent)) places.push(join(parent, name));
+    for (const name of readdirSync(parent)) candidates.push(join(parent, name));
   } catch {
     // Nothing is suggested from a folder that cannot be read.
   }
-  for (let at = parent; at !== dirname(at); at = dirname(at)) places.push(at, join(at, DATA_DEFAULT));
-  return places.find(hasCluster);
+  for (let at = parent; at !== dirname(at); at = dirname(at)) candidates.push(at, join(at, DATA_DEFAULT));
+  return candidates.find(hasCluster);
 }
 
 /** Returns the absolute path of `data`. Throws RingkeepError INVALID_ARGUMENT if no cluster is there. */
 export function findCluster(data: string): string {
   const directory = resolve(data);
   if (hasCluster(directory)) return directory;
-  const other = nearby(directory);
+  const other = findNearbyCluster(directory);
   const hint = other === undefined ? '' : ` (there is one in ${shortPath(other)})`;
-  throw invalid(
+  throw invalidArgument(
     `there is no cluster of \`ringkeep up\` in ${directory}: run this in the folder where it was started, or name its ` +
       `data directory with --data${hint}. A cluster whose directory was deleted stops by itself`,
   );

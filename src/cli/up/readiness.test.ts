@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
-import { whatIsMissing } from './readiness.ts';
+import { notReadyReason } from './readiness.ts';
 
 const PIDS = new Map([
   ['n1', 101],
@@ -35,18 +35,18 @@ function topology(more: Partial<Topology> = {}): Topology {
 
 describe('whatIsMissing', () => {
   it('is nothing when every node is here and every partition has an established leader', () => {
-    expect(whatIsMissing(topology(), PIDS)).toBeNull();
+    expect(notReadyReason(topology(), PIDS)).toBeNull();
   });
 
   it('is the cluster, before it is formed', () => {
-    expect(whatIsMissing(null, PIDS)).toMatch(/not formed/);
-    expect(whatIsMissing(topology({ clusterId: '' }), PIDS)).toMatch(/not formed/);
-    expect(whatIsMissing(topology({ partitions: 0, records: [] }), PIDS)).toMatch(/no leader/);
+    expect(notReadyReason(null, PIDS)).toMatch(/not formed/);
+    expect(notReadyReason(topology({ clusterId: '' }), PIDS)).toMatch(/not formed/);
+    expect(notReadyReason(topology({ partitions: 0, records: [] }), PIDS)).toMatch(/no leader/);
   });
 
   it('is a node that is dead, absent, or known by the pid of an earlier run', () => {
     for (const other of [node('n2', 102, 7, { alive: false }), node('n3', 102, 7), node('n2', 55, 7)]) {
-      expect(whatIsMissing(topology({ nodes: [node('n1', 101, 4), other] }), PIDS)).toMatch(/n2/);
+      expect(notReadyReason(topology({ nodes: [node('n1', 101, 4), other] }), PIDS)).toMatch(/n2/);
     }
   });
 
@@ -56,11 +56,11 @@ describe('whatIsMissing', () => {
       record(1, 'n2', 6),
       { ...record(1, 'n2', 7), leader: null },
     ]) {
-      expect(whatIsMissing(topology({ records: [record(0, 'n1', 4), second] }), PIDS)).toMatch(/1 of 2/);
+      expect(notReadyReason(topology({ records: [record(0, 'n1', 4), second] }), PIDS)).toMatch(/1 of 2/);
     }
     const one = topology({ records: [record(0, 'n1', 4)] });
-    expect(whatIsMissing(one, PIDS)).toMatch(/1 of 2/);
+    expect(notReadyReason(one, PIDS)).toMatch(/1 of 2/);
     const reasons = new Map([[1, 'fenced: waiting for n2']]);
-    expect(whatIsMissing(one, PIDS, reasons)).toMatch(/1 of 2.*partition 1: fenced: waiting for n2/);
+    expect(notReadyReason(one, PIDS, reasons)).toMatch(/1 of 2.*partition 1: fenced: waiting for n2/);
   });
 });

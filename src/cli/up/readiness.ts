@@ -3,7 +3,7 @@
  * established leader in a process that still runs. A record of before a restart names boots that are gone.
  */
 import type { Topology } from '../../common/topology.ts';
-import type { RouterFigures } from '../../router/index.ts';
+import type { RouterStats } from '../../router/index.ts';
 
 /** Returns the boots of the nodes that are attached under their present `pids`, by id. */
 export function attachedBoots(
@@ -15,8 +15,8 @@ export function attachedBoots(
 }
 
 /** Returns what the routers `names` wait for, by the status of one: a controller, or that it has heard of them all; null: nothing. */
-export function routersAwaited(
-  { routers = [], waitingFor = '' }: Partial<RouterFigures>,
+export function pendingRouters(
+  { routers = [], waitingFor = '' }: Partial<RouterStats>,
   names: readonly string[],
 ): string | null {
   if (!routers.some(({ controller }) => controller)) return waitingFor;
@@ -36,15 +36,15 @@ export function lacksQuorum(topology: Topology | null, failed: readonly string[]
  * Returns what is still missing, for people, or null when the cluster takes writes. `pids` are the nodes' by id; `reasons`
  * are why partitions are not served, as the router says.
  */
-export function whatIsMissing(
+export function notReadyReason(
   topology: Topology | null,
   pids: ReadonlyMap<string, number>,
   reasons: ReadonlyMap<number, string> = new Map(),
 ): string | null {
   if (topology === null || topology.clusterId === '') return 'the cluster is not formed';
   const boots = attachedBoots(topology, pids);
-  const away = [...pids.keys()].filter((id) => !boots.has(id));
-  if (away.length > 0) return `not attached: ${away.join(', ')}`;
+  const unattached = [...pids.keys()].filter((id) => !boots.has(id));
+  if (unattached.length > 0) return `not attached: ${unattached.join(', ')}`;
   const led = topology.records.filter(
     ({ established, leader }) => established && leader !== null && boots.get(leader.node) === leader.boot,
   );

@@ -6,8 +6,16 @@
 import { join } from 'node:path';
 import { RotatingFile } from '../../common/disk/rotating-file.ts';
 import { createLog, type Log, type LogFields } from '../../common/log.ts';
-import { currentContext, note, plural, print, printJson, shellWord, URL_DEFAULT } from '../shared/index.ts';
-import { handOver } from './background.ts';
+import {
+  currentContext,
+  plural,
+  print,
+  printJson,
+  printNote,
+  shellQuote,
+  URL_DEFAULT,
+} from '../shared/index.ts';
+import { sendBanner } from './background.ts';
 import type { ReadyLine } from './child.ts';
 import type { ReadyCluster } from './cluster.ts';
 import type { Layout } from './layout.ts';
@@ -23,10 +31,10 @@ function isFoundByDefault(url: string): boolean {
   }
 }
 
-function greeting(layout: Layout, ready: ReadyCluster, background: boolean): string {
+function formatBanner(layout: Layout, ready: ReadyCluster, background: boolean): string {
   const { nodes, partitions, replicationFactor } = layout.shape;
   const url = isFoundByDefault(ready.url) ? '' : ` --url ${ready.url}`;
-  const kept = layout.ephemeral
+  const retentionText = layout.ephemeral
     ? 'removed when this ends'
     : 'kept when this ends; --ephemeral for a throw-away';
   const copies = replicationFactor === 1 ? 'on one node, without a copy' : `on ${replicationFactor} nodes`;
@@ -43,7 +51,7 @@ function greeting(layout: Layout, ready: ReadyCluster, background: boolean): str
     ...ready.absent.map(({ id, reason }) => `It runs without ${id} until that comes up: ${reason}`),
     '',
     `  URL    ${ready.url}`,
-    `  Data   ${shortPath(layout.directory)} (${kept})`,
+    `  Data   ${shortPath(layout.directory)} (${retentionText})`,
     ...(topology === undefined ? [] : [`  etcd   ${topology} (has the topology)`]),
     `  Logs   ${pathOf(LOGS_NAME)}`,
     ...(layout.secure ? [`  TLS    ${pathOf(CERTS_NAME)} (your commands sign in as the user admin)`] : []),
@@ -54,7 +62,7 @@ function greeting(layout: Layout, ready: ReadyCluster, background: boolean): str
     `  npx ringkeep status${url}`,
     '',
     layout.secure
-      ? `Or in Node.js, started as \`node --env-file ${shellWord(pathOf(ENV_NAME))} app.mjs\`:`
+      ? `Or in Node.js, started as \`node --env-file ${shellQuote(pathOf(ENV_NAME))} app.mjs\`:`
       : 'Or in Node.js:',
     "  import { connect } from 'ringkeep';",
     `  const db = connect('${ready.url}');`,
@@ -67,13 +75,13 @@ function greeting(layout: Layout, ready: ReadyCluster, background: boolean): str
 }
 
 /** See the head of this file. */
-export class Report implements ProcessReporter {
+export class UpReporter implements ProcessReporter {
   readonly log: Log;
   readonly #layout: Layout;
   readonly #json: boolean;
   readonly #background: boolean;
   /** Null once the ready line is out. */
-  #held: object[] | null = [];
+  #bufferedEvents: object[] | null = [];
 
   constructor(layout: Layout, { json, background }: { json: boolean; background: boolean }) {
     this.#layout = layout;
@@ -89,7 +97,7 @@ export class Report implements ProcessReporter {
 
   /** Tells people, and no script. */
   note(text: string): void {
-    if (!this.#json) note(text);
+    if (!this.#json) printNote(text);
   }
 
   async ready(ready: ReadyCluster): Promise<void> {
@@ -106,43 +114,43 @@ export class Report implements ProcessReporter {
       ...(this.#background ? { pid } : {}),
     };
     const text = this.#json
-      ? [line, ...(this.#held ?? [])].map((event) => JSON.stringify(event)).join('\n')
-      : greeting(this.#layout, ready, this.#background);
-    this.#held = null;
-    if (this.#background) handOver(text);
+      ? [line, ...(this.#bufferedEvents ?? [])].map((event) => JSON.stringify(event)).join('\n')
+      : formatBanner(this.#layout, ready, this.#background);
+    this.#bufferedEvents = null;
+    if (this.#background) sendBanner(text);
     else await print(text);
   }
 
   warn(message: string): void {
-    this.#tell('warn', 'warning', { message }, `warning: ${message}`);
+    this.#emit('warn', 'warning', { message }, `warning: ${message}`);
   }
 
   ended(id: string, pid: number, reason: string, restartInMs: number): void {
     const text = `${id} ${reason}; starting it again in ${restartInMs / 1_000} s`;
-    this.#tell('warn', 'ended', { id, pid, reason, restartInMs }, text);
+    this.#emit('warn', 'ended', { id, pid, reason, restartInMs }, text);
   }
 
   restarted(id: string, { address, http, pid }: ReadyLine, reason: string): void {
     const text = `${id} runs again (pid ${pid}, ${address})`;
-    this.#tell('info', 'restarted', { id, address, http, pid, reason }, text);
+    this.#emit('info', 'restarted', { id, address, http, pid, reason }, text);
   }
 
   joined(id: string, { address, http, pid }: ReadyLine): void {
-    this.#tell('info', 'joined', { id, address, http, pid }, `${id} runs as well (pid ${pid}, ${address})`);
+    this.#emit('info', 'joined', { id, address, http, pid }, `${id} runs as well (pid ${pid}, ${address})`);
   }
 
   left(id: string): void {
-    this.#tell('info', 'left', { id }, `${id} has left`);
+    this.#emit('info', 'left', { id }, `${id} has left`);
   }
 
   failed(id: string, reason: string): void {
-    this.#tell('warn', 'failed', { id, reason }, `${id} does not start: ${reason}`);
+    this.#emit('warn', 'failed', { id, reason }, `${id} does not start: ${reason}`);
   }
 
-  #tell(level: 'info' | 'warn', event: string, fields: LogFields, text: string): void {
+  #emit(level: 'info' | 'warn', event: string, fields: LogFields, text: string): void {
     this.log[level](event, fields);
-    if (!this.#json) note(text);
-    else if (this.#held === null) void printJson({ event, ...fields });
-    else this.#held.push({ event, ...fields });
+    if (!this.#json) printNote(text);
+    else if (this.#bufferedEvents === null) void printJson({ event, ...fields });
+    else this.#bufferedEvents.push({ event, ...fields });
   }
 }

@@ -2,8 +2,8 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { parsePlace, readPointer, writePointer } from '../../router/seat/place.ts';
-import { type Layout, openLayout, readRunning, type WantedShape } from './layout.ts';
+import { parseLocation, readLocationFile, writeLocationFile } from '../../router/seat/place.ts';
+import { type Layout, openLayout, type RequestedShape, readRunning } from './layout.ts';
 
 const ETCD = 'etcd://a:2379';
 let directory: string;
@@ -14,7 +14,7 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true }));
 
 /** Opens the directory, saves it as an `up` does whose routers have started, and closes it. */
-async function up(wanted: WantedShape = {}): Promise<Layout> {
+async function up(wanted: RequestedShape = {}): Promise<Layout> {
   const layout = await openLayout(directory, wanted);
   layout.save(Object.fromEntries(layout.routers.names.map((name) => [name, `${name}:1`])), true);
   await layout.close();
@@ -24,13 +24,13 @@ async function up(wanted: WantedShape = {}): Promise<Layout> {
 /** Leaves the notes that routers write when the topology is moved. */
 function moved(notes: Record<string, string>): void {
   for (const [name, at] of Object.entries(notes))
-    writePointer(join(directory, name), { at: parsePlace(at), storeId: 's', option: '' });
+    writeLocationFile(join(directory, name), { at: parseLocation(at), storeId: 's', option: '' });
 }
 
 const saved = () => JSON.parse(readFileSync(join(directory, 'up.json'), 'utf8'));
 
 it('writes nothing of one router with the embedded store', async () => {
-  expect((await up()).routers.keeper()).toEqual({ router: 'router' });
+  expect((await up()).routers.topologyOwner()).toEqual({ router: 'router' });
   expect(Object.keys(saved())).toEqual([
     'format',
     'formed',
@@ -44,7 +44,7 @@ it('writes nothing of one router with the embedded store', async () => {
 it('remembers routers and etcd, takes more or fewer routers, and other members', async () => {
   await up({ routers: 2, topology: ETCD });
   const { routers } = await up();
-  expect([routers.names, routers.keeper()]).toEqual([['router', 'router2'], { url: ETCD }]);
+  expect([routers.names, routers.topologyOwner()]).toEqual([['router', 'router2'], { url: ETCD }]);
   expect(readRunning(directory).url).toBe('ringkeep://router:1,router2:1');
   expect((await up({ routers: 3 })).routers.names).toHaveLength(3);
   await up({ routers: 1, topology: `${ETCD},b:2379` });
@@ -74,33 +74,33 @@ it.each([
 it('follows a move into etcd that only one router has seen, and remembers it', async () => {
   await up({ routers: 2 });
   moved({ router: ETCD, router2: 'ringkeep://router:1' });
-  expect((await up()).routers.keeper()).toEqual({ url: ETCD });
-  expect(readPointer(join(directory, 'router2'))).toBeNull();
+  expect((await up()).routers.topologyOwner()).toEqual({ url: ETCD });
+  expect(readLocationFile(join(directory, 'router2'))).toBeNull();
   rmSync(join(directory, 'router'), { recursive: true });
-  expect((await up()).routers.keeper()).toEqual({ url: ETCD });
+  expect((await up()).routers.topologyOwner()).toEqual({ url: ETCD });
 });
 
 it('follows a move to the second router against its option, and never leaves that router out', async () => {
   await up({ routers: 3, topology: ETCD });
   moved({ router: 'ringkeep://router2:1', router2: 'embedded', router3: ETCD });
   const layout = await up({ topology: ETCD });
-  expect(layout.routers.keeper()).toEqual({ router: 'router2' });
+  expect(layout.routers.topologyOwner()).toEqual({ router: 'router2' });
   expect(layout.warnings).toEqual([expect.stringMatching(/ignored.*embedded store of router2/)]);
   expect(saved().topology).toBeUndefined();
-  expect(readPointer(join(directory, 'router3'))).toBeNull();
+  expect(readLocationFile(join(directory, 'router3'))).toBeNull();
   await expect(up({ routers: 1 })).rejects.toThrow('needs 2 routers');
 });
 
 it('misses the data of the router that has the topology, and of no other', async () => {
   const layout = await up({ routers: 2 });
   layout.save({ n1: 'n1:1' }, true);
-  expect(layout.withData()).toEqual(['router', 'n1']);
+  expect(layout.processesWithData()).toEqual(['router', 'n1']);
   moved({ router: ETCD });
-  expect(layout.withData()).toEqual(['n1']);
+  expect(layout.processesWithData()).toEqual(['n1']);
   moved({ router: 'ringkeep://router2:1', router2: 'embedded' });
-  expect(layout.withData()).toEqual(['router2', 'n1']);
+  expect(layout.processesWithData()).toEqual(['router2', 'n1']);
   rmSync(join(directory, 'router2'), { recursive: true });
-  expect(layout.withData()).toEqual(['router2', 'n1']);
+  expect(layout.processesWithData()).toEqual(['router2', 'n1']);
 });
 
 it('knows the folders of moved routers for its own when up.json is gone', async () => {

@@ -6,9 +6,9 @@
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { invalid } from '../shared/index.ts';
+import { invalidArgument } from '../shared/index.ts';
 
-const NOTE_NAME = 'TOPOLOGY-AT';
+const LOCATION_FILE = 'TOPOLOGY-AT';
 const EMBEDDED = 'embedded';
 
 /** Routers that one `up` runs. */
@@ -22,7 +22,7 @@ export interface RouterShape {
 }
 
 /** Who has the topology: one of the routers, or something that `up` does not run. */
-export type Keeper = { readonly router: string } | { readonly url: string };
+export type TopologyOwner = { readonly router: string } | { readonly url: string };
 
 /** Returns the names of so many routers: router, router2, ... */
 export function routerNames(routers: number): string[] {
@@ -34,8 +34,8 @@ export function isRouter(name: string): boolean {
   return /^router\d*$/.test(name);
 }
 
-function isEtcd(place: string | undefined): place is string {
-  return place?.startsWith('etcd') === true;
+function isEtcd(location: string | undefined): location is string {
+  return location?.startsWith('etcd') === true;
 }
 
 /** Of a URL as routers write it: empty for the default. */
@@ -44,9 +44,9 @@ function prefixOf(url: string): string {
 }
 
 /** What a router's note says. Of one that cannot be read, the router itself tells. */
-function noteOf(directory: string, name: string): string | undefined {
+function readLocation(directory: string, name: string): string | undefined {
   try {
-    return `${JSON.parse(readFileSync(join(directory, name, NOTE_NAME), 'utf8')).at}`;
+    return `${JSON.parse(readFileSync(join(directory, name, LOCATION_FILE), 'utf8')).at}`;
   } catch {
     return undefined;
   }
@@ -62,34 +62,38 @@ export class Routers {
   #etcd: string | undefined;
 
   /** `saved` is null for a new cluster. Throws RingkeepError INVALID_ARGUMENT for what cannot be changed by a start. */
-  constructor(directory: string, saved: RouterShape | null, wanted: RouterShape) {
+  constructor(directory: string, saved: RouterShape | null, requested: RouterShape) {
     this.#directory = directory;
-    const { topology } = saved ?? wanted;
+    const { topology } = saved ?? requested;
     this.#etcd = isEtcd(topology) ? topology : undefined;
     const before = routerNames(saved?.routers ?? 1);
-    this.names = routerNames(wanted.routers ?? before.length);
-    const keeper = this.#keeperAmong(before);
-    if ('router' in keeper && !this.names.includes(keeper.router)) {
-      const needed = before.indexOf(keeper.router) + 1;
-      throw invalid(`the topology was moved to ${keeper.router}, so this cluster needs ${needed} routers`);
+    this.names = routerNames(requested.routers ?? before.length);
+    const owner = this.#ownerAmong(before);
+    if ('router' in owner && !this.names.includes(owner.router)) {
+      const needed = before.indexOf(owner.router) + 1;
+      throw invalidArgument(
+        `the topology was moved to ${owner.router}, so this cluster needs ${needed} routers`,
+      );
     }
-    if (wanted.topology === undefined) return;
-    if (isEtcd(wanted.topology) === isEtcd(this.#etcd)) {
-      if (isEtcd(wanted.topology)) this.#takeMembers(wanted.topology);
+    if (requested.topology === undefined) return;
+    if (isEtcd(requested.topology) === isEtcd(this.#etcd)) {
+      if (isEtcd(requested.topology)) this.#updateEtcdMembers(requested.topology);
       return;
     }
-    const at = 'router' in keeper ? `the embedded store of ${keeper.router}` : keeper.url;
-    const move = `\`ringkeep topology move --to ${wanted.topology}\``;
-    if (before.every((name) => noteOf(directory, name) === undefined))
-      throw invalid(`this cluster has its topology in ${at}: start it without --topology, and then ${move}`);
+    const at = 'router' in owner ? `the embedded store of ${owner.router}` : owner.url;
+    const move = `\`ringkeep topology move --to ${requested.topology}\``;
+    if (before.every((name) => readLocation(directory, name) === undefined))
+      throw invalidArgument(
+        `this cluster has its topology in ${at}: start it without --topology, and then ${move}`,
+      );
     this.warnings.push(`--topology is ignored: the topology was moved to ${at}`);
   }
 
   /** The members may be others. Under another prefix there is another cluster, or nothing of this one's settings. */
-  #takeMembers(url: string): void {
+  #updateEtcdMembers(url: string): void {
     if (prefixOf(url) !== prefixOf(this.#etcd!)) {
       const advice = 'to change the prefix, `ringkeep topology move` it to embedded and from there';
-      throw invalid(`this cluster has its topology in ${this.#etcd}: ${advice}`);
+      throw invalidArgument(`this cluster has its topology in ${this.#etcd}: ${advice}`);
     }
     this.#etcd = url;
   }
@@ -101,29 +105,30 @@ export class Routers {
   }
 
   /** Returns who has the topology now. */
-  keeper(): Keeper {
-    return this.#keeperAmong(this.names);
+  topologyOwner(): TopologyOwner {
+    return this.#ownerAmong(this.names);
   }
 
   /** Removes the notes of routers that have missed a move, and would look for the topology where it was. None may run. */
-  dropStaleNotes(): void {
-    const isInEtcd = 'url' in this.keeper() && isEtcd(this.#etcd);
+  removeStaleLocations(): void {
+    const isInEtcd = 'url' in this.topologyOwner() && isEtcd(this.#etcd);
     for (const name of this.names) {
-      const note = noteOf(this.#directory, name);
-      if (note !== undefined && isEtcd(note) !== isInEtcd) rmSync(join(this.#directory, name, NOTE_NAME));
+      const location = readLocation(this.#directory, name);
+      if (location !== undefined && isEtcd(location) !== isInEtcd)
+        rmSync(join(this.#directory, name, LOCATION_FILE));
     }
   }
 
-  #keeperAmong(names: readonly string[]): Keeper {
-    const notes = names.map((name) => noteOf(this.#directory, name));
+  #ownerAmong(names: readonly string[]): TopologyOwner {
+    const locations = names.map((name) => readLocation(this.#directory, name));
     // Only the router with the embedded store moves it away, so a note that says `embedded` is never stale.
-    const holder = notes.indexOf(EMBEDDED);
-    const etcd = holder < 0 ? notes.find(isEtcd) : undefined;
+    const holder = locations.indexOf(EMBEDDED);
+    const etcd = holder < 0 ? locations.find(isEtcd) : undefined;
     if (etcd !== undefined) this.#etcd ??= etcd;
-    else if (notes.some((note) => note !== undefined)) this.#etcd = undefined;
+    else if (locations.some((location) => location !== undefined)) this.#etcd = undefined;
     if (this.#etcd !== undefined) return { url: this.#etcd };
     // Else it has never moved, or its router has lost its directory and rebuilds it; or all follow a router of somebody else's.
-    const router = names[holder < 0 ? notes.indexOf(undefined) : holder];
-    return router === undefined ? { url: notes[0]! } : { router };
+    const router = names[holder < 0 ? locations.indexOf(undefined) : holder];
+    return router === undefined ? { url: locations[0]! } : { router };
   }
 }

@@ -7,28 +7,28 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
 import { parseUrlAccess } from '../../wire/dial/index.ts';
-import { drained, drainedText } from '../admin/members.ts';
-import { askMoves, moveAll } from '../admin/moves.ts';
-import type { ShownMoves } from '../admin/shown-moves.ts';
+import { drainNode, formatDrainResult } from '../admin/members.ts';
+import { moveAll, requestMoves } from '../admin/moves.ts';
+import type { MovesSummary } from '../admin/shown-moves.ts';
 import {
+  type ClusterEndpoint,
   type ClusterOptions,
   clusterStatus,
-  count,
-  invalid,
-  note,
-  openReach,
+  integerParser,
+  invalidArgument,
+  plainEndpoint,
   plural,
+  printNote,
   printResult,
-  type Reach,
   withJson,
 } from '../shared/index.ts';
-import { isInUse, NODES_MAX, nodeNames, readRunning, wantNodes } from './layout.ts';
-import { commandFor, findCluster, withData } from './place.ts';
-import { ownReach } from './secure.ts';
+import { isInUse, NODES_MAX, nodeNames, readRunning, requestScale } from './layout.ts';
+import { commandFor, findCluster, withDataOption } from './place.ts';
+import { routerEndpoint } from './secure.ts';
 
 const POLL_MS = 100;
 const START_MS = 60_000;
-const REQUEST_MS = 3_000;
+const REQUEST_TIMEOUT_MS = 3_000;
 
 interface ScaleFlags {
   readonly nodes: number;
@@ -37,17 +37,17 @@ interface ScaleFlags {
 }
 
 /** The cluster of a running `up`. */
-type Target = ClusterOptions & { readonly directory: string; readonly reach: Reach };
+type Target = ClusterOptions & { readonly directory: string; readonly reach: ClusterEndpoint };
 
 /** Asks `up` for so many nodes, and waits until exactly these run. */
 async function runNodes(options: Target, nodes: number): Promise<void> {
-  wantNodes(options.directory, nodes);
-  const until = performance.now() + START_MS;
+  requestScale(options.directory, nodes);
+  const deadline = performance.now() + START_MS;
   for (;;) {
     const { topology } = await clusterStatus(options);
     const alive = new Set((topology?.nodes ?? []).filter((node) => node.alive).map(({ id }) => id));
     if (nodeNames(nodes).every((id) => alive.has(id)) && alive.size === nodes) return;
-    if (performance.now() > until) {
+    if (performance.now() > deadline) {
       const text = `the cluster does not have ${nodes} running nodes after ${START_MS / 1_000} s; see \`ringkeep logs\``;
       throw new RingkeepError('NOT_READY', text);
     }
@@ -55,18 +55,18 @@ async function runNodes(options: Target, nodes: number): Promise<void> {
   }
 }
 
-async function grow(options: Target, before: number, nodes: number): Promise<ShownMoves> {
+async function grow(options: Target, before: number, nodes: number): Promise<MovesSummary> {
   await runNodes(options, nodes);
   for (const node of nodeNames(nodes).slice(before))
-    await askMoves(options, { order: 'MOVES_MEMBERSHIP', node, membership: 'NODE_MEMBER' });
-  return settled(options);
+    await requestMoves(options, { order: 'MOVES_MEMBERSHIP', node, membership: 'NODE_MEMBER' });
+  return rebalanceAll(options);
 }
 
 /** Moves everything to where it belongs. Rejects with RingkeepError NOT_READY if that cannot be, or somebody aborts it. */
-async function settled(options: ClusterOptions): Promise<ShownMoves> {
-  const shown = await moveAll(options);
-  const { done, total, stuck } = shown;
-  if (shown.state === 'aborted') {
+async function rebalanceAll(options: ClusterOptions): Promise<MovesSummary> {
+  const summary = await moveAll(options);
+  const { done, total, stuck } = summary;
+  if (summary.state === 'aborted') {
     const text = `somebody has aborted the moves when ${done} of ${total} were done; \`ringkeep rebalance\` goes on`;
     throw new RingkeepError('NOT_READY', text);
   }
@@ -74,11 +74,11 @@ async function settled(options: ClusterOptions): Promise<ShownMoves> {
     const text = `${stuck.length} replicas should move and no other node can take them: see \`ringkeep status\``;
     throw new RingkeepError('NOT_READY', text);
   }
-  return shown;
+  return summary;
 }
 
 /** A `scale` that was interrupted at its very end has left the nodes that it has taken away in the cluster's list. */
-async function forgetEnded(options: Target, nodes: number): Promise<void> {
+async function forgetStopped(options: Target, nodes: number): Promise<void> {
   const { nodes: known = [], records = [] } = (await clusterStatus(options)).topology ?? {};
   const beyond = nodeNames(NODES_MAX).slice(nodes);
   const holders = records.flatMap(({ voters, previousVoters, learners }) => [
@@ -87,60 +87,63 @@ async function forgetEnded(options: Target, nodes: number): Promise<void> {
     ...learners,
   ]);
   for (const { id, alive, membership } of known) {
-    const isEnded = beyond.includes(id) && !alive && membership === 'NODE_LEAVING';
-    if (isEnded && !holders.some(({ node }) => node === id))
-      await askMoves(options, { order: 'MOVES_FORGET', node: id });
+    const isStopped = beyond.includes(id) && !alive && membership === 'NODE_LEAVING';
+    if (isStopped && !holders.some(({ node }) => node === id))
+      await requestMoves(options, { order: 'MOVES_FORGET', node: id });
   }
 }
 
-async function shrink(options: Target, before: number, nodes: number): Promise<ShownMoves> {
-  const { replicationFactor } = await askMoves(options, { order: 'MOVES_TELL' });
+async function shrink(options: Target, before: number, nodes: number): Promise<MovesSummary> {
+  const { replicationFactor } = await requestMoves(options, { order: 'MOVES_TELL' });
   if (replicationFactor > nodes) {
     const text = `each partition is on ${replicationFactor} nodes: lower that first, by ringkeep rebalance --replication-factor`;
-    throw invalid(text);
+    throw invalidArgument(text);
   }
   const leaving = nodeNames(before).slice(nodes);
   for (const node of leaving)
-    await askMoves(options, { order: 'MOVES_MEMBERSHIP', node, membership: 'NODE_LEAVING' });
-  const plans: ShownMoves[] = [];
+    await requestMoves(options, { order: 'MOVES_MEMBERSHIP', node, membership: 'NODE_LEAVING' });
+  const plans: MovesSummary[] = [];
   for (const node of leaving) {
-    const end = await drained(options, node);
-    if (end.left > 0) throw new RingkeepError('NOT_READY', `${drainedText(node, end)} It runs on.`);
-    plans.push(end.shown);
+    const result = await drainNode(options, node);
+    if (result.left > 0)
+      throw new RingkeepError('NOT_READY', `${formatDrainResult(node, result)} It runs on.`);
+    plans.push(result.shown);
   }
   await runNodes(options, nodes);
-  for (const node of leaving) await askMoves(options, { order: 'MOVES_FORGET', node });
+  for (const node of leaving) await requestMoves(options, { order: 'MOVES_FORGET', node });
   return plans.find(({ plan }) => plan !== '') ?? plans[0]!;
 }
 
 /** A `scale` to fewer nodes that was interrupted leaves such nodes, and so does `drain`: which it was, only a person knows. */
-async function noteDrained(options: Target): Promise<void> {
+async function warnAboutDrained(options: Target): Promise<void> {
   for (const { id, alive, membership } of (await clusterStatus(options)).topology?.nodes ?? [])
     if (alive && membership === 'NODE_LEAVING')
-      note(`${id} is drained, and gets no replicas before \`ringkeep drain ${id} --undo\``);
+      printNote(`${id} is drained, and gets no replicas before \`ringkeep drain ${id} --undo\``);
 }
 
 function targetOf(directory: string): Target {
   const { url } = readRunning(directory);
-  const reach = parseUrlAccess(url).isSecure ? ownReach(directory, url) : openReach(url);
-  return { url, reach, timeout: REQUEST_MS, json: false, directory };
+  const endpoint = parseUrlAccess(url).isSecure ? routerEndpoint(directory, url) : plainEndpoint(url);
+  return { url, reach: endpoint, timeout: REQUEST_TIMEOUT_MS, json: false, directory };
 }
 
 /**
  * Makes the `up` that runs in a directory run so many nodes, and resolves when every replica is where it belongs, with the plan that has
  * brought it there. Rejects with RingkeepError NOT_READY when something cannot be, or somebody aborts it, INVALID_ARGUMENT.
  */
-export async function scaleTo(directory: string, nodes: number): Promise<ShownMoves> {
+export async function scaleTo(directory: string, nodes: number): Promise<MovesSummary> {
   const { nodes: before } = readRunning(directory);
   const options = targetOf(directory);
-  if (nodes === before) return forgetEnded(options, nodes).then(() => settled(options));
+  if (nodes === before) return forgetStopped(options, nodes).then(() => rebalanceAll(options));
   return (nodes > before ? grow : shrink)(options, before, nodes);
 }
 
 /** Adds the command `scale`. */
 export function addScaleCommand(program: Command): void {
-  withData(withJson(program.command('scale').description('add nodes to a running `up`, or take some away')))
-    .requiredOption('--nodes <n>', 'number of nodes afterwards', count(1, NODES_MAX))
+  withDataOption(
+    withJson(program.command('scale').description('add nodes to a running `up`, or take some away')),
+  )
+    .requiredOption('--nodes <n>', 'number of nodes afterwards', integerParser(1, NODES_MAX))
     .addHelpText(
       'after',
       '\nExamples:\n  ringkeep scale --nodes 5\n  ringkeep scale --nodes 3 --data ./five\n',
@@ -154,10 +157,10 @@ export function addScaleCommand(program: Command): void {
       }
       const { nodes } = flags;
       const { nodes: before } = readRunning(directory);
-      if (!flags.json && nodes !== before) note(`${before} nodes to ${nodes}`);
-      const shown = await scaleTo(directory, nodes);
-      if (!flags.json) await noteDrained(targetOf(directory));
+      if (!flags.json && nodes !== before) printNote(`${before} nodes to ${nodes}`);
+      const summary = await scaleTo(directory, nodes);
+      if (!flags.json) await warnAboutDrained(targetOf(directory));
       const text = `${plural(nodes, 'node runs', 'nodes run')}, and every replica is where it belongs.`;
-      await printResult(flags, { nodes, moves: shown }, text);
+      await printResult(flags, { nodes, moves: summary }, text);
     });
 }

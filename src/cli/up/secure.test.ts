@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { initAuthority, issue, listCertificates } from '../certs/index.ts';
-import { certsIn, provideCertificates } from './secure.ts';
+import { initCa, issue, listCertificates } from '../certs/index.ts';
+import { certsIn, ensureCertificates } from './secure.ts';
 
 const DAY_MS = 24 * 3_600_000;
 
@@ -11,12 +11,12 @@ it('renews the certificates of processes and of the first user, and lets those o
   const directory = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const certs = certsIn(directory);
-  await initAuthority(certs);
+  await initCa(certs);
   await issue(certs, { role: 'node', name: 'n1', days: 5 });
   for (const [name, days] of Object.entries({ admin: 5, guest: 5, former: -1 }))
     await issue(certs, { role: 'user', name, days });
 
-  await provideCertificates(directory, ['n1']);
+  await ensureCertificates(directory, ['n1']);
   const daysLeft = listCertificates(certs).map(({ name, expiresAt }) => [
     name,
     Math.round((expiresAt! - Date.now()) / DAY_MS),

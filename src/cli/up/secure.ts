@@ -8,8 +8,14 @@ import { join } from 'node:path';
 import { ADMIN } from '../../common/access/index.ts';
 import { certificateFiles } from '../../common/disk/certificate-files.ts';
 import { CERTIFICATE_WARNING_MS } from '../../common/limits.ts';
-import { initAuthority, issue, LOOPBACK_HOSTS, listCertificates, renew } from '../certs/index.ts';
-import { announceLocalCluster, asError, type Reach, reachWith, replaceFile } from '../shared/index.ts';
+import { initCa, issue, LOOPBACK_HOSTS, listCertificates, renew } from '../certs/index.ts';
+import {
+  asError,
+  type ClusterEndpoint,
+  registerLocalCluster,
+  replaceFile,
+  secureEndpoint,
+} from '../shared/index.ts';
 import { CERTS_NAME, ENV_NAME, shortPath } from './place.ts';
 import { isRouter } from './routers.ts';
 
@@ -18,7 +24,7 @@ const DAY_MS = 24 * 3_600_000;
 const RENEW_WITHIN_MS = 2 * CERTIFICATE_WARNING_MS;
 
 /** Those of other users were given the life that they have. */
-const isOwn = (file: string): boolean => !file.startsWith('user-') || file === `user-${ADMIN}.crt`;
+const isAutoRenewed = (file: string): boolean => !file.startsWith('user-') || file === `user-${ADMIN}.crt`;
 
 /** Returns the folder of the certificates. */
 export function certsIn(directory: string): string {
@@ -26,9 +32,9 @@ export function certsIn(directory: string): string {
 }
 
 /** Gives the processes `names` and the first user certificates that last. Rejects with RingkeepError INVALID_ARGUMENT. */
-export async function provideCertificates(directory: string, names: readonly string[]): Promise<void> {
+export async function ensureCertificates(directory: string, names: readonly string[]): Promise<void> {
   const certs = certsIn(directory);
-  if (!['ca.crt', 'ca.key'].some((name) => existsSync(join(certs, name)))) await initAuthority(certs);
+  if (!['ca.crt', 'ca.key'].some((name) => existsSync(join(certs, name)))) await initCa(certs);
   const usable = listCertificates(certs).filter(({ trouble }) => trouble === '');
   const holders = [
     { role: 'user' as const, name: ADMIN },
@@ -39,33 +45,34 @@ export async function provideCertificates(directory: string, names: readonly str
     })),
   ];
   for (const holder of holders) {
-    const isThere = usable.some(
+    const isPresent = usable.some(
       ({ role, name, hasKey }) => role === holder.role && name === holder.name && hasKey,
     );
-    if (!isThere) await issue(certs, holder);
+    if (!isPresent) await issue(certs, holder);
   }
   const isDue = usable.some(
-    ({ role, name, expiresAt }) => isOwn(`${role}-${name}.crt`) && expiresAt! < Date.now() + RENEW_WITHIN_MS,
+    ({ role, name, expiresAt }) =>
+      isAutoRenewed(`${role}-${name}.crt`) && expiresAt! < Date.now() + RENEW_WITHIN_MS,
   );
   // Who has taken the authority's key away renews them there, and is warned by `status`.
   if (isDue && existsSync(join(certs, 'ca.key')))
-    await renew(certs, { withinDays: RENEW_WITHIN_MS / DAY_MS, takes: isOwn });
+    await renew(certs, { withinDays: RENEW_WITHIN_MS / DAY_MS, shouldRenew: isAutoRenewed });
 }
 
 /** Does the same every day, for as long as this process runs. */
-export function keepCertificates(directory: string, warn: (text: string) => void): void {
-  const look = () =>
-    provideCertificates(directory, []).catch((error) =>
+export function scheduleRenewal(directory: string, warn: (text: string) => void): void {
+  const check = () =>
+    ensureCertificates(directory, []).catch((error) =>
       warn(`certificates are not renewed: ${asError(error).message}`),
     );
-  setInterval(look, DAY_MS).unref();
+  setInterval(check, DAY_MS).unref();
 }
 
-function close(path: string, isDirectory: boolean): void {
+function restrictMode(path: string, isDirectory: boolean): void {
   try {
     chmodSync(path, isDirectory ? 0o700 : 0o600);
     for (const entry of isDirectory ? readdirSync(path, { withFileTypes: true }) : [])
-      if (!entry.isSymbolicLink()) close(join(path, entry.name), entry.isDirectory());
+      if (!entry.isSymbolicLink()) restrictMode(join(path, entry.name), entry.isDirectory());
   } catch (error) {
     // Somebody else's, as a volume and its lost+found may be.
     if ((error as NodeJS.ErrnoException).code !== 'EPERM') throw error;
@@ -73,19 +80,19 @@ function close(path: string, isDirectory: boolean): void {
 }
 
 /** Closes a directory to other users, with all that is in it and all that this process makes from now on. */
-export function closeToOthers(directory: string): void {
+export function makePrivate(directory: string): void {
   process.umask(0o077);
-  close(directory, true);
+  restrictMode(directory, true);
 }
 
 /** Returns the way in with the first router's certificate, which counts before any user is known, and whatever becomes of them. */
-export function ownReach(directory: string, url: string): Reach {
+export function routerEndpoint(directory: string, url: string): ClusterEndpoint {
   const files = certificateFiles(certsIn(directory), 'router', 'router');
-  return reachWith(url, files, files);
+  return secureEndpoint(url, files, files);
 }
 
 /** Tells commands and programs how the first user gets in. The cluster runs without that, too. */
-export function announce(directory: string, url: string, warn: (text: string) => void): void {
+export function publishCredentials(directory: string, url: string, warn: (text: string) => void): void {
   const files = certificateFiles(certsIn(directory), 'user', ADMIN);
   const envFile = join(directory, ENV_NAME);
   // Quoted so that Node.js and shells read the same.
@@ -94,7 +101,7 @@ export function announce(directory: string, url: string, warn: (text: string) =>
   );
   try {
     replaceFile(envFile, lines.join('\n'));
-    announceLocalCluster({ url, ...files });
+    registerLocalCluster({ url, ...files });
   } catch (error) {
     const advice = `export the variables of ${shortPath(envFile)}, or set RINGKEEP_CONFIG to a path that can be written`;
     warn(`commands will not find the credentials by themselves (${asError(error).message}): ${advice}`);

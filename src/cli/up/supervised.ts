@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { RotatingFile } from '../../common/disk/rotating-file.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { type Child, type ChildEnd, type ReadyLine, startChild } from './child.ts';
+import { type Child, type ChildExit, type ReadyLine, startChild } from './child.ts';
 
 /** How a process is started. */
 export interface ProcessSpec {
@@ -43,13 +43,13 @@ const DIRECTORY_WAIT_MS = 5_000;
 const DIRECTORY_POLL_MS = 100;
 
 /** A process that has ended so often is not counted on for a start of the cluster. */
-const ENDS_MAX = 3;
+const EXITS_MAX = 3;
 
 /** Refusals that waiting does not mend. */
-const LASTING: ReadonlySet<string> = new Set(['WRONG_CLUSTER', 'WRONG_NODE', 'VERSION_MISMATCH']);
+const PERMANENT_ERRORS: ReadonlySet<string> = new Set(['WRONG_CLUSTER', 'WRONG_NODE', 'VERSION_MISMATCH']);
 
 /** See the head of this file. */
-export class Supervised {
+export class SupervisedProcess {
   readonly spec: ProcessSpec;
   readonly #reporter: ProcessReporter;
   readonly #log: RotatingFile;
@@ -58,8 +58,8 @@ export class Supervised {
   #child: Child | null = null;
   #ready: ReadyLine | null = null;
   #restartMs = RESTART_MS_MIN;
-  #kept: Promise<void> = Promise.resolve();
-  #ends = 0;
+  #supervision: Promise<void> = Promise.resolve();
+  #exits = 0;
   #failure: RingkeepError | null = null;
   /** Resolves if the cluster refuses this process for good. */
   readonly refused: Promise<RingkeepError>;
@@ -93,48 +93,48 @@ export class Supervised {
   /** Starts it for the first time, and again and again if that fails. `onReady` is told if the first start succeeds. */
   startWithRetries(onReady: (ready: ReadyLine) => void): void {
     this.start().then(onReady, () => {
-      if (this.#child !== null) this.#kept = this.#keep(this.#child);
+      if (this.#child !== null) this.#supervision = this.#supervise(this.#child);
     });
   }
 
-  #errorOf({ error, reason }: ChildEnd): RingkeepError {
+  #errorOf({ error, reason }: ChildExit): RingkeepError {
     return error ?? new RingkeepError('INTERNAL', `${this.spec.name} ${reason}; see ${this.spec.logPath}`);
   }
 
   /** Starts it for the first time. Rejects with the error it ended with. */
   async start(): Promise<ReadyLine> {
-    const patience = performance.now() + DIRECTORY_WAIT_MS;
+    const deadline = performance.now() + DIRECTORY_WAIT_MS;
     while (!this.#stop.signal.aborted) {
       const child = this.#spawn();
       const ready = await this.#whenStarted(child);
       if (ready !== null) {
-        this.#kept = this.#keep(child);
+        this.#supervision = this.#supervise(child);
         return ready;
       }
-      const end = await child.ended;
-      const { error } = end;
+      const exit = await child.exited;
+      const { error } = exit;
       if (this.#stop.signal.aborted) break;
       if (this.#takeAnotherPort(error)) continue;
-      if (error?.code !== 'DIRECTORY_IN_USE' || performance.now() > patience) throw this.#errorOf(end);
+      if (error?.code !== 'DIRECTORY_IN_USE' || performance.now() > deadline) throw this.#errorOf(exit);
       await this.#pause(DIRECTORY_POLL_MS);
     }
     throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
   }
 
   /** Starts it no more when it ends. */
-  leave(): void {
+  disableRestart(): void {
     this.#stop.abort();
   }
 
   /** Asks it to stop within `graceMs`, and starts it no more. */
   stop(graceMs: number): void {
-    this.leave();
+    this.disableRestart();
     this.#child?.stop(graceMs);
   }
 
   /** Ends it at once, and starts it no more. */
   kill(): void {
-    this.leave();
+    this.disableRestart();
     this.#child?.kill();
   }
 
@@ -144,14 +144,14 @@ export class Supervised {
   }
 
   /** Resolves when it has ended for good, after `stop` or `kill`. */
-  async ended(): Promise<void> {
-    await this.#child?.ended;
-    await this.#kept;
+  async waitForExit(): Promise<void> {
+    await this.#child?.exited;
+    await this.#supervision;
   }
 
   #spawn(): Child {
     this.#child = startChild(this.spec.name, this.spec.args(this.#listen), this.#log, (error) => {
-      if (!LASTING.has(error.code)) return;
+      if (!PERMANENT_ERRORS.has(error.code)) return;
       this.#failure = error;
       this.#refuse(error);
     });
@@ -160,7 +160,7 @@ export class Supervised {
 
   /** Resolves with null if it ends before it is ready. */
   async #whenStarted(child: Child): Promise<ReadyLine | null> {
-    this.#ready = await Promise.race([child.ready, child.ended.then(() => null)]);
+    this.#ready = await Promise.race([child.ready, child.exited.then(() => null)]);
     this.#listen = this.#ready?.address ?? this.#listen;
     return this.#ready;
   }
@@ -177,18 +177,18 @@ export class Supervised {
   }
 
   /** Restarts the process whenever it ends, until it is stopped. */
-  async #keep(first: Child): Promise<void> {
+  async #supervise(first: Child): Promise<void> {
     let child = first;
     let readyAt = performance.now();
     for (;;) {
-      const end = await child.ended;
-      this.#ends += 1;
-      if (this.#ready === null || this.#ends >= ENDS_MAX) this.#failure = this.#errorOf(end);
+      const exit = await child.exited;
+      this.#exits += 1;
+      if (this.#ready === null || this.#exits >= EXITS_MAX) this.#failure = this.#errorOf(exit);
       this.#ready = null;
       if (this.#stop.signal.aborted) return;
       if (performance.now() - readyAt > HEALTHY_MS) this.#restartMs = RESTART_MS_MIN;
-      this.#takeAnotherPort(end.error);
-      const { reason } = end;
+      this.#takeAnotherPort(exit.error);
+      const { reason } = exit;
       this.#reporter.ended(this.spec.name, child.pid, reason, this.#restartMs);
       await this.#pause(this.#restartMs);
       if (this.#stop.signal.aborted) return;
@@ -196,7 +196,7 @@ export class Supervised {
       child = this.#spawn();
       const ready = await this.#whenStarted(child);
       if (ready !== null) {
-        if (this.#ends < ENDS_MAX) this.#failure = null;
+        if (this.#exits < EXITS_MAX) this.#failure = null;
         readyAt = performance.now();
         this.#reporter.restarted(this.spec.name, ready, reason);
       }

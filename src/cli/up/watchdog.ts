@@ -4,13 +4,13 @@
  * INVARIANT: a loss is acted on when two looks in a row have seen the same: an `rm -r` that is under way is not taken for a small loss.
  */
 import { RingkeepError } from '../../common/errors.ts';
-import { emptiedOf, emptiedText, lossOf, startAnew } from './deleted.ts';
+import { assessLoss, findWiped, formatWiped, recreateAdvice } from './deleted.ts';
 import type { Layout } from './layout.ts';
 
-const LOOK_MS = 200;
+const CHECK_INTERVAL_MS = 200;
 
 /** What a watchdog does about a loss that the cluster survives. */
-export interface Remedies {
+export interface WatchdogActions {
   warn(text: string): void;
   restart(name: string): void;
 }
@@ -20,60 +20,60 @@ export class Watchdog {
   /** Whether the processes have had their time to make their directories. */
   started = false;
   readonly #layout: Layout;
-  readonly #remedies: Remedies;
-  #seen = '';
-  #told: readonly string[] = [];
+  readonly #actions: WatchdogActions;
+  #lastObserved = '';
+  #reported: readonly string[] = [];
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(layout: Layout, remedies: Remedies) {
+  constructor(layout: Layout, actions: WatchdogActions) {
     this.#layout = layout;
-    this.#remedies = remedies;
+    this.#actions = actions;
   }
 
   /** Looks again and again. Resolves when `down` asks; rejects with what `look` throws. */
-  keep(): Promise<void> {
+  run(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#timer = setInterval(() => {
         try {
-          if (this.#layout.isAskedToStop()) resolve();
-          else this.look();
+          if (this.#layout.isStopRequested()) resolve();
+          else this.check();
         } catch (error) {
           reject(error);
         }
-      }, LOOK_MS);
+      }, CHECK_INTERVAL_MS);
     });
   }
 
   /** Looks no more. */
-  end(): void {
+  stop(): void {
     clearInterval(this.#timer);
   }
 
   /** Looks once for what was deleted. Throws RingkeepError DAMAGED if the cluster must not go on. */
-  look(): void {
+  check(): void {
     const layout = this.#layout;
     const { directory } = layout;
-    const names = this.started ? layout.withData() : [];
-    const [held, emptied, files] = [layout.isHeld(), emptiedOf(directory, names), layout.missingFiles()];
-    const before = this.#seen;
-    this.#seen = JSON.stringify([held, emptied, files]);
-    if (this.#seen !== before) return;
+    const names = this.started ? layout.processesWithData() : [];
+    const [held, wiped, files] = [layout.isLockHeld(), findWiped(directory, names), layout.missingFiles()];
+    const before = this.#lastObserved;
+    this.#lastObserved = JSON.stringify([held, wiped, files]);
+    if (this.#lastObserved !== before) return;
     if (!held) {
       const text = `${directory}, or its lock, was deleted or moved while the cluster ran, so it has stopped`;
       const again = 'If the data still exists, `ringkeep up --data DIR` starts it again';
-      throw new RingkeepError('DAMAGED', `${text}. ${again}. ${startAnew(directory)}`);
+      throw new RingkeepError('DAMAGED', `${text}. ${again}. ${recreateAdvice(directory)}`);
     }
     if (files.length > 0 && layout.restoreFiles())
-      this.#remedies.warn(`deleted from ${directory}, and made again: ${files.join(', ')}`);
-    const fresh = emptied.filter((name) => !this.#told.includes(name));
-    this.#told = emptied;
-    const loss = fresh.length > 0 ? lossOf(directory, names, emptied) : null;
+      this.#actions.warn(`deleted from ${directory}, and made again: ${files.join(', ')}`);
+    const newlyWiped = wiped.filter((name) => !this.#reported.includes(name));
+    this.#reported = wiped;
+    const loss = newlyWiped.length > 0 ? assessLoss(directory, names, wiped) : null;
     if (loss?.isTotal) throw loss.error;
     if (loss !== null)
-      this.#remedies.warn(`${loss.error.message}. The other partitions are served until it stops`);
-    for (const name of fresh) {
-      if (loss === null) this.#remedies.warn(emptiedText(directory, name));
-      this.#remedies.restart(name);
+      this.#actions.warn(`${loss.error.message}. The other partitions are served until it stops`);
+    for (const name of newlyWiped) {
+      if (loss === null) this.#actions.warn(formatWiped(directory, name));
+      this.#actions.restart(name);
     }
   }
 }

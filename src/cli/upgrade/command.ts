@@ -8,19 +8,19 @@ import { RingkeepError } from '../../common/errors.ts';
 import { PROTOCOL_MAX } from '../../common/limits.ts';
 import { VERSION } from '../../common/version.ts';
 import {
-  answerByStatus,
   type ClusterOptions,
-  count,
   EXIT,
-  note,
+  formatTable,
+  integerParser,
   print,
+  printNote,
   printResult,
+  reserveExitOne,
   resolveCluster,
   type SetStatus,
-  table,
   withCluster,
 } from '../shared/index.ts';
-import type { Survey, Verdict, Wait } from './obstacles.ts';
+import type { Blocker, ClusterSurvey, StopDecision } from './obstacles.ts';
 import { type Check, checkStop, type Plan, planUpgrade, type Step, type Target } from './plan.ts';
 import { surveyCluster } from './survey.ts';
 
@@ -52,11 +52,11 @@ Examples:
   ringkeep upgrade check n2 --wait && systemctl restart ringkeep-node
 `;
 
-function warningLines({ warnings }: Verdict): string[] {
+function warningLines({ warnings }: StopDecision): string[] {
   return warnings.map((text) => `warning: ${text}`);
 }
 
-function waitLines({ waits }: Verdict): string[] {
+function waitLines({ waits }: StopDecision): string[] {
   return waits.map(({ text }) => `  - ${text}`);
 }
 
@@ -75,7 +75,7 @@ function stepTable(steps: readonly Step[]): string {
     ...(hasZones ? [zone || '-'] : []),
     ...[version ?? (state === 'unknown' || state === 'manual' ? '-' : 'older'), STATES[state]],
   ]);
-  return table([
+  return formatTable([
     ['STEP', 'KIND', 'ID', 'ADDRESS', ...(hasZones ? ['ZONE'] : []), 'VERSION', 'STATE'],
     ...rows,
   ]);
@@ -92,10 +92,10 @@ function endLines(plan: Plan): string[] {
 }
 
 function planText(plan: Plan): string {
-  const judged = plan.steps.filter(({ kind }) => kind !== 'etcd');
-  const done = judged.filter(({ state }) => state === 'done').length;
+  const ringkeepSteps = plan.steps.filter(({ kind }) => kind !== 'etcd');
+  const done = ringkeepSteps.filter(({ state }) => state === 'done').length;
   const parts = [
-    `${done} of ${judged.length} nodes and routers run ${plan.version}, the version of this command.`,
+    `${done} of ${ringkeepSteps.length} nodes and routers run ${plan.version}, the version of this command.`,
     stepTable(plan.steps),
     warningLines(plan).join('\n'),
     endLines(plan).join('\n'),
@@ -109,36 +109,37 @@ function checkText(check: Check): string {
 }
 
 /** Returns a function that tells on stderr what is waited for, whenever that is something else than before. */
-function waitTeller(json: boolean): (waits: readonly Wait[]) => void {
-  let told: readonly string[] = [];
+function createWaitReporter(json: boolean): (waits: readonly Blocker[]) => void {
+  let reported: readonly string[] = [];
   return (waits) => {
     const texts = waits.map(({ text }) => text);
-    const fresh = texts.filter((text) => !told.includes(text));
-    told = texts;
-    if (!json) for (const text of fresh) note(`waiting: ${text}`);
-    else if (fresh.length > 0) note(JSON.stringify({ event: 'waiting', waits }));
+    const fresh = texts.filter((text) => !reported.includes(text));
+    reported = texts;
+    if (!json) for (const text of fresh) printNote(`waiting: ${text}`);
+    else if (fresh.length > 0) printNote(JSON.stringify({ event: 'waiting', waits }));
   };
 }
 
 /** Judges the cluster; with `--wait` until nothing is waited for, also while no router answers. Rejects with RingkeepError. */
-async function judged<T extends Verdict>(
+async function pollDecision<T extends StopDecision>(
   flags: UpgradeFlags,
-  judge: (survey: Survey, target: Target) => T,
+  decide: (survey: ClusterSurvey, target: Target) => T,
 ): Promise<T> {
-  answerByStatus();
+  reserveExitOne();
   const target = { version: VERSION, protocol: PROTOCOL_MAX, singleRouter: flags.singleRouter };
-  const until = performance.now() + (flags.waitTimeout ?? (flags.wait ? Number.POSITIVE_INFINITY : 0));
-  const tell = waitTeller(flags.json);
+  const deadline = performance.now() + (flags.waitTimeout ?? (flags.wait ? Number.POSITIVE_INFINITY : 0));
+  const reportWaits = createWaitReporter(flags.json);
   for (;;) {
     try {
-      const result = judge(await surveyCluster(flags), target);
-      const isInVain = result.waits.some(({ kind }) => kind === 'build');
-      if (result.waits.length === 0 || isInVain || performance.now() >= until) return result;
-      tell(result.waits);
+      const result = decide(await surveyCluster(flags), target);
+      const isPermanent = result.waits.some(({ kind }) => kind === 'build');
+      if (result.waits.length === 0 || isPermanent || performance.now() >= deadline) return result;
+      reportWaits(result.waits);
     } catch (error) {
-      const passes = error instanceof RingkeepError && ['UNAVAILABLE', 'SHUTTING_DOWN'].includes(error.code);
-      if (!passes || performance.now() >= until) throw error;
-      tell([{ kind: 'router', text: `no router answers at ${resolveCluster(flags).url}` }]);
+      const isTransient =
+        error instanceof RingkeepError && ['UNAVAILABLE', 'SHUTTING_DOWN'].includes(error.code);
+      if (!isTransient || performance.now() >= deadline) throw error;
+      reportWaits([{ kind: 'router', text: `no router answers at ${resolveCluster(flags).url}` }]);
     }
     await delay(POLL_MS);
   }
@@ -147,12 +148,12 @@ async function judged<T extends Verdict>(
 function withWaiting(command: Command): Command {
   return withCluster(command)
     .option('--wait', 'return only when nothing is waited for, and tell meanwhile what is', false)
-    .option('--wait-timeout <ms>', 'the same, but for no longer than this', count(1, DAY_MS))
+    .option('--wait-timeout <ms>', 'the same, but for no longer than this', integerParser(1, DAY_MS))
     .option('--single-router', 'do not wait for a second router: accept the pause without one', false);
 }
 
 /** Adds the command `upgrade`. */
-export function addUpgradeCommand(program: Command, done: SetStatus): void {
+export function addUpgradeCommand(program: Command, setStatus: SetStatus): void {
   const upgrade = program
     .command('upgrade')
     .description('say which process may be restarted, and what is waited for');
@@ -163,19 +164,19 @@ export function addUpgradeCommand(program: Command, done: SetStatus): void {
     .addOption(next)
     .addHelpText('after', PLAN_HELP)
     .action(async (flags: UpgradeFlags) => {
-      const plan = await judged(flags, planUpgrade);
-      done(plan.state === 'waiting' ? EXIT.FAILED : EXIT.OK);
+      const plan = await pollDecision(flags, planUpgrade);
+      setStatus(plan.state === 'waiting' ? EXIT.FAILED : EXIT.OK);
       if (!flags.next) return printResult(flags, plan, planText(plan));
       for (const line of [...warningLines(plan), ...plan.waits.map(({ text }) => `waiting: ${text}`)])
-        note(line);
+        printNote(line);
       if (plan.next !== null) await print(plan.next.id);
     });
   withWaiting(upgrade.command('check').description('say whether one node or router may be stopped now'))
     .argument('<id>', 'as `ringkeep status` names it')
     .addHelpText('after', CHECK_HELP)
     .action(async (id: string, flags: UpgradeFlags) => {
-      const check = await judged(flags, (survey, target) => checkStop(survey, id, target));
-      done(check.mayStop ? EXIT.OK : EXIT.FAILED);
+      const check = await pollDecision(flags, (survey, target) => checkStop(survey, id, target));
+      setStatus(check.mayStop ? EXIT.OK : EXIT.FAILED);
       await printResult(flags, check, checkText(check));
     });
 }

@@ -12,10 +12,10 @@ import {
   usesEtcd,
 } from '../../common/topology.ts';
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
-import type { ShownRouter } from '../admin/shown-routers.ts';
+import type { RouterSummary } from '../admin/shown-routers.ts';
 
 /** What a node says of itself. */
-export interface NodeWord {
+export interface NodeSelfReport {
   readonly id: string;
   /** Null: it tells none, as earlier builds. */
   readonly version: string | null;
@@ -27,17 +27,17 @@ export interface NodeWord {
 }
 
 /** A cluster at one moment. */
-export interface Survey {
+export interface ClusterSurvey {
   readonly topology: Topology | null;
   /** Why there is no controller; null: there is one. */
   readonly noController: string | null;
   /** What the controller waits for; empty: nothing. */
   readonly waitingFor: string;
-  readonly routers: readonly ShownRouter[];
+  readonly routers: readonly RouterSummary[];
   /** Addresses of the URL at which nobody answers, besides those of `routers`. */
   readonly silent: readonly string[];
   /** Those that have answered, by id. */
-  readonly nodes: ReadonlyMap<string, NodeWord>;
+  readonly nodes: ReadonlyMap<string, NodeSelfReport>;
   /** The highest commit index of each partition, of a moment before the `nodes` have answered. */
   readonly committed: ReadonlyMap<number, number>;
   /** Why partitions are not served, as the controller says. */
@@ -47,7 +47,7 @@ export interface Survey {
 }
 
 /** Something that is waited for. */
-export interface Wait {
+export interface Blocker {
   readonly kind:
     | 'cluster'
     | 'controller'
@@ -62,8 +62,8 @@ export interface Wait {
 }
 
 /** Whether a process may be stopped: if nothing is waited for. */
-export interface Verdict {
-  readonly waits: readonly Wait[];
+export interface StopDecision {
+  readonly waits: readonly Blocker[];
   readonly warnings: readonly string[];
 }
 
@@ -77,72 +77,76 @@ function partitionsText(records: readonly Pick<PartitionRecord, 'partition'>[]):
 }
 
 /** Returns the nodes that belong to the cluster. */
-export function membersOf({ topology }: Survey): NodeRecord[] {
+export function membersOf({ topology }: ClusterSurvey): NodeRecord[] {
   return (topology?.nodes ?? []).filter(({ membership }) => membership !== 'NODE_GONE');
 }
 
 /** Returns the partitions on which a node votes. */
-export function votedBy({ topology }: Survey, id: string): PartitionRecord[] {
+export function votingPartitions({ topology }: ClusterSurvey, id: string): PartitionRecord[] {
   return (topology?.records ?? []).filter(({ voters, previousVoters }) =>
     [...voters, ...previousVoters].some(({ node }) => node === id),
   );
 }
 
 /** Returns why a node cannot be counted on; null: it can. */
-function absenceOf(survey: Survey, id: string): string | null {
+function unavailableReason(survey: ClusterSurvey, id: string): string | null {
   const record = survey.topology?.nodes.find((node) => node.id === id);
-  const word = survey.nodes.get(id);
+  const selfReport = survey.nodes.get(id);
   if (record === undefined) return 'is not known to the controller';
-  if (word === undefined && record.alive) return `does not answer at ${record.clientAddress}`;
-  if (word === undefined) return record.reason === '' ? 'is down' : `is down (${record.reason})`;
-  if (word.draining) return 'is stopping';
-  if (!record.alive || !word.controllerAttached) return 'is not attached to the controller';
-  return word.diskFull ? 'has a full disk' : null;
+  if (selfReport === undefined && record.alive) return `does not answer at ${record.clientAddress}`;
+  if (selfReport === undefined) return record.reason === '' ? 'is down' : `is down (${record.reason})`;
+  if (selfReport.draining) return 'is stopping';
+  if (!record.alive || !selfReport.controllerAttached) return 'is not attached to the controller';
+  return selfReport.diskFull ? 'has a full disk' : null;
 }
 
-function reportOf(survey: Survey, { id, node }: Replica): ReplicaReport | undefined {
+function reportOf(survey: ClusterSurvey, { id, node }: Replica): ReplicaReport | undefined {
   return survey.nodes.get(node)?.replicas.find(({ replica }) => replica === id);
 }
 
-function isLevel(survey: Survey, { partition }: PartitionRecord, voter: Replica): boolean {
+function isCaughtUp(survey: ClusterSurvey, { partition }: PartitionRecord, voter: Replica): boolean {
   const report = reportOf(survey, voter);
   if (report?.state !== 'follower' && report?.state !== 'leader') return false;
   return report.commitIndex >= (survey.committed.get(partition) ?? Number.POSITIVE_INFINITY);
 }
 
 /** By the leader's own word too: the record of one that has just restarted is still `established`. */
-function isLed(survey: Survey, { leader, established, epoch }: PartitionRecord): boolean {
+function hasLeader(survey: ClusterSurvey, { leader, established, epoch }: PartitionRecord): boolean {
   const report = leader === null ? undefined : reportOf(survey, { id: leader.replica, node: leader.node });
   return established && report?.ledEpoch === epoch && report.established && !report.paused;
 }
 
-function leaderWaits(survey: Survey, records: readonly PartitionRecord[]): Wait[] {
-  const unled = records.filter((record) => !isLed(survey, record));
-  if (unled.length === 0) return [];
-  const reason = unled.map(({ partition }) => survey.unavailable.get(partition)).find(Boolean);
+function leaderBlockers(survey: ClusterSurvey, records: readonly PartitionRecord[]): Blocker[] {
+  const leaderless = records.filter((record) => !hasLeader(survey, record));
+  if (leaderless.length === 0) return [];
+  const reason = leaderless.map(({ partition }) => survey.unavailable.get(partition)).find(Boolean);
   return [
     {
       kind: 'leader',
-      text: `no established leader for ${partitionsText(unled)}${reason ? `: ${reason}` : ''}`,
+      text: `no established leader for ${partitionsText(leaderless)}${reason ? `: ${reason}` : ''}`,
     },
   ];
 }
 
 /** What is wrong with the voters of these partitions, node by node, but for the node `except`. */
-function voterWaits(survey: Survey, records: readonly PartitionRecord[], except?: string): Wait[] {
+function voterBlockers(
+  survey: ClusterSurvey,
+  records: readonly PartitionRecord[],
+  except?: string,
+): Blocker[] {
   const nodes = new Set(records.flatMap(({ voters }) => voters.map(({ node }) => node)));
-  return inOrder([...nodes].filter((id) => id !== except)).flatMap((id): Wait[] => {
-    const absence = absenceOf(survey, id);
+  return sortNames([...nodes].filter((id) => id !== except)).flatMap((id): Blocker[] => {
+    const absence = unavailableReason(survey, id);
     if (absence !== null) return [{ kind: 'node', text: `${id} ${absence}` }];
     const behind = records.filter((record) =>
-      record.voters.some((voter) => voter.node === id && !isLevel(survey, record, voter)),
+      record.voters.some((voter) => voter.node === id && !isCaughtUp(survey, record, voter)),
     );
     if (behind.length === 0) return [];
     return [{ kind: 'replicas', text: `${id} has not caught up in ${partitionsText(behind)}` }];
   });
 }
 
-function inOrder(ids: readonly string[]): string[] {
+function sortNames(ids: readonly string[]): string[] {
   return [...ids].sort(compareNames);
 }
 
@@ -152,7 +156,7 @@ export function compareNames(one: string, other: string): number {
 }
 
 /** Returns what makes the rest of a survey worthless: the topology is not the present one. */
-export function controlWaits({ noController, topology, waitingFor }: Survey): Wait[] {
+export function controlBlockers({ noController, topology, waitingFor }: ClusterSurvey): Blocker[] {
   if (noController !== null) return [{ kind: 'controller', text: `there is no controller: ${noController}` }];
   if (waitingFor !== '') return [{ kind: 'cluster', text: `the controller waits for ${waitingFor}` }];
   const isFormed =
@@ -160,7 +164,7 @@ export function controlWaits({ noController, topology, waitingFor }: Survey): Wa
   return isFormed ? [] : [{ kind: 'cluster', text: 'the cluster is not formed' }];
 }
 
-function moveWaits({ moves, topology }: Survey): Wait[] {
+function moveBlockers({ moves, topology }: ClusterSurvey): Blocker[] {
   if (moves === null) return [{ kind: 'moves', text: 'the controller does not tell whether replicas move' }];
   if (moves > 0) {
     const text = `replicas are being moved, ${moves} to go; \`ringkeep rebalance --abort\` ends that`;
@@ -173,7 +177,7 @@ function moveWaits({ moves, topology }: Survey): Wait[] {
   return [{ kind: 'moves', text: `voters are being replaced in ${partitionsText(changing)}` }];
 }
 
-function routerWaits({ routers, silent }: Survey, except?: string): Wait[] {
+function routerBlockers({ routers, silent }: ClusterSurvey, except?: string): Blocker[] {
   const texts = routers.flatMap(({ id, answers, clientAddress, store, storeTrouble }) => {
     if (id === except) return [];
     if (!answers) return `${id} does not answer at ${clientAddress || 'any address that is known'}`;
@@ -186,9 +190,9 @@ function routerWaits({ routers, silent }: Survey, except?: string): Wait[] {
 }
 
 /** Returns all that is missing until every process is there, every partition led and every voter level. */
-export function waitsForWhole(survey: Survey): Wait[] {
+export function healthBlockers(survey: ClusterSurvey): Blocker[] {
   const records = survey.topology?.records ?? [];
-  return [...routerWaits(survey), ...voterWaits(survey, records), ...leaderWaits(survey, records)];
+  return [...routerBlockers(survey), ...voterBlockers(survey, records), ...leaderBlockers(survey, records)];
 }
 
 function nodeWarnings(topology: Topology | null, records: readonly PartitionRecord[]): string[] {
@@ -205,41 +209,41 @@ function nodeWarnings(topology: Topology | null, records: readonly PartitionReco
 }
 
 /** Returns whether a node may be stopped now. */
-export function verdictOnNode(survey: Survey, id: string): Verdict {
-  const records = votedBy(survey, id);
+export function decideNodeStop(survey: ClusterSurvey, id: string): StopDecision {
+  const records = votingPartitions(survey, id);
   const warnings = nodeWarnings(survey.topology, records);
-  const control = controlWaits(survey);
+  const control = controlBlockers(survey);
   if (control.length > 0) return { waits: control, warnings };
   // Nothing depends on a node that is down.
   const isDown =
     !survey.nodes.has(id) && survey.topology?.nodes.some((node) => node.id === id && !node.alive);
   if (isDown) return { waits: [], warnings: [] };
-  const short = records.filter((record) => {
+  const withoutQuorum = records.filter((record) => {
     const others = record.voters.filter(({ node }) => node !== id);
     const left = others.filter(
-      (voter) => absenceOf(survey, voter.node) === null && isLevel(survey, record, voter),
+      (voter) => unavailableReason(survey, voter.node) === null && isCaughtUp(survey, record, voter),
     );
     return left.length < Math.min(others.length, quorumSize(record.voters.length));
   });
-  const quorum: Wait[] =
-    short.length === 0
+  const quorum: Blocker[] =
+    withoutQuorum.length === 0
       ? []
-      : [{ kind: 'quorum', text: `without ${id}, ${partitionsText(short)} would have no quorum` }];
+      : [{ kind: 'quorum', text: `without ${id}, ${partitionsText(withoutQuorum)} would have no quorum` }];
   const waits = [
-    ...voterWaits(survey, short, id),
+    ...voterBlockers(survey, withoutQuorum, id),
     ...quorum,
-    ...leaderWaits(survey, records),
-    ...moveWaits(survey),
+    ...leaderBlockers(survey, records),
+    ...moveBlockers(survey),
   ];
   return { waits, warnings };
 }
 
 /** Whether more routers than one are meant to run. One that restarts is listed nowhere, so this goes by what hints at it. */
-function isMeantForMany({ routers, silent, topology }: Survey): boolean {
+function expectsManyRouters({ routers, silent, topology }: ClusterSurvey): boolean {
   return routers.length + silent.length > 1 || routers.some(usesEtcd) || (topology?.routers?.length ?? 0) > 0;
 }
 
-function routerWarnings(survey: Survey, router: ShownRouter, isAlone: boolean): string[] {
+function routerWarnings(survey: ClusterSurvey, router: RouterSummary, isAlone: boolean): string[] {
   if (isAlone)
     return [`${router.id} is the only router: while it is away, routed clients wait and nothing fails over`];
   if (!router.controller) return [];
@@ -247,30 +251,34 @@ function routerWarnings(survey: Survey, router: ShownRouter, isAlone: boolean): 
   const older = [...survey.nodes.values()].filter(({ version }) => version === null).map(({ id }) => id);
   if (older.length === 0) return [];
   return [
-    `until they are upgraded, these find only a controller that their --router names: ${inOrder(older).join(', ')}`,
+    `until they are upgraded, these find only a controller that their --router names: ${sortNames(older).join(', ')}`,
   ];
 }
 
 /** Returns whether a router may be stopped now. `isSingle`: it is known that no other one is to come. */
-export function verdictOnRouter(survey: Survey, router: ShownRouter, isSingle: boolean): Verdict {
+export function decideRouterStop(
+  survey: ClusterSurvey,
+  router: RouterSummary,
+  isSingle: boolean,
+): StopDecision {
   const others = survey.routers.filter(({ id }) => id !== router.id);
-  const isAlone = others.length === 0 && (isSingle || !isMeantForMany(survey));
+  const isAlone = others.length === 0 && (isSingle || !expectsManyRouters(survey));
   const warnings = routerWarnings(survey, router, isAlone);
-  const control = controlWaits(survey);
+  const control = controlBlockers(survey);
   if (control.length > 0) return { waits: control, warnings };
   const mustTakeOver = router.controller && usesEtcd(router);
-  const hasHeir = others.some(
+  const hasSuccessor = others.some(
     (other) => other.answers && other.storeTrouble === '' && (!mustTakeOver || usesEtcd(other)),
   );
-  const waits: Wait[] = [];
-  if (!isAlone && !hasHeir) {
+  const waits: Blocker[] = [];
+  if (!isAlone && !hasSuccessor) {
     const advice = others.length === 0 ? ': start one, or accept a pause with --single-router' : '';
-    waits.push(...routerWaits(survey, router.id), {
+    waits.push(...routerBlockers(survey, router.id), {
       kind: 'router',
       text: `no other router can take over from ${router.id}${advice}`,
     });
   }
   if (router.controller)
-    waits.push(...leaderWaits(survey, survey.topology?.records ?? []), ...moveWaits(survey));
+    waits.push(...leaderBlockers(survey, survey.topology?.records ?? []), ...moveBlockers(survey));
   return { waits, warnings };
 }

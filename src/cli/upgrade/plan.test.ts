@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
-import type { ShownRouter } from '../admin/shown-routers.ts';
-import type { NodeWord, Survey } from './obstacles.ts';
+import type { RouterSummary } from '../admin/shown-routers.ts';
+import type { ClusterSurvey, NodeSelfReport } from './obstacles.ts';
 import { checkStop, planUpgrade, type Target } from './plan.ts';
 
 const NEW = '0.10.0';
@@ -10,7 +10,7 @@ const TARGET: Target = { version: NEW, protocol: 5, singleRouter: false };
 const ETCD = 'etcd://e1:2379,e2:2379/prefix';
 const COMMIT = 40;
 
-function router(id: string, more: Partial<ShownRouter> = {}): ShownRouter {
+function router(id: string, more: Partial<RouterSummary> = {}): RouterSummary {
   const own = { answers: true, version: null, storeTrouble: '', protocol: 5, pid: 1 };
   return {
     id,
@@ -37,7 +37,7 @@ function report({ partition, voters, leader }: PartitionRecord, replica: string)
 }
 
 /** A whole cluster of an earlier build. Each of `sets` is the voters of a partition, of which the first leads. */
-function cluster(sets = ['n1 n2 n3', 'n2 n3 n1'], zones: Record<string, string> = {}): Survey {
+function cluster(sets = ['n1 n2 n3', 'n2 n3 n1'], zones: Record<string, string> = {}): ClusterSurvey {
   const records = sets.map((set, partition): PartitionRecord => {
     const voters = set.split(' ').map((node) => ({ id: `${node}.${partition}`, node }));
     const leader = { replica: voters[0]!.id, node: voters[0]!.node, boot: 1 };
@@ -65,7 +65,7 @@ function cluster(sets = ['n1 n2 n3', 'n2 n3 n1'], zones: Record<string, string> 
       ...{ alive: true, reason: '', pid: 1, run: id, formerRuns: [] },
     }),
   );
-  const word = (id: string): NodeWord => ({
+  const word = (id: string): NodeSelfReport => ({
     ...{ id, version: null, protocol: 5, controllerAttached: true, draining: false, diskFull: false },
     replicas: records.flatMap((record) =>
       record.voters.filter(({ node }) => node === id).map((voter) => report(record, voter.id)),
@@ -88,9 +88,9 @@ function cluster(sets = ['n1 n2 n3', 'n2 n3 n1'], zones: Record<string, string> 
   };
 }
 
-type Change = (survey: Survey) => Survey;
+type Change = (survey: ClusterSurvey) => ClusterSurvey;
 const set =
-  (fields: Partial<Survey>): Change =>
+  (fields: Partial<ClusterSurvey>): Change =>
   (survey) => ({ ...survey, ...fields });
 const inTopology =
   (change: (topology: Topology) => Partial<Topology>): Change =>
@@ -100,8 +100,8 @@ const inTopology =
   });
 const firstRecord = (fields: Partial<PartitionRecord>) =>
   inTopology(({ records }) => ({ records: records.with(0, { ...records[0]!, ...fields }) }));
-const says =
-  (id: string, fields: Partial<NodeWord>): Change =>
+const withSelfReport =
+  (id: string, fields: Partial<NodeSelfReport>): Change =>
   (survey) => ({
     ...survey,
     nodes: new Map(survey.nodes).set(id, { ...survey.nodes.get(id)!, ...fields }),
@@ -110,7 +110,7 @@ const reports =
   (id: string, fields: Partial<ReplicaReport>): Change =>
   (survey) => {
     const { replicas } = survey.nodes.get(id)!;
-    return says(id, { replicas: replicas.with(0, { ...replicas[0]!, ...fields }) })(survey);
+    return withSelfReport(id, { replicas: replicas.with(0, { ...replicas[0]!, ...fields }) })(survey);
   };
 const silent =
   (id: string): Change =>
@@ -127,10 +127,13 @@ const down =
   (survey) =>
     dead(id)(silent(id)(survey));
 
-function upgraded(survey: Survey, ...ids: string[]): Survey {
+function upgraded(survey: ClusterSurvey, ...ids: string[]): ClusterSurvey {
   const routers = survey.routers.map((each) => (ids.includes(each.id) ? { ...each, version: NEW } : each));
   const nodes = ids.filter((id) => survey.nodes.has(id));
-  return nodes.reduce<Survey>((all, id) => says(id, { version: NEW })(all), { ...survey, routers });
+  return nodes.reduce<ClusterSurvey>((all, id) => withSelfReport(id, { version: NEW })(all), {
+    ...survey,
+    routers,
+  });
 }
 
 const texts = ({ waits }: { waits: readonly { text: string }[] }) => waits.map(({ text }) => text);
@@ -158,9 +161,11 @@ describe('the order', () => {
   });
 
   it('takes an earlier version for one to replace, and refuses to plan for a later one', () => {
-    expect(planUpgrade(says('n1', { version: '0.9.0' })(cluster()), TARGET).next?.id).toBe('n1');
-    expect(planUpgrade(says('n1', { version: '0.10.0-rc.1' })(cluster()), TARGET).next?.id).toBe('n1');
-    expect(planUpgrade(says('n2', { version: '0.11.0' })(cluster()), TARGET).waits).toMatchObject([
+    expect(planUpgrade(withSelfReport('n1', { version: '0.9.0' })(cluster()), TARGET).next?.id).toBe('n1');
+    expect(planUpgrade(withSelfReport('n1', { version: '0.10.0-rc.1' })(cluster()), TARGET).next?.id).toBe(
+      'n1',
+    );
+    expect(planUpgrade(withSelfReport('n2', { version: '0.11.0' })(cluster()), TARGET).waits).toMatchObject([
       { kind: 'build' },
     ]);
   });
@@ -171,9 +176,9 @@ describe('the order', () => {
     ['1.0.0-rc.1', '1.0.0-rc.2', 'ready'],
     ['1.0.0+b-2', '1.0.0', 'ready'],
   ])('goes from %s to %s only if that is no way back', (running, version, state) => {
-    expect(planUpgrade(says('n1', { version: running })(cluster()), { ...TARGET, version }).state).toBe(
-      state,
-    );
+    expect(
+      planUpgrade(withSelfReport('n1', { version: running })(cluster()), { ...TARGET, version }).state,
+    ).toBe(state);
   });
 
   it('is not complete before the last process is back', () => {
@@ -223,11 +228,11 @@ describe('what is waited for', () => {
     ['a node that is back, and counts as dead', dead('n3'), ['n3 is not attached to the controller', both]],
     [
       'a node that is back before it was missed',
-      says('n3', { controllerAttached: false }),
+      withSelfReport('n3', { controllerAttached: false }),
       ['n3 is not attached to the controller', both],
     ],
-    ['a node that stops', says('n3', { draining: true }), ['n3 is stopping', both]],
-    ['a full disk', says('n3', { diskFull: true }), ['n3 has a full disk', both]],
+    ['a node that stops', withSelfReport('n3', { draining: true }), ['n3 is stopping', both]],
+    ['a full disk', withSelfReport('n3', { diskFull: true }), ['n3 has a full disk', both]],
     ['a follower that lacks one entry', reports('n3', { commitIndex: COMMIT - 1 }), behind],
     ['a damaged replica', reports('n3', { state: 'damaged' }), behind],
     ['a node that has lost its replica', reports('n3', { replica: 'another' }), behind],
@@ -287,11 +292,11 @@ describe('one named node', () => {
 });
 
 describe('routers', () => {
-  const withRouters = (routers: ShownRouter[], more: Partial<Survey> = {}) =>
+  const withRouters = (routers: RouterSummary[], more: Partial<ClusterSurvey> = {}) =>
     upgraded(set({ routers, ...more })(cluster()), 'n1', 'n2', 'n3');
   const none = 'no other router can take over from r1';
 
-  it.each<[Partial<ShownRouter>, string[]]>([
+  it.each<[Partial<RouterSummary>, string[]]>([
     [{}, []],
     [{ answers: false }, ['r2 does not answer at r2:2', none]],
     [{ storeTrouble: 'refused' }, [`r2 does not reach ${ETCD}: refused`, none]],
@@ -326,7 +331,7 @@ describe('routers', () => {
 describe('warnings', () => {
   const follower = router('r2', { store: 'ringkeep://r1:1' });
   const two = set({ routers: TWO });
-  it.each<[Survey, RegExp]>([
+  it.each<[ClusterSurvey, RegExp]>([
     [upgraded(cluster(['n1', 'n2']), 'router'), /factor 1, .* not served/],
     [upgraded(cluster(['n1 n2']), 'router'), /factor 2, .* no quorum/],
     [cluster(), /^router is the only router: .* clients wait/],
@@ -335,7 +340,7 @@ describe('warnings', () => {
       /^r1 has the embedded store/,
     ],
     [upgraded(two(cluster()), 'n2'), /their --router names: n1, n3$/],
-    [says('n3', { protocol: 4 })(upgraded(cluster(), 'n3', 'router')), /^n3 is held at protocol 4/],
+    [withSelfReport('n3', { protocol: 4 })(upgraded(cluster(), 'n3', 'router')), /^n3 is held at protocol 4/],
     [
       upgraded(inTopology(() => ({ acks: { cluster: 'ACK_ALL', keyspaces: [] } }))(cluster()), 'router'),
       /ACK_NOT_REACHED/,

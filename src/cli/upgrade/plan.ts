@@ -7,16 +7,16 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { usesEtcd } from '../../common/topology.ts';
 import {
+  type Blocker,
+  type ClusterSurvey,
   compareNames,
-  controlWaits,
+  controlBlockers,
+  decideNodeStop,
+  decideRouterStop,
+  healthBlockers,
   membersOf,
-  type Survey,
-  type Verdict,
-  verdictOnNode,
-  verdictOnRouter,
-  votedBy,
-  type Wait,
-  waitsForWhole,
+  type StopDecision,
+  votingPartitions,
 } from './obstacles.ts';
 
 /** What the cluster is to be brought to. */
@@ -44,7 +44,7 @@ export interface Step {
 }
 
 /** The output of `upgrade plan --json`. */
-export interface Plan extends Verdict {
+export interface Plan extends StopDecision {
   readonly version: string;
   /** `ready`: `next` may be restarted now. */
   readonly state: 'ready' | 'waiting' | 'complete';
@@ -53,7 +53,7 @@ export interface Plan extends Verdict {
 }
 
 /** The output of `upgrade check --json`. */
-export interface Check extends Verdict {
+export interface Check extends StopDecision {
   readonly id: string;
   readonly mayStop: boolean;
 }
@@ -63,7 +63,7 @@ function stateOf(answers: boolean, version: string | null, target: Target): Step
   return version === target.version ? 'done' : 'pending';
 }
 
-function stepsOf(survey: Survey, target: Target): Step[] {
+function stepsOf(survey: ClusterSurvey, target: Target): Step[] {
   const nodes = membersOf(survey).map(({ id, clientAddress: address, zone, pid }): Step => {
     const { version = null, protocol = null } = survey.nodes.get(id) ?? {};
     const state = stateOf(survey.nodes.has(id), version, target);
@@ -79,14 +79,14 @@ function stepsOf(survey: Survey, target: Target): Step[] {
   const etcd = [...new Set(members)].map(
     (id): Step => ({ kind: 'etcd', id, address: id, ...unknown, state: 'manual' }),
   );
-  const order = (a: Step, b: Step) =>
+  const compareSteps = (a: Step, b: Step) =>
     Number(a.controller) - Number(b.controller) || compareNames(a.zone, b.zone) || compareNames(a.id, b.id);
-  return [...nodes.sort(order), ...routers.sort(order), ...etcd];
+  return [...nodes.sort(compareSteps), ...routers.sort(compareSteps), ...etcd];
 }
 
-function verdictOn(survey: Survey, { kind, id }: Step, target: Target): Verdict {
-  if (kind === 'node') return verdictOnNode(survey, id);
-  return verdictOnRouter(survey, survey.routers.find((router) => router.id === id)!, target.singleRouter);
+function decideStop(survey: ClusterSurvey, { kind, id }: Step, target: Target): StopDecision {
+  if (kind === 'node') return decideNodeStop(survey, id);
+  return decideRouterStop(survey, survey.routers.find((router) => router.id === id)!, target.singleRouter);
 }
 
 /** Whether `one` is a later version than `other`. A release is later than its candidates. */
@@ -98,19 +98,19 @@ function isLater(one: string, other: string): boolean {
 }
 
 /** A loop that restarts with the installed build would never end. */
-function buildWaits(steps: readonly Step[], target: Target): Wait[] {
+function buildBlockers(steps: readonly Step[], target: Target): Blocker[] {
   const later = steps.find(({ version }) => version !== null && isLater(version, target.version));
   if (later === undefined) return [];
   const text = `${later.id} runs ${later.version}, and this command is only ${target.version}: plan with the later one`;
   return [{ kind: 'build', text }];
 }
 
-function stepWarnings(survey: Survey, step: Step, target: Target): readonly string[] {
+function stepWarnings(survey: ClusterSurvey, step: Step, target: Target): readonly string[] {
   const { kind, id, state, protocol } = step;
-  if (state === 'pending') return verdictOn(survey, step, target).warnings;
+  if (state === 'pending') return decideStop(survey, step, target).warnings;
   if (state === 'done' && protocol !== null && protocol < target.protocol)
     return [`${id} is held at protocol ${protocol}: restart it without --protocol-max in the end`];
-  if (state === 'unknown' && kind === 'node' && votedBy(survey, id).length === 0)
+  if (state === 'unknown' && kind === 'node' && votingPartitions(survey, id).length === 0)
     return [
       `${id} is away and has no replicas, so it is left out: upgrade it before it starts, or forget it`,
     ];
@@ -118,35 +118,45 @@ function stepWarnings(survey: Survey, step: Step, target: Target): readonly stri
 }
 
 /** Names the nodes that keep the protocol gate down after all that runs was upgraded. */
-function gateWarnings({ topology }: Survey, steps: readonly Step[], target: Target): string[] {
+function gateWarnings({ topology }: ClusterSurvey, steps: readonly Step[], target: Target): string[] {
   const gate = topology?.protocolGate || target.protocol;
   if (gate >= target.protocol || steps.some(({ state }) => state === 'pending')) return [];
-  const away = new Set(
+  const unreachableNodes = new Set(
     steps.filter(({ kind, state }) => kind === 'node' && state === 'unknown').map(({ id }) => id),
   );
-  const old = topology!.nodes.filter(({ id, protocol = 0 }) => away.has(id) && protocol < target.protocol);
+  const old = topology!.nodes.filter(
+    ({ id, protocol = 0 }) => unreachableNodes.has(id) && protocol < target.protocol,
+  );
   return old.map(
     ({ id }) =>
       `protocol ${target.protocol} stays switched off until ${id} is started with the new build, or forgotten`,
   );
 }
 
-function waitsBefore(survey: Survey, all: readonly Step[], step: Step | undefined, target: Target): Wait[] {
-  const control = controlWaits(survey);
+function blockersBefore(
+  survey: ClusterSurvey,
+  all: readonly Step[],
+  step: Step | undefined,
+  target: Target,
+): Blocker[] {
+  const control = controlBlockers(survey);
   if (control.length > 0) return control;
-  const whole = [...buildWaits(all, target), ...waitsForWhole(survey)];
-  const own = step === undefined ? [] : verdictOn(survey, step, target).waits;
+  const clusterBlockers = [...buildBlockers(all, target), ...healthBlockers(survey)];
+  const stepBlockers = step === undefined ? [] : decideStop(survey, step, target).waits;
   // Of the same kind, the whole has told more.
-  return [...whole, ...own.filter(({ kind }) => !whole.some((wait) => wait.kind === kind))];
+  return [
+    ...clusterBlockers,
+    ...stepBlockers.filter(({ kind }) => !clusterBlockers.some((wait) => wait.kind === kind)),
+  ];
 }
 
 /** Returns the plan. */
-export function planUpgrade(survey: Survey, target: Target): Plan {
+export function planUpgrade(survey: ClusterSurvey, target: Target): Plan {
   const all = stepsOf(survey, target);
   const first = all.find(({ state }) => state === 'pending');
-  const waits = waitsBefore(survey, all, first, target);
-  const ofSteps = new Set(all.flatMap((step) => stepWarnings(survey, step, target)));
-  const warnings = [...ofSteps, ...gateWarnings(survey, all, target)];
+  const waits = blockersBefore(survey, all, first, target);
+  const warningsOfSteps = new Set(all.flatMap((step) => stepWarnings(survey, step, target)));
+  const warnings = [...warningsOfSteps, ...gateWarnings(survey, all, target)];
   const next = first !== undefined && waits.length === 0 ? { ...first, state: 'next' as const } : null;
   const state = waits.length > 0 ? 'waiting' : next === null ? 'complete' : 'ready';
   const steps = all.map((step) => (step === first ? (next ?? step) : step));
@@ -154,15 +164,15 @@ export function planUpgrade(survey: Survey, target: Target): Plan {
 }
 
 /** Returns whether the node or router `id` may be stopped now, whatever it runs. Throws RingkeepError INVALID_ARGUMENT if there is none. */
-export function checkStop(survey: Survey, id: string, target: Target): Check {
-  const judged = stepsOf(survey, target).filter(({ kind }) => kind !== 'etcd');
-  const named = judged.filter((step) => step.id === id);
-  const control = controlWaits(survey);
+export function checkStop(survey: ClusterSurvey, id: string, target: Target): Check {
+  const ringkeepSteps = stepsOf(survey, target).filter(({ kind }) => kind !== 'etcd');
+  const named = ringkeepSteps.filter((step) => step.id === id);
+  const control = controlBlockers(survey);
   if (named.length === 0 && control.length === 0) {
-    const text = `there is no node or router ${JSON.stringify(id)}; there are ${judged.map((step) => step.id).join(', ')}`;
+    const text = `there is no node or router ${JSON.stringify(id)}; there are ${ringkeepSteps.map((step) => step.id).join(', ')}`;
     throw new RingkeepError('INVALID_ARGUMENT', text);
   }
-  const verdicts = named.map((step) => verdictOn(survey, step, target));
-  const waits = control.length > 0 ? control : verdicts.flatMap((verdict) => verdict.waits);
-  return { id, mayStop: waits.length === 0, waits, warnings: verdicts.flatMap(({ warnings }) => warnings) };
+  const decisions = named.map((step) => decideStop(survey, step, target));
+  const waits = control.length > 0 ? control : decisions.flatMap((decision) => decision.waits);
+  return { id, mayStop: waits.length === 0, waits, warnings: decisions.flatMap(({ warnings }) => warnings) };
 }

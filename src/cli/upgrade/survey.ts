@@ -5,45 +5,45 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
 import type { Topology } from '../../common/topology.ts';
-import type { RouterFigures } from '../../router/index.ts';
+import type { RouterStats } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
 import type { StatusReply } from '../../wire/protocol/index.ts';
-import { askMoves } from '../admin/moves.ts';
+import { requestMoves } from '../admin/moves.ts';
 import {
-  askRouters,
-  isOfRouter,
+  explainNoController,
+  isRouterStatus,
   lacksController,
-  ROUTER_MS,
+  queryRouters,
+  ROUTER_TIMEOUT_MS,
   routersIn,
-  showControl,
-  whyNoController,
+  summarizeControl,
 } from '../admin/shown-routers.ts';
-import { askNodes, type NodeFigures, unavailableIn } from '../admin/status.ts';
+import { type NodeStatusFields, queryNodes, unavailableIn } from '../admin/status.ts';
 import {
-  atAddress,
+  type ClusterEndpoint,
   type ClusterOptions,
-  figuresIn,
-  invalid,
-  notReached,
-  type Reach,
+  connectionError,
+  invalidArgument,
+  pinToAddress,
   resolveCluster,
+  statsFromStatus,
   statusAt,
 } from '../shared/index.ts';
-import type { NodeWord, Survey } from './obstacles.ts';
+import type { ClusterSurvey, NodeSelfReport } from './obstacles.ts';
 
 /** Between the two looks at the nodes: a follower that needs longer for an entry has not caught up. */
 const CATCH_UP_MS = 500;
 
 /** What the addresses of the URL have answered. */
-interface Answers {
+interface UrlReplies {
   /** Of a router that knows a controller, if one does. */
   readonly best: { readonly address: string; readonly status: StatusReply };
-  readonly routers: readonly Answers['best'][];
+  readonly routers: readonly UrlReplies['best'][];
   readonly silent: readonly string[];
 }
 
-async function askUrl(reach: Reach, timeoutMs: number): Promise<Answers> {
-  const { url, connector } = reach;
+async function queryUrl(endpoint: ClusterEndpoint, timeoutMs: number): Promise<UrlReplies> {
+  const { url, connector } = endpoint;
   const addresses = parseClusterUrl(url).map(formatAddress);
   const answers = await Promise.all(
     addresses.map((address) =>
@@ -51,39 +51,45 @@ async function askUrl(reach: Reach, timeoutMs: number): Promise<Answers> {
     ),
   );
   const routers = answers.flatMap((status, at) =>
-    status instanceof Error || !isOfRouter(status) ? [] : { address: addresses[at]!, status },
+    status instanceof Error || !isRouterStatus(status) ? [] : { address: addresses[at]!, status },
   );
   const best = routers.find(({ status }) => !lacksController(status)) ?? routers[0];
   const silent = addresses.filter((_, at) => answers[at] instanceof Error);
   if (best !== undefined) return { best, routers, silent };
   const failure = answers.find((answer) => answer instanceof Error);
   throw failure === undefined
-    ? invalid(`${url} names only nodes: name the routers`)
-    : notReached(reach, failure);
+    ? invalidArgument(`${url} names only nodes: name the routers`)
+    : connectionError(endpoint, failure);
 }
 
-function wordOf(status: StatusReply): NodeWord {
-  const { version = null, protocol = null, controllerAttached = true } = figuresIn<NodeFigures>(status);
+function parseSelfReport(status: StatusReply): NodeSelfReport {
+  const {
+    version = null,
+    protocol = null,
+    controllerAttached = true,
+  } = statsFromStatus<NodeStatusFields>(status);
   const { id = '', draining = false, diskFull = false } = status.nodes[0] ?? {};
   return { id, version, protocol, controllerAttached, draining, diskFull, replicas: status.replicas };
 }
 
 /** Also those that count as down, which may be back. An answer of another node at the address is none. */
-async function askAllNodes(
-  { connector }: Reach,
+async function queryAllNodes(
+  { connector }: ClusterEndpoint,
   topology: Topology | null,
   timeoutMs: number,
-): Promise<Map<string, NodeWord>> {
+): Promise<Map<string, NodeSelfReport>> {
   const all = (topology?.nodes ?? []).map((node) => ({ ...node, alive: true }));
   return new Map(
-    [...(await askNodes(all, timeoutMs, wordOf, connector))].filter(([id, word]) => word.id === id),
+    [...(await queryNodes(all, timeoutMs, parseSelfReport, connector))].filter(
+      ([id, selfReport]) => selfReport.id === id,
+    ),
   );
 }
 
 /** Returns how many moves of a plan that runs are not done; null: the controller does not say. */
-async function openMoves(flags: ClusterOptions): Promise<number | null> {
+async function countOpenMoves(flags: ClusterOptions): Promise<number | null> {
   try {
-    const { state, moves } = await askMoves(flags, { order: 'MOVES_TELL' });
+    const { state, moves } = await requestMoves(flags, { order: 'MOVES_TELL' });
     return state === 'running' || state === 'aborting'
       ? moves.filter((move) => move.state !== 'done').length
       : 0;
@@ -94,37 +100,41 @@ async function openMoves(flags: ClusterOptions): Promise<number | null> {
 }
 
 /** Rejects with RingkeepError UNAVAILABLE if no router of the URL answers, INVALID_ARGUMENT if it names none. */
-export async function surveyCluster(flags: ClusterOptions): Promise<Survey> {
-  const timeoutMs = Math.min(flags.timeout, ROUTER_MS);
-  const reach = resolveCluster(flags);
+export async function surveyCluster(flags: ClusterOptions): Promise<ClusterSurvey> {
+  const timeoutMs = Math.min(flags.timeout, ROUTER_TIMEOUT_MS);
+  const endpoint = resolveCluster(flags);
   const committed = new Map<number, number>();
-  const earlier = await askAllNodes(reach, (await askUrl(reach, timeoutMs)).best.status.topology, timeoutMs);
+  const earlier = await queryAllNodes(
+    endpoint,
+    (await queryUrl(endpoint, timeoutMs)).best.status.topology,
+    timeoutMs,
+  );
   for (const { partition, commitIndex } of [...earlier.values()].flatMap(({ replicas }) => replicas))
     committed.set(partition, Math.max(commitIndex, committed.get(partition) ?? 0));
   await delay(CATCH_UP_MS);
 
-  const { best, routers: answered, silent } = await askUrl(reach, timeoutMs);
+  const { best, routers: answered, silent } = await queryUrl(endpoint, timeoutMs);
   const { status, address } = best;
   const listed = routersIn(status, address);
   const own = answered.flatMap((each) =>
     routersIn(each.status, each.address).filter(({ answers }) => answers),
   );
   const known = listed.map((router) => {
-    const word = own.find(({ id }) => id === router.id);
-    return word === undefined ? router : { ...word, controller: router.controller };
+    const selfReport = own.find(({ id }) => id === router.id);
+    return selfReport === undefined ? router : { ...selfReport, controller: router.controller };
   });
-  const isHeadless = lacksController(status);
+  const hasNoController = lacksController(status);
   const [nodes, routers, moves] = await Promise.all([
-    askAllNodes(reach, status.topology, timeoutMs),
-    askRouters(known, timeoutMs, reach.connector),
-    isHeadless ? 0 : openMoves(atAddress(flags, address)),
+    queryAllNodes(endpoint, status.topology, timeoutMs),
+    queryRouters(known, timeoutMs, endpoint.connector),
+    hasNoController ? 0 : countOpenMoves(pinToAddress(flags, address)),
   ]);
   // A router that has just started answers before the controller lists it; a controller of an earlier build lists none.
   const unlisted = own.filter(({ id }) => !routers.some((router) => router.id === id));
-  const { waitingFor = '' } = figuresIn<RouterFigures>(status);
+  const { waitingFor = '' } = statsFromStatus<RouterStats>(status);
   return {
     topology: status.topology,
-    noController: isHeadless ? whyNoController(showControl(status, routers), waitingFor) : null,
+    noController: hasNoController ? explainNoController(summarizeControl(status, routers), waitingFor) : null,
     waitingFor,
     routers: [...routers, ...unlisted.map((router) => ({ ...router, controller: false }))],
     silent: silent.filter((at) => !routers.some(({ clientAddress }) => clientAddress === at)),

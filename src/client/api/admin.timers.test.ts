@@ -7,14 +7,14 @@ import {
   ScriptedServer,
   topologyOf,
 } from '../../../test/support/doubles/client-network.ts';
-import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, endOf, errorOf } from '../../../test/support/fixtures/client-fixtures.ts';
+import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
+import { clientFor, errorOf, failureCodeOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { HotReply, Receipt, Reply, Request, StatusReply } from '../../wire/protocol/messages.ts';
 import { type AdminTransport, ClientAdmin, type SaltOptions } from './admin.ts';
 
-useSteadyTime();
+useAutoAdvancingTime();
 
 const NOTHING: HotReply = {
   seconds: 10,
@@ -166,7 +166,7 @@ describe('the copies of a hot key', () => {
   it('may be there when nobody has said in time', async () => {
     const { db, router } = setUp('routed');
     router.script = () => {};
-    expect(await endOf(db.admin.salt('hot', { copies: 1, timeoutMs: 100 }))).toBe(
+    expect(await failureCodeOf(db.admin.salt('hot', { copies: 1, timeoutMs: 100 }))).toBe(
       'DEADLINE_EXCEEDED unknown',
     );
   });
@@ -184,11 +184,13 @@ describe('the copies of a hot key', () => {
       null,
     ];
     for (const options of bad)
-      expect(await endOf(db.admin.salt('hot', options as SaltOptions)), JSON.stringify(options)).toBe(
+      expect(await failureCodeOf(db.admin.salt('hot', options as SaltOptions)), JSON.stringify(options)).toBe(
         'INVALID_ARGUMENT not_applied',
       );
-    expect(await endOf(db.admin.salt('', { copies: 1 }))).toMatch(/not_applied$/);
-    expect(await endOf(db.admin.unsalt('hot', { copies: 1 } as never))).toBe('INVALID_ARGUMENT not_applied');
+    expect(await failureCodeOf(db.admin.salt('', { copies: 1 }))).toMatch(/not_applied$/);
+    expect(await failureCodeOf(db.admin.unsalt('hot', { copies: 1 } as never))).toBe(
+      'INVALID_ARGUMENT not_applied',
+    );
     expect(router.requests).toEqual([]);
   });
 });

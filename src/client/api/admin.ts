@@ -1,35 +1,35 @@
 /** Questions about the cluster itself, beside its data, and the copies of hot keys. */
 
 import { RingkeepError } from '../../common/errors.ts';
-import { CONNECT_TIMEOUT_MS, HOT_TOLD_MAX, SALT_COPIES_MAX } from '../../common/limits.ts';
+import { CONNECT_TIMEOUT_MS, HOT_REPORTED_MAX, SALT_COPIES_MAX } from '../../common/limits.ts';
 import {
   type Connector,
   type HotFigures,
-  hotFigures,
   hotLimit,
   makeHello,
   mergeHot,
+  type NodeHotResult,
   type Reply,
   type SaltOperation,
-  type ToldHot,
+  toHotFigures,
 } from '../../wire/protocol/index.ts';
 import {
-  type Answered,
+  type AnsweredOperation,
   checkDelta,
   checkKeyspaceName,
-  checkNames,
+  checkOptionNames,
   createSpec,
   encodeKey,
   invalid,
   isIntegerIn,
   type Key,
+  throwUnexpectedReply,
   timeoutOf,
-  unexpected,
 } from '../calls/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
 
 /** Limits the optional lookup of node names, ms. It opens a connection of its own, and gets as long as any other. */
-const NAMES_MS = CONNECT_TIMEOUT_MS;
+const LEADER_LOOKUP_TIMEOUT_MS = CONNECT_TIMEOUT_MS;
 const UNSALT_NAMES: ReadonlySet<string> = new Set(['keyspace', 'timeoutMs']);
 const SALT_NAMES: ReadonlySet<string> = new Set([...UNSALT_NAMES, 'copies']);
 const SALT_COUNTER_NAMES: ReadonlySet<string> = new Set([...SALT_NAMES, 'delta']);
@@ -38,7 +38,7 @@ const SALT_COUNTER_NAMES: ReadonlySet<string> = new Set([...SALT_NAMES, 'delta']
 export type AdminTransport = Pick<Connector, 'hot' | 'adminStatus'>;
 
 /** What `ClientAdmin` has from its client. */
-export interface AdminSurroundings {
+export interface AdminContext {
   readonly transport: AdminTransport;
   readonly runner: Pick<OperationRunner, 'submit'>;
   readonly endpoints: readonly string[];
@@ -86,11 +86,11 @@ export interface SaltedKey {
 
 /** Administration of a cluster; a client has one as `admin`. */
 export class ClientAdmin {
-  readonly #around: AdminSurroundings;
+  readonly #context: AdminContext;
 
   /** @internal Use `RingkeepClient.admin`. */
-  constructor(around: AdminSurroundings) {
-    this.#around = around;
+  constructor(context: AdminContext) {
+    this.#context = context;
   }
 
   /**
@@ -105,29 +105,29 @@ export class ClientAdmin {
    * for (const { key, reads, writes, share } of keys) console.log(Buffer.from(key).toString(), reads, writes, share);
    */
   async hot(options: HotOptions = {}): Promise<HotFigures> {
-    const { limit = 0, timeoutMs = this.#around.requestTimeoutMs } = options;
-    if (options.limit !== undefined && !(Number.isInteger(limit) && limit >= 1 && limit <= HOT_TOLD_MAX))
-      throw invalid(`limit must be a whole number from 1 to ${HOT_TOLD_MAX}`);
-    const told: ToldHot[] = [];
+    const { limit = 0, timeoutMs = this.#context.requestTimeoutMs } = options;
+    if (options.limit !== undefined && !(Number.isInteger(limit) && limit >= 1 && limit <= HOT_REPORTED_MAX))
+      throw invalid(`limit must be a whole number from 1 to ${HOT_REPORTED_MAX}`);
+    const reports: NodeHotResult[] = [];
     let failure: unknown;
-    for (const endpoint of this.#around.endpoints) {
+    for (const endpoint of this.#context.endpoints) {
       try {
-        const reply = await this.#around.transport.hot(
+        const reply = await this.#context.transport.hot(
           endpoint,
           makeHello({ role: 'client' }),
           limit,
           timeoutMs,
         );
-        if (reply.nodes.length > 0) return hotFigures(reply);
-        told.push({ node: endpoint, reply, problem: '' });
+        if (reply.nodes.length > 0) return toHotFigures(reply);
+        reports.push({ node: endpoint, reply, problem: '' });
       } catch (error) {
         if (!(error instanceof RingkeepError)) throw error;
         failure = error;
-        told.push({ node: endpoint, reply: null, problem: error.message });
+        reports.push({ node: endpoint, reply: null, problem: error.message });
       }
     }
-    if (told.every(({ reply }) => reply === null)) throw failure;
-    return hotFigures(mergeHot(told, hotLimit(limit)));
+    if (reports.every(({ reply }) => reply === null)) throw failure;
+    return toHotFigures(mergeHot(reports, hotLimit(limit)));
   }
 
   /**
@@ -143,7 +143,7 @@ export class ClientAdmin {
    * console.log(copies.map(({ node }) => node));
    */
   async salt(key: Key, options: SaltOptions): Promise<SaltedKey> {
-    checkNames('salt', options, SALT_NAMES);
+    checkOptionNames('salt', options, SALT_NAMES);
     const { copies, ...rest } = options;
     checkCopies(copies);
     return this.#setCopies(key, { copies }, rest);
@@ -160,7 +160,7 @@ export class ClientAdmin {
    * await db.admin.unsalt('visits');
    */
   async saltCounter(key: Key, options: SaltCounterOptions): Promise<SaltedKey> {
-    checkNames('saltCounter', options, SALT_COUNTER_NAMES);
+    checkOptionNames('saltCounter', options, SALT_COUNTER_NAMES);
     const { copies, delta = 1, ...rest } = options;
     checkCopies(copies);
     if (delta !== 'mixed' && BigInt(checkDelta(delta)) === 0n)
@@ -175,18 +175,21 @@ export class ClientAdmin {
    * await db.admin.unsalt('front-page');
    */
   async unsalt(key: Key, options: UnsaltOptions = {}): Promise<SaltedKey> {
-    checkNames('unsalt', options, UNSALT_NAMES);
+    checkOptionNames('unsalt', options, UNSALT_NAMES);
     return this.#setCopies(key, { copies: 0 }, options);
   }
 
   async #setCopies(key: Key, salt: SaltOperation, options: UnsaltOptions): Promise<SaltedKey> {
     const { keyspace } = options;
     if (keyspace !== undefined) checkKeyspaceName(keyspace);
-    const timeoutMs = timeoutOf(this.#around, options);
+    const timeoutMs = timeoutOf(this.#context, options);
     const spec = createSpec('salt', asSalts, keyspace ?? '', encodeKey(key), performance.now() + timeoutMs);
     spec.salt = { counter: false, delta: 0, ...salt };
-    const { home, partitions } = await this.#around.runner.submit(spec);
-    const leaders = partitions.length === 0 ? null : await this.#leaders(Math.min(timeoutMs, NAMES_MS));
+    const { home, partitions } = await this.#context.runner.submit(spec);
+    const leaders =
+      partitions.length === 0
+        ? null
+        : await this.#fetchLeaders(Math.min(timeoutMs, LEADER_LOOKUP_TIMEOUT_MS));
     const nodeOf = (partition: number): string | null => leaders?.get(partition) ?? null;
     return {
       partition: home,
@@ -195,11 +198,11 @@ export class ClientAdmin {
   }
 
   /** Who leads which partition, as the first endpoint that answers says; null: none does. */
-  async #leaders(timeoutMs: number): Promise<ReadonlyMap<number, string> | null> {
-    for (const endpoint of this.#around.endpoints) {
+  async #fetchLeaders(timeoutMs: number): Promise<ReadonlyMap<number, string> | null> {
+    for (const endpoint of this.#context.endpoints) {
       try {
         const hello = makeHello({ role: 'client' });
-        const { topology } = await this.#around.transport.adminStatus(endpoint, hello, timeoutMs);
+        const { topology } = await this.#context.transport.adminStatus(endpoint, hello, timeoutMs);
         const leaders = new Map<number, string>();
         for (const { partition, leader } of topology?.records ?? [])
           if (leader) leaders.set(partition, leader.node);
@@ -213,8 +216,11 @@ export class ClientAdmin {
 }
 
 /** Reads where a hot key is, and where it has copies. */
-function asSalts(reply: Reply, operation: Answered): { home: number; partitions: readonly number[] } {
-  if (!reply.receipt?.salts) unexpected(reply, operation);
+function asSalts(
+  reply: Reply,
+  operation: AnsweredOperation,
+): { home: number; partitions: readonly number[] } {
+  if (!reply.receipt?.salts) throwUnexpectedReply(reply, operation);
   return { home: reply.receipt.partition, partitions: reply.receipt.salts.partitions };
 }
 

@@ -6,22 +6,22 @@
 import { randomBytes } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { CLIENT_ID_BYTES } from '../../common/limits.ts';
-import { connectorWith, grpcConnector } from '../../wire/dial/index.ts';
+import { createConnector, grpcConnector } from '../../wire/dial/index.ts';
 import {
   checkAck,
   checkKeyspaceName,
-  checkNames,
+  checkOptionNames,
   type ScanPage,
   Session,
   timeoutOf,
 } from '../calls/index.ts';
 import { type ClientEvents, ClientReporter, OperationRunner, type Transport } from '../engine/index.ts';
 import {
-  checkCache,
   HistoryRecorder,
-  leaseClockAt,
+  leaseClockFor,
   NearCache,
   type PageOptions,
+  resolveCacheOptions,
   scanPages,
   WatchSlots,
 } from '../features/index.ts';
@@ -46,7 +46,7 @@ const KEYSPACE_NAMES: ReadonlySet<string> = new Set(['codec', 'ack', 'cache']);
 export class RingkeepClient extends DefaultKeyspace {
   readonly #runner: OperationRunner;
   readonly #reporter: ClientReporter;
-  readonly #ending: AbortController;
+  readonly #closeController: AbortController;
   readonly #caches = new Map<string, NearCache>();
   /** Questions about the cluster itself. */
   readonly admin: ClientAdmin;
@@ -56,9 +56,9 @@ export class RingkeepClient extends DefaultKeyspace {
   /** @internal Use `connect`. */
   constructor(options: ResolvedOptions, transport: Transport, admin: AdminTransport) {
     const clientId = randomBytes(CLIENT_ID_BYTES);
-    const ending = new AbortController();
+    const closeController = new AbortController();
     const session = new Session();
-    setMaxListeners(0, ending.signal);
+    setMaxListeners(0, closeController.signal);
     const { endpoints, codec, ack, requestTimeoutMs } = options;
     const reporter = new ClientReporter(options.logger);
     const recorder = options.recorder === undefined ? null : new HistoryRecorder(clientId, options.recorder);
@@ -80,13 +80,13 @@ export class RingkeepClient extends DefaultKeyspace {
       runner,
       cluster: runner.cluster,
       recorder,
-      clock: () => leaseClockAt(endpoints),
-      ending: ending.signal,
+      clock: () => leaseClockFor(endpoints),
+      closeSignal: closeController.signal,
       watchSlots: new WatchSlots(),
       cache: null,
     };
     super(context);
-    this.#ending = ending;
+    this.#closeController = closeController;
     this.defaultSession = session;
     this.#reporter = reporter;
     this.#runner = runner;
@@ -102,11 +102,11 @@ export class RingkeepClient extends DefaultKeyspace {
    */
   keyspace<T = unknown>(name: string, options: KeyspaceOptions = {}): Keyspace<T> {
     checkKeyspaceName(name);
-    checkNames('keyspace', options, KEYSPACE_NAMES);
+    checkOptionNames('keyspace', options, KEYSPACE_NAMES);
     const codec = checkCodec(options.codec, this.context.codec);
     const context = { ...this.context, name, codec, ack: checkAck(options.ack, this.context.ack) };
     if (options.cache === undefined) return new Keyspace<T>(context);
-    const settings = checkCache(options.cache);
+    const settings = resolveCacheOptions(options.cache);
     // Whoever asks for the same keyspace in each call shares what is kept of it.
     const key = JSON.stringify([name, settings]);
     const cache = this.#caches.get(key) ?? new NearCache(context, settings);
@@ -187,7 +187,7 @@ export class RingkeepClient extends DefaultKeyspace {
 
   /** Takes no new operations, ends watches, waits for the open operations to end, then ends all connections. Never rejects. */
   close(): Promise<void> {
-    this.#ending.abort();
+    this.#closeController.abort();
     return this.#runner.close();
   }
 
@@ -196,7 +196,7 @@ export class RingkeepClient extends DefaultKeyspace {
    * `unknown`.
    */
   destroy(): void {
-    this.#ending.abort();
+    this.#closeController.abort();
     this.#runner.destroy();
   }
 
@@ -212,7 +212,7 @@ export function connectClient(
   options?: Partial<ConnectOptions>,
 ): RingkeepClient {
   const resolved = resolveOptions(target, options);
-  const connector = resolved.credentials === null ? grpcConnector : connectorWith(resolved.credentials);
+  const connector = resolved.credentials === null ? grpcConnector : createConnector(resolved.credentials);
   return new RingkeepClient(resolved, connector, connector);
 }
 

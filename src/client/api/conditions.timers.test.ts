@@ -1,12 +1,12 @@
 /** Conditions, times to live and `update` as callers see them, over the in-memory wire. */
 import { describe, expect, it } from 'vitest';
 import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/doubles/client-network.ts';
-import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
+import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
 import { clientFor, errorOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import { TTL_MS_MAX } from '../../common/limits.ts';
 
-useSteadyTime();
+useAutoAdvancingTime();
 
 function setUp() {
   const model = new StoreModel();

@@ -14,8 +14,8 @@ import {
   type Ack,
   type CodecName,
   checkAck,
-  checkNames,
   checkNumber,
+  checkOptionNames,
   invalid,
   isCodecName,
 } from '../calls/index.ts';
@@ -103,20 +103,20 @@ export function checkCodec(codec: CodecName | undefined, fallback: CodecName): C
 
 function resolveRetry(retry: Partial<RetryOptions> | undefined): RetryOptions {
   if (retry === undefined) return RETRY_DEFAULTS;
-  checkNames('retry', retry, RETRY_NAMES);
-  const one = (name: keyof RetryOptions, min: number, max: number): number =>
+  checkOptionNames('retry', retry, RETRY_NAMES);
+  const checkField = (name: keyof RetryOptions, min: number, max: number): number =>
     checkNumber(`retry.${name}`, retry[name], RETRY_DEFAULTS[name], min, max);
   return {
-    backoffMs: one('backoffMs', 1, 60_000),
-    backoffMsMax: one('backoffMsMax', 1, 60_000),
-    budgetBurst: one('budgetBurst', 1, 1e6),
-    budgetPerSecond: one('budgetPerSecond', 1, 1e6),
-    budgetRatio: one('budgetRatio', 0, 1),
-    attemptMsMin: one('attemptMsMin', 1, REQUEST_TIMEOUT_MS_MAX),
+    backoffMs: checkField('backoffMs', 1, 60_000),
+    backoffMsMax: checkField('backoffMsMax', 1, 60_000),
+    budgetBurst: checkField('budgetBurst', 1, 1e6),
+    budgetPerSecond: checkField('budgetPerSecond', 1, 1e6),
+    budgetRatio: checkField('budgetRatio', 0, 1),
+    attemptMsMin: checkField('attemptMsMin', 1, REQUEST_TIMEOUT_MS_MAX),
   };
 }
 
-function resolveWaiting({
+function resolveWaitingBytesMax({
   waitingBytesMax,
   operationsMax,
   operationBytesMax,
@@ -128,8 +128,8 @@ function resolveWaiting({
 }
 
 function resolveEndpoints(endpoints: unknown): string[] {
-  const listed = Array.isArray(endpoints) && endpoints.length > 0;
-  if (!listed || !endpoints.every((address) => typeof address === 'string')) {
+  const isNonEmptyArray = Array.isArray(endpoints) && endpoints.length > 0;
+  if (!isNonEmptyArray || !endpoints.every((address) => typeof address === 'string')) {
     throw invalid('endpoints must be an array of at least one HOST:PORT');
   }
   if (endpoints.some((address) => address.startsWith('ringkeeps:')))
@@ -143,39 +143,42 @@ function resolveEndpoints(endpoints: unknown): string[] {
  */
 export function resolveOptions(
   target: string | ConnectOptions,
-  more: Partial<ConnectOptions> = {},
+  overrides: Partial<ConnectOptions> = {},
 ): ResolvedOptions {
   const isUrl = typeof target === 'string';
   if (!isUrl && (target === null || typeof target !== 'object'))
     throw invalid('connect takes a URL or an object with endpoints');
-  checkNames('connect', more, CONNECT_NAMES);
-  if (!isUrl) checkNames('connect', target, CONNECT_NAMES);
-  const given: Partial<ConnectOptions> = isUrl ? more : { ...target, ...more };
-  if (isUrl && given.endpoints !== undefined) throw invalid('endpoints are given by the URL already');
-  const { mode = 'routed', zone = '', discover = true } = given;
+  checkOptionNames('connect', overrides, CONNECT_NAMES);
+  if (!isUrl) checkOptionNames('connect', target, CONNECT_NAMES);
+  const merged: Partial<ConnectOptions> = isUrl ? overrides : { ...target, ...overrides };
+  if (isUrl && merged.endpoints !== undefined) throw invalid('endpoints are given by the URL already');
+  const { mode = 'routed', zone = '', discover = true } = merged;
   if (mode !== 'routed' && mode !== 'direct') throw invalid('mode must be routed or direct');
   if (typeof zone !== 'string') throw invalid('zone must be a string');
   if (typeof discover !== 'boolean') throw invalid('discover must be true or false');
-  if (given.recorder !== undefined && typeof given.recorder !== 'function') {
+  if (merged.recorder !== undefined && typeof merged.recorder !== 'function') {
     throw invalid('recorder must be a function');
   }
-  const number = (name: keyof ConnectOptions & `${string}${'Ms' | 'Max'}`, fallback: number, max: number) =>
-    checkNumber(name, given[name], fallback, 1, max);
+  const checkLimit = (
+    name: keyof ConnectOptions & `${string}${'Ms' | 'Max'}`,
+    fallback: number,
+    max: number,
+  ) => checkNumber(name, merged[name], fallback, 1, max);
   return {
-    endpoints: isUrl ? parseClusterUrl(target).map(formatAddress) : resolveEndpoints(given.endpoints),
-    credentials: credentialsOf(isUrl ? target : undefined, given),
+    endpoints: isUrl ? parseClusterUrl(target).map(formatAddress) : resolveEndpoints(merged.endpoints),
+    credentials: credentialsOf(isUrl ? target : undefined, merged),
     mode,
     zone,
     discover,
-    requestTimeoutMs: number('requestTimeoutMs', REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX),
-    connectTimeoutMs: number('connectTimeoutMs', CONNECT_TIMEOUT_MS, 60_000),
-    codec: checkCodec(given.codec, 'msgpack'),
-    ack: checkAck(given.ack, null),
-    retry: resolveRetry(given.retry),
-    waitingBytesMax: resolveWaiting(given),
-    operationsMax: number('operationsMax', CLIENT_OPERATIONS_MAX, 1e7),
-    operationBytesMax: number('operationBytesMax', CLIENT_OPERATION_BYTES_MAX, 2 ** 40),
-    logger: given.logger,
-    recorder: given.recorder,
+    requestTimeoutMs: checkLimit('requestTimeoutMs', REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX),
+    connectTimeoutMs: checkLimit('connectTimeoutMs', CONNECT_TIMEOUT_MS, 60_000),
+    codec: checkCodec(merged.codec, 'msgpack'),
+    ack: checkAck(merged.ack, null),
+    retry: resolveRetry(merged.retry),
+    waitingBytesMax: resolveWaitingBytesMax(merged),
+    operationsMax: checkLimit('operationsMax', CLIENT_OPERATIONS_MAX, 1e7),
+    operationBytesMax: checkLimit('operationBytesMax', CLIENT_OPERATION_BYTES_MAX, 2 ** 40),
+    logger: merged.logger,
+    recorder: merged.recorder,
   };
 }

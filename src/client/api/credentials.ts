@@ -6,7 +6,7 @@ import { createSecureContext, type SecureContext } from 'node:tls';
 import { readPem } from '../../common/disk/certificate-files.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { type Credentials, parseUrlAccess, protocolOptions } from '../../wire/dial/index.ts';
-import { checkNames, invalid } from '../calls/index.ts';
+import { checkOptionNames, invalid } from '../calls/index.ts';
 
 /** Whom a client trusts, and what it shows. Certificates and keys are the contents of files in PEM. */
 export interface TlsOptions {
@@ -34,28 +34,30 @@ export interface AccessOptions {
   readonly tls?: boolean | TlsOptions;
 }
 
-type SignIn = { readonly [Name in 'token' | 'username' | 'password']?: AccessOptions[Name] | undefined };
+type LoginOptions = {
+  readonly [Name in 'token' | 'username' | 'password']?: AccessOptions[Name] | undefined;
+};
 
 const TLS_NAMES: ReadonlySet<string> = new Set(['ca', 'cert', 'key', 'servername', 'minVersion']);
 
 const fromEnvironment = (name: string): string | undefined => process.env[`RINGKEEP_${name}`] || undefined;
-const signsIn = ({ token, username, password }: SignIn): boolean =>
+const hasLogin = ({ token, username, password }: LoginOptions): boolean =>
   (token ?? username ?? password) !== undefined;
 
-function bearer(token: unknown): string {
+function bearerHeader(token: unknown): string {
   // As it was read from a file, with the end of its line.
   const text = typeof token === 'string' ? token.trim() : '';
   if (!/^[!-~]+$/.test(text)) throw invalid('a token is a text without spaces');
   return `Bearer ${text}`;
 }
 
-function authorizationOf({ token, username, password }: SignIn): Credentials['authorization'] {
+function authorizationOf({ token, username, password }: LoginOptions): Credentials['authorization'] {
   if (token !== undefined && (username ?? password) !== undefined)
     throw invalid('give a token, or a username and a password, not both');
   if (typeof token === 'function') {
     return async () => {
       try {
-        return bearer(await token());
+        return bearerHeader(await token());
       } catch (cause) {
         // A provider that is away for a moment is asked again.
         throw new RingkeepError(
@@ -73,11 +75,11 @@ function authorizationOf({ token, username, password }: SignIn): Credentials['au
   const authorization =
     token === undefined
       ? `Basic ${Buffer.from(`${username}:${password}`).toString('base64')}`
-      : bearer(token);
+      : bearerHeader(token);
   return async () => authorization;
 }
 
-function pemOf(
+function resolvePem(
   name: 'ca' | 'cert' | 'key',
   given: TlsOptions['ca'],
   useEnvironment: boolean,
@@ -92,36 +94,36 @@ function pemOf(
 }
 
 /** Returns what gives the context; one of the environment's files is made anew for each connection, so that renewed ones are taken up. */
-function contextOf(tls: TlsOptions, signsInOtherwise: boolean): () => SecureContext {
+function createContextProvider(tls: TlsOptions, hasOtherLogin: boolean): () => SecureContext {
   const { minVersion } = tls;
   if (minVersion !== undefined && minVersion !== 'TLSv1.2' && minVersion !== 'TLSv1.3')
     throw invalid('tls.minVersion must be TLSv1.2 or TLSv1.3');
-  const showsOwn = !signsInOtherwise && (tls.cert ?? tls.key) === undefined;
-  let made: { readonly of: string; readonly context: SecureContext } | undefined;
-  const make = (): SecureContext => {
+  const usesEnvironmentCert = !hasOtherLogin && (tls.cert ?? tls.key) === undefined;
+  let cached: { readonly cacheKey: string; readonly context: SecureContext } | undefined;
+  const load = (): SecureContext => {
     const pems = {
-      ca: pemOf('ca', tls.ca, true),
-      cert: pemOf('cert', tls.cert, showsOwn),
-      key: pemOf('key', tls.key, showsOwn),
+      ca: resolvePem('ca', tls.ca, true),
+      cert: resolvePem('cert', tls.cert, usesEnvironmentCert),
+      key: resolvePem('key', tls.key, usesEnvironmentCert),
     };
     if ((pems.cert === undefined) !== (pems.key === undefined))
       throw invalid('a certificate and its key go together');
-    const of = JSON.stringify(pems);
+    const cacheKey = JSON.stringify(pems);
     try {
-      if (made?.of !== of)
-        made = { of, context: createSecureContext({ ...protocolOptions(minVersion), ...pems }) };
+      if (cached?.cacheKey !== cacheKey)
+        cached = { cacheKey, context: createSecureContext({ ...protocolOptions(minVersion), ...pems }) };
     } catch (cause) {
       throw invalid(`the certificate and key cannot be used: ${(cause as Error).message}`);
     }
-    return made.context;
+    return cached.context;
   };
-  make();
+  load();
   return () => {
     try {
-      return make();
+      return load();
     } catch {
       // The files are being replaced.
-      return made!.context;
+      return cached!.context;
     }
   };
 }
@@ -131,27 +133,27 @@ function contextOf(tls: TlsOptions, signsInOtherwise: boolean): () => SecureCont
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function credentialsOf(url: string | undefined, options: AccessOptions): Credentials | null {
-  const { isSecure, ...ofUrl } = url === undefined ? { isSecure: false } : parseUrlAccess(url);
+  const { isSecure, ...urlLogin } = url === undefined ? { isSecure: false } : parseUrlAccess(url);
   const { tls = isSecure } = options;
   if (tls === false) {
     if (isSecure) throw invalid('ringkeeps:// speaks TLS: leave `tls: false` out');
-    if (signsIn(options))
+    if (hasLogin(options))
       throw invalid('credentials are sent only by TLS: write ringkeeps://, or say `tls: true`');
     return null;
   }
   if (tls !== true && (tls === null || typeof tls !== 'object'))
     throw invalid('tls must be true, false or an object');
-  const trust = tls === true ? {} : tls;
-  checkNames('tls', trust, TLS_NAMES);
-  if (trust.servername !== undefined && typeof trust.servername !== 'string')
+  const tlsOptions = tls === true ? {} : tls;
+  checkOptionNames('tls', tlsOptions, TLS_NAMES);
+  if (tlsOptions.servername !== undefined && typeof tlsOptions.servername !== 'string')
     throw invalid('tls.servername must be a string');
   const [token, username, password] = ['TOKEN', 'USERNAME', 'PASSWORD'].map(fromEnvironment);
-  const ofEnvironment =
-    trust.cert !== undefined ? {} : token === undefined ? { username, password } : { token };
-  const authorization = authorizationOf([options, ofUrl].find(signsIn) ?? ofEnvironment);
+  const environmentLogin =
+    tlsOptions.cert !== undefined ? {} : token === undefined ? { username, password } : { token };
+  const authorization = authorizationOf([options, urlLogin].find(hasLogin) ?? environmentLogin);
   return {
-    context: contextOf(trust, authorization !== undefined),
+    context: createContextProvider(tlsOptions, authorization !== undefined),
     authorization,
-    servername: trust.servername,
+    servername: tlsOptions.servername,
   };
 }

@@ -20,7 +20,7 @@ import {
   type CounterReceipt,
   checkDelta,
   checkTtl,
-  detached,
+  detachBytes,
   type Entry,
   encodeValue,
   type FencedOptions,
@@ -49,10 +49,8 @@ import {
   clearPrefix,
   countRows,
   deleteMany,
-  entryOf,
   getMany,
   type KeyspaceContext,
-  keyOf,
   type Lease,
   type Lock,
   type NearCache,
@@ -64,10 +62,12 @@ import {
   type ScannedEntry,
   type ScannedKey,
   type ScanOptions,
-  scanned,
+  scanMapped,
   scanQuery,
   takeLease,
   takeLock,
+  toScannedEntry,
+  toScannedKey,
   tryLock,
   type UpdateResult,
   Watch,
@@ -88,7 +88,7 @@ export interface KeyspaceOptions {
 export type CachedContext = KeyspaceContext & { readonly cache: NearCache | null };
 
 /** Turns what a check threw into a rejection, so that callers have one way to hear of errors. */
-function refused(error: unknown): Promise<never> {
+function rejectInvalid(error: unknown): Promise<never> {
   assert(error instanceof RingkeepError, `checking arguments threw ${String(error)}`);
   return Promise.reject(error);
 }
@@ -100,21 +100,21 @@ function read<R>(context: CachedContext, resultOf: ResultOf<R>, key: Key, option
     const spec = getSpec(context, resultOf, key, options);
     return cache === null || options.read !== undefined ? runner.submit(spec) : cache.read(spec);
   } catch (error) {
-    return refused(error);
+    return rejectInvalid(error);
   }
 }
 
 /** Sends the write that `specOf` makes, through the near cache. */
 function write<R extends Receipt>(
   context: CachedContext,
-  specOf: (defaults: CallDefaults) => OperationSpec<R>,
+  buildSpec: (defaults: CallDefaults) => OperationSpec<R>,
 ): Promise<R> {
   const { runner, cache } = context;
   try {
-    const spec = specOf(context);
+    const spec = buildSpec(context);
     return cache === null ? runner.submit(spec) : cache.write(spec);
   } catch (error) {
-    return refused(error);
+    return rejectInvalid(error);
   }
 }
 
@@ -141,7 +141,7 @@ export class Keyspace<T = unknown> {
 
   /** What the near cache of this object has done; null: it has none. */
   get cacheFigures(): CacheFigures | null {
-    return this.#context.cache?.figures ?? null;
+    return this.#context.cache?.stats ?? null;
   }
 
   /** @internal What its calls have in common; also for `ringkeep/level` and the command line, which read pages of their own. */
@@ -314,8 +314,8 @@ export class Keyspace<T = unknown> {
     options: IncrementOptions = NO_OPTIONS,
   ): Promise<CounterReceipt> {
     return write(this.#context, (defaults) => {
-      const what = { delta: checkDelta(delta), ttlMs: checkTtl(options.ttlMs) };
-      return writeSpec(defaults, 'increment', key, options, what) as OperationSpec<CounterReceipt>;
+      const fields = { delta: checkDelta(delta), ttlMs: checkTtl(options.ttlMs) };
+      return writeSpec(defaults, 'increment', key, options, fields) as OperationSpec<CounterReceipt>;
     });
   }
 
@@ -330,8 +330,8 @@ export class Keyspace<T = unknown> {
    */
   add(key: Key, delta: number | bigint = 1, options: AddOptions = NO_OPTIONS): Promise<Receipt> {
     return write(this.#context, (defaults) => {
-      const what = { delta: checkDelta(delta), ttlMs: checkTtl(options.ttlMs), unread: true };
-      return writeSpec(defaults, 'increment', key, options, what);
+      const fields = { delta: checkDelta(delta), ttlMs: checkTtl(options.ttlMs), unread: true };
+      return writeSpec(defaults, 'increment', key, options, fields);
     });
   }
 
@@ -370,7 +370,7 @@ export class Keyspace<T = unknown> {
    */
   scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
     const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_ROWS', options);
-    return scanned(this.#context, query, entryOf<T>);
+    return scanMapped(this.#context, query, toScannedEntry<T>);
   }
 
   /**
@@ -381,7 +381,7 @@ export class Keyspace<T = unknown> {
    */
   keys(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedKey, void, undefined> {
     const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_KEYS', options);
-    return scanned(this.#context, query, keyOf);
+    return scanMapped(this.#context, query, toScannedKey);
   }
 
   /**
@@ -481,7 +481,7 @@ export class Keyspace<T = unknown> {
   putEncoded(key: Key, value: Uint8Array, codec: number, options: PutOptions = NO_OPTIONS): Promise<Receipt> {
     return write(this.#context, (defaults) => {
       if (!isIntegerIn(codec, 0, CODEC_TAG_MAX)) throw invalid(`codec tags are from 0 to ${CODEC_TAG_MAX}`);
-      return putSpec(defaults, key, detached(value), codec, options);
+      return putSpec(defaults, key, detachBytes(value), codec, options);
     });
   }
 }

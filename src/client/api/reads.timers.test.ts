@@ -10,13 +10,13 @@ import {
   StoreModel,
   topologyOf,
 } from '../../../test/support/doubles/client-network.ts';
-import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, endOf, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
+import { clientFor, errorOf, failureCodeOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
 import type { ReadOptions } from '../calls/options.ts';
 
-useSteadyTime();
+useAutoAdvancingTime();
 
 const PARTITIONS = 8;
 const NODES = ['n1', 'n2', 'n3'];
@@ -92,7 +92,7 @@ describe('a read level', () => {
       { ack: 'all' },
     ];
     for (const options of bad) {
-      expect(await endOf(direct.get('k', options as ReadOptions)), JSON.stringify(options)).toBe(
+      expect(await failureCodeOf(direct.get('k', options as ReadOptions)), JSON.stringify(options)).toBe(
         'INVALID_ARGUMENT not_applied',
       );
     }
@@ -119,7 +119,7 @@ describe('an attempt that is not answered', () => {
   it('stays the only one of a linearizable read and of a write', async () => {
     const { direct, nodes } = setUp({ n1: () => {} });
     const ends = [direct.get('k', { timeoutMs: 150 }), direct.put('k', 1, { timeoutMs: 150 })];
-    expect(await Promise.all(ends.map(endOf))).toEqual([
+    expect(await Promise.all(ends.map(failureCodeOf))).toEqual([
       'DEADLINE_EXCEEDED not_applied',
       'DEADLINE_EXCEEDED unknown',
     ]);
@@ -129,7 +129,7 @@ describe('an attempt that is not answered', () => {
   it('ends with its time if nobody answers, and leaves nothing behind', async () => {
     const silent: Script = () => {};
     const { direct, nodes } = setUp({ n1: silent, n2: silent, n3: silent });
-    expect(await endOf(direct.get('k', { read: 'stale', timeoutMs: 300 }))).toBe(
+    expect(await failureCodeOf(direct.get('k', { read: 'stale', timeoutMs: 300 }))).toBe(
       'DEADLINE_EXCEEDED not_applied',
     );
     const asked = nodes.flatMap(getsOf).length;

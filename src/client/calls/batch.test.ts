@@ -8,14 +8,14 @@ import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, IDEMPOTENCY_KEY_BYTES_MAX } from
 import type { Receipt, Request } from '../../wire/protocol/messages.ts';
 import type { BatchOperation } from './batch.ts';
 
-function setUp(told: Partial<Receipt> = {}) {
+function setUp(overrides: Partial<Receipt> = {}) {
   const requests: Request[] = [];
   const events: HistoryEvent[] = [];
   const router = new ScriptedServer('127.0.0.1:7400');
   router.script = (request, session) => {
     requests.push(request);
     const { receipt, ...reply } = receiptReply(request);
-    session.reply({ ...reply, receipt: { ...receipt!, version: 9, ...told } });
+    session.reply({ ...reply, receipt: { ...receipt!, version: 9, ...overrides } });
   };
   const network = new ScriptedNetwork().add(router);
   const recorder = (event: HistoryEvent): void => void events.push(event);

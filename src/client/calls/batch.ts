@@ -5,7 +5,7 @@
 
 import { RingkeepError } from '../../common/errors.ts';
 import { hashTag } from '../../common/hash.ts';
-import { BATCH_BYTES_MAX, BATCH_DEPENDING_MAX, BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
+import { BATCH_BYTES_MAX, BATCH_DEPENDENT_MAX, BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
 import { keyText } from '../../common/text.ts';
 import {
   type BatchItem,
@@ -17,7 +17,7 @@ import {
 import { CODEC_TAGS, encodeKey, encodeValue, type Key } from './codec.ts';
 import { FENCE_CHECKS, type Fence, fenceChecks, isFencedOff } from './fence.ts';
 import { invalid } from './invalid.ts';
-import { type Answered, type OperationSpec, unexpected } from './operation-spec.ts';
+import { type AnsweredOperation, type OperationSpec, throwUnexpectedReply } from './operation-spec.ts';
 import {
   CONDITION_NAMES,
   type ConditionalOptions,
@@ -36,7 +36,7 @@ import {
   checkCondition,
   checkDelta,
   checkIdempotencyKey,
-  checkNames,
+  checkOptionNames,
   checkSize,
   checkTtl,
   refuseLeaderAck,
@@ -84,7 +84,7 @@ export interface BatchReceipt extends Receipt {
   readonly results: readonly BatchItemResult[];
 }
 
-const NAMES: Readonly<Record<BatchItem['operation'], ReadonlySet<string>>> = {
+const FIELD_NAMES: Readonly<Record<BatchItem['operation'], ReadonlySet<string>>> = {
   put: new Set(['type', 'key', 'value', 'ttlMs', ...CONDITION_NAMES]),
   delete: new Set(['type', 'key', ...CONDITION_NAMES]),
   increment: new Set(['type', 'key', 'delta', 'ttlMs']),
@@ -100,7 +100,7 @@ export function batchSpec(
   operations: Iterable<BatchOperation>,
   options: FencedOptions = NO_OPTIONS,
 ): OperationSpec<BatchReceipt> {
-  checkNames('batch', options, OPTION_NAMES.batch);
+  checkOptionNames('batch', options, OPTION_NAMES.batch);
   if (operations === null || typeof operations !== 'object' || !(Symbol.iterator in operations))
     throw invalid('batch takes a list of operations');
   const batch = encodeItems(defaults, operations, options.ifFence);
@@ -113,13 +113,13 @@ export function batchSpec(
 }
 
 /** Returns the spec of a run of plain puts: different keys of one partition, whatever their tags. The leader checks them. */
-export function runSpec(
+export function coalescedSpec(
   defaults: CallDefaults,
   batch: readonly BatchItem[],
   options: WriteOptions,
 ): OperationSpec<Receipt> {
   const spec = callSpec(defaults, 'batch', asReceipt, batch[0]!.key, options);
-  return Object.assign(spec, { ack: ackName(checkAck(options.ack, defaults.ack)), batch, isRun: true });
+  return Object.assign(spec, { ack: ackName(checkAck(options.ack, defaults.ack)), batch, isCoalesced: true });
 }
 
 function encodeItems(
@@ -135,24 +135,24 @@ function encodeItems(
     const limits = `${BATCH_OPERATIONS_MAX} operations, and ${BATCH_BYTES_MAX} bytes of keys and values`;
     throw new RingkeepError('BATCH_TOO_LARGE', `a batch has at most ${limits}`);
   };
-  for (const operation of operations) add(itemOf(defaults, operation, items.length));
+  for (const operation of operations) add(encodeItem(defaults, operation, items.length));
   const [first] = items;
   if (first === undefined) throw invalid('a batch has at least one operation');
   if (fence !== undefined) for (const check of fenceChecks(fence, defaults.name, first.key)) add(check);
   checkKeys(items, first.key);
-  if (items.filter(dependsOnValue).length > BATCH_DEPENDING_MAX) {
-    const text = `at most ${BATCH_DEPENDING_MAX} operations of a batch may be increments or have conditions`;
+  if (items.filter(dependsOnValue).length > BATCH_DEPENDENT_MAX) {
+    const text = `at most ${BATCH_DEPENDENT_MAX} operations of a batch may be increments or have conditions`;
     throw new RingkeepError('BATCH_TOO_LARGE', text);
   }
   return items;
 }
 
-function itemOf(defaults: CallDefaults, operation: BatchOperation, at: number): BatchItem {
+function encodeItem(defaults: CallDefaults, operation: BatchOperation, index: number): BatchItem {
   const type: unknown = operation?.type;
-  if (typeof type !== 'string' || !Object.hasOwn(NAMES, type)) {
-    throw invalid(`operation ${at} of the batch: type must be put, delete, increment or check`);
+  if (typeof type !== 'string' || !Object.hasOwn(FIELD_NAMES, type)) {
+    throw invalid(`operation ${index} of the batch: type must be put, delete, increment or check`);
   }
-  checkNames(`operation ${at} of the batch`, operation, NAMES[operation.type]);
+  checkOptionNames(`operation ${index} of the batch`, operation, FIELD_NAMES[operation.type]);
   const key = encodeKey(operation.key);
   if (operation.type === 'increment') {
     const increment = { delta: checkDelta(operation.delta ?? 1), ttlMs: checkTtl(operation.ttlMs) };
@@ -165,7 +165,7 @@ function itemOf(defaults: CallDefaults, operation: BatchOperation, at: number): 
     return { key, condition, operation: 'put', put };
   }
   if (operation.type === 'delete') return { key, condition, operation: 'delete', delete: {} };
-  if (condition === null) throw invalid(`operation ${at} of the batch: a check has a condition`);
+  if (condition === null) throw invalid(`operation ${index} of the batch: a check has a condition`);
   return { key, condition, operation: 'check', check: {} };
 }
 
@@ -183,26 +183,27 @@ function checkKeys(items: readonly BatchItem[], first: Uint8Array): void {
 }
 
 /** Reads the answer to a batch. */
-export function asBatchReceipt(reply: Reply, operation: Answered): BatchReceipt {
+export function asBatchReceipt(reply: Reply, operation: AnsweredOperation): BatchReceipt {
   const items = operation.spec.batch!;
-  const told = reply.receipt;
-  if (!told || (told.items.length > 0 && told.items.length !== items.length)) unexpected(reply, operation);
-  return { ...asReceipt(reply, operation), results: batchResults(items, told) };
+  const receipt = reply.receipt;
+  if (!receipt || (receipt.items.length > 0 && receipt.items.length !== items.length))
+    throwUnexpectedReply(reply, operation);
+  return { ...asReceipt(reply, operation), results: batchResults(items, receipt) };
 }
 
-function asFencedReceipt(reply: Reply, operation: Answered): BatchReceipt {
+function asFencedReceipt(reply: Reply, operation: AnsweredOperation): BatchReceipt {
   const { results, ...receipt } = asBatchReceipt(reply, operation);
   return { ...receipt, fenced: isFencedOff(reply, operation), results: results.slice(0, -FENCE_CHECKS) };
 }
 
 /** Returns one result per operation; a batch that depends on nothing has none in its receipt. */
 function batchResults(items: readonly BatchItem[], receipt: WireReceipt): BatchItemResult[] {
-  return items.map(({ operation }, at) => {
-    const told = receipt.items[at];
-    const version = told?.version ?? (operation === 'delete' ? 0 : receipt.version);
-    const counts = operation === 'increment' && !receipt.conditionFailed && told !== undefined;
-    const exact = counts ? BigInt(told.counter) : null;
+  return items.map(({ operation }, index) => {
+    const item = receipt.items[index];
+    const version = item?.version ?? (operation === 'delete' ? 0 : receipt.version);
+    const hasCounter = operation === 'increment' && !receipt.conditionFailed && item !== undefined;
+    const exact = hasCounter ? BigInt(item.counter) : null;
     const value = exact === null ? null : Number(exact);
-    return { failed: told?.conditionFailed ?? false, version, value, exact };
+    return { failed: item?.conditionFailed ?? false, version, value, exact };
   });
 }

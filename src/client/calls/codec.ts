@@ -20,9 +20,9 @@ import { isUint8Array } from 'node:util/types';
 import { Packr } from 'msgpackr';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { KEY_BYTES_MAX, KEY_BYTES_MIN } from '../../common/limits.ts';
-import { CODEC_COUNTER, narrow, parseCounter } from '../../common/text.ts';
+import { CODEC_COUNTER, narrowBigInt, parseCounter } from '../../common/text.ts';
 import { invalid } from './invalid.ts';
-import { copyBytes, inOwnRealm, isBytesOrDate, isForeign, isPlain } from './realms.ts';
+import { copyBytes, isBytesOrDate, isForeign, isPlain, toOwnRealm } from './realms.ts';
 
 /** A key as its caller writes it; text is UTF-8. */
 export type Key = string | Uint8Array;
@@ -61,7 +61,7 @@ export class JsonText {
 }
 
 /** Returns a copy of bytes that are a view of something larger, such as a message, which would be kept with them. */
-export function detached(bytes: Uint8Array): Uint8Array {
+export function detachBytes(bytes: Uint8Array): Uint8Array {
   return Uint8Array.prototype.slice.call(bytes);
 }
 
@@ -70,8 +70,8 @@ export function isCodecName(name: unknown): name is CodecName {
   return typeof name === 'string' && Object.hasOwn(CODEC_TAGS, name);
 }
 
-function unencodable(codec: CodecName, why: string, cause?: unknown): RingkeepError {
-  return invalid(`codec ${codec}: ${why}`, cause);
+function encodeError(codec: CodecName, reason: string, cause?: unknown): RingkeepError {
+  return invalid(`codec ${codec}: ${reason}`, cause);
 }
 
 /** Returns the bytes of a key, a copy if it was given as bytes. */
@@ -98,14 +98,14 @@ export function encodeKey(key: Key): Uint8Array {
  * like an absent key; inside a value msgpack keeps it.
  */
 export function encodeValue(codec: CodecName, value: unknown): Uint8Array {
-  if (value === undefined) throw unencodable(codec, 'undefined cannot be stored; delete the key instead');
+  if (value === undefined) throw encodeError(codec, 'undefined cannot be stored; delete the key instead');
   switch (codec) {
     case 'bytes':
-      if (!isUint8Array(value)) throw unencodable(codec, 'the value is not a Uint8Array');
+      if (!isUint8Array(value)) throw encodeError(codec, 'the value is not a Uint8Array');
       return copyBytes(value);
     case 'string':
-      if (typeof value !== 'string') throw unencodable(codec, 'the value is not a string');
-      if (!isWellFormed(value)) throw unencodable(codec, 'the value is not well-formed text');
+      if (typeof value !== 'string') throw encodeError(codec, 'the value is not a string');
+      if (!isWellFormed(value)) throw encodeError(codec, 'the value is not well-formed text');
       return Buffer.from(value, 'utf8');
     case 'json':
     case 'msgpack':
@@ -114,8 +114,8 @@ export function encodeValue(codec: CodecName, value: unknown): Uint8Array {
 }
 
 /** A value inside a value that msgpack would change, and the way to it from the outermost one. */
-interface Offence {
-  readonly what: string;
+interface Violation {
+  readonly description: string;
   readonly path: string;
 }
 
@@ -125,64 +125,67 @@ export function isWellFormed(text: string): boolean {
 }
 
 /** What else a search for offences has met. */
-interface Met {
+interface WalkState {
   anotherRealm: boolean;
 }
 
-function inside(key: string, offence: Offence): Offence {
-  return { what: offence.what, path: `${key}${offence.path}` };
+function prefixPath(key: string, violation: Violation): Violation {
+  return { description: violation.description, path: `${key}${violation.path}` };
 }
 
 /** Returns the first part of `value` that would be read back as something else, or null if all of it is kept. */
-function findOffence(value: unknown, met: Met): Offence | null {
+function findViolation(value: unknown, state: WalkState): Violation | null {
   switch (typeof value) {
     case 'string':
-      return isWellFormed(value) ? null : { what: 'text with a lone surrogate', path: '' };
+      return isWellFormed(value) ? null : { description: 'text with a lone surrogate', path: '' };
     case 'function':
     case 'symbol':
-      return { what: `a ${typeof value}`, path: '' };
+      return { description: `a ${typeof value}`, path: '' };
     case 'object':
-      return value === null ? null : findOffenceInObject(value, met);
+      return value === null ? null : findViolationInObject(value, state);
     default:
       return null;
   }
 }
 
-function findOffenceInObject(value: object, met: Met): Offence | null {
+function findViolationInObject(value: object, state: WalkState): Violation | null {
   if (Array.isArray(value)) {
     for (let index = 0; index < value.length; index++) {
-      const offence = findOffence(value[index], met);
-      if (offence !== null) return inside(`[${index}]`, offence);
+      const violation = findViolation(value[index], state);
+      if (violation !== null) return prefixPath(`[${index}]`, violation);
     }
     return null;
   }
   const prototype = Object.getPrototypeOf(value) as object | null;
   if (!isPlain(prototype)) {
     if (isBytesOrDate(value)) {
-      met.anotherRealm ||= isForeign(value);
+      state.anotherRealm ||= isForeign(value);
       return null;
     }
     const name = (value.constructor as { name?: unknown } | undefined)?.name;
-    return { what: `an object of class ${String(name || 'without a name')}`, path: '' };
+    return { description: `an object of class ${String(name || 'without a name')}`, path: '' };
   }
   for (const key of Object.keys(value)) {
-    const offence = isWellFormed(key)
-      ? findOffence((value as Record<string, unknown>)[key], met)
-      : { what: 'a name with a lone surrogate', path: '' };
-    if (offence !== null)
-      return inside(/^[\p{L}_$][\p{L}\d_$]*$/u.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`, offence);
+    const violation = isWellFormed(key)
+      ? findViolation((value as Record<string, unknown>)[key], state)
+      : { description: 'a name with a lone surrogate', path: '' };
+    if (violation !== null)
+      return prefixPath(
+        /^[\p{L}_$][\p{L}\d_$]*$/u.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`,
+        violation,
+      );
   }
   return null;
 }
 
 function pack(value: unknown): Uint8Array {
-  const met = { anotherRealm: false };
-  const offence = findOffence(value, met);
-  if (offence !== null) {
-    throw unencodable('msgpack', `${offence.what} cannot be stored (at value${offence.path})`);
+  const state = { anotherRealm: false };
+  const violation = findViolation(value, state);
+  if (violation !== null) {
+    throw encodeError('msgpack', `${violation.description} cannot be stored (at value${violation.path})`);
   }
   // Packed output is a view on a shared slab; `Buffer.from` copies it.
-  return Buffer.from(packr.pack(met.anotherRealm ? inOwnRealm(value) : value));
+  return Buffer.from(packr.pack(state.anotherRealm ? toOwnRealm(value) : value));
 }
 
 function encodeStructure(codec: 'json' | 'msgpack', value: unknown): Uint8Array {
@@ -192,16 +195,16 @@ function encodeStructure(codec: 'json' | 'msgpack', value: unknown): Uint8Array 
     text = value instanceof JsonText ? value.text : JSON.stringify(value);
   } catch (cause) {
     if (cause instanceof RingkeepError) throw cause;
-    throw unencodable(codec, 'the value cannot be encoded', cause);
+    throw encodeError(codec, 'the value cannot be encoded', cause);
   }
-  if (text === undefined) throw unencodable(codec, 'the value has no JSON form');
+  if (text === undefined) throw encodeError(codec, 'the value has no JSON form');
   return Buffer.from(text, 'utf8');
 }
 
 function decodeCounter(bytes: Uint8Array): number | bigint {
   const value = parseCounter(bytes);
   assert(value !== null, 'a counter is shown as digits');
-  return narrow(value);
+  return narrowBigInt(value);
 }
 
 /**
@@ -215,7 +218,7 @@ export function decodeValue(tag: number, bytes: Uint8Array): unknown {
     switch (tag) {
       case UNTAGGED:
       case CODEC_TAGS.bytes:
-        return detached(bytes);
+        return detachBytes(bytes);
       case CODEC_TAGS.string:
         return utf8.decode(bytes);
       case CODEC_COUNTER:
@@ -232,7 +235,7 @@ export function decodeValue(tag: number, bytes: Uint8Array): unknown {
 }
 
 /** As `decodeValue`, but returns the bytes of what it cannot decode: a watch or a history must not end at such a value. */
-export function decodedOrBytes(tag: number, bytes: Uint8Array): unknown {
+export function decodeOrBytes(tag: number, bytes: Uint8Array): unknown {
   try {
     return decodeValue(tag, bytes);
   } catch (error) {
@@ -242,7 +245,7 @@ export function decodedOrBytes(tag: number, bytes: Uint8Array): unknown {
 }
 
 /** Returns the parts of a token of a session or a watch, which is base64url of a msgpack array; none if it is no such thing. */
-export function tokenParts(token: string): unknown[] {
+export function decodeToken(token: string): unknown[] {
   try {
     const parts = decodeValue(CODEC_TAGS.msgpack, Buffer.from(token, 'base64url'));
     return Array.isArray(parts) ? parts : [];

@@ -12,7 +12,12 @@ import { keyText } from '../../common/text.ts';
 import type { BatchItem, Condition, Reply } from '../../wire/protocol/index.ts';
 import { encodeKey, type Key } from './codec.ts';
 import { invalid } from './invalid.ts';
-import { type Answered, type OperationSpec, type ResultOf, unexpected } from './operation-spec.ts';
+import {
+  type AnsweredOperation,
+  type OperationSpec,
+  type ResultOf,
+  throwUnexpectedReply,
+} from './operation-spec.ts';
 import type { CounterReceipt, Receipt } from './results.ts';
 
 /** What writes are made to depend on, as `ifFence`. Plain data: it can be handed to other processes. */
@@ -70,10 +75,10 @@ export function fenceChecks(fence: Fence, keyspace: string, key: Uint8Array): Ba
     const text = `the lock guards keys with the hash tag {${tag}}, which ${keyText(key)} has not; write the same {tag} into the key and the name of the lock`;
     throw new RingkeepError('CROSS_PARTITION', text);
   }
-  return [check(keys.lease, 'CONDITION_EXISTS', 0), check(keys.fence, 'CONDITION_VERSION', token)];
+  return [checkItem(keys.lease, 'CONDITION_EXISTS', 0), checkItem(keys.fence, 'CONDITION_VERSION', token)];
 }
 
-function check(key: Uint8Array, kind: Condition['kind'], version: number): BatchItem {
+function checkItem(key: Uint8Array, kind: Condition['kind'], version: number): BatchItem {
   return { key, condition: { kind, version }, operation: 'check', check: {} };
 }
 
@@ -81,7 +86,7 @@ function check(key: Uint8Array, kind: Condition['kind'], version: number): Batch
  * Makes the write of one key depend on a fence. `receiptOf` reads the answer to the batch that it becomes.
  * @throws RingkeepError as `fenceChecks`
  */
-export function fencedWrite(
+export function toFencedBatch(
   spec: OperationSpec,
   fence: Fence,
   receiptOf: ResultOf<Receipt>,
@@ -100,17 +105,17 @@ export function fencedWrite(
     const receipt = receiptOf(reply, operation);
     const fenced = isFencedOff(reply, operation);
     const { version, counter } = reply.receipt!.items[0]!;
-    const one = { ...receipt, version: receipt.applied ? receipt.version : version, fenced };
-    if (spec.kind !== 'increment') return one;
-    if (!receipt.applied) return { ...one, value: Number.NaN, exact: 0n };
-    return { ...one, value: Number(counter), exact: BigInt(counter) };
+    const singleReceipt = { ...receipt, version: receipt.applied ? receipt.version : version, fenced };
+    if (spec.kind !== 'increment') return singleReceipt;
+    if (!receipt.applied) return { ...singleReceipt, value: Number.NaN, exact: 0n };
+    return { ...singleReceipt, value: Number(counter), exact: BigInt(counter) };
   };
   return { ...spec, kind: 'batch', resultOf, condition: null, put: null, delta: 0, ttlMs: 0, batch };
 }
 
 /** Reads from the answer to a fenced batch whether the lock was not held any more. */
-export function isFencedOff(reply: Reply, operation: Answered): boolean {
+export function isFencedOff(reply: Reply, operation: AnsweredOperation): boolean {
   const items = reply.receipt?.items ?? [];
-  if (items.length !== operation.spec.batch?.length) unexpected(reply, operation);
+  if (items.length !== operation.spec.batch?.length) throwUnexpectedReply(reply, operation);
   return items.slice(-FENCE_CHECKS).some(({ conditionFailed }) => conditionFailed);
 }

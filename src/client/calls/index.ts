@@ -5,24 +5,29 @@ export {
   type BatchOperation,
   type BatchReceipt,
   batchSpec,
-  runSpec,
+  coalescedSpec,
 } from './batch.ts';
 export {
   CODEC_TAGS,
   type CodecName,
-  decodedOrBytes,
+  decodeOrBytes,
+  decodeToken,
   decodeValue,
-  detached,
+  detachBytes,
   encodeKey,
   encodeValue,
   isCodecName,
   JsonText,
   type Key,
-  tokenParts,
 } from './codec.ts';
 export { type Fence, lockKeys } from './fence.ts';
 export { invalid, isIntegerIn } from './invalid.ts';
-export { type Answered, type OperationSpec, type ResultOf, unexpected } from './operation-spec.ts';
+export {
+  type AnsweredOperation,
+  type OperationSpec,
+  type ResultOf,
+  throwUnexpectedReply,
+} from './operation-spec.ts';
 export {
   ACKS,
   type Ack,
@@ -34,7 +39,7 @@ export {
   type IncrementOptions,
   type LeaseOptions,
   type LivingOptions,
-  levelNamed,
+  levelFromWireName,
   NO_OPTIONS,
   OPTION_NAMES,
   type PutOptions,
@@ -55,8 +60,8 @@ export {
   checkAck,
   checkDelta,
   checkKeyspaceName,
-  checkNames,
   checkNumber,
+  checkOptionNames,
   checkSignal,
   checkTtl,
   createSpec,

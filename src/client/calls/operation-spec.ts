@@ -44,7 +44,7 @@ export interface OperationSpec<R = unknown> {
   /** Of batches. */
   batch: readonly BatchItem[] | null;
   /** Of a batch: it is sent as a run. */
-  isRun: boolean;
+  isCoalesced: boolean;
   /** Empty: none. */
   idempotencyKey: Uint8Array;
   salt: SaltOperation | null;
@@ -58,7 +58,7 @@ export interface OperationSpec<R = unknown> {
 }
 
 /** What is known of an operation when its last reply has come. */
-export interface Answered {
+export interface AnsweredOperation {
   readonly spec: OperationSpec;
   readonly isWrite: boolean;
   /** Of a scan: those of all its replies. */
@@ -71,10 +71,10 @@ export interface Answered {
  * Returns what the caller gets for a last reply without a failure.
  * @throws RingkeepError INTERNAL if the reply does not fit the request, INVALID_ARGUMENT if the value cannot be decoded
  */
-export type ResultOf<R> = (reply: Reply, operation: Answered) => R;
+export type ResultOf<R> = (reply: Reply, operation: AnsweredOperation) => R;
 
 /** Refuses a reply that does not fit its request. */
-export function unexpected(reply: Reply, { spec: { kind }, isWrite }: Answered): never {
+export function throwUnexpectedReply(reply: Reply, { spec: { kind }, isWrite }: AnsweredOperation): never {
   const outcome = isWrite ? 'unknown' : 'not_applied';
   throw new RingkeepError('INTERNAL', `a ${kind} was answered by a ${reply.result}`, outcome);
 }

@@ -109,7 +109,7 @@ export const ACKS: Readonly<Record<Ack, AckLevel>> = {
 };
 
 /** Returns the level, of `READS` or `ACKS`, that has a wire name; undefined: none has. */
-export function levelNamed<L extends string>(
+export function levelFromWireName<L extends string>(
   levels: Readonly<Record<L, string>>,
   name: string,
 ): L | undefined {
@@ -133,7 +133,7 @@ export const OPTION_NAMES = {
   touch: new Set([...WRITE, 'idempotencyKey', 'ifExists', 'ifVersion']),
   batch: new Set(FENCED),
   write: new Set(WRITE),
-  living: new Set([...WRITE, 'ttlMs']),
+  writeWithTtl: new Set([...WRITE, 'ttlMs']),
   lease: new Set([...CALL, 'ttlMs']),
 };
 

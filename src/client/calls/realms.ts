@@ -31,10 +31,10 @@ export function isForeign(value: object): boolean {
 }
 
 /** Returns an equal value whose bytes and dates are of this realm. Other objects in it are plain ones or arrays. */
-export function inOwnRealm(value: unknown): unknown {
+export function toOwnRealm(value: unknown): unknown {
   if (value === null || typeof value !== 'object') return value;
   if (isDate(value)) return new OwnDate(value.getTime());
   if (isUint8Array(value)) return new Uint8Array(value.buffer, value.byteOffset, value.length);
-  if (Array.isArray(value)) return Array.from(value, inOwnRealm);
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, inOwnRealm(field)]));
+  if (Array.isArray(value)) return Array.from(value, toOwnRealm);
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, toOwnRealm(field)]));
 }

@@ -7,11 +7,11 @@ import { pack } from 'msgpackr';
 import { isCount } from '../../common/json-shape.ts';
 import { PARTITIONS_MAX, SESSION_MARKS_MAX } from '../../common/limits.ts';
 import type { GetOperation, Receipt, SessionMark, Value } from '../../wire/protocol/index.ts';
-import { tokenParts } from './codec.ts';
+import { decodeToken } from './codec.ts';
 import { invalid } from './invalid.ts';
 
 /** Of one partition. */
-interface Seen {
+interface PartitionProgress {
   /** Everything up to this entry was seen, and is committed. */
   index: number;
   /** Writes that were acknowledged before they were committed: of each epoch the newest one. */
@@ -31,7 +31,7 @@ type TokenRow = [
 
 /** What a session has seen; `db.session()` makes one. Its token says the same to another process. */
 export class Session {
-  readonly #seen = new Map<number, Seen>();
+  readonly #seen = new Map<number, PartitionProgress>();
 
   /**
    * Returns the session that a `token` speaks of.
@@ -60,8 +60,8 @@ export class Session {
   /** @internal Takes note of a write's receipt. */
   wrote({ partition, index, epoch, durability, conditionFailed }: Receipt): void {
     if (index === 0) return;
-    const seen = this.#of(partition);
-    if (durability === 'leader') return this.#mark(seen, { index, epoch });
+    const seen = this.#progressOf(partition);
+    if (durability === 'leader') return this.#addMark(seen, { index, epoch });
     seen.index = Math.max(seen.index, index);
     // An entry that is committed has all before it of its epoch committed. A refusal's epoch is not that of its entry.
     if (!conditionFailed)
@@ -70,31 +70,31 @@ export class Session {
 
   /** @internal Takes note of a write that is committed, though not acknowledged as it was asked for. */
   applied(partition: number, index: number): void {
-    const seen = this.#of(partition);
+    const seen = this.#progressOf(partition);
     seen.index = Math.max(seen.index, index);
   }
 
-  #mark(seen: Seen, mark: SessionMark): void {
-    const known = seen.early.find(({ epoch }) => epoch === mark.epoch);
-    if (known !== undefined) known.index = Math.max(known.index, mark.index);
+  #addMark(seen: PartitionProgress, mark: SessionMark): void {
+    const existing = seen.early.find(({ epoch }) => epoch === mark.epoch);
+    if (existing !== undefined) existing.index = Math.max(existing.index, mark.index);
     else if (seen.early.length < SESSION_MARKS_MAX) seen.early.push(mark);
     else seen.overflowed = true;
   }
 
   /** @internal Takes note of what a read has shown. `asked`: what it had to hold, if it was at `session`. */
-  read({ partition, seenIndex }: Value, asked: GetOperation | null): void {
-    const seen = this.#of(partition);
+  read({ partition, seenIndex }: Value, request: GetOperation | null): void {
+    const seen = this.#progressOf(partition);
     // This needs only an upper bound of the state that was read, which nodes of every version report.
     seen.index = Math.max(seen.index, seenIndex);
-    if (asked === null || seen.early.length === 0) return;
-    const held = (mark: SessionMark) =>
-      asked.early.some(({ epoch, index }) => epoch === mark.epoch && index >= mark.index);
-    seen.early = seen.early.filter((mark) => !held(mark));
+    if (request === null || seen.early.length === 0) return;
+    const isCovered = (mark: SessionMark) =>
+      request.early.some(({ epoch, index }) => epoch === mark.epoch && index >= mark.index);
+    seen.early = seen.early.filter((mark) => !isCovered(mark));
   }
 
   /** @internal Whether writes were acknowledged to it early that it cannot ask for any more. */
   hasForgotten(partition: number): boolean {
-    return this.#of(partition).overflowed;
+    return this.#progressOf(partition).overflowed;
   }
 
   /**
@@ -102,25 +102,25 @@ export class Session {
    * `asked`, that some of too many may be: then none of them is.
    * @internal
    */
-  lost(partition: number, epoch: number, asked: GetOperation | null): void {
-    const seen = this.#of(partition);
+  lost(partition: number, epoch: number, request: GetOperation | null): void {
+    const seen = this.#progressOf(partition);
     // Not a write that was told early: what it has seen as committed is not there any more.
-    if (asked !== null && epoch === 0) seen.index = 0;
-    const told = asked?.early.find((mark) => mark.epoch === epoch)?.index ?? 0;
-    if (asked === null) {
+    if (request !== null && epoch === 0) seen.index = 0;
+    const lostIndex = request?.early.find((mark) => mark.epoch === epoch)?.index ?? 0;
+    if (request === null) {
       seen.early = [];
       seen.overflowed = false;
-    } else seen.early = seen.early.filter((mark) => mark.epoch !== epoch || mark.index > told);
+    } else seen.early = seen.early.filter((mark) => mark.epoch !== epoch || mark.index > lostIndex);
   }
 
   /** @internal Returns the get that asks for a state with all that was seen. */
   get(partition: number): GetOperation {
-    const { index, early } = this.#of(partition);
+    const { index, early } = this.#progressOf(partition);
     const marks = early.map((mark) => ({ ...mark }));
     return { level: 'READ_SESSION', sessionIndex: index, early: marks, maxStalenessMs: 0 };
   }
 
-  #of(partition: number): Seen {
+  #progressOf(partition: number): PartitionProgress {
     let seen = this.#seen.get(partition);
     if (seen === undefined) {
       seen = { index: 0, early: [], overflowed: false };
@@ -140,7 +140,7 @@ function isRow(row: unknown): row is TokenRow {
 }
 
 function readToken(token: string): TokenRow[] {
-  const [version, rows] = tokenParts(token);
+  const [version, rows] = decodeToken(token);
   if (version === TOKEN_VERSION && Array.isArray(rows) && rows.length <= PARTITIONS_MAX && rows.every(isRow))
     return rows;
   throw invalid('this is not the token of a session');

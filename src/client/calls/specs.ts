@@ -16,10 +16,15 @@ import {
 } from '../../common/limits.ts';
 import { isInt64 } from '../../common/text.ts';
 import type { AckName, Condition, ReadLevelName, Reply } from '../../wire/protocol/index.ts';
-import { type CodecName, decodeValue, detached, encodeKey, isWellFormed, type Key } from './codec.ts';
-import { fencedWrite } from './fence.ts';
+import { type CodecName, decodeValue, detachBytes, encodeKey, isWellFormed, type Key } from './codec.ts';
+import { toFencedBatch } from './fence.ts';
 import { invalid, isIntegerIn } from './invalid.ts';
-import { type Answered, type OperationSpec, type ResultOf, unexpected } from './operation-spec.ts';
+import {
+  type AnsweredOperation,
+  type OperationSpec,
+  type ResultOf,
+  throwUnexpectedReply,
+} from './operation-spec.ts';
 import {
   ACKS,
   type Ack,
@@ -72,7 +77,7 @@ export function createSpec<R>(
     scan: null,
     watch: null,
     batch: null,
-    isRun: false,
+    isCoalesced: false,
     idempotencyKey: NO_BYTES,
     salt: null,
     level: 'READ_LINEARIZABLE',
@@ -111,7 +116,7 @@ export function getSpec<R>(
   options: ReadOptions,
 ): OperationSpec<R> {
   if (options === NO_OPTIONS) return callSpec(defaults, 'get', resultOf, encodeKey(key), options);
-  checkNames('get', options, OPTION_NAMES.get);
+  checkOptionNames('get', options, OPTION_NAMES.get);
   const level = checkRead(options);
   const spec = callSpec(defaults, 'get', resultOf, encodeKey(key), options);
   spec.level = level;
@@ -137,57 +142,58 @@ export function writeSpec(
   kind: 'put' | 'delete' | 'increment' | 'touch',
   key: Key,
   options: PutOptions,
-  what: Partial<Pick<OperationSpec, 'put' | 'delta' | 'ttlMs' | 'unread'>> = {},
+  fields: Partial<Pick<OperationSpec, 'put' | 'delta' | 'ttlMs' | 'unread'>> = {},
 ): OperationSpec<Receipt> {
-  if (options !== NO_OPTIONS) checkNames(kind, options, OPTION_NAMES[kind]);
+  if (options !== NO_OPTIONS) checkOptionNames(kind, options, OPTION_NAMES[kind]);
   const condition = checkCondition(options);
   const ack = checkAck(options.ack, defaults.ack);
   const idempotencyKey = checkIdempotencyKey(options.idempotencyKey);
   const { ifFence } = options;
-  const depends = condition !== null || kind === 'increment' || kind === 'touch' || ifFence !== undefined;
-  if (depends || idempotencyKey.length > 0) refuseLeaderAck(ack);
-  const resultOf = kind === 'increment' && !what.unread ? asCounter : asReceipt;
+  const isConditional =
+    condition !== null || kind === 'increment' || kind === 'touch' || ifFence !== undefined;
+  if (isConditional || idempotencyKey.length > 0) refuseLeaderAck(ack);
+  const resultOf = kind === 'increment' && !fields.unread ? asCounter : asReceipt;
   const spec = callSpec(defaults, kind, resultOf, encodeKey(key), options);
   spec.ack = ackName(ack);
   spec.condition = condition;
   spec.idempotencyKey = idempotencyKey;
-  spec.put = what.put ?? null;
-  spec.delta = what.delta ?? 0;
-  spec.ttlMs = what.ttlMs ?? 0;
-  spec.unread = what.unread ?? false;
-  return ifFence === undefined ? spec : fencedWrite(spec, ifFence, asReceipt);
+  spec.put = fields.put ?? null;
+  spec.delta = fields.delta ?? 0;
+  spec.ttlMs = fields.ttlMs ?? 0;
+  spec.unread = fields.unread ?? false;
+  return ifFence === undefined ? spec : toFencedBatch(spec, ifFence, asReceipt);
 }
 
 // ------------------------------------------------------------ their answers
 
 /** Reads the answer to a write. */
-export function asReceipt(reply: Reply, operation: Answered): Receipt {
-  const told = reply.receipt ?? unexpected(reply, operation);
-  const { partition, epoch, durability, duplicate, repeated } = told;
-  const version = operation.saltSet > 0 ? 0 : told.version;
-  return { applied: !told.conditionFailed, partition, epoch, version, durability, duplicate, repeated };
+export function asReceipt(reply: Reply, operation: AnsweredOperation): Receipt {
+  const receipt = reply.receipt ?? throwUnexpectedReply(reply, operation);
+  const { partition, epoch, durability, duplicate, repeated } = receipt;
+  const version = operation.saltSet > 0 ? 0 : receipt.version;
+  return { applied: !receipt.conditionFailed, partition, epoch, version, durability, duplicate, repeated };
 }
 
-function asCounter(reply: Reply, operation: Answered): CounterReceipt {
-  const { counter } = reply.receipt ?? unexpected(reply, operation);
+function asCounter(reply: Reply, operation: AnsweredOperation): CounterReceipt {
+  const { counter } = reply.receipt ?? throwUnexpectedReply(reply, operation);
   return { ...asReceipt(reply, operation), value: Number(counter), exact: BigInt(counter) };
 }
 
 /** Reads the answer to a get: the decoded value. */
-export function asValue<T>(reply: Reply, operation: Answered): T | undefined {
-  const { found, codec, value } = reply.value ?? unexpected(reply, operation);
+export function asValue<T>(reply: Reply, operation: AnsweredOperation): T | undefined {
+  const { found, codec, value } = reply.value ?? throwUnexpectedReply(reply, operation);
   return found ? (decodeValue(codec, value) as T) : undefined;
 }
 
 /** Reads the answer to a get: the decoded value with its version. */
-export function asEntry<T>(reply: Reply, operation: Answered): Entry<T> | undefined {
-  return decodeEntry(reply.value ?? unexpected(reply, operation), operation.spec.level);
+export function asEntry<T>(reply: Reply, operation: AnsweredOperation): Entry<T> | undefined {
+  return decodeEntry(reply.value ?? throwUnexpectedReply(reply, operation), operation.spec.level);
 }
 
 /** Reads the answer to a get: the bytes as they are stored. */
-export function asStored(reply: Reply, operation: Answered): StoredEntry {
-  const stored = reply.value ?? unexpected(reply, operation);
-  return { ...stored, value: detached(stored.value) };
+export function asStored(reply: Reply, operation: AnsweredOperation): StoredEntry {
+  const stored = reply.value ?? throwUnexpectedReply(reply, operation);
+  return { ...stored, value: detachBytes(stored.value) };
 }
 
 /** Returns what a get at `level` shows of a stored entry. */
@@ -202,11 +208,11 @@ export function decodeEntry<T>(stored: StoredEntry, level: ReadLevelName): Entry
 // ------------------------------------------------------------ their arguments
 
 /** Refuses options that are no object or have other names than `names`. */
-export function checkNames(what: string, options: unknown, names: ReadonlySet<string>): void {
+export function checkOptionNames(callName: string, options: unknown, names: ReadonlySet<string>): void {
   if (options === null || typeof options !== 'object')
-    throw invalid(`${what}: the options must be an object`);
+    throw invalid(`${callName}: the options must be an object`);
   for (const name of Object.keys(options)) {
-    if (!names.has(name)) throw invalid(`${what}: there is no option "${name}"`);
+    if (!names.has(name)) throw invalid(`${callName}: there is no option "${name}"`);
   }
 }
 
@@ -304,7 +310,7 @@ export function checkTtl(ttlMs: number | undefined): number {
 const IF_ABSENT: Condition = { kind: 'CONDITION_ABSENT', version: 0 };
 const IF_EXISTS: Condition = { kind: 'CONDITION_EXISTS', version: 0 };
 
-function isFlag(name: string, value: boolean | undefined): boolean {
+function checkFlag(name: string, value: boolean | undefined): boolean {
   if (value === undefined || typeof value === 'boolean') return value === true;
   throw invalid(`${name} must be true or false`);
 }
@@ -312,8 +318,8 @@ function isFlag(name: string, value: boolean | undefined): boolean {
 /** Returns the condition of a write, null if it has none. */
 export function checkCondition(options: ConditionalOptions): Condition | null {
   const { ifVersion } = options;
-  const absent = isFlag('ifAbsent', options.ifAbsent);
-  const exists = isFlag('ifExists', options.ifExists);
+  const absent = checkFlag('ifAbsent', options.ifAbsent);
+  const exists = checkFlag('ifExists', options.ifExists);
   const conditions = Number(absent) + Number(exists) + Number(ifVersion !== undefined);
   if (conditions === 0) return null;
   if (conditions > 1) throw invalid('ifAbsent, ifExists and ifVersion exclude each other');

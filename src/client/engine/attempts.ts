@@ -6,12 +6,12 @@
  */
 import { type ErrorCode, type ErrorDetails, RingkeepError } from '../../common/errors.ts';
 import { REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
-import { describe } from '../../wire/protocol/index.ts';
+import { messageWithoutCode } from '../../wire/protocol/index.ts';
 import type { Operation } from './operation.ts';
 import {
   backoffDelayMs,
-  curedByRouting,
-  isLostForGood,
+  isCuredByRouting,
+  isPermanentDataLoss,
   type RetryBudget,
   type RetryOptions,
   retryClass,
@@ -21,7 +21,7 @@ import {
 const RENEWALS_MAX = 3;
 
 /** Codes that say why the time ran out. */
-const MEANINGFUL: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const TIMEOUT_CAUSES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'UNAVAILABLE',
   'NO_QUORUM',
   'OVERLOADED',
@@ -45,59 +45,66 @@ export interface AttemptContext {
 }
 
 /** What to do next with the operation. */
-export type Verdict =
+export type RetryDecision =
   | { readonly kind: 'end'; readonly error: RingkeepError }
   | { readonly kind: 'resend' }
   /** As `resend`, after taking a fresh sequence. */
   | { readonly kind: 'renew' }
   | { readonly kind: 'later'; readonly delayMs: number; readonly wakeable: boolean };
 
-const RESEND: Verdict = { kind: 'resend' };
-const RENEW: Verdict = { kind: 'renew' };
+const RESEND: RetryDecision = { kind: 'resend' };
+const RENEW: RetryDecision = { kind: 'renew' };
 
 /**
  * Decides what follows an answer that was a failure, or the loss of an attempt (then `error.outcome` says
  * whether it may have left: unknown, or not).
  */
-export function judge(operation: Operation, error: RingkeepError, context: AttemptContext): Verdict {
+export function decideRetry(
+  operation: Operation,
+  error: RingkeepError,
+  context: AttemptContext,
+): RetryDecision {
   if (operation.isWrite) {
     if (error.code === 'SESSION_TIME') {
-      const verdict = answerSessionTime(operation, error);
-      if (verdict !== null) return verdict;
+      const decision = handleSessionTime(operation, error);
+      if (decision !== null) return decision;
     } else if (error.code === 'SESSION_EXPIRED') {
-      return answerSessionExpired(operation, error);
+      return handleSessionExpired(operation, error);
     } else if (error.outcome === 'applied') {
       // Asked again under the same id, the leader of the time answers it as a duplicate, once the level is reached.
       operation.maybeApplied = true;
       // Of an inquiry it may be the check that is in effect.
-      if (!operation.isInquiry) operation.reached = error;
+      if (!operation.isProbe) operation.appliedError = error;
     } else if (error.outcome === 'unknown') {
       operation.maybeApplied = true;
     }
   }
-  if (operation.lastError === null || MEANINGFUL.has(error.code)) operation.lastError = error;
+  if (operation.lastError === null || TIMEOUT_CAUSES.has(error.code)) operation.lastError = error;
   const kind = retryClass(error.code);
   // No call has the time to wait that long, and its caller should not either.
   const isFutile = (error.retryAfterMs ?? 0) > REQUEST_TIMEOUT_MS_MAX;
-  if (kind === 'never' || isFutile || isLostForGood(error)) {
-    return { kind: 'end', error: givenUp(operation, error.code, describe(error), isFutile ? null : error) };
+  if (kind === 'never' || isFutile || isPermanentDataLoss(error)) {
+    return {
+      kind: 'end',
+      error: finalError(operation, error.code, messageWithoutCode(error), isFutile ? null : error),
+    };
   }
   if (kind === 'redirect' && context.redirect && !operation.redirected) {
     operation.redirected = true;
     return RESEND;
   }
   operation.redirected = false;
-  return postpone(operation, error, context);
+  return scheduleRetry(operation, error, context);
 }
 
-function postpone(operation: Operation, error: RingkeepError, context: AttemptContext): Verdict {
+function scheduleRetry(operation: Operation, error: RingkeepError, context: AttemptContext): RetryDecision {
   operation.failures += 1;
   const { retry, budget, now } = context;
   const backoff = backoffDelayMs(retry, operation.failures, context.random(), error.retryAfterMs ?? 0);
-  const delayMs = Math.max(backoff, budget.take(now));
+  const delayMs = Math.max(backoff, budget.withdraw(now));
   // A change of leader or connection may end the wait; for everything else, waiting past the deadline is
   // pointless.
-  const wakeable = curedByRouting(error.code);
+  const wakeable = isCuredByRouting(error.code);
   if (!wakeable && now + delayMs >= operation.deadline) {
     return { kind: 'end', error: deadlineError(operation, null) };
   }
@@ -107,17 +114,17 @@ function postpone(operation: Operation, error: RingkeepError, context: AttemptCo
 /**
  * The leader tells its log time before it opens a session: not a failure. Null: it has no business to say so.
  */
-function answerSessionTime(operation: Operation, error: RingkeepError): Verdict | null {
+function handleSessionTime(operation: Operation, error: RingkeepError): RetryDecision | null {
   operation.sequences?.observe(error.logTime ?? 0);
   if (operation.sessionTime !== 0 || (error.logTime ?? 0) === 0) return null;
   return RESEND;
 }
 
-function answerSessionExpired(operation: Operation, error: RingkeepError): Verdict {
+function handleSessionExpired(operation: Operation, error: RingkeepError): RetryDecision {
   // The leader may know that the write was applied once, and no longer how it ended.
   if (error.outcome !== 'not_applied') operation.maybeApplied = true;
   if (operation.maybeApplied || operation.renewals >= RENEWALS_MAX) {
-    return { kind: 'end', error: givenUp(operation, error.code, describe(error), error) };
+    return { kind: 'end', error: finalError(operation, error.code, messageWithoutCode(error), error) };
   }
   operation.renewals += 1;
   operation.lastError = error;
@@ -129,7 +136,7 @@ function answerSessionExpired(operation: Operation, error: RingkeepError): Verdi
  */
 export function dedupLostError(operation: Operation): RingkeepError {
   const text = 'the deduplication session ended while an earlier attempt was unanswered';
-  return givenUp(operation, 'SESSION_EXPIRED', text, operation.lastError);
+  return finalError(operation, 'SESSION_EXPIRED', text, operation.lastError);
 }
 
 /**
@@ -139,30 +146,31 @@ export function dedupLostError(operation: Operation): RingkeepError {
  */
 export function deadlineError(
   operation: Operation,
-  trouble: RingkeepError | null,
-  obstacle: RingkeepError | null = null,
+  connectionError: RingkeepError | null,
+  routingError: RingkeepError | null = null,
 ): RingkeepError {
-  const last = obstacle ?? operation.lastError ?? trouble;
+  const last = routingError ?? operation.lastError ?? connectionError;
   const attempts = operation.attempt === 1 ? '1 attempt' : `${operation.attempt} attempts`;
-  if (last === null) return restate(operation, 'DEADLINE_EXCEEDED', `no answer in time, ${attempts}`, null);
+  if (last === null)
+    return operationError(operation, 'DEADLINE_EXCEEDED', `no answer in time, ${attempts}`, null);
   // Nodes that name each other, or nobody, as the leader: for the caller, the partition cannot be reached.
   const code = last.code === 'NOT_LEADER' ? 'UNAVAILABLE' : last.code;
-  const reason = MEANINGFUL.has(code) ? code : 'DEADLINE_EXCEEDED';
-  return givenUp(operation, reason, `time ran out after ${attempts}; last: ${last.message}`, last);
+  const reason = TIMEOUT_CAUSES.has(code) ? code : 'DEADLINE_EXCEEDED';
+  return finalError(operation, reason, `time ran out after ${attempts}; last: ${last.message}`, last);
 }
 
 /** The error of an operation that its caller gave up, nothing of it being in flight any more. */
 export function cancelledError(operation: Operation): RingkeepError {
-  return restate(operation, 'CANCELLED', 'aborted by the caller', operation.spec.signal?.reason);
+  return operationError(operation, 'CANCELLED', 'aborted by the caller', operation.spec.signal?.reason);
 }
 
 /** As `restate`; but whatever ends the retries of a write that is in effect, its caller is told ACK_NOT_REACHED. */
-function givenUp(operation: Operation, code: ErrorCode, text: string, cause: unknown): RingkeepError {
-  return restate(operation, operation.reached === null ? code : 'ACK_NOT_REACHED', text, cause);
+function finalError(operation: Operation, code: ErrorCode, text: string, cause: unknown): RingkeepError {
+  return operationError(operation, operation.appliedError === null ? code : 'ACK_NOT_REACHED', text, cause);
 }
 
 /** What is known of a write that is in effect. */
-function receiptOf({ reached, saltSet }: Operation): ErrorDetails {
+function appliedDetails({ appliedError: reached, saltSet }: Operation): ErrorDetails {
   if (reached?.version === undefined) return {};
   const { epoch = 0, reached: holders, voters } = reached;
   // That of a sub-counter is none of its key.
@@ -171,7 +179,7 @@ function receiptOf({ reached, saltSet }: Operation): ErrorDetails {
 }
 
 /** An error with the outcome over all attempts. */
-export function restate(
+export function operationError(
   operation: Operation,
   code: ErrorCode,
   text: string,
@@ -186,11 +194,11 @@ export function restate(
     retryAfterMs: from?.retryAfterMs,
     leader: from?.leader,
     epoch: from?.epoch,
-    ...receiptOf(operation),
+    ...appliedDetails(operation),
   });
 }
 
 /** The error of a run for one of its calls: callers add to what they catch. */
-export function copyOf(error: RingkeepError): RingkeepError {
-  return new RingkeepError(error.code, describe(error), error.outcome, error);
+export function copyError(error: RingkeepError): RingkeepError {
+  return new RingkeepError(error.code, messageWithoutCode(error), error.outcome, error);
 }

@@ -8,10 +8,10 @@ import {
   StoreModel,
 } from '../../../test/support/doubles/client-network.ts';
 import { settle, useVirtualTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, endOf } from '../../../test/support/fixtures/client-fixtures.ts';
+import { clientFor, failureCodeOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { RingkeepError } from '../../common/errors.ts';
-import { CLIENT_AT_ONCE, REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
-import { callsOf } from '../../wire/protocol/index.ts';
+import { CLIENT_IN_FLIGHT_MAX, REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
+import { countCalls } from '../../wire/protocol/index.ts';
 import type { RingkeepClient } from '../api/client.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
 
@@ -34,7 +34,7 @@ function setUp(options: Partial<ConnectOptions> = {}) {
       request.keyspace === 'full' ? refusal(request, 'DISK_FULL') : model.execute(request, session.clientId);
     if (reply.failure?.code === 'SESSION_TIME') session.reply(reply);
     // A run takes as long as its calls would.
-    else due.push(...times(callsOf(request) - 1, () => () => {}), () => session.reply(reply));
+    else due.push(...times(countCalls(request) - 1, () => () => {}), () => session.reply(reply));
   };
   const db = clientFor(new ScriptedNetwork().add(router).transport, 'router:1', options);
   /** Resolves with how many calls have ended in which way, after `ms` at the latest. */
@@ -152,8 +152,8 @@ describe('a burst', () => {
   it('is refused beyond the bytes that may wait, which are free again afterwards', async () => {
     const { db, ends } = setUp({ waitingBytesMax: 100 * 1_025 });
     for (let round = 0; round < 2; round++) {
-      const calls = times(CLIENT_AT_ONCE + 100, () => db.get('k'));
-      expect(await endOf(db.get('k'))).toBe('OVERLOADED not_applied');
+      const calls = times(CLIENT_IN_FLIGHT_MAX + 100, () => db.get('k'));
+      expect(await failureCodeOf(db.get('k'))).toBe('OVERLOADED not_applied');
       expect(await ends(calls)).toEqual({ ok: calls.length });
     }
   });

@@ -11,14 +11,14 @@ import { CLIENT_CALL_BYTES } from '../../common/limits.ts';
 import type { Operation } from './operation.ts';
 
 /** What a queue has under way, by `weightOf`: some 32 to 2,048 small operations, and one of any size. */
-const ROOM_MIN = 32 * CLIENT_CALL_BYTES;
-const ROOM_MAX = 2_048 * CLIENT_CALL_BYTES;
+const CAPACITY_BYTES_MIN = 32 * CLIENT_CALL_BYTES;
+const CAPACITY_BYTES_MAX = 2_048 * CLIENT_CALL_BYTES;
 /** More partitions than these share the least room of so many. */
-const QUEUES_USUAL = 16;
+const QUEUES_TYPICAL = 16;
 /** An answer is quick within this part of the operation's time, well before an attempt is given up. */
-const QUICK_PART = 1 / 10;
+const FAST_REPLY_FRACTION = 1 / 10;
 /** ... and within this, ms: what passes the queues, as a renewal does, waits as long in the cluster. */
-const QUICK_MS_MAX = 1_000;
+const FAST_REPLY_MS_MAX = 1_000;
 
 /** What a backlog needs of its runner. */
 export interface BacklogHost {
@@ -42,16 +42,16 @@ class Queue {
   readonly name: string;
   readonly waiting = new Set<Operation>();
   /** Kept, since a new iterator would step over every place that was given up. Never asked while none waits. */
-  readonly turns: Iterator<Operation> = this.waiting.values();
-  inFlight = 0;
-  room: number;
+  readonly cursor: Iterator<Operation> = this.waiting.values();
+  inFlightBytes = 0;
+  capacityBytes: number;
   answeredAt = Number.NEGATIVE_INFINITY;
   /** The time of none that waits is over before. */
-  dueAt = Number.POSITIVE_INFINITY;
+  earliestDeadline = Number.POSITIVE_INFINITY;
 
-  constructor(name: string, room: number) {
+  constructor(name: string, capacityBytes: number) {
     this.name = name;
-    this.room = room;
+    this.capacityBytes = capacityBytes;
   }
 
   /** When the time of one that waits is over, unless another answer comes. */
@@ -71,15 +71,15 @@ export class Backlog {
   readonly #queues = new Map<string, Queue>();
   #partitions = 0;
   /** Came since the last sweep. */
-  #newcomers: Operation[] = [];
+  #addedSinceSweep: Operation[] = [];
   #sweptAt = Number.NEGATIVE_INFINITY;
 
   constructor(host: BacklogHost) {
     this.#host = host;
   }
 
-  get #roomMin(): number {
-    return (ROOM_MIN * QUEUES_USUAL) / Math.max(QUEUES_USUAL, this.#partitions);
+  get #capacityBytesMin(): number {
+    return (CAPACITY_BYTES_MIN * QUEUES_TYPICAL) / Math.max(QUEUES_TYPICAL, this.#partitions);
   }
 
   /** Returns what waits. */
@@ -89,11 +89,11 @@ export class Backlog {
 
   /** Takes an operation, whose turn may be at once. */
   add(operation: Operation, now: number): void {
-    this.#newcomers.push(operation);
-    this.#learnPartitions();
+    this.#addedSinceSweep.push(operation);
+    this.#repartition();
     this.size += 1;
     this.bytes += weightOf(operation);
-    this.#advance(this.#place(operation), now);
+    this.#advance(this.#enqueue(operation), now);
   }
 
   /** An operation has ended. Unless the cluster has `answered` it, the next sweep gives its room away: what ends it may end others, too. */
@@ -101,51 +101,53 @@ export class Backlog {
     const queue = this.#queues.get(name)!;
     this.bytes -= weightOf(operation);
     if (queue.waiting.delete(operation)) this.size -= 1;
-    else queue.inFlight -= weightOf(operation);
+    else queue.inFlightBytes -= weightOf(operation);
   }
 
   /** An operation was ended by an answer of the cluster. */
-  answered(operation: Operation, name: string, now: number): void {
+  recordReply(operation: Operation, name: string, now: number): void {
     const queue = this.#queues.get(name)!;
-    const { turnAt, deadline } = operation;
-    const isQuick = now - turnAt <= Math.min(QUICK_MS_MAX, (deadline - turnAt) * QUICK_PART);
-    if (!isQuick) queue.room = Math.max(this.#roomMin, queue.room - weightOf(operation) / 2);
-    else if (queue.waiting.size > 0) queue.room = Math.min(ROOM_MAX, queue.room + weightOf(operation) / 2);
+    const { admittedAt: turnAt, deadline } = operation;
+    const isFast = now - turnAt <= Math.min(FAST_REPLY_MS_MAX, (deadline - turnAt) * FAST_REPLY_FRACTION);
+    if (!isFast)
+      queue.capacityBytes = Math.max(this.#capacityBytesMin, queue.capacityBytes - weightOf(operation) / 2);
+    else if (queue.waiting.size > 0)
+      queue.capacityBytes = Math.min(CAPACITY_BYTES_MAX, queue.capacityBytes + weightOf(operation) / 2);
     queue.answeredAt = now;
     this.#advance(queue, now);
   }
 
   /** Ends what has waited too long, and begins what there is room for. */
   sweep(now: number, inFlight: Iterable<Operation>): void {
-    if (this.#newcomers.length > 0) {
+    if (this.#addedSinceSweep.length > 0) {
       // Nothing is sent while the caller's loop makes a burst, which may take seconds: the time of its calls begins behind it.
-      for (const operation of [...inFlight, ...this.#newcomers]) {
+      for (const operation of [...inFlight, ...this.#addedSinceSweep]) {
         const { deadline, slidingMs } = operation.spec;
         if (slidingMs && deadline >= this.#sweptAt + slidingMs) operation.deadline = now + slidingMs;
       }
-      this.#newcomers = [];
+      this.#addedSinceSweep = [];
     }
     this.#sweptAt = now;
-    this.#learnPartitions();
+    this.#repartition();
     for (const [name, queue] of this.#queues) {
-      if (now >= queue.dueAt) this.#expire(queue, now);
+      if (now >= queue.earliestDeadline) this.#expire(queue, now);
       this.#advance(queue, now);
-      if (queue.inFlight === 0) this.#queues.delete(name);
+      if (queue.inFlightBytes === 0) this.#queues.delete(name);
     }
   }
 
   #expire(queue: Queue, now: number): void {
-    queue.dueAt = Number.POSITIVE_INFINITY;
+    queue.earliestDeadline = Number.POSITIVE_INFINITY;
     for (const operation of queue.waiting) {
       const deadline = queue.deadlineOf(operation);
       if (now >= deadline) this.#host.expire(operation);
-      else queue.dueAt = Math.min(queue.dueAt, deadline);
+      else queue.earliestDeadline = Math.min(queue.earliestDeadline, deadline);
     }
   }
 
   #advance(queue: Queue, now: number): void {
-    while (queue.waiting.size > 0 && queue.inFlight < queue.room) {
-      const operation: Operation = queue.turns.next().value;
+    while (queue.waiting.size > 0 && queue.inFlightBytes < queue.capacityBytes) {
+      const operation: Operation = queue.cursor.next().value;
       operation.deadline = queue.deadlineOf(operation);
       if (now >= operation.deadline) {
         this.#host.expire(operation);
@@ -153,37 +155,37 @@ export class Backlog {
       }
       queue.waiting.delete(operation);
       this.size -= 1;
-      queue.inFlight += weightOf(operation);
-      operation.turnAt = now;
+      queue.inFlightBytes += weightOf(operation);
+      operation.admittedAt = now;
       this.#host.begin(operation, now);
     }
   }
 
   /** What was called before the first connection goes to the queues of its partitions. */
-  #learnPartitions(): void {
+  #repartition(): void {
     if (this.#partitions === this.#host.partitions()) return;
     this.#partitions = this.#host.partitions();
     const waiting = this.waiting();
     for (const queue of this.#queues.values()) queue.waiting.clear();
-    for (const operation of waiting) this.#place(operation);
+    for (const operation of waiting) this.#enqueue(operation);
   }
 
-  #place(operation: Operation): Queue {
-    const name = this.#nameOf(operation);
-    const queue = this.#queues.get(name) ?? new Queue(name, this.#roomMin);
+  #enqueue(operation: Operation): Queue {
+    const name = this.#queueNameOf(operation);
+    const queue = this.#queues.get(name) ?? new Queue(name, this.#capacityBytesMin);
     this.#queues.set(name, queue);
     queue.waiting.add(operation);
-    queue.dueAt = Math.min(queue.dueAt, operation.deadline);
-    operation.queue = queue.name;
+    queue.earliestDeadline = Math.min(queue.earliestDeadline, operation.deadline);
+    operation.backlogQueue = queue.name;
     return queue;
   }
 
-  #nameOf(operation: Operation): string {
+  #queueNameOf(operation: Operation): string {
     const { spec, range, isWrite } = operation;
     const partitions = this.#partitions;
     const partition = partitions === 0 ? -1 : (range?.partition ?? partitionOf(spec.key, partitions));
-    const needs = isWrite ? this.#host.waitsForAll(operation) : spec.level;
+    const consistency = isWrite ? this.#host.waitsForAll(operation) : spec.level;
     // Calls with a time of their own do not stand behind those that can wait, and renewals behind neither.
-    return `${partition} ${needs} ${spec.slidingMs ? '' : spec.kind === 'touch'}`;
+    return `${partition} ${consistency} ${spec.slidingMs ? '' : spec.kind === 'touch'}`;
   }
 }

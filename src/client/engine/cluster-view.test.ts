@@ -26,12 +26,12 @@ describe('TopologyView', () => {
       view.apply(topologyOf(nodes, [], false));
       return view;
     };
-    expect(down('n3').missingQuorum(0)).toBe('');
-    expect(down('n2', 'n3').missingQuorum(0)).toMatch(/2 of 3 voters are down \(n2, n3\)/);
+    expect(down('n3').describeMissingQuorum(0)).toBe('');
+    expect(down('n2', 'n3').describeMissingQuorum(0)).toMatch(/2 of 3 voters are down \(n2, n3\)/);
     const led = down('n2', 'n3');
     led.apply(topologyOf([], [partitionRecord(0, 6, 'n1')], false));
-    expect(led.missingQuorum(0)).toBe('');
-    expect(led.missingQuorum(1)).toBe('');
+    expect(led.describeMissingQuorum(0)).toBe('');
+    expect(led.describeMissingQuorum(1)).toBe('');
   });
 
   it('drops a node that was forgotten', () => {
@@ -52,7 +52,7 @@ describe('TopologyView', () => {
 
   it('follows a hint of a newer epoch until a record of that epoch names the leader', () => {
     const view = viewOf('n2', 5);
-    view.hint(0, 'n3', 6);
+    view.addHint(0, 'n3', 6);
     expect(view.leaderOf(0)?.node).toBe('n3');
     view.apply(topologyOf([], [partitionRecord(0, 6, null)], false));
     expect(view.leaderOf(0)?.node).toBe('n3');
@@ -63,18 +63,18 @@ describe('TopologyView', () => {
 
   it('ignores hints that are no newer, and nodes that it does not know', () => {
     const view = viewOf('n2', 5);
-    view.hint(0, 'n3', 5);
-    view.hint(0, 'n1', 4);
-    view.hint(0, 'stranger', 9);
+    view.addHint(0, 'n3', 5);
+    view.addHint(0, 'n1', 4);
+    view.addHint(0, 'stranger', 9);
     expect(view.leaderOf(0)?.node).toBe('n2');
-    view.hint(0, 'n3', 7);
-    view.hint(0, 'n1', 6);
+    view.addHint(0, 'n3', 7);
+    view.addHint(0, 'n1', 6);
     expect(view.leaderOf(0)?.node).toBe('n3');
   });
 
   it('drops a hint when a later epoch begins', () => {
     const view = viewOf('n2', 5);
-    view.hint(0, 'n3', 6);
+    view.addHint(0, 'n3', 6);
     view.apply(topologyOf([], [partitionRecord(0, 7, null)], false));
     expect(view.leaderOf(0)).toBeNull();
   });

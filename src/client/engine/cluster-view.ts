@@ -9,15 +9,15 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { VALUE_BYTES_CEILING } from '../../common/limits.ts';
 import {
+  applyNodeRecord,
   type NodeRecord,
-  noteNode,
   type PartitionRecord,
   quorumSize,
   type Topology,
 } from '../../common/topology.ts';
 
 /** Facts of one cluster; only `meet` writes them. */
-export class ClusterFacts {
+export class ClusterInfo {
   /** Empty before it was met. */
   clusterId = '';
   /** 0 before it was met. */
@@ -29,7 +29,7 @@ export class ClusterFacts {
    * Takes what somebody says of the cluster; `valueBytesMax` 0 says nothing. Returns null, or why it is not
    * usable: NOT_READY if it has no partitions yet, WRONG_CLUSTER if it is another than before.
    */
-  meet(clusterId: string, partitions: number, valueBytesMax: number): RingkeepError | null {
+  observe(clusterId: string, partitions: number, valueBytesMax: number): RingkeepError | null {
     if (partitions === 0) return new RingkeepError('NOT_READY', 'the cluster has not been formed yet');
     const sameId = this.clusterId === '' || clusterId === '' || clusterId === this.clusterId;
     if (!sameId || (this.partitions !== 0 && partitions !== this.partitions)) {
@@ -51,7 +51,7 @@ export interface Target {
   readonly address: string;
 }
 
-interface Hint {
+interface LeaderHint {
   readonly node: string;
   readonly epoch: number;
 }
@@ -60,7 +60,7 @@ interface Hint {
 export class TopologyView {
   readonly #nodes = new Map<string, NodeRecord>();
   readonly #records = new Map<number, PartitionRecord>();
-  readonly #hints = new Map<number, Hint>();
+  readonly #hints = new Map<number, LeaderHint>();
 
   /** Client addresses of the routers, as they were told last. */
   routers: readonly string[] = [];
@@ -75,7 +75,7 @@ export class TopologyView {
   /** Takes a pushed topology; returns the partitions whose leader may have changed. */
   apply(topology: Topology): number[] {
     if (topology.full) this.#nodes.clear();
-    for (const node of topology.nodes) noteNode(this.#nodes, node);
+    for (const node of topology.nodes) applyNodeRecord(this.#nodes, node);
     if (topology.routers?.length)
       this.routers = topology.routers.map(({ clientAddress }) => clientAddress).filter(Boolean);
     const changed: number[] = [];
@@ -93,7 +93,7 @@ export class TopologyView {
   }
 
   /** Takes a refusing node's word for the leader of `epoch`, unless something newer is known. */
-  hint(partition: number, node: string, epoch: number): void {
+  addHint(partition: number, node: string, epoch: number): void {
     if (!this.#nodes.has(node)) return;
     const record = this.#records.get(partition);
     if (record !== undefined && (record.leader === null ? epoch < record.epoch : epoch <= record.epoch))
@@ -129,7 +129,7 @@ export class TopologyView {
   }
 
   /** Says which voters of a partition without a leader are missing for a quorum; empty when none are, or it is led. */
-  missingQuorum(partition: number): string {
+  describeMissingQuorum(partition: number): string {
     const record = this.#records.get(partition);
     if (record === undefined || record.leader !== null) return '';
     const dead = record.voters.filter(({ node }) => this.#nodes.get(node)?.alive === false);

@@ -3,7 +3,7 @@ import { SESSION_SEQUENCES_MAX } from '../../common/limits.ts';
 import { SequenceWindows } from './dedup.ts';
 import type { Operation } from './operation.ts';
 
-const WHOLE = Buffer.alloc(16, 7);
+const ACK_ALL_CLIENT_ID = Buffer.alloc(16, 7);
 
 /** As much of a write as the windows look at. */
 function write(ack: 'ACK_QUORUM' | 'ACK_ALL' = 'ACK_QUORUM'): Operation {
@@ -25,7 +25,7 @@ function end(windows: SequenceWindows, operation: Operation): void {
 
 describe('sequence windows', () => {
   it('are not held back by a write that waits for every voter', () => {
-    const windows = new SequenceWindows(WHOLE);
+    const windows = new SequenceWindows(ACK_ALL_CLIENT_ID);
     const slow = write('ACK_ALL');
     expect(windows.admit(slow)).toBe(true);
     for (let n = 0; n < 3 * SESSION_SEQUENCES_MAX; n += 1) {
@@ -33,14 +33,14 @@ describe('sequence windows', () => {
       expect(windows.admit(quick), `write ${n}`).toBe(true);
       end(windows, quick);
     }
-    expect(Buffer.from(slow.sequences!.clientId).equals(WHOLE)).toBe(true);
+    expect(Buffer.from(slow.sequences!.clientId).equals(ACK_ALL_CLIENT_ID)).toBe(true);
     const quick = write();
     windows.admit(quick);
     expect(quick.sequences!.clientId).toHaveLength(0);
   });
 
   it('hand sequences on in order, and keep no writes that have ended while they waited', () => {
-    const windows = new SequenceWindows(WHOLE);
+    const windows = new SequenceWindows(ACK_ALL_CLIENT_ID);
     const held = Array.from({ length: SESSION_SEQUENCES_MAX / 2 }, () => write());
     for (const operation of held) expect(windows.admit(operation)).toBe(true);
     const patient = [write(), write()];

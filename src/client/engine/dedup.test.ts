@@ -92,7 +92,7 @@ describe('PartitionSequences', () => {
     sequences.pin(lost);
     lost.maybeApplied = true;
     sequences.observe(50);
-    sequences.forget(50);
+    sequences.forgetLogTime(50);
     sequences.observe(900);
     expect(sequences.pin(lost)).toBe(false);
   });
@@ -100,9 +100,9 @@ describe('PartitionSequences', () => {
   it('forgets a refused time, but not a newer one', () => {
     const sequences = new PartitionSequences();
     sequences.observe(50);
-    sequences.forget(40);
+    sequences.forgetLogTime(40);
     expect(sequences.logTime).toBe(50);
-    sequences.forget(50);
+    sequences.forgetLogTime(50);
     expect(sequences.logTime).toBe(0);
   });
 });

@@ -103,7 +103,7 @@ export class PartitionSequences {
   /**
    * Forgets the log time after a leader has refused `sessionTime` as too old, unless a newer one is known.
    */
-  forget(sessionTime: number): void {
+  forgetLogTime(sessionTime: number): void {
     if (this.#logTime === 0 || this.#logTime > sessionTime) return;
     this.#logTime = 0;
     this.#floor = 0;
@@ -182,7 +182,7 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
   admit(operation: W): boolean {
     if (operation.sequence !== 0) return true;
     if (operation.sequences === null) operation.waitsForAll = this.waitsForAll(operation);
-    const window = this.#of(operation);
+    const window = this.#windowOf(operation);
     operation.sequences = window.sequences;
     operation.sequence = window.sequences.acquire();
     if (operation.sequence !== 0) return true;
@@ -194,7 +194,7 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
   /** Takes the sequence of an ended write back; returns whether others wait for one. */
   release(operation: W): boolean {
     if (operation.sequences === null) return false;
-    const window = this.#of(operation);
+    const window = this.#windowOf(operation);
     if (operation.sequence === 0) {
       window.ended += 1;
       if (window.ended >= COMPACT_AT && window.ended > (window.waiting.length - window.head) / 2) {
@@ -213,7 +213,7 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
    * window is full.
    */
   next(ended: W): W | null {
-    const window = this.#of(ended);
+    const window = this.#windowOf(ended);
     while (window.head < window.waiting.length && window.sequences.available) {
       const operation = window.waiting[window.head]!;
       window.head += 1;
@@ -233,14 +233,14 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
    */
   renew(operation: W): void {
     operation.sequences!.end(operation.sequence);
-    operation.sequences!.forget(operation.sessionTime);
+    operation.sequences!.forgetLogTime(operation.sessionTime);
     operation.sequence = 0;
     operation.sessionTime = 0;
     operation.attempt = 0;
   }
 
   /** Takes note of the level that an answer tells: what later writes at the default level will most likely wait for. */
-  told({ spec }: W, durability: Receipt['durability']): void {
+  recordDurability({ spec }: W, durability: Receipt['durability']): void {
     if (spec.ack !== 'ACK_DEFAULT') return;
     if (durability === 'all') this.#ackAllKeyspaces.add(spec.keyspace);
     else this.#ackAllKeyspaces.delete(spec.keyspace);
@@ -251,13 +251,13 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
     return spec.ack === 'ACK_ALL' || (spec.ack === 'ACK_DEFAULT' && this.#ackAllKeyspaces.has(spec.keyspace));
   }
 
-  #of({ partition, waitsForAll }: W): Window<W> {
-    const name = partition * 2 + (waitsForAll ? 1 : 0);
-    let window = this.#windows.get(name);
+  #windowOf({ partition, waitsForAll }: W): Window<W> {
+    const slot = partition * 2 + (waitsForAll ? 1 : 0);
+    let window = this.#windows.get(slot);
     if (window === undefined) {
       const sequences = new PartitionSequences(waitsForAll ? this.#ackAllClientId : NO_BYTES);
       window = { sequences, waiting: [], head: 0, ended: 0 };
-      this.#windows.set(name, window);
+      this.#windows.set(slot, window);
     }
     return window;
   }

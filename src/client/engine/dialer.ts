@@ -8,8 +8,8 @@ import {
   type Subscription,
   type WatchHandlers,
 } from '../../wire/protocol/index.ts';
-import type { ClusterFacts } from './cluster-view.ts';
-import { Lane, type LaneOwner, type LaneSink } from './lane.ts';
+import type { ClusterInfo } from './cluster-view.ts';
+import { type PipelineOwner, type PipelineSink, RequestPipeline } from './lane.ts';
 
 /** The part of the wire that a client needs. */
 export type Transport = Pick<Connector, 'openStream' | 'watchTopology'>;
@@ -24,32 +24,32 @@ export interface DialOptions {
 /** The lanes of one client. */
 export class Dialer {
   readonly #options: DialOptions;
-  readonly #cluster: ClusterFacts;
-  readonly #sink: LaneSink;
-  readonly #lanes = new Set<Lane>();
+  readonly #cluster: ClusterInfo;
+  readonly #sink: PipelineSink;
+  readonly #pipelines = new Set<RequestPipeline>();
   readonly #closeWaiters: (() => void)[] = [];
   #isClosed = false;
 
-  constructor(options: DialOptions, cluster: ClusterFacts, sink: LaneSink) {
+  constructor(options: DialOptions, cluster: ClusterInfo, sink: PipelineSink) {
     this.#options = options;
     this.#cluster = cluster;
     this.#sink = sink;
   }
 
   /** Opens a lane; `expectedNode` is empty for any. */
-  openLane(address: string, expectedNode: string, owner: LaneOwner): Lane {
+  openPipeline(address: string, expectedNode: string, owner: PipelineOwner): RequestPipeline {
     const { transport, clientId, connectTimeoutMs } = this.#options;
     const hello = makeHello({ role: 'client', clusterId: this.#cluster.clusterId, clientId, expectedNode });
     const open = (handlers: RequestStreamHandlers) =>
       transport.openStream(address, hello, handlers, { connectTimeoutMs });
-    const ended = (lane: Lane, error: RingkeepError): void => {
-      this.#lanes.delete(lane);
-      owner.ended(lane, error);
+    const ended = (pipeline: RequestPipeline, error: RingkeepError): void => {
+      this.#pipelines.delete(pipeline);
+      owner.onEnd(pipeline, error);
       this.#finishClose();
     };
-    const lane = new Lane(address, open, { ...owner, ended }, this.#sink);
-    this.#lanes.add(lane);
-    return lane;
+    const pipeline = new RequestPipeline(address, open, { ...owner, onEnd: ended }, this.#sink);
+    this.#pipelines.add(pipeline);
+    return pipeline;
   }
 
   /** Watches the topology, until its caller ends that. */
@@ -62,7 +62,7 @@ export class Dialer {
   /** Ends all lanes. */
   close(): void {
     this.#isClosed = true;
-    for (const lane of this.#lanes) lane.close();
+    for (const pipeline of this.#pipelines) pipeline.close();
     this.#finishClose();
   }
 
@@ -75,7 +75,7 @@ export class Dialer {
   }
 
   #finishClose(): void {
-    if (this.#isClosed && this.#lanes.size === 0)
+    if (this.#isClosed && this.#pipelines.size === 0)
       for (const resolve of this.#closeWaiters.splice(0)) resolve();
   }
 }

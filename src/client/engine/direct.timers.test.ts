@@ -12,13 +12,13 @@ import {
   StoreModel,
   topologyOf,
 } from '../../../test/support/doubles/client-network.ts';
-import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, endOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
+import { clientFor, failureCodeOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
 
-useSteadyTime();
+useAutoAdvancingTime();
 
 const PARTITIONS = 8;
 const NODES = ['n1', 'n2', 'n3'];
@@ -313,7 +313,7 @@ describe('direct mode', () => {
     const impostor = new ScriptedServer('n1.test:1', 'node', 'other');
     fixture.network.add(impostor);
     const db = fixture.client(['r:1'], { requestTimeoutMs: 200 });
-    expect(await endOf(db.put('k', 1))).toMatch(/ not_applied$/);
+    expect(await failureCodeOf(db.put('k', 1))).toMatch(/ not_applied$/);
     expect(impostor.requests).toEqual([]);
   });
 
@@ -321,7 +321,7 @@ describe('direct mode', () => {
     const fixture = started();
     fixture.leader = null;
     const db = fixture.client(['r:1'], { requestTimeoutMs: 200 });
-    expect(await endOf(db.put('k', 1))).toBe('UNAVAILABLE not_applied');
+    expect(await failureCodeOf(db.put('k', 1))).toBe('UNAVAILABLE not_applied');
     for (const [index, id] of NODES.entries()) {
       fixture.node(id).script = (request, session) => {
         fixture.epoch += 1;
@@ -329,7 +329,7 @@ describe('direct mode', () => {
         session.reply(refusal(request, 'NOT_LEADER', { leader, epoch: fixture.epoch }));
       };
     }
-    expect(await endOf(db.put('k', 1))).toBe('UNAVAILABLE not_applied');
+    expect(await failureCodeOf(db.put('k', 1))).toBe('UNAVAILABLE not_applied');
     expect(fixture.model.applied).toBe(0);
   });
 
@@ -341,7 +341,7 @@ describe('direct mode', () => {
     await db.ready();
     expect(revisions).toHaveLength(1);
     fixture.leader = null;
-    const write = endOf(db.put('k', 1));
+    const write = failureCodeOf(db.put('k', 1));
     for (const server of [fixture.router, ...fixture.nodes.values()]) server.clusterId = 'cluster-2';
     fixture.router.stop();
     for (const id of NODES) fixture.node(id).stop();

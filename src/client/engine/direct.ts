@@ -7,143 +7,157 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { goesToLeader, nearest, SLOW_FOR_MS } from '../../common/replica-choice.ts';
 import type { Topology } from '../../common/topology.ts';
-import { type Subscription, saltedWay, type Welcome } from '../../wire/protocol/index.ts';
+import { chooseSaltedTarget, type Subscription, type Welcome } from '../../wire/protocol/index.ts';
 import { type Target, TopologyView } from './cluster-view.ts';
 import type { HotKeys } from './hot-keys.ts';
-import type { Lane } from './lane.ts';
+import type { RequestPipeline } from './lane.ts';
 import type { Operation } from './operation.ts';
 import { Rotation } from './rotation.ts';
-import { isFatal, Refusals, type Routes, type RoutesHost, type RoutesOptions } from './routes.ts';
+import { FatalErrorDetector, isFatal, type Routes, type RoutesHost, type RoutesOptions } from './routes.ts';
 
 /** One node's stream, or the pause until the next try. */
-interface NodeLane {
+interface NodeConnection {
   readonly target: Target;
   readonly rotation: Rotation;
-  lane: Lane | null;
+  pipeline: RequestPipeline | null;
   refusal: RingkeepError | null;
 }
 
 /** Another process is watched at most this often because leaders do not answer, ms. */
-const DOUBT_EVERY_MS = 1_000;
+const WATCH_SWITCH_INTERVAL_MS = 1_000;
 
 /** The topology watch and the streams with nodes. */
 export class DirectRoutes implements Routes {
-  readonly defaultLane = null;
+  readonly defaultPipeline = null;
   readonly #hotKeys: HotKeys;
   readonly #host: RoutesHost;
   readonly #endpoints: readonly string[];
   readonly #zone: string;
   /** Addresses of the nodes there. */
-  #near: ReadonlySet<string> = new Set();
-  readonly #discovers: boolean;
+  #sameZoneAddresses: ReadonlySet<string> = new Set();
+  readonly #usesDiscovery: boolean;
   /** Routers that were told of and have not answered: from here, their addresses may lead nowhere. */
-  readonly #unreached = new Set<string>();
+  readonly #unreachableRouters = new Set<string>();
   readonly #view = new TopologyView();
-  readonly #nodes = new Map<string, NodeLane>();
+  readonly #nodes = new Map<string, NodeConnection>();
   readonly #rotation: Rotation;
-  readonly #refusals: Refusals;
+  readonly #fatalErrors: FatalErrorDetector;
   #watch: Subscription | null = null;
   #watchAddress = '';
-  #watchedAt = 0;
+  #watchOpenedAt = 0;
   /** Watches in a row that have told nothing yet, the present one included. */
-  #unanswered = 0;
+  #silentWatches = 0;
   /** The watch was ended by the own side, for another one. */
-  #doubted = false;
+  #isSwitchingWatch = false;
   #watchRefusal: RingkeepError | null = null;
-  #known = false;
-  #trouble: RingkeepError | null = null;
+  #hasTopology = false;
+  #lastError: RingkeepError | null = null;
   #closed = false;
 
   constructor(host: RoutesHost, { endpoints, zone = '', discover = true }: RoutesOptions, hotKeys: HotKeys) {
     this.#zone = zone;
-    this.#discovers = discover;
+    this.#usesDiscovery = discover;
     this.#hotKeys = hotKeys;
     this.#host = host;
     this.#endpoints = endpoints;
-    this.#refusals = new Refusals(endpoints);
+    this.#fatalErrors = new FatalErrorDetector(endpoints);
     this.#rotation = new Rotation(endpoints, Math.floor(host.random() * endpoints.length));
   }
 
-  route(operation: Operation, now: number): Lane | null {
+  route(operation: Operation, now: number): RequestPipeline | null {
     if (!this.ready(now) || operation.partition < 0) return null;
     if (operation.isReplicaRead && !goesToLeader(operation.attempt + 1)) {
-      const lane = this.#voterLane(operation, now);
-      if (lane !== null || operation.hedgeOf !== null) return lane;
+      const pipeline = this.#voterPipeline(operation, now);
+      if (pipeline !== null || operation.hedgeOf !== null) return pipeline;
     } else if (operation.isSalted) {
-      const lane = this.#saltedLane(operation, now);
-      if (lane !== null || operation.hedgeOf !== null) return lane;
+      const pipeline = this.#saltedPipeline(operation, now);
+      if (pipeline !== null || operation.hedgeOf !== null) return pipeline;
     }
     const { viewNode, partition } = operation;
     const target = viewNode === '' ? this.#view.leaderOf(partition) : this.#view.targetOf(viewNode);
     if (target === null) return null;
-    const lane = this.#openLane(target, now);
+    const pipeline = this.#pipelineTo(target, now);
     // The node will be upgraded, or another one leads; until then nobody there would understand it.
-    return operation.range === null || lane?.knows(operation) ? lane : null;
+    return operation.range === null || pipeline?.supports(operation) ? pipeline : null;
   }
 
   /** The stream with a node while it takes operations; it is being connected otherwise. */
-  #openLane(target: Target, now: number): Lane | null {
-    const node = this.#nodeLane(target);
-    if (node.lane === null) this.#connect(node, now);
-    return node.lane !== null && node.lane.state === 'open' ? node.lane : null;
+  #pipelineTo(target: Target, now: number): RequestPipeline | null {
+    const node = this.#connectionTo(target);
+    if (node.pipeline === null) this.#connect(node, now);
+    return node.pipeline !== null && node.pipeline.state === 'open' ? node.pipeline : null;
   }
 
   /** The home of a salted key or one of its copies, whoever takes it now. A hedge goes elsewhere than the attempt beside it. */
-  #saltedLane(operation: Operation, now: number): Lane | null {
+  #saltedPipeline(operation: Operation, now: number): RequestPipeline | null {
     operation.saltIn = 0;
     const copies = this.#hotKeys.copiesFor(operation, now);
-    const laneOf = (partition: number): Lane | null => {
+    const pipelineOf = (partition: number): RequestPipeline | null => {
       const target = this.#view.leaderOf(partition);
-      const lane = target === null ? null : this.#openLane(target, now);
-      return lane === null || lane.isFull || lane === operation.hedgeOf?.lane ? null : lane;
+      const pipeline = target === null ? null : this.#pipelineTo(target, now);
+      return pipeline === null || pipeline.isFull || pipeline === operation.hedgeOf?.pipeline
+        ? null
+        : pipeline;
     };
-    const load = ({ unanswered }: Lane): number => unanswered;
-    const isNear = (lane: Lane): boolean => this.#isNear(lane, now);
-    const way = saltedWay(operation.partition, copies, laneOf, load, this.#host.random, isNear);
-    if (way === undefined) return null;
-    operation.saltIn = way.saltIn;
-    return way.link;
+    const load = ({ unanswered }: RequestPipeline): number => unanswered;
+    const isNear = (pipeline: RequestPipeline): boolean => this.#isNear(pipeline, now);
+    const choice = chooseSaltedTarget(
+      operation.partition,
+      copies,
+      pipelineOf,
+      load,
+      this.#host.random,
+      isNear,
+    );
+    if (choice === undefined) return null;
+    operation.saltIn = choice.saltIn;
+    return choice.link;
   }
 
   /** A connected voter; the others are being connected. A hedge goes elsewhere than the attempt beside it. */
-  #voterLane(operation: Operation, now: number): Lane | null {
-    const lanes: Lane[] = [];
+  #voterPipeline(operation: Operation, now: number): RequestPipeline | null {
+    const pipelines: RequestPipeline[] = [];
     for (const target of this.#view.votersOf(operation.partition)) {
-      const lane = this.#openLane(target, now);
-      if (lane !== null && lane !== operation.hedgeOf?.lane) lanes.push(lane);
+      const pipeline = this.#pipelineTo(target, now);
+      if (pipeline !== null && pipeline !== operation.hedgeOf?.pipeline) pipelines.push(pipeline);
     }
     // What has failed once may have failed at the nearest.
-    const isNear = (lane: Lane): boolean => operation.attempt === 0 && this.#isNear(lane, now);
-    return nearest(lanes, isNear, (lane) => lane.unanswered, this.#host.random) ?? null;
+    const isNear = (pipeline: RequestPipeline): boolean =>
+      operation.attempt === 0 && this.#isNear(pipeline, now);
+    return nearest(pipelines, isNear, (pipeline) => pipeline.unanswered, this.#host.random) ?? null;
   }
 
   /** Whether a node is in the zone of this client, and keeps up. */
-  #isNear(lane: Lane, now: number): boolean {
-    return this.#near.has(lane.address) && !lane.isFull && now - lane.slowAt >= SLOW_FOR_MS;
+  #isNear(pipeline: RequestPipeline, now: number): boolean {
+    return (
+      this.#sameZoneAddresses.has(pipeline.address) &&
+      !pipeline.isFull &&
+      now - pipeline.slowAt >= SLOW_FOR_MS
+    );
   }
 
   reroute(operation: Operation, error: RingkeepError): boolean {
-    if (error.leader !== undefined) this.#view.hint(operation.partition, error.leader, error.epoch ?? 0);
+    if (error.leader !== undefined) this.#view.addHint(operation.partition, error.leader, error.epoch ?? 0);
     const target = this.#view.leaderOf(operation.partition);
-    return target !== null && target.address !== operation.lane?.address;
+    return target !== null && target.address !== operation.pipeline?.address;
   }
 
   ready(now: number): boolean {
     if (this.#watch === null) this.#openWatch(now);
-    else if (this.#known && this.#isMute(now)) this.doubt(now);
-    return this.#known;
+    else if (this.#hasTopology && this.#isWatchSilent(now)) this.suspectStaleTopology(now);
+    return this.#hasTopology;
   }
 
-  trouble(): RingkeepError | null {
-    return this.#trouble;
+  lastError(): RingkeepError | null {
+    return this.#lastError;
   }
 
-  obstacle(operation: Operation): RingkeepError | null {
+  routingError(operation: Operation): RingkeepError | null {
     if (operation.partition < 0) return null;
-    const lane = this.#nodes.get(this.#view.leaderOf(operation.partition)?.node ?? '')?.lane;
-    if (lane?.state === 'open' && !lane.knows(operation))
-      return new RingkeepError('UNAVAILABLE', `${lane.address} speaks an earlier protocol`);
-    const missing = this.#view.missingQuorum(operation.partition);
+    const pipeline = this.#nodes.get(this.#view.leaderOf(operation.partition)?.node ?? '')?.pipeline;
+    if (pipeline?.state === 'open' && !pipeline.supports(operation))
+      return new RingkeepError('UNAVAILABLE', `${pipeline.address} speaks an earlier protocol`);
+    const missing = this.#view.describeMissingQuorum(operation.partition);
     return missing === '' ? null : new RingkeepError('NO_QUORUM', missing);
   }
 
@@ -151,14 +165,14 @@ export class DirectRoutes implements Routes {
    * Who is watched may be cut off from the routers, and then hears of no change: another one is watched. Not often, since that
    * one sends its whole topology.
    */
-  doubt(now: number): void {
-    if (this.#watch === null || now - this.#watchedAt < DOUBT_EVERY_MS) return;
-    this.#doubted = true;
+  suspectStaleTopology(now: number): void {
+    if (this.#watch === null || now - this.#watchOpenedAt < WATCH_SWITCH_INTERVAL_MS) return;
+    this.#isSwitchingWatch = true;
     this.#watch.close();
   }
 
   pump(): void {
-    for (const node of this.#nodes.values()) node.lane?.pump();
+    for (const node of this.#nodes.values()) node.pipeline?.pump();
   }
 
   close(): void {
@@ -170,51 +184,56 @@ export class DirectRoutes implements Routes {
    * Whether the watch has been dialing for too long: it may have gone to the very leader that is cut off, and calls without a stream
    * raise no doubt. Each one in a row gets more time, so that a slow link is not given up for ever.
    */
-  #isMute(now: number): boolean {
-    return this.#unanswered > 0 && now - this.#watchedAt >= DOUBT_EVERY_MS * this.#unanswered;
+  #isWatchSilent(now: number): boolean {
+    return (
+      this.#silentWatches > 0 && now - this.#watchOpenedAt >= WATCH_SWITCH_INTERVAL_MS * this.#silentWatches
+    );
   }
 
   #openWatch(now: number): void {
     const address = this.#rotation.candidate(now);
     if (address === null || this.#closed) return;
     this.#watchAddress = address;
-    this.#watchedAt = now;
-    this.#unanswered += 1;
-    if (this.#isOnlyTold(address)) this.#unreached.add(address);
+    this.#watchOpenedAt = now;
+    this.#silentWatches += 1;
+    if (this.#isDiscovered(address)) this.#unreachableRouters.add(address);
     this.#watch = this.#host.dialer.watchTopology(address, {
-      onTopology: (topology) => this.#taken(topology),
-      onEnd: (error) => this.#watchEnded(error),
+      onTopology: (topology) => this.#onTopology(topology),
+      onEnd: (error) => this.#onWatchEnd(error),
     });
   }
 
-  #taken(topology: Topology): void {
-    this.#watchRefusal = this.#host.cluster.meet(topology.clusterId, topology.partitions, 0);
+  #onTopology(topology: Topology): void {
+    this.#watchRefusal = this.#host.cluster.observe(topology.clusterId, topology.partitions, 0);
     if (this.#watchRefusal !== null) {
       this.#watch?.close();
       return;
     }
     this.#rotation.succeeded();
-    this.#unanswered = 0;
-    this.#unreached.delete(this.#watchAddress);
-    this.#trouble = null;
+    this.#silentWatches = 0;
+    this.#unreachableRouters.delete(this.#watchAddress);
+    this.#lastError = null;
     const changed = this.#view.apply(topology);
-    if (this.#zone !== '') this.#near = new Set(this.#view.addressesIn(this.#zone));
-    this.#rotation.replace([...new Set([...this.#endpoints, ...this.#view.addresses(), ...this.#routers()])]);
-    this.#host.reporter.topologyTaken(topology.revision);
-    if (!this.#known || topology.nodes.length > 0) {
-      this.#known = true;
+    if (this.#zone !== '') this.#sameZoneAddresses = new Set(this.#view.addressesIn(this.#zone));
+    this.#rotation.replace([
+      ...new Set([...this.#endpoints, ...this.#view.addresses(), ...this.#usableRouters()]),
+    ]);
+    this.#host.reporter.topologyUpdated(topology.revision);
+    if (!this.#hasTopology || topology.nodes.length > 0) {
+      this.#hasTopology = true;
       this.#host.wake();
     } else {
       for (const partition of changed) this.#host.wake(partition);
     }
-    this.#host.moved(this.#leadersOf(changed));
+    this.#host.leadersMoved(this.#leadersOf(changed));
   }
 
   /** The routers that are worth a try. One that was not reached is so again once it is listed anew. */
-  #routers(): string[] {
+  #usableRouters(): string[] {
     const { routers } = this.#view;
-    for (const address of this.#unreached) if (!routers.includes(address)) this.#unreached.delete(address);
-    return this.#discovers ? routers.filter((address) => !this.#unreached.has(address)) : [];
+    for (const address of this.#unreachableRouters)
+      if (!routers.includes(address)) this.#unreachableRouters.delete(address);
+    return this.#usesDiscovery ? routers.filter((address) => !this.#unreachableRouters.has(address)) : [];
   }
 
   /** Addresses of the leaders that are known. */
@@ -228,84 +247,84 @@ export class DirectRoutes implements Routes {
   }
 
   /** Whether it is a router's address that was not given: what is met there speaks against nothing. */
-  #isOnlyTold(address: string): boolean {
+  #isDiscovered(address: string): boolean {
     return this.#view.routers.includes(address) && !this.#endpoints.includes(address);
   }
 
-  #watchEnded(error: RingkeepError): void {
+  #onWatchEnd(error: RingkeepError): void {
     this.#watch = null;
     if (this.#closed) return;
-    if (this.#doubted) {
-      this.#doubted = false;
+    if (this.#isSwitchingWatch) {
+      this.#isSwitchingWatch = false;
       this.#rotation.advance();
       this.#openWatch(this.#host.now());
       return;
     }
     // It has ended by itself: that was no silence.
-    this.#unanswered = 0;
+    this.#silentWatches = 0;
     const cause = this.#watchRefusal ?? error;
     this.#watchRefusal = null;
     this.#rotation.failed(this.#host.now(), this.#host.random());
-    if (this.#isOnlyTold(this.#watchAddress)) return this.#openWatch(this.#host.now());
-    this.#trouble = cause;
-    this.#host.reporter.trouble(this.#watchAddress, cause);
-    if (this.#refusals.areFatal(this.#watchAddress, cause)) this.#host.fatal(cause);
+    if (this.#isDiscovered(this.#watchAddress)) return this.#openWatch(this.#host.now());
+    this.#lastError = cause;
+    this.#host.reporter.connectionFailed(this.#watchAddress, cause);
+    if (this.#fatalErrors.isFatalAt(this.#watchAddress, cause)) this.#host.failWaiting(cause);
     else this.#openWatch(this.#host.now());
   }
 
   /**
    * The stream for a node at its present address: a node that has moved gets a new one, the old one drains.
    */
-  #nodeLane(target: Target): NodeLane {
+  #connectionTo(target: Target): NodeConnection {
     const known = this.#nodes.get(target.node);
     if (known !== undefined && known.target.address === target.address) return known;
-    known?.lane?.close();
+    known?.pipeline?.close();
     const rotation = new Rotation([target.address]);
-    const node: NodeLane = { target, rotation, lane: null, refusal: null };
+    const node: NodeConnection = { target, rotation, pipeline: null, refusal: null };
     this.#nodes.set(target.node, node);
     return node;
   }
 
-  #connect(node: NodeLane, now: number): void {
+  #connect(node: NodeConnection, now: number): void {
     const address = node.rotation.candidate(now);
     if (address === null || this.#closed) return;
     node.refusal = null;
-    node.lane = this.#host.dialer.openLane(address, node.target.node, {
-      opened: (lane, welcome) => this.#opened(node, lane, welcome),
-      draining: (lane) => {
-        if (node.lane === lane) node.lane = null;
+    node.pipeline = this.#host.dialer.openPipeline(address, node.target.node, {
+      onOpen: (pipeline, welcome) => this.#onOpen(node, pipeline, welcome),
+      onDraining: (pipeline) => {
+        if (node.pipeline === pipeline) node.pipeline = null;
         // It comes back under the same address, or somebody else leads: until then, no hammering.
         node.rotation.failed(this.#host.now(), this.#host.random());
         this.#host.wake();
       },
-      ended: (lane, error) => this.#ended(node, lane, error),
+      onEnd: (pipeline, error) => this.#onEnd(node, pipeline, error),
     });
   }
 
-  #opened(node: NodeLane, lane: Lane, welcome: Welcome): void {
-    node.refusal = this.#host.cluster.meet(welcome.clusterId, welcome.partitions, welcome.valueBytesMax);
+  #onOpen(node: NodeConnection, pipeline: RequestPipeline, welcome: Welcome): void {
+    node.refusal = this.#host.cluster.observe(welcome.clusterId, welcome.partitions, welcome.valueBytesMax);
     if (node.refusal !== null) {
-      lane.close();
+      pipeline.close();
       return;
     }
     node.rotation.succeeded();
-    this.#trouble = null;
-    this.#host.reporter.connected(lane.address, welcome.role, welcome.nodeId);
+    this.#lastError = null;
+    this.#host.reporter.connected(pipeline.address, welcome.role, welcome.nodeId);
     this.#host.wake();
   }
 
-  #ended(node: NodeLane, lane: Lane, error: RingkeepError): void {
-    if (node.lane === lane) node.lane = null;
+  #onEnd(node: NodeConnection, pipeline: RequestPipeline, error: RingkeepError): void {
+    if (node.pipeline === pipeline) node.pipeline = null;
     if (this.#closed) return;
     const cause = node.refusal ?? error;
     node.rotation.failed(this.#host.now(), this.#host.random());
-    if (lane.opened && node.refusal === null) {
-      this.#host.reporter.disconnected(lane.address, error);
+    if (pipeline.wasOpened && node.refusal === null) {
+      this.#host.reporter.disconnected(pipeline.address, error);
     } else {
-      this.#host.reporter.trouble(lane.address, cause);
-      this.#trouble = cause;
+      this.#host.reporter.connectionFailed(pipeline.address, cause);
+      this.#lastError = cause;
     }
-    if (isFatal(cause)) this.#host.fatal(cause);
+    if (isFatal(cause)) this.#host.failWaiting(cause);
     else this.#host.wake();
   }
 }

@@ -6,7 +6,12 @@ import {
   ScriptedServer,
   StoreModel,
 } from '../../../test/support/doubles/client-network.ts';
-import { inTime, pass, settle, useVirtualTime } from '../../../test/support/doubles/virtual-time.ts';
+import {
+  advanceTime,
+  advanceUntilSettled,
+  settle,
+  useVirtualTime,
+} from '../../../test/support/doubles/virtual-time.ts';
 import { clientFor } from '../../../test/support/fixtures/client-fixtures.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
@@ -28,10 +33,10 @@ async function setUp(options: Partial<ConnectOptions>) {
   const db = clientFor(new ScriptedNetwork().add(...servers).transport, 'a.test:1', options);
   const errors: string[] = [];
   db.on('error', ({ code }) => errors.push(code));
-  await inTime(db.put('k', 0));
+  await advanceUntilSettled(db.put('k', 0));
   const work = async (ms: number): Promise<void> => {
-    for (const end = performance.now() + ms; performance.now() < end; await pass(100))
-      await inTime(db.get('k'));
+    for (const end = performance.now() + ms; performance.now() < end; await advanceTime(100))
+      await advanceUntilSettled(db.get('k'));
   };
   const places = () => servers.filter(({ sessions }) => sessions.size > 0).map(({ nodeId }) => nodeId);
   return { db, model, errors, work, places, a: servers[0]!, b: servers[1]!, c: servers[2]! };
@@ -39,7 +44,7 @@ async function setUp(options: Partial<ConnectOptions>) {
 
 async function msOf(promise: Promise<unknown>): Promise<number> {
   const began = performance.now();
-  await inTime(promise);
+  await advanceUntilSettled(promise);
   return performance.now() - began;
 }
 
@@ -50,7 +55,7 @@ describe('a client whose router is lost', () => {
       model.execute(request, session.clientId);
       a.stop();
     };
-    expect((await inTime(db.increment('n'))).value).toBe(1);
+    expect((await advanceUntilSettled(db.increment('n'))).value).toBe(1);
     expect(places()).toEqual(['c']);
   });
 
@@ -75,7 +80,7 @@ describe('a client whose router is lost', () => {
     const { db, a, c, errors, places } = await setUp({ zone: 'c' });
     c.refuse = new RingkeepError('WRONG_CLUSTER', 'scripted');
     a.stop();
-    expect(await inTime(db.get('k'))).toBe(0);
+    expect(await advanceUntilSettled(db.get('k'))).toBe(0);
     expect([c.dials, places(), errors]).toEqual([1, ['b'], []]);
   });
 
@@ -83,7 +88,9 @@ describe('a client whose router is lost', () => {
     const { db, a, b, c, work } = await setUp({ zone: 'c', discover: false });
     await work(2 * SETTLE_MS);
     a.stop();
-    await expect(inTime(db.get('k', { timeoutMs: 1_000 }))).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+    await expect(advanceUntilSettled(db.get('k', { timeoutMs: 1_000 }))).rejects.toMatchObject({
+      code: 'UNAVAILABLE',
+    });
     expect(b.dials + c.dials).toBe(0);
   });
 });
@@ -98,11 +105,11 @@ describe('a client that prefers another router', () => {
       answer = () => session.reply(model.execute(request, session.clientId));
     };
     const open = db.put('k', 1);
-    await pass(400);
-    expect(await inTime(db.get('k'))).toBe(0);
+    await advanceTime(400);
+    expect(await advanceUntilSettled(db.get('k'))).toBe(0);
     expect(places()).toEqual(['a', 'b']);
     answer();
-    await inTime(open);
+    await advanceUntilSettled(open);
     expect([places(), b.requests.map(({ operation }) => operation)]).toEqual([['b'], ['get']]);
   });
 
@@ -124,10 +131,10 @@ describe('a client that prefers another router', () => {
     b.state = 'down';
     c.state = 'down';
     await work(20_000);
-    a.tellRouters([ROUTERS[0]!]);
+    a.sendRouters([ROUTERS[0]!]);
     await settle();
     b.state = 'up';
-    a.tellRouters(ROUTERS);
+    a.sendRouters(ROUTERS);
     await work(200);
     expect(places()).toEqual(['b']);
   });
@@ -138,10 +145,10 @@ describe('a list of routers that is out of date', () => {
     const { db, a, b, work, places } = await setUp({ zone: 'b' });
     a.script = () => {};
     db.put('k', 1, { timeoutMs: 60_000 }).catch(() => {});
-    await pass(SETTLE_MS + 200);
+    await advanceTime(SETTLE_MS + 200);
     await work(200);
     expect(places()).toEqual(['a', 'b']);
-    a.tellRouters([ROUTERS[0]!, ROUTERS[2]!]);
+    a.sendRouters([ROUTERS[0]!, ROUTERS[2]!]);
     await work(3_000);
     expect([places(), b.dials]).toEqual([['a', 'b'], 1]);
   });
@@ -149,12 +156,12 @@ describe('a list of routers that is out of date', () => {
   it('is replaced by the next one, whose routers are then moved to', async () => {
     const { a, b, c, work, places } = await setUp({ zone: 'b' });
     c.routers = [ROUTERS[2]!];
-    a.tellRouters([ROUTERS[0]!, ROUTERS[2]!]);
+    a.sendRouters([ROUTERS[0]!, ROUTERS[2]!]);
     await settle();
     a.stop();
     await work(3_000);
     expect([places(), b.dials]).toEqual([['c'], 0]);
-    c.tellRouters(ROUTERS.slice(1));
+    c.sendRouters(ROUTERS.slice(1));
     await work(200);
     expect(places()).toEqual(['b']);
   });
@@ -166,7 +173,7 @@ describe('a router that does not list itself', () => {
     a.script = () => {};
     const open = db.put('k', 1);
     await settle();
-    a.tellRouters(ROUTERS.slice(1));
+    a.sendRouters(ROUTERS.slice(1));
     expect(await msOf(open)).toBeLessThan(100);
     const asked = a.requests.length;
     await work(5_000);
@@ -179,7 +186,7 @@ describe('a router that does not list itself', () => {
     const { a, b, c, work, places, errors } = await setUp({});
     b.state = 'down';
     c.routers = ROUTERS.slice(0, 2);
-    a.tellRouters(ROUTERS.slice(1));
+    a.sendRouters(ROUTERS.slice(1));
     await work(3_000);
     expect([places(), errors, a.dials, c.requests]).toEqual([['a'], [], 1, []]);
   });

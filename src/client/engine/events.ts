@@ -41,7 +41,7 @@ export class ClientReporter {
   readonly emitter = new EventEmitter<ClientEvents>();
   readonly #logger: ClientLogger | undefined;
   /** A connection serves all callers: its events are not those of the one that was the first to need it. */
-  readonly #maker = new AsyncResource('RingkeepClient');
+  readonly #asyncResource = new AsyncResource('RingkeepClient');
 
   constructor(logger: ClientLogger | undefined) {
     this.#logger = logger;
@@ -61,18 +61,18 @@ export class ClientReporter {
     this.emitter.emit('disconnect', event);
   }
 
-  topologyTaken(revision: number): void {
+  topologyUpdated(revision: number): void {
     this.#logger?.debug({ revision }, 'topology taken');
     this.emitter.emit('topology', { revision });
   }
 
-  trouble(address: string, error: RingkeepError): void {
+  connectionFailed(address: string, error: RingkeepError): void {
     this.#logger?.warn({ address, code: error.code, reason: error.message }, 'connection failed');
     this.#publish(errors, { address, error });
     if (this.emitter.listenerCount('error') > 0) this.emitter.emit('error', error);
   }
 
   #publish(channel: Channel, event: object): void {
-    if (channel.hasSubscribers) this.#maker.runInAsyncScope(channel.publish, channel, event);
+    if (channel.hasSubscribers) this.#asyncResource.runInAsyncScope(channel.publish, channel, event);
   }
 }

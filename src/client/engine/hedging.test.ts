@@ -4,10 +4,10 @@ import { Hedging } from './hedging.ts';
 describe('hedges', () => {
   it('wait for several times what answers usually take, within bounds', () => {
     const hedging = new Hedging();
-    expect(hedging.afterMs).toBe(10);
+    expect(hedging.delayMs).toBe(10);
     const answered = (ms: number): number => {
-      for (let at = 0; at < 1_000; at++) hedging.answered(ms);
-      return hedging.afterMs;
+      for (let at = 0; at < 1_000; at++) hedging.recordLatency(ms);
+      return hedging.delayMs;
     };
     expect(answered(10)).toBeGreaterThan(36);
     expect(answered(10)).toBeLessThan(44);
@@ -20,19 +20,19 @@ describe('hedges', () => {
 
   it('go by the median: some reads that wait for long do not put them off', () => {
     const hedging = new Hedging();
-    for (let at = 0; at < 3_000; at++) hedging.answered(at % 10 < 3 ? 900 : 4);
-    expect(hedging.afterMs).toBeLessThan(30);
+    for (let at = 0; at < 3_000; at++) hedging.recordLatency(at % 10 < 3 ? 900 : 4);
+    expect(hedging.delayMs).toBeLessThan(30);
   });
 
   it('are at most a burst and a tenth of the reads', () => {
     const hedging = new Hedging();
     let burst = 0;
-    while (hedging.take()) burst += 1;
+    while (hedging.tryWithdraw()) burst += 1;
     expect(burst).toBe(512);
     let later = 0;
     for (let at = 0; at < 1_000; at++) {
-      hedging.earn();
-      if (hedging.take()) later += 1;
+      hedging.deposit();
+      if (hedging.tryWithdraw()) later += 1;
     }
     expect(later).toBeGreaterThan(90);
     expect(later).toBeLessThanOrEqual(100);

@@ -12,39 +12,41 @@ const OVERDUE_MS = 600;
 const HEDGE_BURST = 512;
 const HEDGE_RATIO = 0.1;
 /** So many times the usual time of an answer; never sooner or later than the bounds, ms. */
-const FACTOR = 4;
-const AFTER_MS_MIN = 10;
-const AFTER_MS_MAX = 60;
+const DELAY_FACTOR = 4;
+const DELAY_MS_MIN = 10;
+const DELAY_MS_MAX = 60;
 /** Where answers usually take longer than that, no sooner than after so many times the usual: most are still to come. */
-const FACTOR_MIN = 1.5;
+const DELAY_FACTOR_MIN = 1.5;
 /** The usual time is near the median, which a part of the reads that waits for a leader does not move: each answer shifts it by this part. */
-const STEP = 1 / 32;
-const USUAL_MS_MIN = 0.1;
+const MEDIAN_STEP = 1 / 32;
+const MEDIAN_MS_MIN = 0.1;
 
 /** The hedges of one client. */
 export class Hedging {
   #tokens = HEDGE_BURST;
-  #usualMs = AFTER_MS_MIN / FACTOR;
+  #medianMs = DELAY_MS_MIN / DELAY_FACTOR;
 
   /** A read was started. */
-  earn(): void {
+  deposit(): void {
     this.#tokens = Math.min(HEDGE_BURST, this.#tokens + HEDGE_RATIO);
   }
 
   /** A first attempt was answered, or overtaken by its hedge, after `ms`. */
-  answered(ms: number): void {
-    this.#usualMs =
-      ms > this.#usualMs ? this.#usualMs * (1 + STEP) : Math.max(USUAL_MS_MIN, this.#usualMs * (1 - STEP));
+  recordLatency(ms: number): void {
+    this.#medianMs =
+      ms > this.#medianMs
+        ? this.#medianMs * (1 + MEDIAN_STEP)
+        : Math.max(MEDIAN_MS_MIN, this.#medianMs * (1 - MEDIAN_STEP));
   }
 
   /** How long an attempt may be unanswered before it is hedged, ms. */
-  get afterMs(): number {
-    const most = Math.max(AFTER_MS_MAX, this.#usualMs * FACTOR_MIN);
-    return Math.min(most, Math.max(AFTER_MS_MIN, this.#usualMs * FACTOR));
+  get delayMs(): number {
+    const maxMs = Math.max(DELAY_MS_MAX, this.#medianMs * DELAY_FACTOR_MIN);
+    return Math.min(maxMs, Math.max(DELAY_MS_MIN, this.#medianMs * DELAY_FACTOR));
   }
 
   /** Takes one hedge of the budget; false if it is spent. */
-  take(): boolean {
+  tryWithdraw(): boolean {
     if (this.#tokens < 1) return false;
     this.#tokens -= 1;
     return true;
@@ -55,9 +57,9 @@ export class Hedging {
 export function isSlow(
   { state, isHedgeable, isHedged, sentAt }: Operation,
   now: number,
-  afterMs: number,
+  delayMs: number,
 ): boolean {
-  return isHedgeable && state === 'sent' && !isHedged && now - sentAt >= afterMs;
+  return isHedgeable && state === 'sent' && !isHedged && now - sentAt >= delayMs;
 }
 
 /** A leader has been asked, and takes so long that it may be none any more. */

@@ -9,14 +9,14 @@ import {
   ScriptedServer,
   topologyOf,
 } from '../../../test/support/doubles/client-network.ts';
-import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, endOf, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
+import { clientFor, errorOf, failureCodeOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { Reply, Request } from '../../wire/protocol/messages.ts';
 import type { RingkeepClient } from '../api/client.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
 
-useSteadyTime();
+useAutoAdvancingTime();
 
 const NODES = ['n1', 'n2', 'n3'];
 const HOME = partitionOf(Buffer.from('hot'), 8);
@@ -187,7 +187,7 @@ describe('a direct client', () => {
     while (n2.requests.length === 0) await read(db, 1);
     expect(fixture.node('n1').requests.at(-1)!.attempt).toBe(2);
     fixture.node('n1').script = (request, session) => session.reply(refusal(request, 'KEY_TOO_LARGE'));
-    expect(await endOf(db.get('hot'))).toBe('KEY_TOO_LARGE not_applied');
+    expect(await failureCodeOf(db.get('hot'))).toBe('KEY_TOO_LARGE not_applied');
   });
 });
 

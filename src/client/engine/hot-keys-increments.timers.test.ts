@@ -8,7 +8,7 @@ import {
   ScriptedServer,
   topologyOf,
 } from '../../../test/support/doubles/client-network.ts';
-import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
+import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
 import { clientFor, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
@@ -16,7 +16,7 @@ import { SALT_PROTOCOL } from '../../common/limits.ts';
 import type { Receipt, Reply, Request, Salts } from '../../wire/protocol/messages.ts';
 import type { RingkeepClient } from '../api/client.ts';
 
-useSteadyTime();
+useAutoAdvancingTime();
 
 const HOME = partitionOf(Buffer.from('hits'), 8);
 const [AT2, AT3] = [(HOME + 1) % 8, (HOME + 2) % 8];

@@ -13,7 +13,13 @@
 import { toLatin1 } from '../../common/bytes.ts';
 import type { RingkeepError } from '../../common/errors.ts';
 import { SALT_HINT_MS, SALT_HINTS_MAX } from '../../common/limits.ts';
-import { isHomeward, type Receipt, type Reply, SaltHints, type Salts } from '../../wire/protocol/index.ts';
+import {
+  type Receipt,
+  type Reply,
+  SaltHints,
+  type Salts,
+  shouldRetryAtHome,
+} from '../../wire/protocol/index.ts';
 import type { Operation } from './operation.ts';
 
 interface SubCounters {
@@ -23,10 +29,10 @@ interface SubCounters {
   readonly delta: bigint;
   /** The set was in effect at this entry of its home. */
   readonly index: number;
-  readonly until: number;
+  readonly expiresAt: number;
 }
 
-const NOWHERE: readonly number[] = [];
+const NO_PARTITIONS: readonly number[] = [];
 
 /** The salted keys and counters of one client. Times are monotonic ms. */
 export class HotKeys {
@@ -37,63 +43,63 @@ export class HotKeys {
   readonly #closed = new Map<number, number>();
 
   /** Marks a get of a key that is known to have copies; returns whether it was not marked before. */
-  mark(operation: Operation, now: number): boolean {
+  markIfSalted(operation: Operation, now: number): boolean {
     if (this.#copies.size === 0 || operation.isSalted || operation.isWrite) return false;
-    operation.isSalted = this.#copies.of(nameOf(operation), now).length > 0;
+    operation.isSalted = this.#copies.get(hintKeyOf(operation), now).length > 0;
     return operation.isSalted;
   }
 
   /** Returns the partitions with copies that a get may be sent to. */
   copiesFor(operation: Operation, now: number): readonly number[] {
-    return operation.attempt > 0 ? NOWHERE : this.#copies.of(nameOf(operation), now);
+    return operation.attempt > 0 ? NO_PARTITIONS : this.#copies.get(hintKeyOf(operation), now);
   }
 
   /** Takes note of a failed attempt; returns whether it was a get at a copy, which goes home at once. */
-  goesHome(asked: Operation, error: RingkeepError): boolean {
-    if (asked.saltIn === 0 || asked.isWrite || !isHomeward(error.code)) return false;
-    this.#copies.strike(nameOf(asked), asked.saltIn - 1);
+  fallsBackToHome(attempt: Operation, error: RingkeepError): boolean {
+    if (attempt.saltIn === 0 || attempt.isWrite || !shouldRetryAtHome(error.code)) return false;
+    this.#copies.removeCopy(hintKeyOf(attempt), attempt.saltIn - 1);
     return true;
   }
 
   /** Chooses for an increment that was never sent among its home and the sub-counters; `operation.partition` is its home. */
-  aim(operation: Operation, now: number, random: () => number): void {
+  chooseSubCounter(operation: Operation, now: number, random: () => number): void {
     if (this.#counters.size === 0 || !operation.isWrite) return;
-    const name = nameOf(operation);
+    const name = hintKeyOf(operation);
     const hint = this.#counters.get(name);
     if (hint === undefined) return;
-    if (now >= hint.until) {
+    if (now >= hint.expiresAt) {
       this.#counters.delete(name);
       return;
     }
     if (hint.delta !== 0n && hint.delta !== BigInt(operation.spec.delta)) return;
-    const at = Math.floor(random() * (hint.partitions.length + 1));
-    const partition = hint.partitions[at];
-    if (partition !== undefined) operation.goToSub(partition, hint.set, hint.index);
+    const choice = Math.floor(random() * (hint.partitions.length + 1));
+    const partition = hint.partitions[choice];
+    if (partition !== undefined) operation.pinToSubCounter(partition, hint.set, hint.index);
   }
 
   /** Takes note of what a key's home, or a router, has answered. */
-  note(asked: Operation, { receipt, value }: Reply, now: number): void {
-    if (asked.saltIn > 0) return;
-    if (asked.isWrite) {
-      if (receipt?.salts?.set) this.#learn(nameOf(asked), receipt.salts, now);
-      else if (receipt) this.#counters.delete(nameOf(asked));
+  recordReply(attempt: Operation, { receipt, value }: Reply, now: number): void {
+    if (attempt.saltIn > 0) return;
+    if (attempt.isWrite) {
+      if (receipt?.salts?.set) this.#recordSubCounters(hintKeyOf(attempt), receipt.salts, now);
+      else if (receipt) this.#counters.delete(hintKeyOf(attempt));
     } else if (value && (value.salts || this.#copies.size > 0)) {
-      this.#copies.note(nameOf(asked), value.salts?.partitions ?? NOWHERE, now);
+      this.#copies.set(hintKeyOf(attempt), value.salts?.partitions ?? NO_PARTITIONS, now);
     }
   }
 
-  #learn(name: string, { partitions, set = 0, delta = 0, index = 0 }: Salts, now: number): void {
+  #recordSubCounters(name: string, { partitions, set = 0, delta = 0, index = 0 }: Salts, now: number): void {
     this.#counters.delete(name);
     if (now < (this.#closed.get(set) ?? 0)) return;
-    this.#counters.set(name, { partitions, set, delta: BigInt(delta), index, until: now + SALT_HINT_MS });
+    this.#counters.set(name, { partitions, set, delta: BigInt(delta), index, expiresAt: now + SALT_HINT_MS });
     dropOldest(this.#counters);
   }
 
   /** Whether the answer is that of a sub-counter which is closed, and has not taken the increment before. */
-  isClosed(operation: Operation, receipt: Receipt | null | undefined, now: number): boolean {
+  isSubCounterClosed(operation: Operation, receipt: Receipt | null | undefined, now: number): boolean {
     const { saltSet } = operation;
     if (saltSet === 0 || receipt?.conditionFailed !== true) return false;
-    const name = nameOf(operation);
+    const name = hintKeyOf(operation);
     if (this.#counters.get(name)?.set === saltSet) this.#counters.delete(name);
     this.#closed.delete(saltSet);
     this.#closed.set(saltSet, now + SALT_HINT_MS);
@@ -108,6 +114,6 @@ function dropOldest(map: Map<unknown, unknown>): void {
   map.delete(oldest);
 }
 
-function nameOf({ spec: { keyspace, key } }: Operation): string {
+function hintKeyOf({ spec: { keyspace, key } }: Operation): string {
   return `${keyspace}\0${toLatin1(key)}`;
 }

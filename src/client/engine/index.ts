@@ -1,8 +1,8 @@
 /** Takes an operation to the cluster and sees it to its end: routes, deduplication, retries, deadlines. Begin with runner.ts. */
-export { ClusterFacts } from './cluster-view.ts';
+export { ClusterInfo } from './cluster-view.ts';
 export type { Transport } from './dialer.ts';
 export { type ClientEvents, type ClientLogger, ClientReporter } from './events.ts';
 export { Operation } from './operation.ts';
-export { isLostForGood, RETRY_DEFAULTS, type RetryOptions, retryClass } from './retry-policy.ts';
+export { isPermanentDataLoss, RETRY_DEFAULTS, type RetryOptions, retryClass } from './retry-policy.ts';
 export { OperationRunner, type Recorder } from './runner.ts';
 export type { AttemptTrace, OperationTrace, RetryTrace } from './tracing.ts';

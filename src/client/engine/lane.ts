@@ -10,7 +10,7 @@
 
 import { NO_BYTES } from '../../common/bytes.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { RUN_PROTOCOL } from '../../common/limits.ts';
+import { COALESCING_PROTOCOL } from '../../common/limits.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import {
   type GetOperation,
@@ -19,51 +19,51 @@ import {
   type Request,
   type RequestStream,
   type RequestStreamHandlers,
-  sinceProtocol,
+  requiredProtocol,
   type Welcome,
 } from '../../wire/protocol/index.ts';
 import type { Operation } from './operation.ts';
-import { completeRun } from './runs.ts';
+import { fillCoalescedRequest } from './runs.ts';
 
 /** Who opened the lane. `ended` is called once, last, also after `close`. */
-export interface LaneOwner {
-  opened(lane: Lane, welcome: Welcome): void;
+export interface PipelineOwner {
+  onOpen(pipeline: RequestPipeline, welcome: Welcome): void;
   /** A router tells which routers there are. */
-  told?(routers: readonly RouterRecord[]): void;
+  onRouters?(routers: readonly RouterRecord[]): void;
   /** It takes no new requests; open ones go on. */
-  draining(lane: Lane): void;
-  ended(lane: Lane, error: RingkeepError): void;
+  onDraining(pipeline: RequestPipeline): void;
+  onEnd(pipeline: RequestPipeline, error: RingkeepError): void;
 }
 
 /** Where answers go. */
-export interface LaneSink {
+export interface PipelineSink {
   /** About to be sent: sets the times of the attempt; returns the ms that the server may take. */
-  sending(operation: Operation): number;
-  answered(operation: Operation, reply: Reply): void;
+  onSend(operation: Operation): number;
+  onReply(operation: Operation, reply: Reply): void;
   /** The stream ended, or could not take the request; `error.outcome` says whether it may have left. */
-  failed(operation: Operation, error: RingkeepError): void;
+  onFailure(operation: Operation, error: RingkeepError): void;
   /** Was queued here and has to go elsewhere; nothing was sent. */
-  returned(operation: Operation): void;
+  onReturned(operation: Operation): void;
 }
 
-type LaneState = 'connecting' | 'open' | 'draining' | 'ended';
+type PipelineState = 'connecting' | 'open' | 'draining' | 'ended';
 
 /** Stale places in the queue that are tolerated before it is rebuilt. */
 const STALE_MAX = 1_024;
 
 /** A stream and its queue. */
-export class Lane {
+export class RequestPipeline {
   readonly address: string;
   /** When the other side was last slow to answer a read that others may answer, or refused one. */
   slowAt = Number.NEGATIVE_INFINITY;
-  readonly #owner: LaneOwner;
-  readonly #sink: LaneSink;
+  readonly #owner: PipelineOwner;
+  readonly #sink: PipelineSink;
   readonly #stream: RequestStream;
-  #state: LaneState = 'connecting';
+  #state: PipelineState = 'connecting';
   #credit = 0;
   /** The version that both sides speak; 0 before the welcome. */
   #protocol = 0;
-  #opened = false;
+  #wasOpened = false;
   #load = 0;
   #nextId = 1;
   /** Null: abandoned, its end mark is still due. */
@@ -76,39 +76,39 @@ export class Lane {
   constructor(
     address: string,
     open: (handlers: RequestStreamHandlers) => RequestStream,
-    owner: LaneOwner,
-    sink: LaneSink,
+    owner: PipelineOwner,
+    sink: PipelineSink,
   ) {
     this.address = address;
     this.#owner = owner;
     this.#sink = sink;
     this.#stream = open({
-      onWelcome: (welcome) => this.#welcomed(welcome),
-      onReplies: (replies) => this.#replied(replies),
-      onRouters: (routers) => owner.told?.(routers),
+      onWelcome: (welcome) => this.#onWelcome(welcome),
+      onReplies: (replies) => this.#onReplies(replies),
+      onRouters: (routers) => owner.onRouters?.(routers),
       onGoaway: () => this.drain(),
-      onEnd: (error) => this.#ended(error),
+      onEnd: (error) => this.#onEnd(error),
     });
   }
 
-  get state(): LaneState {
+  get state(): PipelineState {
     return this.#state;
   }
 
   /** Whether it was ever welcomed. */
-  get opened(): boolean {
-    return this.#opened;
+  get wasOpened(): boolean {
+    return this.#wasOpened;
   }
 
   /** Whether the other side knows what this asks for: an earlier version would pass over a part of it. */
-  knows({ members, isInquiry, saltSet, spec: { scan, watch, isRun } }: Operation): boolean {
-    if (members !== null || isRun) return isInquiry || this.takesRuns;
+  supports({ members, isProbe: isInquiry, saltSet, spec: { scan, watch, isCoalesced } }: Operation): boolean {
+    if (members !== null || isCoalesced) return isInquiry || this.supportsCoalescing;
     if (saltSet === 0 && scan === null && watch === null) return true;
-    return this.#protocol >= sinceProtocol({ saltSet, scan, watch });
+    return this.#protocol >= requiredProtocol({ saltSet, scan, watch });
   }
 
-  get takesRuns(): boolean {
-    return this.#protocol >= RUN_PROTOCOL;
+  get supportsCoalescing(): boolean {
+    return this.#protocol >= COALESCING_PROTOCOL;
   }
 
   /** Calls whose answers are waited for. */
@@ -128,8 +128,8 @@ export class Lane {
 
   /** Sends the operation when there is credit, after those that wait already. Only while open. */
   enqueue(operation: Operation): void {
-    assert(this.knows(operation), 'an operation goes only to those who know what it asks for');
-    operation.lane = this;
+    assert(this.supports(operation), 'an operation goes only to those who know what it asks for');
+    operation.pipeline = this;
     operation.state = 'queued';
     this.#queue.push(operation);
     this.pump();
@@ -146,13 +146,13 @@ export class Lane {
       if (this.#stale > STALE_MAX && this.#stale * 2 > this.#queue.length) {
         const live = this.#queue
           .slice(this.#head)
-          .filter((other) => other !== operation && this.#waits(other));
+          .filter((other) => other !== operation && this.#isQueued(other));
         this.#queue = [...new Set(live)];
         this.#head = 0;
         this.#stale = 0;
       }
     }
-    operation.lane = null;
+    operation.pipeline = null;
   }
 
   /** Sends what waits while there is credit. */
@@ -165,7 +165,7 @@ export class Lane {
       const operation = this.#queue[this.#head]!;
       // Before it is sent: who hears of that may enqueue others, which sends what waits, too.
       this.#head += 1;
-      if (this.#waits(operation) && !this.#send(operation)) {
+      if (this.#isQueued(operation) && !this.#send(operation)) {
         this.#head -= 1;
         return;
       }
@@ -184,7 +184,7 @@ export class Lane {
   drain(): void {
     if (this.#state !== 'open') return;
     this.#state = 'draining';
-    this.#owner.draining(this);
+    this.#owner.onDraining(this);
     this.#returnQueue();
     this.#closeIfDrained();
   }
@@ -194,15 +194,15 @@ export class Lane {
     this.#stream.close();
   }
 
-  #waits(operation: Operation): boolean {
-    return operation.lane === this && operation.state === 'queued';
+  #isQueued(operation: Operation): boolean {
+    return operation.pipeline === this && operation.state === 'queued';
   }
 
   /** Returns false if the stream takes nothing more for now. */
   #send(operation: Operation): boolean {
     const id = this.#nextId;
     operation.attempt += 1;
-    const request = buildRequest(operation, id, this.#sink.sending(operation));
+    const request = buildRequest(operation, id, this.#sink.onSend(operation));
     try {
       if (!this.#stream.send(request)) {
         operation.attempt -= 1;
@@ -210,7 +210,7 @@ export class Lane {
       }
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      this.#sink.failed(operation, error);
+      this.#sink.onFailure(operation, error);
       return true;
     }
     this.#nextId += 1;
@@ -222,23 +222,23 @@ export class Lane {
     return true;
   }
 
-  #welcomed(welcome: Welcome): void {
+  #onWelcome(welcome: Welcome): void {
     this.#state = 'open';
-    this.#opened = true;
+    this.#wasOpened = true;
     this.#protocol = welcome.protocol;
     this.#credit = Math.max(1, welcome.maxInFlight);
-    this.#owner.opened(this, welcome);
+    this.#owner.onOpen(this, welcome);
     this.pump();
   }
 
-  #replied(replies: readonly Reply[]): void {
+  #onReplies(replies: readonly Reply[]): void {
     for (const reply of replies) {
       const operation = this.#unanswered.get(reply.id);
       if (operation === undefined) continue;
       if (reply.end) this.#unanswered.delete(reply.id);
       if (operation === null) continue;
       if (reply.end) this.#load -= operation.load;
-      this.#sink.answered(operation, reply);
+      this.#sink.onReply(operation, reply);
     }
     this.pump();
     this.#closeIfDrained();
@@ -248,16 +248,16 @@ export class Lane {
     if (this.#state === 'draining' && this.#unanswered.size === 0) this.close();
   }
 
-  #ended(error: RingkeepError): void {
+  #onEnd(error: RingkeepError): void {
     this.#state = 'ended';
     // The owner first, so that what is sent again does not come back here.
-    this.#owner.ended(this, error);
+    this.#owner.onEnd(this, error);
     const lost = [...this.#unanswered.values()];
     this.#unanswered.clear();
     this.#load = 0;
     for (const operation of lost) {
       if (operation === null) continue;
-      this.#sink.failed(operation, lostError(error, operation.isWrite));
+      this.#sink.onFailure(operation, connectionLostError(error, operation.isWrite));
     }
     this.#returnQueue();
   }
@@ -268,9 +268,9 @@ export class Lane {
     this.#head = 0;
     this.#stale = 0;
     for (const operation of queue) {
-      if (!this.#waits(operation)) continue;
-      operation.lane = null;
-      this.#sink.returned(operation);
+      if (!this.#isQueued(operation)) continue;
+      operation.pipeline = null;
+      this.#sink.onReturned(operation);
     }
   }
 }
@@ -279,7 +279,7 @@ export class Lane {
  * What an unanswered operation learns of its stream's end. Only an end before the welcome proves that
  * nothing left.
  */
-function lostError(error: RingkeepError, isWrite: boolean): RingkeepError {
+function connectionLostError(error: RingkeepError, isWrite: boolean): RingkeepError {
   const outcome = isWrite ? 'unknown' : 'not_applied';
   return new RingkeepError('UNAVAILABLE', `connection lost: ${error.message}`, outcome, { cause: error });
 }
@@ -304,10 +304,10 @@ function buildRequest(operation: Operation, id: number, timeLeftMs: number): Req
     condition: spec.condition,
     operation: spec.kind,
   };
-  if (operation.members !== null) return completeRun(request, operation);
+  if (operation.members !== null) return fillCoalescedRequest(request, operation);
   switch (spec.kind) {
     case 'get':
-      operation.get = getOf(operation);
+      operation.get = buildGet(operation);
       request.get = operation.get;
       break;
     case 'put':
@@ -329,7 +329,7 @@ function buildRequest(operation: Operation, id: number, timeLeftMs: number): Req
       request.watch = spec.watch;
       break;
     case 'batch':
-      request.batch = spec.isRun ? { items: [...spec.batch!], run: true } : { items: [...spec.batch!] };
+      request.batch = spec.isCoalesced ? { items: [...spec.batch!], run: true } : { items: [...spec.batch!] };
       break;
     case 'salt':
       request.salt = spec.salt;
@@ -339,12 +339,12 @@ function buildRequest(operation: Operation, id: number, timeLeftMs: number): Req
   if (operation.saltSet > 0) request.saltSet = operation.saltSet;
   const { hedgeOf } = operation;
   // A router does not know of itself which of its gets belong together.
-  if (hedgeOf !== null && hedgeOf.lane === operation.lane) request.beside = hedgeOf.requestId;
+  if (hedgeOf !== null && hedgeOf.pipeline === operation.pipeline) request.beside = hedgeOf.requestId;
   if (spec.idempotencyKey.length > 0) request.idempotencyKey = spec.idempotencyKey;
   return request;
 }
 
-function getOf({ spec: { level, maxStalenessMs, session }, partition }: Operation): GetOperation {
+function buildGet({ spec: { level, maxStalenessMs, session }, partition }: Operation): GetOperation {
   if (level === 'READ_LINEARIZABLE') return LINEARIZABLE_GET;
   if (level === 'READ_SESSION' && session !== null) return session.get(partition);
   return { ...LINEARIZABLE_GET, level, maxStalenessMs };

@@ -12,14 +12,14 @@ import {
   type ScriptedSession,
   StoreModel,
 } from '../../../test/support/doubles/client-network.ts';
-import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
+import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
 import { clientFor } from '../../../test/support/fixtures/client-fixtures.ts';
 import { type Outcome, RingkeepError } from '../../common/errors.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import { createRandom, type Random } from '../../common/random.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
 
-useSteadyTime();
+useAutoAdvancingTime();
 
 const REFUSALS = ['NO_QUORUM', 'NOT_LEADER', 'OVERLOADED', 'SHUTTING_DOWN', 'DISK_FULL'] as const;
 

@@ -13,13 +13,13 @@ import {
   type ScanOperation,
   type WatchOperation,
 } from '../../wire/protocol/index.ts';
-import { type Answered, detached, type OperationSpec, type ScanRow } from '../calls/index.ts';
+import { type AnsweredOperation, detachBytes, type OperationSpec, type ScanRow } from '../calls/index.ts';
 import type { OperationState, PartitionSequences, SequencedWrite } from './dedup.ts';
 import type { RetryOptions } from './retry-policy.ts';
 import type { Trace } from './tracing.ts';
 
 /** An operation in progress. */
-export class Operation implements SequencedWrite, Answered {
+export class Operation implements SequencedWrite, AnsweredOperation {
   readonly spec: OperationSpec;
   readonly isWrite: boolean;
   /** Takes effect at most once, under a sequence; what can be repeated needs none. */
@@ -38,8 +38,8 @@ export class Operation implements SequencedWrite, Answered {
   /** That of its spec, or later after a wait for its turn. */
   deadline: number;
   /** Name of the backlog's queue where it waits for its turn, or did until `turnAt`; null: it began at once. */
-  queue: string | null = null;
-  turnAt = 0;
+  backlogQueue: string | null = null;
+  admittedAt = 0;
   /** Of a call: it counts among those under way. */
   hasBegun = false;
 
@@ -50,7 +50,7 @@ export class Operation implements SequencedWrite, Answered {
   sessionGeneration = 0;
   maybeApplied = false;
   /** The last answer that has said: in effect, but not acknowledged at the level asked for; null: none has. */
-  reached: RingkeepError | null = null;
+  appliedError: RingkeepError | null = null;
   sequences: PartitionSequences | null = null;
 
   state: OperationState = 'parked';
@@ -58,7 +58,7 @@ export class Operation implements SequencedWrite, Answered {
   /** A new leader or connection ends the wait before `wakeAt`. */
   wakeable = true;
   /** Where it is queued or was sent. */
-  lane: { readonly address: string; slowAt: number; abandon(operation: Operation): void } | null = null;
+  pipeline: { readonly address: string; slowAt: number; abandon(operation: Operation): void } | null = null;
   requestId = 0;
   attemptDeadline = 0;
   sentAt = 0;
@@ -79,9 +79,9 @@ export class Operation implements SequencedWrite, Answered {
   /** Of a run: the calls that it carries (runs.ts). */
   members: readonly Operation[] | null = null;
   /** Of a run: above 0, its attempts only ask whether an earlier one has taken effect, by a check of the key of this call, from 1. */
-  inquiries = 0;
+  probeCount = 0;
   /** Of a call that is carried. */
-  run: Operation | null = null;
+  coalescedInto: Operation | null = null;
   /** Attempts sent under the current sequence. */
   attempt = 0;
   /** Failed attempts that count for the backoff. */
@@ -93,8 +93,8 @@ export class Operation implements SequencedWrite, Answered {
   lastError: RingkeepError | null = null;
   rows: ScanRow[] | null = null;
 
-  resolve: (result: unknown) => void = unset;
-  reject: (error: RingkeepError) => void = unset;
+  resolve: (result: unknown) => void = throwNotSubmitted;
+  reject: (error: RingkeepError) => void = throwNotSubmitted;
   /** Microseconds of the system's monotonic clock, when a history is recorded. */
   calledAt = 0;
   /** Null: nobody wants to know of it. */
@@ -123,8 +123,8 @@ export class Operation implements SequencedWrite, Answered {
     return this.members?.length ?? (this.spec.kind === 'watch' ? 0 : 1);
   }
 
-  get isInquiry(): boolean {
-    return this.inquiries > 0;
+  get isProbe(): boolean {
+    return this.probeCount > 0;
   }
 
   /** A second one may be asked when the first one takes long. */
@@ -133,7 +133,7 @@ export class Operation implements SequencedWrite, Answered {
   }
 
   /** The partition whose leader is asked: its own, or the one with a copy of its key. */
-  get askedPartition(): number {
+  get targetPartition(): number {
     return this.saltIn > 0 ? this.saltIn - 1 : this.partition;
   }
 
@@ -143,7 +143,7 @@ export class Operation implements SequencedWrite, Answered {
   }
 
   /** Pins an increment that was never sent to a sub-counter; `partition` was its home. */
-  goToSub(partition: number, set: number, index: number): void {
+  pinToSubCounter(partition: number, set: number, index: number): void {
     this.#home = this.partition;
     this.partition = partition;
     this.saltIn = partition + 1;
@@ -166,11 +166,11 @@ export class Operation implements SequencedWrite, Answered {
   endHedge(): void {
     this.hedgeOf!.hedge = null;
     this.state = 'ended';
-    this.lane = null;
+    this.pipeline = null;
   }
 
   /** Notes in the session that a write is committed, at `version` where it went. */
-  noteCommitted(version: number): void {
+  recordCommit(version: number): void {
     const { session } = this.spec;
     // What a sub-counter has taken is seen by whoever sees the home since it has that.
     if (this.saltSet > 0) session?.applied(this.#home, this.saltIndex);
@@ -178,7 +178,7 @@ export class Operation implements SequencedWrite, Answered {
   }
 
   /** Starts over at home, with a sequence of that: where it went, it certainly has no effect and never will have. */
-  startOver(): void {
+  restartAtHome(): void {
     this.partition = this.#home;
     this.saltIn = 0;
     this.saltSet = 0;
@@ -190,13 +190,13 @@ export class Operation implements SequencedWrite, Answered {
     this.attempt = 0;
     this.redirected = false;
     this.lastError = null;
-    this.lane = null;
+    this.pipeline = null;
   }
 
   /** Takes it back from its lane. What was sent may have reached a server, and will not be heard of. */
   withdraw(): void {
     if (this.state === 'sent' && this.isWrite) this.maybeApplied = true;
-    this.lane?.abandon(this);
+    this.pipeline?.abandon(this);
   }
 
   /** Withdraws the second attempt, if there is one: its answer is not wanted any more. */
@@ -207,22 +207,22 @@ export class Operation implements SequencedWrite, Answered {
   }
 
   /** Keeps the rows of one reply; their bytes are views of the message and are copied. */
-  collect({ rows }: Rows): void {
+  collectRows({ rows }: Rows): void {
     this.rows ??= [];
     for (const row of rows) {
       const { expiresAt = 0, key, value } = row;
-      this.rows.push({ ...row, expiresAt, key: detached(key), value: detached(value) });
+      this.rows.push({ ...row, expiresAt, key: detachBytes(key), value: detachBytes(value) });
     }
   }
 
   /** What is known of the effect if it ends now, with nothing in flight. */
   get outcome(): Outcome {
-    if (this.reached !== null) return 'applied';
+    if (this.appliedError !== null) return 'applied';
     return this.maybeApplied ? 'unknown' : 'not_applied';
   }
 }
 
-function unset(): never {
+function throwNotSubmitted(): never {
   throw new Error('the operation was not submitted');
 }
 
@@ -231,7 +231,7 @@ function unset(): never {
  * `attemptMsMin`, never more than what is left. An attempt that waits for `all` voters, or reads a page, gets
  * all of it.
  */
-export function attemptTimeMs(options: RetryOptions, remainingMs: number, whole: boolean): number {
-  if (whole) return remainingMs;
+export function attemptTimeMs(options: RetryOptions, remainingMs: number, usesAllTime: boolean): number {
+  if (usesAllTime) return remainingMs;
   return Math.min(remainingMs, Math.max(options.attemptMsMin, remainingMs / 4));
 }

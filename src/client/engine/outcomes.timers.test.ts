@@ -10,13 +10,13 @@ import {
   type ScriptedSession,
   StoreModel,
 } from '../../../test/support/doubles/client-network.ts';
-import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, endOf, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
+import { clientFor, errorOf, failureCodeOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
 
-useSteadyTime();
+useAutoAdvancingTime();
 
 /** What the server does with the n-th request; the last step stands for all that follow. */
 type Step =
@@ -63,7 +63,7 @@ const diskFull = (request: Request) => refusal(request, 'DISK_FULL');
 describe('the outcome of a write', () => {
   it('is not_applied if every attempt was answered so, with the last code that says why', async () => {
     const { db, writes } = setUp([noQuorum]);
-    expect(await endOf(db.put('k', 1))).toBe('NO_QUORUM not_applied');
+    expect(await failureCodeOf(db.put('k', 1))).toBe('NO_QUORUM not_applied');
     expect(writes.length).toBeGreaterThan(2);
   });
 
@@ -82,33 +82,33 @@ describe('the outcome of a write', () => {
 
   it('is unknown if one attempt was lost, whatever the later ones said', async () => {
     const { db } = setUp(['cut', noQuorum]);
-    expect(await endOf(db.put('k', 1))).toBe('NO_QUORUM unknown');
+    expect(await failureCodeOf(db.put('k', 1))).toBe('NO_QUORUM unknown');
   });
 
   it('is unknown if one attempt was lost and the last word is an error that is not retried', async () => {
     const { db, writes } = setUp(['cut', diskFull]);
-    expect(await endOf(db.put('k', 1))).toBe('DISK_FULL unknown');
+    expect(await failureCodeOf(db.put('k', 1))).toBe('DISK_FULL unknown');
     expect(writes).toHaveLength(2);
   });
 
   it('is unknown if an answer said so, whatever the later ones said', async () => {
     const { db } = setUp([(request) => refusal(request, 'NOT_LEADER', { outcome: 'unknown' }), diskFull]);
-    expect(await endOf(db.put('k', 1))).toBe('DISK_FULL unknown');
+    expect(await failureCodeOf(db.put('k', 1))).toBe('DISK_FULL unknown');
   });
 
   it('is unknown after the deadline if nothing was ever answered', async () => {
     const { db, router, writes } = setUp(['drop']);
-    expect(await endOf(db.put('k', 1))).toBe('DEADLINE_EXCEEDED unknown');
+    expect(await failureCodeOf(db.put('k', 1))).toBe('DEADLINE_EXCEEDED unknown');
     expect(writes.length).toBeGreaterThan(1);
     await until('the server was told', () => router.cancels.length === writes.length);
   });
 
   it('is applied if it is in effect, but not where it was asked to be, whatever the later attempts said', async () => {
     const alone = setUp([ackNotReached]);
-    expect(await endOf(alone.db.put('k', 1, { ack: 'all' }))).toBe('ACK_NOT_REACHED applied');
+    expect(await failureCodeOf(alone.db.put('k', 1, { ack: 'all' }))).toBe('ACK_NOT_REACHED applied');
     for (const later of ['drop', noQuorum, diskFull, sessionExpired] as const) {
       const { db, writes } = setUp([ackNotReached, later]);
-      expect(await endOf(db.put('k', 1, { ack: 'all' }))).toBe('ACK_NOT_REACHED applied');
+      expect(await failureCodeOf(db.put('k', 1, { ack: 'all' }))).toBe('ACK_NOT_REACHED applied');
       expect(new Set(writes.map(({ sequence }) => sequence)).size).toBe(1);
     }
   });
@@ -117,7 +117,7 @@ describe('the outcome of a write', () => {
     const events: HistoryEvent[] = [];
     const { db } = setUp([ackNotReached], { recorder: (event) => events.push(event) });
     for (const idempotencyKey of [undefined, 'i'])
-      await endOf(
+      await failureCodeOf(
         db.put('k', 1, { ack: 'all', ...(idempotencyKey === undefined ? {} : { idempotencyKey }) }),
       );
     expect(events.map(({ output }) => output?.result)).toEqual(['applied', 'unknown']);
@@ -151,26 +151,26 @@ describe('the outcome of a write', () => {
 
   it('calls a partition without a leader unavailable', async () => {
     const { db } = setUp([(request) => refusal(request, 'NOT_LEADER')]);
-    expect(await endOf(db.put('k', 1))).toBe('UNAVAILABLE not_applied');
+    expect(await failureCodeOf(db.put('k', 1))).toBe('UNAVAILABLE not_applied');
   });
 
   it('ends before the deadline if the server asks for more patience than there is', async () => {
     const patience = (request: Request) => refusal(request, 'OVERLOADED', { retryAfterMs: 60_000 });
     const { db, writes } = setUp([patience], { requestTimeoutMs: 50_000 });
-    expect(await endOf(db.put('k', 1))).toBe('OVERLOADED not_applied');
+    expect(await failureCodeOf(db.put('k', 1))).toBe('OVERLOADED not_applied');
     expect(writes).toHaveLength(1);
   });
 
   it('is unknown for an error of a later version', async () => {
     const { db } = setUp([(request) => refusal(request, 'SOMETHING_NEW', { outcome: 'unknown' })]);
-    expect(await endOf(db.put('k', 1))).toBe('INTERNAL unknown');
+    expect(await failureCodeOf(db.put('k', 1))).toBe('INTERNAL unknown');
   });
 });
 
 describe('a read', () => {
   it('ends as not_applied, whatever happened', async () => {
-    expect(await endOf(setUp(['drop']).db.get('k'))).toBe('DEADLINE_EXCEEDED not_applied');
-    expect(await endOf(setUp(['cut', noQuorum]).db.get('k'))).toBe('NO_QUORUM not_applied');
+    expect(await failureCodeOf(setUp(['drop']).db.get('k'))).toBe('DEADLINE_EXCEEDED not_applied');
+    expect(await failureCodeOf(setUp(['cut', noQuorum]).db.get('k'))).toBe('NO_QUORUM not_applied');
   });
 
   it('is retried until it is answered', async () => {
@@ -233,7 +233,7 @@ describe('the deduplication session', () => {
   it('ends a write as unknown if it has expired since an attempt that was lost', async () => {
     const { db, model, writes } = setUp(['apply', 'apply and cut', 'apply']);
     await db.put('{t}a', 1);
-    const write = endOf(db.put('{t}b', 1));
+    const write = failureCodeOf(db.put('{t}b', 1));
     await until('the first attempt was applied', () => model.applied === 2);
     model.logTime += model.windowMs * 2;
     expect(await write).toBe('SESSION_EXPIRED unknown');
@@ -245,7 +245,7 @@ describe('the deduplication session', () => {
     const expired = (request: Request) => refusal(request, 'SESSION_EXPIRED');
     const { db, model, writes } = setUp(['apply', 'drop', 'apply', expired, 'apply']);
     await db.put('{t}a', 1);
-    const lost = endOf(db.put('{t}b', 1));
+    const lost = failureCodeOf(db.put('{t}b', 1));
     await until('it is under way', () => writes.length === 2);
     await db.put('{t}c', 1);
     expect(await lost).toBe('SESSION_EXPIRED unknown');
@@ -255,20 +255,22 @@ describe('the deduplication session', () => {
   it('ends a write as unknown if the leader knows that it was applied and no more', async () => {
     const gone = (request: Request) => refusal(request, 'SESSION_EXPIRED', { outcome: 'unknown' });
     const { db, writes } = setUp([gone]);
-    expect(await endOf(db.put('k', 1))).toBe('SESSION_EXPIRED unknown');
+    expect(await failureCodeOf(db.put('k', 1))).toBe('SESSION_EXPIRED unknown');
     expect(writes).toHaveLength(1);
   });
 
   it('gives up if every fresh session is refused', async () => {
     const { db } = setUp([(request) => refusal(request, 'SESSION_EXPIRED')], { requestTimeoutMs: 60_000 });
-    expect(await endOf(db.put('k', 1))).toBe('SESSION_EXPIRED not_applied');
+    expect(await failureCodeOf(db.put('k', 1))).toBe('SESSION_EXPIRED not_applied');
   });
 });
 
 describe('an abort', () => {
   it('before the call sends nothing', async () => {
     const { db, router } = setUp(['apply']);
-    expect(await endOf(db.put('k', 1, { signal: AbortSignal.abort() }))).toBe('CANCELLED not_applied');
+    expect(await failureCodeOf(db.put('k', 1, { signal: AbortSignal.abort() }))).toBe(
+      'CANCELLED not_applied',
+    );
     expect(router.requests).toEqual([]);
   });
 
@@ -289,7 +291,7 @@ describe('an abort', () => {
     const slow = (request: Request) => refusal(request, 'OVERLOADED', { retryAfterMs: 30_000 });
     const { db, writes } = setUp([slow], { requestTimeoutMs: 60_000 });
     const controller = new AbortController();
-    const write = endOf(db.put('k', 1, { signal: controller.signal }));
+    const write = failureCodeOf(db.put('k', 1, { signal: controller.signal }));
     await until('it was refused', () => writes.length === 1);
     await new Promise((resolve) => setImmediate(resolve));
     await new Promise((resolve) => setImmediate(resolve));
@@ -300,7 +302,7 @@ describe('an abort', () => {
   it('of a read ends it as not_applied, and leaves the signal without listeners', async () => {
     const { db, router } = setUp(['drop', 'apply'], { requestTimeoutMs: 60_000 });
     const controller = new AbortController();
-    const read = endOf(db.get('k', { signal: controller.signal }));
+    const read = failureCodeOf(db.get('k', { signal: controller.signal }));
     await until('it was sent', () => router.requests.length === 1);
     controller.abort();
     expect(await read).toBe('CANCELLED not_applied');
@@ -317,7 +319,7 @@ describe('the end of a client', () => {
     const read = db.get('k');
     await until('it was sent', () => router.requests.length === 1);
     const closed = db.close();
-    expect(await endOf(db.get('other'))).toBe('CLOSED not_applied');
+    expect(await failureCodeOf(db.get('other'))).toBe('CLOSED not_applied');
     await closed;
     expect(await read).toBeUndefined();
     expect(router.sessions.size).toBe(0);
@@ -326,16 +328,16 @@ describe('the end of a client', () => {
 
   it('destroy does not wait: what a connection has taken is unknown', async () => {
     const { db, writes } = setUp(['drop'], { requestTimeoutMs: 60_000 });
-    const answered = endOf(db.put('k', 1));
+    const answered = failureCodeOf(db.put('k', 1));
     await until('it was sent', () => writes.length === 1);
-    const taken = endOf(db.put('k2', 1));
+    const taken = failureCodeOf(db.put('k2', 1));
     db.destroy();
     expect([await answered, await taken]).toEqual(['CLOSED unknown', 'CLOSED unknown']);
   });
 
   it('destroy ends what never left as not applied', async () => {
     const db = clientFor(new ScriptedNetwork().transport, 'nowhere:1');
-    const write = endOf(db.put('k', 1));
+    const write = failureCodeOf(db.put('k', 1));
     db.destroy();
     expect(await write).toBe('CLOSED not_applied');
   });
@@ -344,7 +346,7 @@ describe('the end of a client', () => {
 describe('bounds', () => {
   it('refuses operations beyond what may be open, before they are sent', async () => {
     const { db, writes } = setUp(['drop'], { operationsMax: 3, requestTimeoutMs: 60_000 });
-    const open = [1, 2, 3].map((n) => endOf(db.put(`k${n}`, n)));
+    const open = [1, 2, 3].map((n) => failureCodeOf(db.put(`k${n}`, n)));
     const error = await errorOf(db.put('k4', 4));
     expect(`${error.code} ${error.outcome}`).toBe('OVERLOADED not_applied');
     expect(error.retryAfterMs).toBeGreaterThan(0);
@@ -356,8 +358,8 @@ describe('bounds', () => {
   it('refuses bytes beyond what may be open', async () => {
     const { db } = setUp(['drop'], { operationBytesMax: 1_000, requestTimeoutMs: 60_000 });
     const bytes = db.keyspace('b', { codec: 'bytes' });
-    const open = endOf(bytes.put('k', new Uint8Array(900)));
-    expect(await endOf(bytes.put('k', new Uint8Array(200)))).toBe('OVERLOADED not_applied');
+    const open = failureCodeOf(bytes.put('k', new Uint8Array(900)));
+    expect(await failureCodeOf(bytes.put('k', new Uint8Array(200)))).toBe('OVERLOADED not_applied');
     db.destroy();
     await open;
   });
@@ -369,7 +371,7 @@ describe('bounds', () => {
       retry: { ...FAST, attemptMsMin: 60_000 },
     });
     router.maxInFlight = 10_000;
-    const writesOpen = Array.from({ length: 2_100 }, (_, n) => endOf(db.put(`{t}${n}`, n)));
+    const writesOpen = Array.from({ length: 2_100 }, (_, n) => failureCodeOf(db.put(`{t}${n}`, n)));
     await until('the window is full', () => writes.length === 2_048);
     await new Promise((resolve) => setImmediate(resolve));
     expect(writes.length).toBe(2_048);
@@ -391,6 +393,6 @@ describe('DAMAGED', () => {
     const lost = (request: Request) =>
       refusal(request, 'DAMAGED', { voters: 1, message: 'see `ringkeep damage`' });
     await expect(setUp([lost, 'apply']).db.get('k')).rejects.toThrow('DAMAGED: see `ringkeep damage`');
-    expect(await endOf(setUp([lost, 'apply']).db.put('k', 1))).toBe('DAMAGED not_applied');
+    expect(await failureCodeOf(setUp([lost, 'apply']).db.put('k', 1))).toBe('DAMAGED not_applied');
   });
 });

@@ -34,12 +34,14 @@ export class ReadyWaiters {
   }
 
   /** Rejects those whose time is over, with what keeps the cluster from being reached, if that is known. */
-  expire(now: number, trouble: RingkeepError | null): void {
+  expire(now: number, connectionError: RingkeepError | null): void {
     const due = this.#waiters.filter((waiter) => now >= waiter.deadline);
     if (due.length === 0) return;
     this.#waiters = this.#waiters.filter((waiter) => now < waiter.deadline);
-    const text = trouble === null ? 'no answer in time' : trouble.message;
-    const error = new RingkeepError('UNAVAILABLE', text, 'not_applied', { cause: trouble ?? undefined });
+    const text = connectionError === null ? 'no answer in time' : connectionError.message;
+    const error = new RingkeepError('UNAVAILABLE', text, 'not_applied', {
+      cause: connectionError ?? undefined,
+    });
     for (const waiter of due) waiter.reject(error);
   }
 }

@@ -98,9 +98,9 @@ describe('RetryBudget', () => {
         const due: number[] = [];
         for (const { waitMs, firsts: more, retries } of steps) {
           now += waitMs;
-          for (let i = 0; i < more; i += 1) budget.earn();
+          for (let i = 0; i < more; i += 1) budget.deposit();
           firsts += more;
-          for (let i = 0; i < retries; i += 1) due.push(now + budget.take(now));
+          for (let i = 0; i < retries; i += 1) due.push(now + budget.withdraw(now));
         }
         due.sort((a, b) => a - b);
         due.forEach((time, index) => {
@@ -113,7 +113,7 @@ describe('RetryBudget', () => {
 
   it('lets retries pass at once while tokens are left', () => {
     const budget = new RetryBudget({ ...RETRY_DEFAULTS, budgetBurst: 3, budgetPerSecond: 10 });
-    expect([budget.take(0), budget.take(0), budget.take(0)]).toEqual([0, 0, 0]);
-    expect(budget.take(0)).toBe(100);
+    expect([budget.withdraw(0), budget.withdraw(0), budget.withdraw(0)]).toEqual([0, 0, 0]);
+    expect(budget.withdraw(0)).toBe(100);
   });
 });

@@ -63,12 +63,14 @@ export function retryClass(code: ErrorCode): RetryClass {
 }
 
 /** Returns whether `error`, or the one that it restates, tells of keys that a partition's only replica has lost: no retry helps. */
-export function isLostForGood({ code, voters, cause }: RingkeepError): boolean {
-  return code === 'DAMAGED' && (voters === 1 || (cause instanceof RingkeepError && isLostForGood(cause)));
+export function isPermanentDataLoss({ code, voters, cause }: RingkeepError): boolean {
+  return (
+    code === 'DAMAGED' && (voters === 1 || (cause instanceof RingkeepError && isPermanentDataLoss(cause)))
+  );
 }
 
 /** Returns whether a new leader or connection may cure `code`, so that its backoff can end early. */
-export function curedByRouting(code: ErrorCode): boolean {
+export function isCuredByRouting(code: ErrorCode): boolean {
   return code !== 'OVERLOADED' && code !== 'RATE_LIMITED' && code !== 'DAMAGED';
 }
 
@@ -92,7 +94,7 @@ export function backoffDelayMs(
  */
 export class RetryBudget {
   /** Tokens are missing: only then do first attempts earn any. */
-  isDrawn = false;
+  needsRefill = false;
   readonly #options: RetryOptions;
   #tokens: number;
   #filledAt = 0;
@@ -103,21 +105,21 @@ export class RetryBudget {
   }
 
   /** Notes a first attempt, which earns a part of a retry. */
-  earn(): void {
+  deposit(): void {
     this.#tokens = Math.min(this.#options.budgetBurst, this.#tokens + this.#options.budgetRatio);
-    this.isDrawn = this.#tokens < this.#options.budgetBurst;
+    this.needsRefill = this.#tokens < this.#options.budgetBurst;
   }
 
   /**
    * Takes one token at time `now` (ms, never decreasing) and returns in how many ms it may be used; 0: at
    * once.
    */
-  take(now: number): number {
+  withdraw(now: number): number {
     const elapsedMs = Math.max(0, now - this.#filledAt);
     this.#filledAt = Math.max(this.#filledAt, now);
     const { budgetBurst, budgetPerSecond } = this.#options;
     this.#tokens = Math.min(budgetBurst, this.#tokens + (elapsedMs * budgetPerSecond) / 1_000) - 1;
-    this.isDrawn = true;
+    this.needsRefill = true;
     return this.#tokens >= 0 ? 0 : (-this.#tokens / budgetPerSecond) * 1_000;
   }
 }

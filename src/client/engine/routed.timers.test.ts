@@ -1,12 +1,12 @@
 /** Routed mode over the in-memory wire: which router is used, and what happens when it is not there. */
 import { describe, expect, it } from 'vitest';
 import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/doubles/client-network.ts';
-import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, endOf, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
+import { clientFor, errorOf, failureCodeOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
 
-useSteadyTime();
+useAutoAdvancingTime();
 
 function setUp(routers: number, options: Partial<ConnectOptions> = {}) {
   const model = new StoreModel();
@@ -84,8 +84,8 @@ describe('routed mode', () => {
     const error = await errorOf(db.put('k', 1));
     expect(`${error.code} ${error.outcome}`).toBe('UNAVAILABLE not_applied');
     expect(error.message).toContain('scripted end');
-    expect(await endOf(db.get('k'))).toBe('UNAVAILABLE not_applied');
-    expect(await endOf(db.ready({ timeoutMs: 60 }))).toBe('UNAVAILABLE not_applied');
+    expect(await failureCodeOf(db.get('k'))).toBe('UNAVAILABLE not_applied');
+    expect(await failureCodeOf(db.ready({ timeoutMs: 60 }))).toBe('UNAVAILABLE not_applied');
     // Virtual time: each of the three calls has ended by its deadline.
     expect(performance.now()).toBeLessThan(3 * 70);
   });
@@ -93,8 +93,8 @@ describe('routed mode', () => {
   it.each(['VERSION_MISMATCH', 'WRONG_CLUSTER'] as const)('ends at once with %s', async (code) => {
     const { db, servers } = setUp(1, { requestTimeoutMs: 60_000 });
     servers[0]!.refuse = new RingkeepError(code, 'scripted');
-    const ready = endOf(db.ready());
-    expect(await endOf(db.put('k', 1))).toBe(`${code} not_applied`);
+    const ready = failureCodeOf(db.ready());
+    expect(await failureCodeOf(db.put('k', 1))).toBe(`${code} not_applied`);
     expect(await ready).toBe(`${code} not_applied`);
   });
 
@@ -104,7 +104,7 @@ describe('routed mode', () => {
     const [first, second] = servers[0]!.sessions.size === 1 ? servers : [servers[1]!, servers[0]!];
     second!.clusterId = 'cluster-2';
     first!.stop();
-    expect(await endOf(db.put('k', 2))).toMatch(/^WRONG_CLUSTER /);
+    expect(await failureCodeOf(db.put('k', 2))).toMatch(/^WRONG_CLUSTER /);
     expect(second!.requests).toEqual([]);
   });
 
@@ -177,6 +177,6 @@ describe('routed mode', () => {
       [3, true],
       [3, true],
     ]);
-    expect(await endOf(db.pages({ partition: 8 }).next())).toBe('INVALID_ARGUMENT not_applied');
+    expect(await failureCodeOf(db.pages({ partition: 8 }).next())).toBe('INVALID_ARGUMENT not_applied');
   });
 });

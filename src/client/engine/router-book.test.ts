@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { routerRecord } from '../../../test/support/doubles/client-network.ts';
-import { BOOK_TIMES, byPreference, RouterBook } from './router-book.ts';
+import { DIAL_TIMES, RouterDirectory, sortByPreference } from './router-book.ts';
 
 const CLIENTS = Array.from({ length: 3_000 }, (_, n) => Buffer.from(`${n}`.padStart(16, '0')));
 const ROUTERS = [routerRecord('r1', 'a'), routerRecord('r2', 'a'), routerRecord('r3', 'b')];
 
 function favourites(routers: typeof ROUTERS, zone: string): string[] {
-  return CLIENTS.map((client) => byPreference(routers, client, zone)[0]!.id);
+  return CLIENTS.map((client) => sortByPreference(routers, client, zone)[0]!.id);
 }
 
 function shares(ids: readonly string[]): number[] {
@@ -29,35 +29,35 @@ describe('the preferred router', () => {
 
 describe('RouterBook', () => {
   /** All that it would dial, if none answers. */
-  function dialed(book: RouterBook): string[] {
+  function dialed(directory: RouterDirectory): string[] {
     const dials: { address: string; since: number }[] = [];
-    for (let now = 0; ; now += BOOK_TIMES.headStartMs) {
-      const address = book.next(now, dials);
+    for (let now = 0; ; now += DIAL_TIMES.headStartMs) {
+      const address = directory.nextAddress(now, dials);
       if (address === null) return dials.map((dial) => dial.address);
       dials.push({ address, since: now });
     }
   }
 
   it('has the given addresses first and for ever, then those that have worked, and drops those that are no longer told', () => {
-    const book = new RouterBook(['x:1', 'y:1'], 1, CLIENTS[0]!, 'b');
-    book.learn([...ROUTERS, { ...routerRecord('r4'), clientAddress: '' }], 'y:1');
-    book.welcomed('r1.test:1');
-    expect(dialed(book)).toEqual(['r1.test:1', 'y:1', 'x:1', 'r3.test:1', 'r2.test:1']);
-    book.learn([ROUTERS[1]!], 'y:1');
-    expect(dialed(book)).toEqual(['y:1', 'x:1', 'r2.test:1']);
+    const directory = new RouterDirectory(['x:1', 'y:1'], 1, CLIENTS[0]!, 'b');
+    directory.update([...ROUTERS, { ...routerRecord('r4'), clientAddress: '' }], 'y:1');
+    directory.recordWelcome('r1.test:1');
+    expect(dialed(directory)).toEqual(['r1.test:1', 'y:1', 'x:1', 'r3.test:1', 'r2.test:1']);
+    directory.update([ROUTERS[1]!], 'y:1');
+    expect(dialed(directory)).toEqual(['y:1', 'x:1', 'r2.test:1']);
   });
 
   it('keeps the address of a router that leaves itself out', () => {
-    const book = new RouterBook(['x:1'], 0, CLIENTS[0]!, '');
-    book.learn(ROUTERS, 'x:1');
-    book.learn(ROUTERS.slice(1), 'r1.test:1');
-    expect(dialed(book)).toContain('r1.test:1');
+    const directory = new RouterDirectory(['x:1'], 0, CLIENTS[0]!, '');
+    directory.update(ROUTERS, 'x:1');
+    directory.update(ROUTERS.slice(1), 'r1.test:1');
+    expect(dialed(directory)).toContain('r1.test:1');
   });
 
   it('lets a given address wait for another given one, and never for one that was only told', () => {
-    const book = new RouterBook(['x:1', 'y:1'], 0, CLIENTS[0]!, '');
-    book.learn(ROUTERS, 'x:1');
-    expect(book.next(1, [{ address: 'r1.test:1', since: 0 }])).toBe('x:1');
-    expect(book.next(1, [{ address: 'x:1', since: 0 }])).toBeNull();
+    const directory = new RouterDirectory(['x:1', 'y:1'], 0, CLIENTS[0]!, '');
+    directory.update(ROUTERS, 'x:1');
+    expect(directory.nextAddress(1, [{ address: 'r1.test:1', since: 0 }])).toBe('x:1');
+    expect(directory.nextAddress(1, [{ address: 'x:1', since: 0 }])).toBeNull();
   });
 });

@@ -9,7 +9,7 @@ import type { RouterRecord } from '../../common/topology.ts';
 import { Rotation } from './rotation.ts';
 
 /** Times in ms. */
-export const BOOK_TIMES = {
+export const DIAL_TIMES = {
   /** A dial has this long to itself. */
   headStartMs: 250,
   /** First and longest pause before a client that is served dials a better router again, after a setback there. */
@@ -26,15 +26,15 @@ export interface Dial {
 }
 
 /** Where a client is served. */
-export interface Stay {
+export interface CurrentRouter {
   readonly address: string;
   readonly router: string;
 }
 
 /** What is known of one address. */
-class Entry {
+class AddressEntry {
   readonly address: string;
-  readonly isGiven: boolean;
+  readonly isSeed: boolean;
   /** Has the pauses of a client that nobody serves. */
   readonly retries: Rotation;
   /** It was given, or has welcomed this client. */
@@ -42,33 +42,33 @@ class Entry {
   /** Of the router that is told to be there; 0 is the best. */
   rank = Number.POSITIVE_INFINITY;
   /** Streams in a row that failed, or ended soon. */
-  setbacks = 0;
-  setbackAt = 0;
+  failures = 0;
+  failedAt = 0;
   /** In [0.5, 1): not all clients at once. */
   jitter = 1;
 
-  constructor(address: string, isGiven: boolean) {
+  constructor(address: string, isSeed: boolean) {
     this.address = address;
-    this.isGiven = isGiven;
-    this.isTrusted = isGiven;
+    this.isSeed = isSeed;
+    this.isTrusted = isSeed;
     this.retries = new Rotation([address]);
   }
 
-  isRested(now: number, pauseMsMax: number): boolean {
-    if (this.setbacks === 0) return true;
-    const pauseMs = Math.min(pauseMsMax, BOOK_TIMES.pauseMs * 2 ** Math.min(30, this.setbacks - 1));
-    return now >= this.setbackAt + pauseMs * this.jitter;
+  isBackoffOver(now: number, pauseMsMax: number): boolean {
+    if (this.failures === 0) return true;
+    const pauseMs = Math.min(pauseMsMax, DIAL_TIMES.pauseMs * 2 ** Math.min(30, this.failures - 1));
+    return now >= this.failedAt + pauseMs * this.jitter;
   }
 
   /** Whether a client that nobody serves tries it before the other one. */
-  precedes(other: Entry): boolean {
+  precedes(other: AddressEntry): boolean {
     if (this.isTrusted !== other.isTrusted) return this.isTrusted;
-    return this.setbacks === other.setbacks ? this.rank < other.rank : this.setbacks < other.setbacks;
+    return this.failures === other.failures ? this.rank < other.rank : this.failures < other.failures;
   }
 }
 
 /** Returns the routers as a client likes them, the best first. */
-export function byPreference<Router extends Pick<RouterRecord, 'id' | 'zone'>>(
+export function sortByPreference<Router extends Pick<RouterRecord, 'id' | 'zone'>>(
   routers: readonly Router[],
   clientId: Uint8Array,
   zone: string,
@@ -82,10 +82,10 @@ export function byPreference<Router extends Pick<RouterRecord, 'id' | 'zone'>>(
 }
 
 /** See the head of this file. */
-export class RouterBook {
+export class RouterDirectory {
   readonly #clientId: Uint8Array;
   readonly #zone: string;
-  readonly #entries = new Map<string, Entry>();
+  readonly #entries = new Map<string, AddressEntry>();
   /** Ids of the routers that were told last, the best first. */
   #ranked: readonly string[] = [];
 
@@ -94,22 +94,22 @@ export class RouterBook {
     this.#clientId = clientId;
     this.#zone = zone;
     for (const address of [...endpoints.slice(start), ...endpoints.slice(0, start)])
-      this.#entries.set(address, new Entry(address, true));
+      this.#entries.set(address, new AddressEntry(address, true));
   }
 
   /** Takes all routers, as the one at `teller` tells them; that address stays even if it is not among them. */
-  learn(routers: readonly RouterRecord[], teller: string): void {
-    const ranked = byPreference(routers, this.#clientId, this.#zone);
+  update(routers: readonly RouterRecord[], sourceAddress: string): void {
+    const ranked = sortByPreference(routers, this.#clientId, this.#zone);
     this.#ranked = ranked.map(({ id }) => id);
     for (const { clientAddress: address } of ranked)
       if (address !== '' && !this.#entries.has(address))
-        this.#entries.set(address, new Entry(address, false));
+        this.#entries.set(address, new AddressEntry(address, false));
     for (const [address, entry] of this.#entries) {
       const rank = ranked.findIndex(({ clientAddress }) => clientAddress === address);
       // A router that is listed anew has been started anew, or is reached again.
-      if (rank >= 0 && entry.rank === Number.POSITIVE_INFINITY) entry.setbacks = 0;
+      if (rank >= 0 && entry.rank === Number.POSITIVE_INFINITY) entry.failures = 0;
       entry.rank = rank < 0 ? Number.POSITIVE_INFINITY : rank;
-      if (rank < 0 && !entry.isGiven && address !== teller) this.#entries.delete(address);
+      if (rank < 0 && !entry.isSeed && address !== sourceAddress) this.#entries.delete(address);
     }
   }
 
@@ -124,8 +124,8 @@ export class RouterBook {
     return this.#ranked.length > 0 && !this.#ranked.includes(router);
   }
 
-  isGiven(address: string): boolean {
-    return this.#entries.get(address)?.isGiven === true;
+  isSeed(address: string): boolean {
+    return this.#entries.get(address)?.isSeed === true;
   }
 
   /** Whether an address was given, or has worked. */
@@ -134,10 +134,10 @@ export class RouterBook {
   }
 
   /** Returns the address that a client which nobody serves dials now, beside `dials`; null: none. */
-  next(now: number, dials: readonly Dial[]): string | null {
-    let best: Entry | null = null;
+  nextAddress(now: number, dials: readonly Dial[]): string | null {
+    let best: AddressEntry | null = null;
     for (const entry of this.#entries.values()) {
-      if (entry.retries.candidate(now) === null || isAmong(dials, entry)) continue;
+      if (entry.retries.candidate(now) === null || isDialing(dials, entry)) continue;
       if (best === null || entry.precedes(best)) best = entry;
     }
     if (best === null) return null;
@@ -146,19 +146,19 @@ export class RouterBook {
   }
 
   /** Returns the address of a better router than the one that serves, to be dialed now beside `dials`; null: none. */
-  better(now: number, dials: readonly Dial[], stay: Stay): string | null {
+  betterAddress(now: number, dials: readonly Dial[], current: CurrentRouter): string | null {
     if (hasHeadStart(dials, now)) return null;
-    const pauseMsMax = this.isUnlisted(stay.router) ? BOOK_TIMES.urgentPauseMsMax : BOOK_TIMES.pauseMsMax;
-    let best = { address: null as string | null, rank: this.rankOf(stay.router) };
+    const pauseMsMax = this.isUnlisted(current.router) ? DIAL_TIMES.urgentPauseMsMax : DIAL_TIMES.pauseMsMax;
+    let best = { address: null as string | null, rank: this.rankOf(current.router) };
     for (const entry of this.#entries.values()) {
-      if (entry.rank >= best.rank || entry.address === stay.address) continue;
-      if (entry.isRested(now, pauseMsMax) && !isAmong(dials, entry)) best = entry;
+      if (entry.rank >= best.rank || entry.address === current.address) continue;
+      if (entry.isBackoffOver(now, pauseMsMax) && !isDialing(dials, entry)) best = entry;
     }
     return best.address;
   }
 
   /** Notes that a router of this cluster has answered at an address. */
-  welcomed(address: string): void {
+  recordWelcome(address: string): void {
     const entry = this.#entries.get(address);
     if (entry !== undefined) entry.isTrusted = true;
     // Pauses are for a client that finds nobody.
@@ -166,25 +166,25 @@ export class RouterBook {
   }
 
   /** Notes that a stream has failed or ended. One that was welcomed counts too: else a router that dies of every stream is hammered. */
-  failed(dial: Dial, now: number, random: number): void {
+  recordFailure(dial: Dial, now: number, random: number): void {
     this.#entries.get(dial.address)?.retries.failed(now, random);
-    this.left(dial, now, random);
+    this.recordDisconnect(dial, now, random);
   }
 
   /** Notes that a router has sent the client away: it is not moved to for a while, but may be dialed for want of another. */
-  left({ address, since }: Dial, now: number, random: number): void {
+  recordDisconnect({ address, since }: Dial, now: number, random: number): void {
     const entry = this.#entries.get(address);
     if (entry === undefined) return;
-    entry.setbacks = now - since > BOOK_TIMES.pauseMsMax ? 1 : entry.setbacks + 1;
-    entry.setbackAt = now;
+    entry.failures = now - since > DIAL_TIMES.pauseMsMax ? 1 : entry.failures + 1;
+    entry.failedAt = now;
     entry.jitter = (1 + random) / 2;
   }
 }
 
-function isAmong(dials: readonly Dial[], entry: Entry): boolean {
+function isDialing(dials: readonly Dial[], entry: AddressEntry): boolean {
   return dials.some(({ address }) => address === entry.address);
 }
 
 function hasHeadStart(dials: readonly Dial[], now: number): boolean {
-  return dials.some(({ since }) => now - since < BOOK_TIMES.headStartMs);
+  return dials.some(({ since }) => now - since < DIAL_TIMES.headStartMs);
 }

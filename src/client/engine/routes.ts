@@ -4,21 +4,21 @@
  */
 
 import type { RingkeepError } from '../../common/errors.ts';
-import { isRefusal } from '../../wire/protocol/index.ts';
-import type { ClusterFacts } from './cluster-view.ts';
+import { isAuthError } from '../../wire/protocol/index.ts';
+import type { ClusterInfo } from './cluster-view.ts';
 import type { Dialer } from './dialer.ts';
 import type { ClientReporter } from './events.ts';
-import type { Lane } from './lane.ts';
+import type { RequestPipeline } from './lane.ts';
 import type { Operation } from './operation.ts';
 
 /** A way to reach the cluster. All connections are opened on demand; none keeps a timer. */
 export interface Routes {
   /** The open lane that takes every operation, so that none needs a `route`; null: there is no such one. */
-  readonly defaultLane: Lane | null;
+  readonly defaultPipeline: RequestPipeline | null;
   /**
    * Returns an open lane for the operation, or null after having seen to it that one will come, if it can.
    */
-  route(operation: Operation, now: number): Lane | null;
+  route(operation: Operation, now: number): RequestPipeline | null;
   /**
    * Takes what a refusal says of the leader; returns whether the operation now goes elsewhere than it just
    * went.
@@ -27,11 +27,11 @@ export interface Routes {
   /** Whether operations can be sent; opens what is needed. */
   ready(now: number): boolean;
   /** What keeps the cluster from being reached, if anything. */
-  trouble(): RingkeepError | null;
+  lastError(): RingkeepError | null;
   /** What is known to keep this one operation from a leader at present, if anything. */
-  obstacle(operation: Operation): RingkeepError | null;
+  routingError(operation: Operation): RingkeepError | null;
   /** A leader does not answer: what is known of leaders may be old. */
-  doubt(now: number): void;
+  suspectStaleTopology(now: number): void;
   /** Sends what was held back by a full stream. Called with every sweep. */
   pump(): void;
   /** Opens nothing any more and ends what is no lane; the dialer ends the lanes. */
@@ -53,15 +53,15 @@ export interface RoutesHost {
   readonly dialer: Dialer;
   readonly reporter: ClientReporter;
   /** Which cluster this is; routes tell it what they are welcomed with. */
-  readonly cluster: ClusterFacts;
+  readonly cluster: ClusterInfo;
   readonly random: () => number;
   readonly now: () => number;
   /** Routes the waiting operations of a partition, or all of them, again. */
   wake(partition?: number): void;
   /** These partitions are led at these addresses now: what other leaders have not answered is asked there, under the same ids. */
-  moved(leaders: ReadonlyMap<number, string>): void;
+  leadersMoved(leaders: ReadonlyMap<number, string>): void;
   /** Ends the waiting operations: no retry can help. */
-  fatal(error: RingkeepError): void;
+  failWaiting(error: RingkeepError): void;
 }
 
 /** Returns whether a connection's end speaks against the client and not against that one endpoint: no other try makes sense. */
@@ -70,7 +70,7 @@ export function isFatal(error: RingkeepError): boolean {
 }
 
 /** Tells when refusals end the waiting operations: at once if they are of the client, and if of a certificate once all endpoints have one such. */
-export class Refusals {
+export class FatalErrorDetector {
   readonly #endpoints: readonly string[];
   readonly #untrusted = new Set<string>();
 
@@ -79,12 +79,14 @@ export class Refusals {
   }
 
   /** Takes the end of a connection; returns whether no other try makes sense. */
-  areFatal(address: string, error: RingkeepError): boolean {
+  isFatalAt(address: string, error: RingkeepError): boolean {
     if (error.code !== 'TLS_FAILED') {
       this.#untrusted.delete(address);
-      return isFatal(error) || isRefusal(error);
+      return isFatal(error) || isAuthError(error);
     }
     this.#untrusted.add(address);
-    return this.#endpoints.includes(address) && this.#endpoints.every((one) => this.#untrusted.has(one));
+    return (
+      this.#endpoints.includes(address) && this.#endpoints.every((endpoint) => this.#untrusted.has(endpoint))
+    );
   }
 }

@@ -10,37 +10,41 @@
 import { type Clock, every, systemClock } from '../../common/clock.ts';
 import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
-import { CLIENT_AT_ONCE, CLIENT_AT_ONCE_BYTES, OVERLOADED_RETRY_AFTER_MS } from '../../common/limits.ts';
-import { describe, fromFailure, type Reply } from '../../wire/protocol/index.ts';
+import {
+  CLIENT_IN_FLIGHT_BYTES_MAX,
+  CLIENT_IN_FLIGHT_MAX,
+  OVERLOADED_RETRY_AFTER_MS,
+} from '../../common/limits.ts';
+import { fromFailure, messageWithoutCode, type Reply } from '../../wire/protocol/index.ts';
 import type { OperationSpec } from '../calls/index.ts';
 import { AbortListeners } from './abort-listeners.ts';
 import * as attempts from './attempts.ts';
 import { Backlog, weightOf } from './backlog.ts';
-import { ClusterFacts } from './cluster-view.ts';
+import { ClusterInfo } from './cluster-view.ts';
 import { SequenceWindows } from './dedup.ts';
 import { Dialer, type DialOptions } from './dialer.ts';
 import { DirectRoutes } from './direct.ts';
 import type { ClientReporter } from './events.ts';
 import { Hedging, isOverdue, isSlow } from './hedging.ts';
 import { HotKeys } from './hot-keys.ts';
-import type { Lane } from './lane.ts';
+import type { RequestPipeline } from './lane.ts';
 import { attemptTimeMs, Operation } from './operation.ts';
 import { ReadyWaiters } from './ready-waiters.ts';
 import { RetryBudget, type RetryOptions, retryClass } from './retry-policy.ts';
 import { RoutedRoutes } from './routed.ts';
 import type { Routes, RoutesHost, RoutesOptions } from './routes.ts';
-import { fateOf, Gatherer, replyFor } from './runs.ts';
-import { TRACE_CHANNELS, traced } from './tracing.ts';
+import { Coalescer, decideSplit, replyForMember } from './runs.ts';
+import { runTraced, TRACE_CHANNELS } from './tracing.ts';
 
 /** Granularity of all time limits, in ms. */
 const SWEEP_MS = 20;
 /** A waiting operation looks for a route again after this, in ms, if nothing woke it. */
 const ROUTE_POLL_MS = 200;
 /** Most of an attempt's time, ms, that is kept back, so that the server's own answer arrives first. */
-const ANSWER_MARGIN_MS = 50;
+const REPLY_MARGIN_MS = 50;
 
 /** With fewer calls than this open, each is sent at once. */
-const GATHER_FROM = 8;
+const COALESCE_FROM = 8;
 
 /** Is told of each operation as it ends, before its caller. */
 export interface Recorder {
@@ -63,12 +67,12 @@ export interface RunnerOptions extends DialOptions, RoutesOptions {
   /** 0 or absent: nothing waits for its turn. */
   readonly waitingBytesMax?: number;
   /** Default: GATHER_FROM. */
-  readonly gatherFrom?: number;
+  readonly coalesceFrom?: number;
   /** Default: the process's. */
   readonly clock?: Clock;
 }
 
-function overloaded(text: string): RingkeepError {
+function overloadedError(text: string): RingkeepError {
   return new RingkeepError('OVERLOADED', text, 'not_applied', { retryAfterMs: OVERLOADED_RETRY_AFTER_MS });
 }
 
@@ -78,7 +82,7 @@ function hasSubscribers(channel: (typeof TRACE_CHANNELS)[number]): boolean {
 
 /** The operations of one client. */
 export class OperationRunner {
-  readonly cluster = new ClusterFacts();
+  readonly cluster = new ClusterInfo();
   readonly #options: RunnerOptions;
   readonly #clock: Clock;
   readonly #random = (): number => this.#clock.random();
@@ -93,14 +97,14 @@ export class OperationRunner {
   /** Operations that wait to begin, in a burst. */
   readonly #backlog: Backlog;
   /** Calls that have begun and not ended. */
-  #begun = 0;
-  #begunBytes = 0;
-  readonly #gatherer: Gatherer;
+  #activeCount = 0;
+  #activeBytes = 0;
+  readonly #coalescer: Coalescer;
   /** Runs, and the calls that go alone. */
   readonly #inFlight = new Set<Operation>();
   /** Those of them that wait for a route or a retry. */
   readonly #parked = new Set<Operation>();
-  #sweeping: (() => void) | null = null;
+  #cancelSweep: (() => void) | null = null;
   #closing = false;
   #destroyed = false;
 
@@ -116,17 +120,17 @@ export class OperationRunner {
       begin: (operation, now) => this.#begin(operation, now),
       expire: (operation) => this.#expire(operation),
     });
-    this.#gatherer = new Gatherer(clock, (operation) => {
+    this.#coalescer = new Coalescer(clock, (operation) => {
       this.#inFlight.add(operation);
       // By who was told of an earlier one of the same round.
       if (this.#destroyed) this.#failWith(operation, 'CLOSED', 'the client was closed');
       else this.#dispatch(operation, clock.now());
     });
     this.#dialer = new Dialer(options, this.cluster, {
-      sending: (operation) => this.#sending(operation),
-      answered: (operation, reply) => this.#answered(operation, reply),
-      failed: (operation, error) => this.#failed(operation, error),
-      returned: (operation) => this.#returned(operation),
+      onSend: (operation) => this.#onSend(operation),
+      onReply: (operation, reply) => this.#onReply(operation, reply),
+      onFailure: (operation, error) => this.#onFailure(operation, error),
+      onReturned: (operation) => this.#onReturned(operation),
     });
     const host: RoutesHost = {
       dialer: this.#dialer,
@@ -135,8 +139,8 @@ export class OperationRunner {
       random: this.#random,
       now: () => clock.now(),
       wake: (partition) => this.#wake(partition),
-      moved: (leaders) => this.#moved(leaders),
-      fatal: (error) => this.#fatal(error),
+      leadersMoved: (leaders) => this.#onLeadersMoved(leaders),
+      failWaiting: (error) => this.#failWaiting(error),
     };
     this.#routes =
       mode === 'routed' ? new RoutedRoutes(host, options) : new DirectRoutes(host, options, this.#hotKeys);
@@ -144,11 +148,11 @@ export class OperationRunner {
 
   /** Operations that have not ended; a run stands for its calls. */
   get open(): Operation[] {
-    return [...this.#inFlight, ...this.#gatherer.waiting(), ...this.#backlog.waiting()];
+    return [...this.#inFlight, ...this.#coalescer.waiting(), ...this.#backlog.waiting()];
   }
 
   get #isIdle(): boolean {
-    return this.#begun === 0 && this.#backlog.size === 0;
+    return this.#activeCount === 0 && this.#backlog.size === 0;
   }
 
   // ------------------------------------------------------------ from the caller
@@ -160,15 +164,16 @@ export class OperationRunner {
       operation.resolve = resolve as (result: unknown) => void;
       operation.reject = reject;
     });
-    if (TRACE_CHANNELS.some(hasSubscribers)) return traced(operation, promise, () => this.start(operation));
+    if (TRACE_CHANNELS.some(hasSubscribers))
+      return runTraced(operation, promise, () => this.start(operation));
     this.start(operation);
     return promise;
   }
 
   /** Starts an operation whose `resolve` and `reject` are set; one of them is called once. */
   start(operation: Operation): void {
-    const waits = this.#hasToWait(operation);
-    const refusal = this.#refusal(operation, waits);
+    const mustWait = this.#hasToWait(operation);
+    const refusal = this.#admissionError(operation, mustWait);
     if (refusal !== null) {
       operation.state = 'ended';
       operation.reject(refusal);
@@ -177,32 +182,35 @@ export class OperationRunner {
     operation.calledAt = this.#options.recorder?.clock() ?? 0;
     this.#startSweep();
     if (operation.spec.signal !== null) this.#aborts.add(operation.spec.signal, operation);
-    if (waits) this.#backlog.add(operation, this.#clock.now());
+    if (mustWait) this.#backlog.add(operation, this.#clock.now());
     else this.#begin(operation, this.#clock.now());
   }
 
   #hasToWait({ spec }: Operation): boolean {
     const isBusy =
-      this.#backlog.size > 0 || this.#begun >= CLIENT_AT_ONCE || this.#begunBytes >= CLIENT_AT_ONCE_BYTES;
+      this.#backlog.size > 0 ||
+      this.#activeCount >= CLIENT_IN_FLIGHT_MAX ||
+      this.#activeBytes >= CLIENT_IN_FLIGHT_BYTES_MAX;
     // Questions of watches are open for long, and take turns of their own.
     return isBusy && Boolean(this.#options.waitingBytesMax) && spec.kind !== 'watch';
   }
 
   #begin(operation: Operation, now: number): void {
     operation.hasBegun = true;
-    this.#begun += 1;
-    this.#begunBytes += operation.bytes;
-    if (this.#budget.isDrawn) this.#budget.earn();
-    if (operation.isReplicaRead) this.#hedging.earn();
-    const isBusy = this.#begun >= (this.#options.gatherFrom ?? GATHER_FROM) || !this.#gatherer.isEmpty;
-    const lane = isBusy ? this.#laneToGather(operation, now) : null;
-    if (lane?.takesRuns) return this.#gatherer.add(operation, lane, now);
+    this.#activeCount += 1;
+    this.#activeBytes += operation.bytes;
+    if (this.#budget.needsRefill) this.#budget.deposit();
+    if (operation.isReplicaRead) this.#hedging.deposit();
+    const isBusy =
+      this.#activeCount >= (this.#options.coalesceFrom ?? COALESCE_FROM) || !this.#coalescer.isEmpty;
+    const pipeline = isBusy ? this.#pipelineForCoalescing(operation, now) : null;
+    if (pipeline?.supportsCoalescing) return this.#coalescer.add(operation, pipeline, now);
     this.#inFlight.add(operation);
     this.#dispatch(operation, now);
   }
 
   /** The way of a call for a key that only its leader answers; null for others, and while there is none. */
-  #laneToGather(call: Operation, now: number): Lane | null {
+  #pipelineForCoalescing(call: Operation, now: number): RequestPipeline | null {
     if (call.range !== null || call.isReplicaRead || this.cluster.partitions === 0) return null;
     this.#locate(call);
     this.#markSalted(call, now);
@@ -210,29 +218,29 @@ export class OperationRunner {
   }
 
   #markSalted(operation: Operation, now: number): void {
-    if (operation.isSpreadable && this.#hotKeys.mark(operation, now)) this.#hedging.earn();
+    if (operation.isSpreadable && this.#hotKeys.markIfSalted(operation, now)) this.#hedging.deposit();
   }
 
   /** Returns why an operation cannot be taken; null: it can. */
-  #refusal(operation: Operation, waits: boolean): RingkeepError | null {
+  #admissionError(operation: Operation, mustWait: boolean): RingkeepError | null {
     if (this.#closing) return new RingkeepError('CLOSED', 'the client is closed');
     if (operation.spec.signal?.aborted) return attempts.cancelledError(operation);
     const { operationsMax, operationBytesMax, waitingBytesMax = 0 } = this.#options;
-    if (waits) {
+    if (mustWait) {
       if (this.#backlog.bytes + weightOf(operation) <= waitingBytesMax) return null;
-      return overloaded(
+      return overloadedError(
         `${this.#backlog.size} operations wait in this client, and waitingBytesMax is ${waitingBytesMax}: await some first, or raise it`,
       );
     }
-    const size = this.#begun;
-    const bytes = this.#begunBytes;
+    const size = this.#activeCount;
+    const bytes = this.#activeBytes;
     if (size === 0 || (size < operationsMax && bytes + operation.bytes <= operationBytesMax)) return null;
-    return overloaded(`${size} operations with ${bytes} bytes are open in this client`);
+    return overloadedError(`${size} operations with ${bytes} bytes are open in this client`);
   }
 
   /** The calls of a run have one signal. */
   #cancel(call: Operation): void {
-    const operation = call.run ?? call;
+    const operation = call.coalescedInto ?? call;
     // Its calls are just being ended, or sent alone.
     if (operation.state === 'ended') return;
     operation.withdraw();
@@ -282,72 +290,75 @@ export class OperationRunner {
     }
   }
 
-  #moved(leaders: ReadonlyMap<number, string>): void {
+  #onLeadersMoved(leaders: ReadonlyMap<number, string>): void {
     for (const operation of [...this.#inFlight]) {
-      const leader = leaders.get(operation.askedPartition);
-      const isThere = operation.state === 'sent' || operation.state === 'queued';
-      const isLeft =
-        isThere &&
+      const leader = leaders.get(operation.targetPartition);
+      const isOnPipeline = operation.state === 'sent' || operation.state === 'queued';
+      const isAtOldLeader =
+        isOnPipeline &&
         !operation.isReplicaRead &&
         operation.viewNode === '' &&
-        operation.lane?.address !== leader;
-      if (leader !== undefined && isLeft)
+        operation.pipeline?.address !== leader;
+      if (leader !== undefined && isAtOldLeader)
         this.#abandonAttempt(operation, 'NOT_LEADER', 'another node leads now');
     }
   }
 
-  #fatal(error: RingkeepError): void {
+  #failWaiting(error: RingkeepError): void {
     this.#ready.rejectAll(error);
     for (const operation of [...this.#parked, ...this.#backlog.waiting()]) {
       if (operation.state !== 'parked') continue;
-      this.#failWith(operation, error.code, describe(error), error);
+      this.#failWith(operation, error.code, messageWithoutCode(error), error);
     }
   }
 
   // ------------------------------------------------------------ from the lanes
 
-  #sending(operation: Operation): number {
+  #onSend(operation: Operation): number {
     const now = this.#clock.now();
     const remainingMs = operation.deadline - now;
-    const whole = operation.waitsForAll || operation.range !== null;
-    const usualMs = attemptTimeMs(this.#options.retry, remainingMs, whole);
+    const usesAllTime = operation.waitsForAll || operation.range !== null;
+    const baseMs = attemptTimeMs(this.#options.retry, remainingMs, usesAllTime);
     // In a burst a late answer stands in a queue, which another attempt would only make longer.
-    const attemptMs = this.#backlog.size > 0 ? Math.max(usualMs, remainingMs / 2) : usualMs;
+    const attemptMs = this.#backlog.size > 0 ? Math.max(baseMs, remainingMs / 2) : baseMs;
     operation.attemptDeadline = now + attemptMs;
     operation.sentAt = now;
     operation.isHedged = false;
     // That of an attempt before: this one may get its own.
     operation.dropHedge();
-    return Math.max(1, Math.floor(attemptMs - Math.min(ANSWER_MARGIN_MS, attemptMs / 10)));
+    return Math.max(1, Math.floor(attemptMs - Math.min(REPLY_MARGIN_MS, attemptMs / 10)));
   }
 
-  #answered(asked: Operation, reply: Reply): void {
-    if (reply.rows) asked.collect(reply.rows);
+  #onReply(attempt: Operation, reply: Reply): void {
+    if (reply.rows) attempt.collectRows(reply.rows);
     if (!reply.end) return;
-    if (!this.#gatherer.isEmpty) this.#gatherer.lookSoon();
-    if (reply.failure) return this.#failed(asked, fromFailure(reply.failure));
-    if (asked.members !== null) return this.#runAnswered(asked, reply);
-    const operation = asked.hedgeOf ?? asked;
-    if (operation !== asked) {
+    if (!this.#coalescer.isEmpty) this.#coalescer.scheduleFlush();
+    if (reply.failure) return this.#onFailure(attempt, fromFailure(reply.failure));
+    if (attempt.members !== null) return this.#onCoalescedReply(attempt, reply);
+    const operation = attempt.hedgeOf ?? attempt;
+    if (operation !== attempt) {
       operation.withdraw();
-      asked.endHedge();
+      attempt.endHedge();
     }
-    if (operation.isSpreadable && this.#hotKeys.isClosed(operation, reply.receipt, this.#clock.now()))
-      return this.#startOver(operation);
-    this.#note(operation, asked, reply, this.#clock.now());
+    if (
+      operation.isSpreadable &&
+      this.#hotKeys.isSubCounterClosed(operation, reply.receipt, this.#clock.now())
+    )
+      return this.#restartAtHome(operation);
+    this.#recordReply(operation, attempt, reply, this.#clock.now());
     this.#resolve(operation, reply);
   }
 
-  #runAnswered(run: Operation, reply: Reply): void {
+  #onCoalescedReply(coalesced: Operation, reply: Reply): void {
     const now = this.#clock.now();
-    this.#note(run, run, reply, now);
-    let at = 0;
-    for (const call of this.#endRun(run)) {
-      const own = replyFor(reply, at++);
-      if (own === null) this.#goAlone(call, null);
+    this.#recordReply(coalesced, coalesced, reply, now);
+    let index = 0;
+    for (const call of this.#endCoalesced(coalesced)) {
+      const memberReply = replyForMember(reply, index++);
+      if (memberReply === null) this.#sendAlone(call, null);
       else {
-        if (own !== reply) this.#note(call, call, own, now);
-        this.#resolve(call, own);
+        if (memberReply !== reply) this.#recordReply(call, call, memberReply, now);
+        this.#resolve(call, memberReply);
       }
     }
   }
@@ -358,100 +369,109 @@ export class OperationRunner {
       result = operation.spec.resultOf(reply, operation);
     } catch (error) {
       assert(error instanceof RingkeepError, `reading an answer threw ${String(error)}`);
-      this.#fail(operation, attempts.restate(operation, error.code, describe(error), error, error.outcome));
-      return this.#passTurn(operation);
+      this.#fail(
+        operation,
+        attempts.operationError(operation, error.code, messageWithoutCode(error), error, error.outcome),
+      );
+      return this.#advanceBacklog(operation);
     }
     this.#end(operation);
     this.#options.recorder?.succeeded(operation, result, reply);
     operation.resolve(result);
-    this.#passTurn(operation);
+    this.#advanceBacklog(operation);
   }
 
   /** Takes from an answer what later operations go by. `asked` is the attempt that was answered. */
-  #note(operation: Operation, asked: Operation, reply: Reply, now: number): void {
+  #recordReply(operation: Operation, attempt: Operation, reply: Reply, now: number): void {
     const { receipt, value } = reply;
     const { sequences, spec, sentAt } = operation;
     const { session } = spec;
     if (receipt) {
-      if (!receipt.conditionFailed) this.#windows.told(operation, receipt.durability);
+      if (!receipt.conditionFailed) this.#windows.recordDurability(operation, receipt.durability);
       sequences?.observe(receipt.logTime);
-      if (operation.saltSet > 0) operation.noteCommitted(receipt.version);
+      if (operation.saltSet > 0) operation.recordCommit(receipt.version);
       else session?.wrote(receipt);
     }
     if (value) {
-      session?.read(value, asked.get);
-      this.#gatherer.sawValue(value.value.length);
+      session?.read(value, attempt.get);
+      this.#coalescer.recordValueSize(value.value.length);
     }
-    if (asked.isSpreadable) this.#hotKeys.note(asked, reply, now);
-    if (asked.isHedgeable) this.#hedging.answered(now - sentAt);
+    if (attempt.isSpreadable) this.#hotKeys.recordReply(attempt, reply, now);
+    if (attempt.isHedgeable) this.#hedging.recordLatency(now - sentAt);
   }
 
-  #failed(operation: Operation, error: RingkeepError): void {
-    if (operation.members !== null && this.#breaksUp(operation, error)) return;
-    const goesHome = operation.isSpreadable && this.#hotKeys.goesHome(operation, error);
+  #onFailure(operation: Operation, error: RingkeepError): void {
+    if (operation.members !== null && this.#trySplit(operation, error)) return;
+    const fallsBackToHome = operation.isSpreadable && this.#hotKeys.fallsBackToHome(operation, error);
     if (operation.hedgeOf !== null) return operation.endHedge();
     const now = this.#clock.now();
     operation.rows = null;
-    if (goesHome) return this.#dispatch(operation, now);
-    if (operation.isReplicaRead && operation.lane !== null) operation.lane.slowAt = now;
-    if (error.code === 'NO_QUORUM') this.#routes.doubt(now);
-    if (error.code === 'ACK_NOT_REACHED') this.#windows.told(operation, 'all');
-    if (error.outcome === 'applied' && error.version !== undefined) operation.noteCommitted(error.version);
+    if (fallsBackToHome) return this.#dispatch(operation, now);
+    if (operation.isReplicaRead && operation.pipeline !== null) operation.pipeline.slowAt = now;
+    if (error.code === 'NO_QUORUM') this.#routes.suspectStaleTopology(now);
+    if (error.code === 'ACK_NOT_REACHED') this.#windows.recordDurability(operation, 'all');
+    if (error.outcome === 'applied' && error.version !== undefined) operation.recordCommit(error.version);
     const redirect = error.code === 'NOT_LEADER' && this.#routes.reroute(operation, error);
-    operation.lane = null;
+    operation.pipeline = null;
     operation.state = 'parked';
     const context = { retry: this.#options.retry, budget: this.#budget, random: this.#random, now, redirect };
-    this.#follow(attempts.judge(operation, error, context), operation, error, now);
+    this.#applyDecision(attempts.decideRetry(operation, error, context), operation, error, now);
   }
 
   /** Takes a run apart after a failed attempt, or begins the inquiry that allows it; false: it stays whole. */
-  #breaksUp(run: Operation, error: RingkeepError): boolean {
-    const fate = fateOf(run, error);
-    if (error.code === 'VERSION_MISMATCH') this.#gatherer.avoid(run.partition, this.#clock.now());
-    if (fate === 'apart') {
-      const passing = retryClass(error.code) === 'never' ? null : error;
-      for (const call of this.#endRun(run)) this.#goAlone(call, passing);
-    } else if (fate === 'inquiry') {
-      run.inquiries += 1;
-      run.lane = null;
-      this.#dispatch(run, this.#clock.now());
+  #trySplit(coalesced: Operation, error: RingkeepError): boolean {
+    const decision = decideSplit(coalesced, error);
+    if (error.code === 'VERSION_MISMATCH') this.#coalescer.disableFor(coalesced.partition, this.#clock.now());
+    if (decision === 'apart') {
+      const transientError = retryClass(error.code) === 'never' ? null : error;
+      for (const call of this.#endCoalesced(coalesced)) this.#sendAlone(call, transientError);
+    } else if (decision === 'inquiry') {
+      coalesced.probeCount += 1;
+      coalesced.pipeline = null;
+      this.#dispatch(coalesced, this.#clock.now());
     }
-    return fate !== 'whole';
+    return decision !== 'whole';
   }
 
   /** Sends a call whose run has had no effect: at once, or after the pause that a passing trouble asks for. */
-  #goAlone(call: Operation, trouble: RingkeepError | null): void {
-    call.attempt = trouble === null ? 0 : call.run!.attempt;
+  #sendAlone(call: Operation, transientError: RingkeepError | null): void {
+    call.attempt = transientError === null ? 0 : call.coalescedInto!.attempt;
     // What a burst has added to its time was given to the run.
-    call.deadline = call.run!.deadline;
-    call.run = null;
+    call.deadline = call.coalescedInto!.deadline;
+    call.coalescedInto = null;
     this.#inFlight.add(call);
     if (this.#destroyed) this.#failWith(call, 'CLOSED', 'the client was closed');
     else if (call.spec.signal?.aborted) this.#cancel(call);
-    else if (trouble === null) this.#dispatch(call, this.#clock.now());
-    else this.#failed(call, trouble);
+    else if (transientError === null) this.#dispatch(call, this.#clock.now());
+    else this.#onFailure(call, transientError);
   }
 
-  #follow(verdict: attempts.Verdict, operation: Operation, error: RingkeepError, now: number): void {
-    if (verdict.kind === 'end') {
-      this.#fail(operation, verdict.error);
-      if (retryClass(error.code) === 'never') this.#passTurn(operation);
+  #applyDecision(
+    decision: attempts.RetryDecision,
+    operation: Operation,
+    error: RingkeepError,
+    now: number,
+  ): void {
+    if (decision.kind === 'end') {
+      this.#fail(operation, decision.error);
+      if (retryClass(error.code) === 'never') this.#advanceBacklog(operation);
       return;
     }
-    operation.trace?.retried(error, verdict.kind === 'later' ? verdict.delayMs : 0);
+    operation.trace?.retried(error, decision.kind === 'later' ? decision.delayMs : 0);
     // Who was told of it may have aborted it.
     if (operation.state === 'ended') return;
-    if (verdict.kind === 'renew') this.#windows.renew(operation);
-    if (verdict.kind === 'later') this.#park(operation, now + verdict.delayMs, verdict.wakeable);
+    if (decision.kind === 'renew') this.#windows.renew(operation);
+    if (decision.kind === 'later') this.#park(operation, now + decision.delayMs, decision.wakeable);
     else this.#dispatch(operation, now);
   }
 
   /** An answer of the cluster has ended an operation: if that has waited for its turn, the next ones may have theirs. */
-  #passTurn(operation: Operation): void {
-    if (operation.queue !== null) this.#backlog.answered(operation, operation.queue, this.#clock.now());
+  #advanceBacklog(operation: Operation): void {
+    if (operation.backlogQueue !== null)
+      this.#backlog.recordReply(operation, operation.backlogQueue, this.#clock.now());
   }
 
-  #returned(operation: Operation): void {
+  #onReturned(operation: Operation): void {
     if (operation.hedgeOf !== null) operation.endHedge();
     else this.#dispatch(operation, this.#clock.now());
   }
@@ -462,8 +482,8 @@ export class OperationRunner {
   #dispatch(operation: Operation, now: number): void {
     if (operation.partition < 0 && this.cluster.partitions > 0 && !this.#locate(operation)) return;
     this.#markSalted(operation, now);
-    const lane = this.#route(operation, now);
-    if (lane === null) return this.#park(operation, now + ROUTE_POLL_MS, true);
+    const pipeline = this.#route(operation, now);
+    if (pipeline === null) return this.#park(operation, now + ROUTE_POLL_MS, true);
     this.#parked.delete(operation);
     if (operation.partition < 0 && !this.#locate(operation)) return;
     const { kind, level, session } = operation.spec;
@@ -471,10 +491,10 @@ export class OperationRunner {
       const text = 'writes that were acknowledged at leader before several failovers may be lost';
       return this.#failWith(operation, 'WRITE_LOST', text);
     }
-    if (!lane.knows(operation)) {
-      const text = `${lane.address} speaks an earlier protocol, which has no such ${kind}`;
-      if (operation.members !== null || operation.spec.isRun)
-        return this.#failed(operation, new RingkeepError('VERSION_MISMATCH', text));
+    if (!pipeline.supports(operation)) {
+      const text = `${pipeline.address} speaks an earlier protocol, which has no such ${kind}`;
+      if (operation.members !== null || operation.spec.isCoalesced)
+        return this.#onFailure(operation, new RingkeepError('VERSION_MISMATCH', text));
       return this.#failWith(operation, 'VERSION_MISMATCH', text);
     }
     if (operation.isDeduplicated) {
@@ -482,15 +502,15 @@ export class OperationRunner {
       if (!operation.sequences!.pin(operation))
         return this.#fail(operation, attempts.dedupLostError(operation));
     }
-    lane.enqueue(operation);
+    pipeline.enqueue(operation);
   }
 
   /** An increment is pinned to a sub-counter by its first attempt only: while there is no way to it, it goes home. */
-  #route(operation: Operation, now: number): Lane | null {
-    const lane = this.#routes.defaultLane ?? this.#routes.route(operation, now);
-    if (operation.saltSet === 0 || lane?.knows(operation)) return lane;
+  #route(operation: Operation, now: number): RequestPipeline | null {
+    const pipeline = this.#routes.defaultPipeline ?? this.#routes.route(operation, now);
+    if (operation.saltSet === 0 || pipeline?.supports(operation)) return pipeline;
     if (!operation.isUntried) return null;
-    operation.startOver();
+    operation.restartAtHome();
     return this.#routes.route(operation, now);
   }
 
@@ -499,7 +519,7 @@ export class OperationRunner {
     const { range, spec } = operation;
     operation.partition = range === null ? partitionOf(spec.key, this.cluster.partitions) : range.partition;
     if (operation.partition < this.cluster.partitions) {
-      if (operation.isSpreadable) this.#hotKeys.aim(operation, this.#clock.now(), this.#random);
+      if (operation.isSpreadable) this.#hotKeys.chooseSubCounter(operation, this.#clock.now(), this.#random);
       return true;
     }
     const text = `partition ${operation.partition} is not below ${this.cluster.partitions}`;
@@ -508,9 +528,9 @@ export class OperationRunner {
   }
 
   /** Where it went, it has no effect: it begins anew at home, under another sequence. */
-  #startOver(operation: Operation): void {
+  #restartAtHome(operation: Operation): void {
     this.#releaseSequence(operation);
-    operation.startOver();
+    operation.restartAtHome();
     this.#dispatch(operation, this.#clock.now());
   }
 
@@ -523,12 +543,12 @@ export class OperationRunner {
 
   /** Fails an operation with the outcome over all its attempts. */
   #failWith(operation: Operation, code: ErrorCode, text: string, cause: unknown = null): void {
-    this.#fail(operation, attempts.restate(operation, code, text, cause));
+    this.#fail(operation, attempts.operationError(operation, code, text, cause));
   }
 
   #fail(operation: Operation, error: RingkeepError): void {
     if (operation.members !== null) {
-      for (const call of this.#endRun(operation)) this.#fail(call, attempts.copyOf(error));
+      for (const call of this.#endCoalesced(operation)) this.#fail(call, attempts.copyError(error));
       return;
     }
     this.#end(operation);
@@ -540,26 +560,26 @@ export class OperationRunner {
 
   /** Asks a second voter for what the first one has not answered for a while. The first answer of both counts. */
   #hedge(operation: Operation, now: number): void {
-    operation.lane!.slowAt = now;
+    operation.pipeline!.slowAt = now;
     const hedge = operation.createHedge();
-    const lane = this.#routes.route(hedge, now);
-    if (lane === null || !this.#hedging.take()) return;
+    const pipeline = this.#routes.route(hedge, now);
+    if (pipeline === null || !this.#hedging.tryWithdraw()) return;
     operation.hedge = hedge;
     operation.isHedged = true;
-    lane.enqueue(hedge);
+    pipeline.enqueue(hedge);
   }
 
   #end(operation: Operation): void {
     assert(operation.state !== 'ended', 'an operation ends once');
     operation.dropHedge();
     operation.state = 'ended';
-    operation.lane = null;
+    operation.pipeline = null;
     this.#inFlight.delete(operation);
     if (operation.hasBegun) {
-      this.#begun -= 1;
-      this.#begunBytes -= operation.bytes;
+      this.#activeCount -= 1;
+      this.#activeBytes -= operation.bytes;
     }
-    if (operation.queue !== null) this.#backlog.remove(operation, operation.queue);
+    if (operation.backlogQueue !== null) this.#backlog.remove(operation, operation.backlogQueue);
     if (operation.spec.signal !== null) this.#aborts.remove(operation.spec.signal, operation);
     this.#parked.delete(operation);
     if (operation.isDeduplicated) this.#releaseSequence(operation);
@@ -567,11 +587,11 @@ export class OperationRunner {
   }
 
   /** Returns its calls, which have to be ended or sent now. */
-  #endRun(run: Operation): readonly Operation[] {
-    const calls = run.members!;
+  #endCoalesced(coalesced: Operation): readonly Operation[] {
+    const calls = coalesced.members!;
     // Former tables of sets and maps keep an ended run alive for long; its calls should die young.
-    run.members = [];
-    this.#end(run);
+    coalesced.members = [];
+    this.#end(coalesced);
     return calls;
   }
 
@@ -588,44 +608,47 @@ export class OperationRunner {
   // ------------------------------------------------------------ time limits
 
   #startSweep(): void {
-    this.#sweeping ??= every(this.#clock, SWEEP_MS, () => this.#sweep());
+    this.#cancelSweep ??= every(this.#clock, SWEEP_MS, () => this.#sweep());
   }
 
   #stopSweep(): void {
-    this.#sweeping?.();
-    this.#sweeping = null;
+    this.#cancelSweep?.();
+    this.#cancelSweep = null;
   }
 
   #sweep(): void {
     const now = this.#clock.now();
-    const gathered = this.#gatherer.waiting();
-    this.#backlog.sweep(now, [...this.#inFlight, ...gathered]);
+    const coalescing = this.#coalescer.waiting();
+    this.#backlog.sweep(now, [...this.#inFlight, ...coalescing]);
     for (const operation of this.#inFlight) {
       if (now >= operation.deadline) this.#expire(operation);
       else if (operation.state === 'sent' && now >= operation.attemptDeadline)
         this.#abandonAttempt(operation, 'DEADLINE_EXCEEDED', 'no answer to this attempt');
       else if (operation.state === 'parked' && now >= operation.wakeAt) this.#dispatch(operation, now);
-      else if (isSlow(operation, now, this.#hedging.afterMs)) this.#hedge(operation, now);
-      else if (isOverdue(operation, now)) this.#routes.doubt(now);
+      else if (isSlow(operation, now, this.#hedging.delayMs)) this.#hedge(operation, now);
+      else if (isOverdue(operation, now)) this.#routes.suspectStaleTopology(now);
     }
     this.#routes.pump();
     if (this.#ready.size > 0) {
       this.#routes.ready(now);
-      this.#ready.expire(now, this.#routes.trouble());
+      this.#ready.expire(now, this.#routes.lastError());
     }
     if (this.#isIdle && this.#ready.size === 0) this.#stopSweep();
   }
 
   #expire(operation: Operation): void {
     operation.withdraw();
-    const trouble = operation.attempt === 0 ? this.#unreached() : null;
-    this.#fail(operation, attempts.deadlineError(operation, trouble, this.#routes.obstacle(operation)));
+    const connectionError = operation.attempt === 0 ? this.#connectionError() : null;
+    this.#fail(
+      operation,
+      attempts.deadlineError(operation, connectionError, this.#routes.routingError(operation)),
+    );
   }
 
   /** What keeps the client from sending anything: also that nobody has answered at all yet. */
-  #unreached(): RingkeepError | null {
-    const trouble = this.#routes.trouble();
-    if (trouble !== null || this.#routes.ready(this.#clock.now())) return trouble;
+  #connectionError(): RingkeepError | null {
+    const connectionError = this.#routes.lastError();
+    if (connectionError !== null || this.#routes.ready(this.#clock.now())) return connectionError;
     return new RingkeepError('UNAVAILABLE', 'no address of the cluster has answered yet');
   }
 
@@ -634,6 +657,6 @@ export class OperationRunner {
     const outcome = operation.isWrite && operation.state === 'sent' ? 'unknown' : 'not_applied';
     operation.withdraw();
     operation.dropHedge();
-    this.#failed(operation, new RingkeepError(code, text, outcome));
+    this.#onFailure(operation, new RingkeepError(code, text, outcome));
   }
 }

@@ -7,17 +7,17 @@ import {
   type ScriptedSession,
   StoreModel,
 } from '../../../test/support/doubles/client-network.ts';
-import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, endOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
+import { clientFor, failureCodeOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { HistoryEvent } from '../../common/history.ts';
-import { RUN_OPERATIONS_MAX, RUN_PROTOCOL } from '../../common/limits.ts';
-import { callsOf, type Reply, type Request } from '../../wire/protocol/index.ts';
+import { COALESCED_OPERATIONS_MAX, COALESCING_PROTOCOL } from '../../common/limits.ts';
+import { countCalls, type Reply, type Request } from '../../wire/protocol/index.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
-import { createSpec, unexpected } from '../calls/index.ts';
+import { createSpec, throwUnexpectedReply } from '../calls/index.ts';
 import { Operation } from './operation.ts';
-import { Gatherer } from './runs.ts';
+import { Coalescer } from './runs.ts';
 
-useSteadyTime();
+useAutoAdvancingTime();
 
 /** Returns a reply, or null if it has seen to the request itself. `apply` is what a leader would do. */
 type Step = (request: Request, apply: () => Reply, session: ScriptedSession) => Reply | null;
@@ -32,12 +32,16 @@ function keys(length: number): string[] {
 /** `run 10`, `gets 10`, `check {t}0`, or the operation. */
 function shapeOf(request: Request): string {
   const { batch, gets, operation } = request;
-  if (gets || batch?.run) return `${gets ? 'gets' : 'run'} ${callsOf(request)}`;
+  if (gets || batch?.run) return `${gets ? 'gets' : 'run'} ${countCalls(request)}`;
   return batch?.items[0]?.check ? `check ${Buffer.from(batch.items[0].key)}` : operation;
 }
 
 /** A client that is busy enough to gather. The n-th request meets the n-th step; those behind the last one are applied. */
-async function setUp(steps: Step[] = [], options: Partial<ConnectOptions> = {}, protocolMax = RUN_PROTOCOL) {
+async function setUp(
+  steps: Step[] = [],
+  options: Partial<ConnectOptions> = {},
+  protocolMax = COALESCING_PROTOCOL,
+) {
   const model = new StoreModel();
   const router = Object.assign(new ScriptedServer('r:1'), { protocolMax, maxInFlight: 1_024 });
   const sent: Request[] = [];
@@ -123,14 +127,14 @@ describe('calls that are made at once', () => {
 
   it('fill runs up to their bounds, and long values go alone', async () => {
     const { db, putAll, shapes } = await setUp();
-    await Promise.all(atOnce(() => putAll(keys(RUN_OPERATIONS_MAX + 2))));
+    await Promise.all(atOnce(() => putAll(keys(COALESCED_OPERATIONS_MAX + 2))));
     await Promise.all(atOnce(() => keys(40).map((key) => db.put(key, Buffer.alloc(4_000)))));
     await Promise.all(atOnce(() => keys(2).map((key) => db.put(key, Buffer.alloc(5_000)))));
-    expect(shapes()).toEqual([`run ${RUN_OPERATIONS_MAX}`, 'run 2', 'run 33', 'run 7', 'put', 'put']);
+    expect(shapes()).toEqual([`run ${COALESCED_OPERATIONS_MAX}`, 'run 2', 'run 33', 'run 7', 'put', 'put']);
   });
 
   it('go one by one to whoever speaks protocol 4', async () => {
-    const { db, putAll, shapes } = await setUp([], {}, RUN_PROTOCOL - 1);
+    const { db, putAll, shapes } = await setUp([], {}, COALESCING_PROTOCOL - 1);
     await Promise.all(atOnce(() => [...putAll(), ...KEYS.map((key) => db.get(key))]));
     expect(shapes()).toEqual([...times('put'), ...times('get')]);
   });
@@ -212,7 +216,7 @@ describe('a run whose outcome is unknown', () => {
     const salted = refuse('COUNTER_SALTED');
     const { putAll, shapes } = await setUp([lost, salted, salted, (_, apply) => apply(), salted]);
     const [first, ...others] = atOnce(putAll);
-    expect(await Promise.all([endOf(first!), ...others])).toContain('COUNTER_SALTED not_applied');
+    expect(await Promise.all([failureCodeOf(first!), ...others])).toContain('COUNTER_SALTED not_applied');
     expect(shapes().slice(2, 5)).toEqual(['check {t}0', 'check {t}1', 'put']);
   });
 
@@ -220,14 +224,14 @@ describe('a run whose outcome is unknown', () => {
     const checked: Step = (request) =>
       refusal(request, 'ACK_NOT_REACHED', { outcome: 'applied', version: 7 });
     const { putAll } = await setUp([lost, refuse('DISK_FULL'), checked, refuse('DISK_FULL')]);
-    expect(await Promise.all(atOnce(putAll).map(endOf))).toEqual(times('DISK_FULL unknown'));
+    expect(await Promise.all(atOnce(putAll).map(failureCodeOf))).toEqual(times('DISK_FULL unknown'));
   });
 
   it('is inquired after where the next router speaks protocol 4', async () => {
     const { model, putAll, router, shapes } = await setUp([
       (_request, apply, session) => {
         apply();
-        router.protocolMax = RUN_PROTOCOL - 1;
+        router.protocolMax = COALESCING_PROTOCOL - 1;
         session.cut();
         return null;
       },
@@ -260,7 +264,7 @@ describe('the calls of a run', () => {
       const gathered = atOnce(() => putAll(KEYS, { signal: ending.signal }));
       if (code === 'CLOSED') db.destroy();
       else ending.abort();
-      const ends = await Promise.all([...carried, ...gathered].map(endOf));
+      const ends = await Promise.all([...carried, ...gathered].map(failureCodeOf));
       expect(ends).toEqual([...times(`${code} unknown`), ...times(`${code} not_applied`)]);
       if (code === 'CANCELLED') await db.get('behind');
       expect(shapes().filter((shape) => shape !== 'get')).toEqual(['run 10']);
@@ -270,7 +274,7 @@ describe('the calls of a run', () => {
   it('end when their time is over, each with an error of its own', async () => {
     const { putAll } = await setUp(new Array<Step>(100).fill(silence));
     const calls = atOnce(() => putAll(KEYS, { timeoutMs: 50 }));
-    expect(await Promise.all(calls.map(endOf))).toEqual(times('DEADLINE_EXCEEDED unknown'));
+    expect(await Promise.all(calls.map(failureCodeOf))).toEqual(times('DEADLINE_EXCEEDED unknown'));
     expect(new Set(await Promise.all(calls.map((call) => call.catch((error) => error)))).size).toBe(10);
   });
 
@@ -294,16 +298,16 @@ describe('the gate of a lane', () => {
       return () => void timers.delete(run);
     };
     const clock = { now: () => 0, random: () => 0, after, soon: (run: () => void) => void soon.push(run) };
-    const gatherer = new Gatherer(clock, ({ load }) => sent.push(load));
+    const gatherer = new Coalescer(clock, ({ load }) => sent.push(load));
     let made = 0;
     /** One turn, in which so many gets are called. */
     const turn = (lane: { load: number }, calls: number): void => {
       for (let at = 0; at < calls; at++) {
-        const call = new Operation(createSpec('get', unexpected, '', Buffer.from(`k${made++}`), 0));
+        const call = new Operation(createSpec('get', throwUnexpectedReply, '', Buffer.from(`k${made++}`), 0));
         call.partition = 0;
         gatherer.add(call, lane, 0);
       }
-      gatherer.lookSoon();
+      gatherer.scheduleFlush();
       for (const run of soon.splice(0)) run();
     };
     return { turn, sent, timers };

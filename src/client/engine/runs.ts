@@ -9,26 +9,26 @@
 import { hashOfKey } from '../../common/bytes.ts';
 import type { Clock } from '../../common/clock.ts';
 import type { ErrorCode, RingkeepError } from '../../common/errors.ts';
-import { RUN_BYTES_TARGET, RUN_OPERATIONS_MAX } from '../../common/limits.ts';
+import { COALESCED_BYTES_TARGET, COALESCED_OPERATIONS_MAX } from '../../common/limits.ts';
 import type { BatchItem, Condition, Reply, Request } from '../../wire/protocol/index.ts';
-import { createSpec, unexpected } from '../calls/index.ts';
+import { createSpec, throwUnexpectedReply } from '../calls/index.ts';
 import { Operation } from './operation.ts';
-import { isLostForGood, retryClass } from './retry-policy.ts';
+import { isPermanentDataLoss, retryClass } from './retry-policy.ts';
 
 /** The deadlines of a run's calls lie within this, ms; it has the last of them. */
 const DEADLINE_SPREAD_MS = 10;
 /** Longer values gain nothing by company. */
 const VALUE_BYTES_SMALL = 4 * 1024;
 /** The length of the next value is guessed from the last sixteen or so. */
-const GUESS_WEIGHT = 1 / 16;
+const VALUE_SIZE_EWMA_WEIGHT = 1 / 16;
 /** With fewer calls than this under way on a lane, nothing waits for their answers; with more, at most so long, ms. */
-const GATE_LOAD_MIN = 8;
-const GATE_MS_MAX = 3;
+const LINGER_LOAD_MIN = 8;
+const LINGER_MS_MAX = 3;
 /** A partition whose leader knows no runs is sent none for so long, ms. */
-const UNKNOWN_MS = 5_000;
+const DISABLED_MS = 5_000;
 
 /** What gathering knows of a lane. */
-interface Way {
+interface PipelineLoad {
   readonly load: number;
 }
 
@@ -40,13 +40,13 @@ class Group {
   #bytes = 0;
 
   /** Takes a plain call of its partition, keyspace and kind, unless that has to go apart. */
-  take(call: Operation): boolean {
+  tryAdd(call: Operation): boolean {
     const { spec, deadline } = this.calls[0] ?? call;
     const { ack, session, signal, slidingMs, key } = call.spec;
     if (ack !== spec.ack || session !== spec.session || signal !== spec.signal) return false;
     if (slidingMs !== spec.slidingMs || Math.abs(call.deadline - deadline) > DEADLINE_SPREAD_MS / 2)
       return false;
-    if (this.calls.length === RUN_OPERATIONS_MAX || this.#bytes >= RUN_BYTES_TARGET) return false;
+    if (this.calls.length === COALESCED_OPERATIONS_MAX || this.#bytes >= COALESCED_BYTES_TARGET) return false;
     if (this.#keys.add(hashOfKey(key) >> 1).size === this.calls.length) return false;
     this.calls.push(call);
     this.#bytes += call.bytes;
@@ -55,7 +55,7 @@ class Group {
 }
 
 /** What waits for one lane. */
-interface Round {
+interface PendingFlush {
   calls: number;
   /** In the order in which they will leave. */
   readonly requests: Operation[][];
@@ -68,15 +68,15 @@ interface Round {
  * Gathers calls until the end of the turn, and beyond it while their lane has more under way than waits: else what each answer sets free
  * would be spread over all partitions at once, and runs would get ever shorter. Each lane has its own gate, so a dead node holds up no other.
  */
-export class Gatherer {
+export class Coalescer {
   /** Nothing waits. */
   isEmpty = true;
   readonly #clock: Clock;
   readonly #send: (operation: Operation) => void;
-  readonly #rounds = new Map<Way, Round>();
-  readonly #unknownUntil = new Map<number, number>();
+  readonly #pending = new Map<PipelineLoad, PendingFlush>();
+  readonly #disabledUntil = new Map<number, number>();
   #valueBytes = 0;
-  #willLook = false;
+  #isFlushScheduled = false;
 
   /** `send` is given each run, and each call that goes alone. */
   constructor(clock: Clock, send: (operation: Operation) => void) {
@@ -85,114 +85,123 @@ export class Gatherer {
   }
 
   /** Takes a write or a get that was never sent, for the lane to its leader. */
-  add(call: Operation, lane: Way, now: number): void {
-    let round = this.#rounds.get(lane);
-    if (round === undefined) {
-      round = { calls: 0, requests: [], open: new Map(), stopTimer: null };
-      this.#rounds.set(lane, round);
+  add(call: Operation, pipeline: PipelineLoad, now: number): void {
+    let pending = this.#pending.get(pipeline);
+    if (pending === undefined) {
+      pending = { calls: 0, requests: [], open: new Map(), stopTimer: null };
+      this.#pending.set(pipeline, pending);
       this.isEmpty = false;
     }
     call.state = 'gathered';
-    round.calls += 1;
-    this.lookSoon();
+    pending.calls += 1;
+    this.scheduleFlush();
     const { keyspace } = call.spec;
-    if (!round.open.has(keyspace)) round.open.set(keyspace, new Map());
-    const open = round.open.get(keyspace)!;
+    if (!pending.open.has(keyspace)) pending.open.set(keyspace, new Map());
+    const open = pending.open.get(keyspace)!;
     const slot = call.partition * 2 + Number(call.isWrite);
-    if (!this.#isPlain(call, now)) {
+    if (!this.#canCoalesce(call, now)) {
       if (call.isWrite) open.delete(slot);
-      round.requests.push([call]);
-    } else if (!open.get(slot)?.take(call)) {
+      pending.requests.push([call]);
+    } else if (!open.get(slot)?.tryAdd(call)) {
       const group = new Group();
-      group.take(call);
+      group.tryAdd(call);
       open.set(slot, group);
-      round.requests.push(group.calls);
+      pending.requests.push(group.calls);
     }
   }
 
-  #isPlain({ spec, bytes, trace, partition }: Operation, now: number): boolean {
-    if (trace !== null || now < (this.#unknownUntil.get(partition) ?? now)) return false;
+  #canCoalesce({ spec, bytes, trace, partition }: Operation, now: number): boolean {
+    if (trace !== null || now < (this.#disabledUntil.get(partition) ?? now)) return false;
     if (spec.kind === 'get') return this.#valueBytes <= VALUE_BYTES_SMALL;
     if (spec.condition !== null || spec.idempotencyKey.length > 0) return false;
     return (spec.kind === 'put' || spec.kind === 'delete') && bytes <= VALUE_BYTES_SMALL;
   }
 
   waiting(): Operation[] {
-    return [...this.#rounds.values()].flatMap(({ requests }) => requests.flat().filter(isGathered));
+    return [...this.#pending.values()].flatMap(({ requests }) => requests.flat().filter(isCoalescing));
   }
 
   /** A get was answered with so many bytes. */
-  sawValue(bytes: number): void {
-    this.#valueBytes += (bytes - this.#valueBytes) * GUESS_WEIGHT;
+  recordValueSize(bytes: number): void {
+    this.#valueBytes += (bytes - this.#valueBytes) * VALUE_SIZE_EWMA_WEIGHT;
   }
 
   /** The leader of a partition speaks an earlier protocol. */
-  avoid(partition: number, now: number): void {
-    this.#unknownUntil.set(partition, now + UNKNOWN_MS);
+  disableFor(partition: number, now: number): void {
+    this.#disabledUntil.set(partition, now + DISABLED_MS);
   }
 
   /** A gate may have opened: sees to it at the end of the turn. */
-  lookSoon(): void {
-    if (this.#willLook) return;
-    this.#willLook = true;
+  scheduleFlush(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     this.#clock.soon(() => {
-      this.#willLook = false;
-      for (const [lane, round] of this.#rounds) {
-        if (lane.load < GATE_LOAD_MIN || round.calls >= lane.load) this.#release(lane, round);
-        else round.stopTimer ??= this.#clock.after(GATE_MS_MAX, () => this.#release(lane, round));
+      this.#isFlushScheduled = false;
+      for (const [pipeline, pending] of this.#pending) {
+        if (pipeline.load < LINGER_LOAD_MIN || pending.calls >= pipeline.load) this.#flush(pipeline, pending);
+        else pending.stopTimer ??= this.#clock.after(LINGER_MS_MAX, () => this.#flush(pipeline, pending));
       }
     });
   }
 
-  #release(lane: Way, round: Round): void {
-    round.stopTimer?.();
-    round.open.clear();
-    this.#rounds.delete(lane);
-    this.isEmpty = this.#rounds.size === 0;
-    for (const gathered of round.requests.splice(0)) {
-      const calls = gathered.filter(isGathered);
-      if (calls.length > 0) this.#send(calls.length === 1 ? calls[0]! : createRun(calls));
+  #flush(pipeline: PipelineLoad, pending: PendingFlush): void {
+    pending.stopTimer?.();
+    pending.open.clear();
+    this.#pending.delete(pipeline);
+    this.isEmpty = this.#pending.size === 0;
+    for (const grouped of pending.requests.splice(0)) {
+      const calls = grouped.filter(isCoalescing);
+      if (calls.length > 0) this.#send(calls.length === 1 ? calls[0]! : createCoalescedRequest(calls));
     }
   }
 }
 
 /** False once its caller has given it up. */
-function isGathered({ state }: Operation): boolean {
+function isCoalescing({ state }: Operation): boolean {
   return state === 'gathered';
 }
 
-function createRun(calls: readonly Operation[]): Operation {
-  const { spec: like, isWrite, partition } = calls[0]!;
-  const spec = createSpec(isWrite ? 'batch' : 'gets', unexpected, like.keyspace, like.key, like.deadline);
-  spec.ack = like.ack;
-  spec.session = like.session;
-  spec.signal = like.signal;
-  spec.slidingMs = like.slidingMs;
-  const run = new Operation(spec);
-  run.partition = partition;
-  run.members = calls;
+function createCoalescedRequest(calls: readonly Operation[]): Operation {
+  const { spec: first, isWrite, partition } = calls[0]!;
+  const spec = createSpec(
+    isWrite ? 'batch' : 'gets',
+    throwUnexpectedReply,
+    first.keyspace,
+    first.key,
+    first.deadline,
+  );
+  spec.ack = first.ack;
+  spec.session = first.session;
+  spec.signal = first.signal;
+  spec.slidingMs = first.slidingMs;
+  const coalesced = new Operation(spec);
+  coalesced.partition = partition;
+  coalesced.members = calls;
   for (const call of calls) {
     call.state = 'carried';
-    call.run = run;
-    run.deadline = Math.max(run.deadline, call.deadline);
+    call.coalescedInto = coalesced;
+    coalesced.deadline = Math.max(coalesced.deadline, call.deadline);
   }
-  return run;
+  return coalesced;
 }
 
-const ANY_CONDITION: Condition = { kind: 'CONDITION_EXISTS', version: 0 };
+const PROBE_CONDITION: Condition = { kind: 'CONDITION_EXISTS', version: 0 };
 
 function itemOf({ spec: { key, put } }: Operation): BatchItem {
   return put === null ? { key, operation: 'delete', delete: {} } : { key, operation: 'put', put };
 }
 
 /** Puts what a run asks for into the request of its attempt. */
-export function completeRun(request: Request, { members, isWrite, inquiries }: Operation): Request {
+export function fillCoalescedRequest(
+  request: Request,
+  { members, isWrite, probeCount: inquiries }: Operation,
+): Request {
   if (!isWrite) request.gets = { keys: members!.map(({ spec }) => spec.key) };
   else if (inquiries === 0) request.batch = { items: members!.map(itemOf), run: true };
   else {
     request.key = members![inquiries - 1]!.spec.key;
     request.batch = {
-      items: [{ key: request.key, operation: 'check', check: {}, condition: ANY_CONDITION }],
+      items: [{ key: request.key, operation: 'check', check: {}, condition: PROBE_CONDITION }],
     };
     if (request.ack === 'ACK_LEADER') request.ack = 'ACK_QUORUM';
   }
@@ -200,15 +209,15 @@ export function completeRun(request: Request, { members, isWrite, inquiries }: O
 }
 
 /** Returns what the answer to a run says to its call at a place; null: nothing, that call has to go alone. */
-export function replyFor(reply: Reply, at: number): Reply | null {
+export function replyForMember(reply: Reply, index: number): Reply | null {
   // Only the check of an inquiry has an item: it has taken the sequence, so the run never takes effect.
   if (!reply.values) return reply.receipt?.items.length ? null : reply;
-  const value = reply.values.values[at];
+  const value = reply.values.values[index];
   return value === undefined ? null : { id: reply.id, end: true, result: 'value', value };
 }
 
 /** Refusals that no single call of a run can be the reason of. */
-const OF_ALL: ReadonlySet<ErrorCode> = new Set([
+const REQUEST_WIDE_ERRORS: ReadonlySet<ErrorCode> = new Set([
   'NOT_LEADER',
   'NO_QUORUM',
   'SESSION_TIME',
@@ -217,14 +226,14 @@ const OF_ALL: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /** Decides on a run after a failed attempt: it falls `apart`, goes on as an `inquiry`, or is judged `whole` like any operation. */
-export function fateOf(run: Operation, error: RingkeepError): 'apart' | 'inquiry' | 'whole' {
+export function decideSplit(coalesced: Operation, error: RingkeepError): 'apart' | 'inquiry' | 'whole' {
   const { code, outcome } = error;
-  if (run.isInquiry) {
+  if (coalesced.isProbe) {
     // That key cannot be checked; the next one may.
-    const isOfKey = code === 'COUNTER_SALTED' || isLostForGood(error);
-    return isOfKey && run.inquiries < run.members!.length ? 'inquiry' : 'whole';
+    const isKeyError = code === 'COUNTER_SALTED' || isPermanentDataLoss(error);
+    return isKeyError && coalesced.probeCount < coalesced.members!.length ? 'inquiry' : 'whole';
   }
-  if (OF_ALL.has(code) || (run.isWrite && outcome !== 'not_applied')) return 'whole';
-  if (!run.maybeApplied) return 'apart';
+  if (REQUEST_WIDE_ERRORS.has(code) || (coalesced.isWrite && outcome !== 'not_applied')) return 'whole';
+  if (!coalesced.maybeApplied) return 'apart';
   return retryClass(code) === 'never' ? 'inquiry' : 'whole';
 }

@@ -14,7 +14,7 @@ import {
   ScriptedServer,
   StoreModel,
 } from '../../../test/support/doubles/client-network.ts';
-import { clientFor, endOf, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { clientFor, errorOf, failureCodeOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { AttemptTrace, OperationTrace, RetryTrace } from './tracing.ts';
 
 const PARENT = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
@@ -282,7 +282,7 @@ describe('a subscriber', () => {
     const { db, router } = setUp();
     const aborting = new AbortController();
     listen('ringkeep:retry', () => aborting.abort());
-    expect(await endOf(db.put('k', 1, { signal: aborting.signal }))).toBe('CANCELLED not_applied');
+    expect(await failureCodeOf(db.put('k', 1, { signal: aborting.signal }))).toBe('CANCELLED not_applied');
     const sent = router.requests.length;
     // A new connection wakes whatever waits.
     router.stop();

@@ -7,7 +7,14 @@
 import { AsyncResource } from 'node:async_hooks';
 import { channel, tracingChannel } from 'node:diagnostics_channel';
 import type { Outcome, RingkeepError } from '../../common/errors.ts';
-import { ACKS, type Ack, levelNamed, type OperationSpec, READS, type ReadLevel } from '../calls/index.ts';
+import {
+  ACKS,
+  type Ack,
+  levelFromWireName,
+  type OperationSpec,
+  READS,
+  type ReadLevel,
+} from '../calls/index.ts';
 
 /** An operation, as subscribers of `tracing:ringkeep:operation:*` see it: one object for all of its events. */
 export interface OperationTrace {
@@ -77,7 +84,7 @@ export const TRACE_CHANNELS: readonly { readonly hasSubscribers: boolean }[] = [
 const TRACE_PARENT = /^[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}$/;
 
 /** What is told of an operation. */
-interface Traced {
+interface TracedOperation {
   readonly spec: OperationSpec;
   readonly isWrite: boolean;
   readonly bytes: number;
@@ -87,22 +94,22 @@ interface Traced {
 
 /** The trace of one operation while it is open. */
 export class Trace {
-  readonly #told: { -readonly [Name in keyof OperationTrace]: OperationTrace[Name] };
+  readonly #message: { -readonly [Name in keyof OperationTrace]: OperationTrace[Name] };
   readonly #caller = new AsyncResource('RingkeepOperation');
 
-  constructor(told: OperationTrace) {
-    this.#told = told;
+  constructor(message: OperationTrace) {
+    this.#message = message;
   }
 
   /** What is sent as the trace parent; empty: none. */
   get parent(): string {
-    const { traceParent } = this.#told;
+    const { traceParent } = this.#message;
     return typeof traceParent === 'string' && TRACE_PARENT.test(traceParent) ? traceParent : '';
   }
 
   /** A request was sent. */
   sent(partition: number, address: string, isHedge: boolean): void {
-    const operation = this.#told;
+    const operation = this.#message;
     operation.partition = partition;
     operation.attempts += 1;
     operation.address = address;
@@ -114,13 +121,13 @@ export class Trace {
   /** An attempt has failed, and another one follows. */
   retried(error: RingkeepError, delayMs: number): void {
     if (!retries.hasSubscribers) return;
-    const retry: RetryTrace = { operation: this.#told, error, delayMs };
+    const retry: RetryTrace = { operation: this.#message, error, delayMs };
     this.#caller.runInAsyncScope(retries.publish, retries, retry);
   }
 
   /** It has ended; `error`: it has failed. */
-  ended({ partition }: Traced, error: RingkeepError | null): void {
-    const operation = this.#told;
+  ended({ partition }: TracedOperation, error: RingkeepError | null): void {
+    const operation = this.#message;
     if (partition >= 0) operation.partition = partition;
     operation.outcome = error === null ? 'ok' : error.outcome;
     if (error !== null) {
@@ -136,26 +143,26 @@ export class Trace {
  * Starts an operation and tells of it. Returns what its caller waits for: `promise`, after the last events. As `tracePromise` of Node.js does
  * it, but for the result, which would have the value in it.
  */
-export function traced<T>(operation: Traced, promise: Promise<T>, start: () => void): Promise<T> {
+export function runTraced<T>(operation: TracedOperation, promise: Promise<T>, start: () => void): Promise<T> {
   const { kind, keyspace, batch, level, ack } = operation.spec;
-  const told: OperationTrace = {
+  const message: OperationTrace = {
     kind,
     keyspace,
     bytes: operation.bytes,
     batchSize: batch?.length ?? 1,
-    read: kind === 'get' ? levelNamed(READS, level)! : null,
-    ack: operation.isWrite ? (levelNamed(ACKS, ack) ?? null) : null,
+    read: kind === 'get' ? levelFromWireName(READS, level)! : null,
+    ack: operation.isWrite ? (levelFromWireName(ACKS, ack) ?? null) : null,
     traceParent: '',
     partition: null,
     attempts: 0,
     address: null,
     outcome: null,
   };
-  return operations.start.runStores(told, () => {
-    const trace = new Trace(told);
+  return operations.start.runStores(message, () => {
+    const trace = new Trace(message);
     operation.trace = trace;
     start();
-    operations.end.publish(told);
+    operations.end.publish(message);
     return promise.then(
       (result) => {
         trace.ended(operation, null);

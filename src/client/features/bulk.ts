@@ -5,11 +5,11 @@
  */
 import { isUint8Array } from 'node:util/types';
 import { RingkeepError } from '../../common/errors.ts';
-import { describe } from '../../wire/protocol/index.ts';
+import { messageWithoutCode } from '../../wire/protocol/index.ts';
 import {
   type CallOptions,
   checkAck,
-  checkNames,
+  checkOptionNames,
   invalid,
   type Key,
   type LivingOptions,
@@ -33,10 +33,10 @@ export type PutResult =
 const CLEAR_KEYS = 2_048;
 
 /** Runs one operation of a call, with the time that is left. */
-type Timed<O> = <R>(operation: (options: O) => Promise<R>) => Promise<R>;
+type TimedRunner<O> = <R>(operation: (options: O) => Promise<R>) => Promise<R>;
 
 /** A `timeoutMs` is the time of the whole call. Without one it goes on until nothing has succeeded for the time of a request. */
-function timed<O extends CallOptions>(context: KeyspaceContext, options: O): Timed<O> {
+function withSharedDeadline<O extends CallOptions>(context: KeyspaceContext, options: O): TimedRunner<O> {
   const timeoutMs = timeoutOf(context, options);
   let since = performance.now();
   return async (operation) => {
@@ -49,7 +49,7 @@ function timed<O extends CallOptions>(context: KeyspaceContext, options: O): Tim
   };
 }
 
-async function settled(key: Key, write: Promise<Receipt>): Promise<PutResult> {
+async function toPutResult(key: Key, write: Promise<Receipt>): Promise<PutResult> {
   try {
     return { key, ok: true, receipt: await write };
   } catch (error) {
@@ -69,10 +69,10 @@ export async function getMany<R>(
   options: ReadOptions,
   get: (key: Key, options: ReadOptions) => Promise<R>,
 ): Promise<R[]> {
-  checkNames('getMany', options, OPTION_NAMES.get);
+  checkOptionNames('getMany', options, OPTION_NAMES.get);
   const list = [...keys];
-  const run = timed(context, options);
-  return mapBounded(list, (key) => run((left) => get(key, left)));
+  const runTimed = withSharedDeadline(context, options);
+  return mapBounded(list, (key) => runTimed((callOptions) => get(key, callOptions)));
 }
 
 /** Does `Keyspace.putMany` by `put`. */
@@ -82,14 +82,14 @@ export async function putMany<T>(
   options: LivingOptions,
   put: (key: Key, value: T, options: LivingOptions) => Promise<Receipt>,
 ): Promise<PutResult[]> {
-  checkNames('putMany', options, OPTION_NAMES.living);
+  checkOptionNames('putMany', options, OPTION_NAMES.writeWithTtl);
   // Taken apart first: what is no entry is refused before any is written.
   const list = [...entries].map(([key, value]) => ({ key, value }));
-  const run = timed(context, options);
+  const runTimed = withSharedDeadline(context, options);
   return mapBounded(list, ({ key, value }) =>
-    settled(
+    toPutResult(
       key,
-      run((left) => put(key, value, left)),
+      runTimed((callOptions) => put(key, value, callOptions)),
     ),
   );
 }
@@ -103,15 +103,15 @@ export async function deleteMany(
   options: WriteOptions,
   deleteOne: Delete,
 ): Promise<PutResult[]> {
-  checkNames('deleteMany', options, OPTION_NAMES.write);
+  checkOptionNames('deleteMany', options, OPTION_NAMES.write);
   if (isKey(keys) || typeof keys?.[Symbol.iterator] !== 'function')
     throw invalid('deleteMany takes a list of keys');
   const list = [...keys];
-  const run = timed(context, options);
+  const runTimed = withSharedDeadline(context, options);
   return mapBounded(list, (key) =>
-    settled(
+    toPutResult(
       key,
-      run((left) => deleteOne(key, left)),
+      runTimed((callOptions) => deleteOne(key, callOptions)),
     ),
   );
 }
@@ -124,16 +124,16 @@ export async function clearPrefix(
   deleteOne: Delete,
 ): Promise<number> {
   if (!isKey(prefix)) throw invalid("clear takes a prefix; clear('') deletes every key of the keyspace");
-  checkNames('clear', options, OPTION_NAMES.write);
-  const { ack, session: _, ...reading } = options;
+  checkOptionNames('clear', options, OPTION_NAMES.write);
+  const { ack, session: _, ...readOptions } = options;
   checkAck(ack, null);
-  const found = scanRows(context, scanQuery(context, rangeOf(prefix, {}), 'SCAN_KEYS', reading));
+  const found = scanRows(context, scanQuery(context, rangeOf(prefix, {}), 'SCAN_KEYS', readOptions));
   const keys: Uint8Array[] = [];
   const failures: RingkeepError[] = [];
   let deleted = 0;
   // Waits for every delete that it has begun, also after a failure: none is sent once the caller has its answer.
-  const remove = async (some: readonly Uint8Array[]): Promise<void> => {
-    await mapBounded(some, async (key) => {
+  const remove = async (batch: readonly Uint8Array[]): Promise<void> => {
+    await mapBounded(batch, async (key) => {
       if (failures.length > 0) return;
       await deleteOne(key, options).then(
         () => deleted++,
@@ -149,8 +149,13 @@ export async function clearPrefix(
   } catch (cause) {
     const isUntouched = deleted === 0 && failures.every(({ outcome }) => outcome === 'not_applied');
     if (isUntouched || !(cause instanceof RingkeepError)) throw cause;
-    throw new RingkeepError(cause.code, `${describe(cause)}; keys deleted by then: ${deleted}`, 'unknown', {
-      cause,
-    });
+    throw new RingkeepError(
+      cause.code,
+      `${messageWithoutCode(cause)}; keys deleted by then: ${deleted}`,
+      'unknown',
+      {
+        cause,
+      },
+    );
   }
 }

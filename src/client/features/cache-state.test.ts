@@ -50,7 +50,7 @@ describe.each([
   it('is not stored if that write went through the cache during the get', () => {
     const { state } = watchingCache();
     const fetch = state.beginFetch(KEY, 0, 0);
-    state.wrote(KEY, { applied: true, version: 7 });
+    state.recordWrite(KEY, { applied: true, version: 7 });
     state.endFetch(fetch, late);
     expect(state.lookup(KEY, 0)).toBeUndefined();
   });
@@ -70,7 +70,7 @@ it.each([null, { applied: false, version: 5 }, { applied: true, version: 0 }])(
   (receipt) => {
     const { state, fetch } = watchingCache();
     fetch(result(5));
-    state.wrote(KEY, receipt);
+    state.recordWrite(KEY, receipt);
     expect(state.size).toBe(0);
   },
 );

@@ -141,7 +141,10 @@ export class CacheState {
   }
 
   /** Invalidates a key after a write through this cache has ended. `receipt` is null if the write failed. */
-  wrote(key: Uint8Array, receipt: { readonly applied: boolean; readonly version: number } | null): void {
+  recordWrite(
+    key: Uint8Array,
+    receipt: { readonly applied: boolean; readonly version: number } | null,
+  ): void {
     // Without a version to compare with, any result may be outdated.
     const hasVersion = receipt?.applied === true && receipt.version > 0;
     this.#invalidate(toLatin1(key), hasVersion ? receipt.version : Number.POSITIVE_INFINITY);

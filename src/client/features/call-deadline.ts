@@ -21,7 +21,7 @@ export class CallDeadline {
   }
 
   /** Options of the next operation. */
-  get left(): CallOptions {
+  get nextOptions(): CallOptions {
     return { timeoutMs: Math.max(1, this.#deadline - performance.now()), ...this.#options };
   }
 

@@ -9,7 +9,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import { LEASE_TTL_MS, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../common/limits.ts';
 import {
   type CallOptions,
-  checkNames,
+  checkOptionNames,
   type Entry,
   type Fence,
   invalid,
@@ -21,22 +21,22 @@ import {
 } from '../calls/index.ts';
 import { CallDeadline } from './call-deadline.ts';
 import type { KeyspaceContext } from './context.ts';
-import { type HeldRow, ignoreTrouble, Lease } from './lease.ts';
+import { type HeldRow, ignoreRingkeepError, Lease } from './lease.ts';
 
 /** Something that one holder can have at a time. */
 export interface Claim<F extends Fence | null = Fence | null> {
   /** Writes its row if there is none, or in the place of that with version `over`, which is nobody's. */
-  take(over: number, options: CallOptions): Promise<Receipt>;
+  take(staleVersion: number, options: CallOptions): Promise<Receipt>;
   /** Reads its row. */
-  look(options: CallOptions): Promise<Entry | undefined>;
+  read(options: CallOptions): Promise<Entry | undefined>;
   /** Whether a row is one that no holder has written, so that it would never go. */
-  isNobodys(entry: Entry): boolean;
+  isOrphaned(entry: Entry): boolean;
   /** Who has it, in words. */
   describe(entry: Entry): string;
   /** The row that `take` has written as `version`. */
   held(version: number): HeldRow<F>;
   /** Removes what a `take` has written whose outcome is unknown, as far as that can be told. */
-  disown(): Promise<void>;
+  abandon(): Promise<void>;
 }
 
 /** Pauses between two looks at a row that somebody has, ms: from the first, doubled up to the last. */
@@ -44,10 +44,10 @@ const PAUSE_MS_MIN = 10;
 const PAUSE_MS_MAX = 250;
 
 /** Half of it by chance, so that those who wait do not come together; shorter where the row's time is nearly over. */
-function pauseMs(looks: number, expiresAt: number | null): number {
+function pauseMs(polls: number, expiresAt: number | null): number {
   const leftMs = (expiresAt ?? 0) - Date.now();
   const untilExpiryMs = leftMs > 0 ? Math.max(PAUSE_MS_MIN, leftMs) : PAUSE_MS_MAX;
-  return Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** looks, untilExpiryMs) * (0.5 + Math.random() / 2);
+  return Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** polls, untilExpiryMs) * (0.5 + Math.random() / 2);
 }
 
 /** Returns how long a lease stays without being renewed, ms. */
@@ -68,14 +68,14 @@ export async function acquire<F extends Fence | null>(
   options: LeaseOptions,
   claimFor: (ttlMs: number) => Claim<F>,
 ): Promise<Lease<F> | null> {
-  checkNames(call, options, OPTION_NAMES.lease);
+  checkOptionNames(call, options, OPTION_NAMES.lease);
   const deadline = new CallDeadline(options, timeoutOf(context, options));
   const ttlMs = checkLeaseTtl(options.ttlMs);
   const claim = claimFor(ttlMs);
   const clock = context.clock();
-  for await (const over of attempts(claim, deadline, call !== 'tryLock')) {
+  for await (const staleVersion of acquireAttempts(claim, deadline, call !== 'tryLock')) {
     const takenAt = clock.now();
-    const { applied, version } = await take(claim, over, deadline);
+    const { applied, version } = await tryTake(claim, staleVersion, deadline);
     if (!applied) continue;
     const row = claim.held(version);
     if (clock.now() < takenAt + ttlMs) return new Lease(row, ttlMs, version, takenAt, clock);
@@ -85,13 +85,13 @@ export async function acquire<F extends Fence | null>(
   return null;
 }
 
-async function take(claim: Claim, over: number, deadline: CallDeadline): Promise<Receipt> {
+async function tryTake(claim: Claim, staleVersion: number, deadline: CallDeadline): Promise<Receipt> {
   try {
-    return await claim.take(over, deadline.left);
+    return await claim.take(staleVersion, deadline.nextOptions);
   } catch (error) {
     // Its caller will not have it, so nobody should wait for the end of its time.
     if (error instanceof RingkeepError && error.outcome !== 'not_applied')
-      claim.disown().catch(ignoreTrouble);
+      claim.abandon().catch(ignoreRingkeepError);
     throw error;
   }
 }
@@ -100,17 +100,21 @@ async function take(claim: Claim, over: number, deadline: CallDeadline): Promise
  * Yields whenever `take` is worth trying, with the version that it may overwrite (0: none). Ends if the claim is held and `waits` is
  * false.
  */
-async function* attempts(claim: Claim, deadline: CallDeadline, waits: boolean): AsyncGenerator<number> {
+async function* acquireAttempts(
+  claim: Claim,
+  deadline: CallDeadline,
+  shouldWait: boolean,
+): AsyncGenerator<number> {
   yield 0;
-  for (let looks = 0; ; ) {
-    const entry = await claim.look(deadline.left);
-    if (entry === undefined || claim.isNobodys(entry)) {
-      looks = 0;
+  for (let polls = 0; ; ) {
+    const entry = await claim.read(deadline.nextOptions);
+    if (entry === undefined || claim.isOrphaned(entry)) {
+      polls = 0;
       yield entry?.version ?? 0;
       continue;
     }
-    if (!waits) return;
-    if (!(await deadline.pause(pauseMs(looks++, entry.expiresAt))))
+    if (!shouldWait) return;
+    if (!(await deadline.pause(pauseMs(polls++, entry.expiresAt))))
       throw new RingkeepError('DEADLINE_EXCEEDED', claim.describe(entry), 'not_applied');
     // A read returns an expired row until the leader has removed it, but a write sees it as absent.
     if (entry.expiresAt !== null && entry.expiresAt <= Date.now()) yield 0;

@@ -1,7 +1,7 @@
 /** Bounds how many operations a call for many keys has open. Shared with `ringkeep/keyv` and `ringkeep/level`. */
 
 /** Operations of one such call that are open at once. */
-const MANY_OPEN_MAX = 1_024;
+const CONCURRENCY_DEFAULT = 1_024;
 
 /**
  * Runs a job for each item, at most `openMax` at once, and resolves with their results in the order of the items. Rejects with the first
@@ -10,22 +10,22 @@ const MANY_OPEN_MAX = 1_024;
 export async function mapBounded<I, R>(
   items: readonly I[],
   job: (item: I) => Promise<R>,
-  openMax = MANY_OPEN_MAX,
+  concurrency = CONCURRENCY_DEFAULT,
 ): Promise<R[]> {
   const results = new Array<R>(items.length);
   let next = 0;
   let failed = false;
   const worker = async (): Promise<void> => {
     while (next < results.length && !failed) {
-      const at = next++;
+      const index = next++;
       try {
-        results[at] = await job(items[at]!);
+        results[index] = await job(items[index]!);
       } catch (error) {
         failed = true;
         throw error;
       }
     }
   };
-  await Promise.all(Array.from({ length: Math.min(items.length, openMax) }, worker));
+  await Promise.all(Array.from({ length: Math.min(items.length, concurrency) }, worker));
   return results;
 }

@@ -1,6 +1,6 @@
 /** What the features of one keyspace are given. A file of its own, since each of them needs it. */
 import type { CallDefaults } from '../calls/index.ts';
-import type { ClusterFacts, OperationRunner } from '../engine/index.ts';
+import type { ClusterInfo, OperationRunner } from '../engine/index.ts';
 import type { HistoryRecorder } from './history.ts';
 import type { LeaseClock } from './lease-clock.ts';
 import type { WatchSlots } from './watch-slots.ts';
@@ -8,11 +8,11 @@ import type { WatchSlots } from './watch-slots.ts';
 /** What the operations of one keyspace share. */
 export interface KeyspaceContext extends CallDefaults {
   readonly runner: Pick<OperationRunner, 'submit' | 'ready'>;
-  readonly cluster: ClusterFacts;
+  readonly cluster: ClusterInfo;
   readonly recorder: HistoryRecorder | null;
   readonly clock: () => LeaseClock;
   /** Aborted when the client is closed: what goes on by itself ends. */
-  readonly ending: AbortSignal;
+  readonly closeSignal: AbortSignal;
   /** Whose turn it is to ask for news. */
   readonly watchSlots: WatchSlots;
 }

@@ -22,8 +22,8 @@ import {
   ACKS,
   asEntry,
   asStored,
-  decodedOrBytes,
-  levelNamed,
+  decodeOrBytes,
+  levelFromWireName,
   type OperationSpec,
   READS,
   type ScanPage,
@@ -35,8 +35,8 @@ import type { Operation, Recorder } from '../engine/index.ts';
  * Returns what a reader will get. Not the caller's value: it may be changed after the call, and a codec may not give back
  * what it was given (a Map, a field that is undefined).
  */
-function readable({ codec, value }: Pick<PutOperation, 'codec' | 'value'>): unknown {
-  return decodedOrBytes(codec, value);
+function decodeForHistory({ codec, value }: Pick<PutOperation, 'codec' | 'value'>): unknown {
+  return decodeOrBytes(codec, value);
 }
 
 /** Returns a condition as histories have it. */
@@ -47,14 +47,14 @@ export function historyCondition({ kind, version }: Condition): HistoryCondition
 
 /** Returns the level of a get, or the acknowledgement of a write, as histories have it: not at all if it is the default. */
 function levelOf(spec: OperationSpec): Pick<HistoryEvent, 'level' | 'ack'> {
-  const level = levelNamed(READS, spec.level)!;
+  const level = levelFromWireName(READS, spec.level)!;
   if (spec.kind === 'get') return level === 'linearizable' ? {} : { level };
-  const ack = levelNamed(ACKS, spec.ack);
+  const ack = levelFromWireName(ACKS, spec.ack);
   return ack === undefined ? {} : { ack };
 }
 
 /** What is recorded of an operation on one key. */
-interface OneKey
+interface KeyOperation
   extends Pick<OperationSpec, 'key' | 'condition' | 'put' | 'delta' | 'ttlMs'>,
     Partial<Pick<OperationSpec, 'unread'>> {
   readonly kind: HistoryEvent['op'];
@@ -66,9 +66,9 @@ const NO_EFFECT: HistoryOutput = { result: 'not_applied' };
 function itemOutput(
   { version, durability, conditionFailed, items }: Receipt,
   kind: BatchItem['operation'],
-  at: number,
+  index: number,
 ): HistoryOutput {
-  const item = items[at];
+  const item = items[index];
   if (!conditionFailed) {
     const value = kind === 'increment' && item !== undefined ? { value: Number(item.counter) } : {};
     return { result: 'ok', version, durability, ...value };
@@ -99,22 +99,24 @@ export class HistoryRecorder implements Recorder {
     if (kind === 'scan') this.#addRows(operation, (result as ScanPage).rows);
     else if (reply.value) {
       if (!reply.value.found) return this.#add(operation, { result: 'ok', found: false });
-      const told = resultOf === asEntry ? (result as { value: unknown }).value : result;
-      const value = resultOf === asStored ? readable(reply.value) : told;
+      const decoded = resultOf === asEntry ? (result as { value: unknown }).value : result;
+      const value = resultOf === asStored ? decodeForHistory(reply.value) : decoded;
       // A salted counter is of no single write.
       const { version } = reply.value;
       this.#add(operation, { result: 'ok', found: true, value, ...(version === 0 ? {} : { version }) });
     } else if (reply.receipt?.repeated) {
       this.#addAll(operation, NO_EFFECT);
     } else if (reply.receipt && operation.spec.batch !== null) {
-      this.#addBatch(operation, operation.spec.batch, (kind, at) => itemOutput(reply.receipt!, kind, at));
+      this.#addBatch(operation, operation.spec.batch, (kind, index) =>
+        itemOutput(reply.receipt!, kind, index),
+      );
     } else if (reply.receipt) {
       const { version, durability, counter, conditionFailed } = reply.receipt;
       const value = kind === 'increment' && !unread ? { value: Number(counter) } : {};
       const refused = conditionFailed ? { applied: false } : {};
       // That of an increment without a result may be one of another partition.
-      const place = unread ? {} : { version };
-      this.#add(operation, { result: 'ok', ...refused, ...place, durability, ...value });
+      const versionField = unread ? {} : { version };
+      this.#add(operation, { result: 'ok', ...refused, ...versionField, durability, ...value });
     }
   }
 
@@ -125,8 +127,8 @@ export class HistoryRecorder implements Recorder {
   }
 
   /** Records a change that is handed to the loop of a watch. */
-  told(watch: string, keyspace: string, { key, deleted, touched, version, ...stored }: Change): void {
-    const value = deleted || touched ? {} : { value: readable(stored) };
+  recordChange(watch: string, keyspace: string, { key, deleted, touched, version, ...stored }: Change): void {
+    const value = deleted || touched ? {} : { value: decodeForHistory(stored) };
     const output = { result: 'ok', found: !deleted, version, ...value } as const;
     const now = this.clock();
     this.#record({ client: watch, keyspace, key: keyText(key), op: 'watch', call: now, return: now, output });
@@ -135,8 +137,8 @@ export class HistoryRecorder implements Recorder {
   /** Records an operation that ended with an error. */
   failed(operation: Operation, error: RingkeepError): void {
     // That it is applied is also said where an earlier call with the same idempotency key is what took effect.
-    const isOwn = error.outcome !== 'applied' || operation.spec.idempotencyKey.length === 0;
-    this.#addAll(operation, { result: isOwn ? error.outcome : 'unknown', code: error.code });
+    const isOwnOutcome = error.outcome !== 'applied' || operation.spec.idempotencyKey.length === 0;
+    this.#addAll(operation, { result: isOwnOutcome ? error.outcome : 'unknown', code: error.code });
   }
 
   #addAll(operation: Operation, output: HistoryOutput): void {
@@ -149,13 +151,13 @@ export class HistoryRecorder implements Recorder {
   #addBatch(
     operation: Operation,
     batch: readonly BatchItem[],
-    outputOf: (kind: BatchItem['operation'], at: number) => HistoryOutput,
+    outputOf: (kind: BatchItem['operation'], index: number) => HistoryOutput,
   ): void {
-    for (const [at, item] of batch.entries()) {
+    for (const [index, item] of batch.entries()) {
       const { key, operation: kind, condition = null, put = null, increment } = item;
       if (kind === 'check') continue;
       const rest = { delta: increment?.delta ?? 0, ttlMs: increment?.ttlMs ?? 0 };
-      this.#write(operation, { kind, key, condition, put, ...rest }, outputOf(kind, at));
+      this.#recordKey(operation, { kind, key, condition, put, ...rest }, outputOf(kind, index));
     }
   }
 
@@ -166,7 +168,7 @@ export class HistoryRecorder implements Recorder {
     const time = { call: operation.calledAt, return: this.clock() };
     for (const { keyspace, key, version, ...stored } of rows) {
       if (version === 0) continue;
-      const output = { result: 'ok', found: true, value: readable(stored), version } as const;
+      const output = { result: 'ok', found: true, value: decodeForHistory(stored), version } as const;
       this.#record({ client: this.#client, keyspace, key: keyText(key), op: 'get', ...time, output });
     }
   }
@@ -174,19 +176,19 @@ export class HistoryRecorder implements Recorder {
   #add(operation: Operation, output: HistoryOutput): void {
     const { kind } = operation.spec;
     if (kind !== 'scan' && kind !== 'watch' && kind !== 'batch' && kind !== 'gets' && kind !== 'salt')
-      this.#write(operation, { ...operation.spec, kind }, output);
+      this.#recordKey(operation, { ...operation.spec, kind }, output);
   }
 
   /** Records what an operation did with one key. */
-  #write(
+  #recordKey(
     operation: Operation,
-    { kind, key, put, delta, condition, unread, ...rest }: OneKey,
+    { kind, key, put, delta, condition, unread, ...rest }: KeyOperation,
     output: HistoryOutput,
   ): void {
     const { keyspace } = operation.spec;
     const ttlMs = put?.ttlMs ?? rest.ttlMs;
     const input =
-      put !== null ? { input: readable(put) } : kind === 'increment' ? { input: Number(delta) } : {};
+      put !== null ? { input: decodeForHistory(put) } : kind === 'increment' ? { input: Number(delta) } : {};
     this.#record({
       client: this.#client,
       keyspace,

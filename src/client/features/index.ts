@@ -4,15 +4,15 @@ export { mapBounded } from './concurrency.ts';
 export type { KeyspaceContext } from './context.ts';
 export { HistoryRecorder } from './history.ts';
 export { Lease } from './lease.ts';
-export { type LeaseClock, leaseClockAt, processLeaseClock, steeredClocks } from './lease-clock.ts';
-export { Loader } from './loader.ts';
+export { type LeaseClock, leaseClockFor, processLeaseClock, testClocks } from './lease-clock.ts';
+export { BulkLoader } from './loader.ts';
 export { type Lock, takeLease, takeLock, tryLock } from './lock.ts';
-export { type CacheFigures, type CacheOptions, checkCache, NearCache } from './near-cache.ts';
+export { type CacheFigures, type CacheOptions, NearCache, resolveCacheOptions } from './near-cache.ts';
 export {
-  behind,
   hasOneTag,
   isEmpty,
   isWithin,
+  keyAfter,
   partitionsOf,
   type Range,
   type RangeOptions,
@@ -24,17 +24,17 @@ export {
   type CountOptions,
   countPartition,
   countRows,
-  entryOf,
-  keyOf,
   type PageQuery,
   partitionPages,
   readPage,
   type ScannedEntry,
   type ScannedKey,
   type ScanOptions,
-  scanned,
+  scanMapped,
   scanQuery,
   scanRows,
+  toScannedEntry,
+  toScannedKey,
 } from './scan.ts';
 export * from './stored.ts';
 export { runUpdate, type UpdateResult } from './update.ts';

@@ -22,19 +22,19 @@ export const processLeaseClock: LeaseClock = {
   },
 };
 
-const STEERED = Symbol.for('ringkeep.steeredClocks');
+const TEST_CLOCKS = Symbol.for('ringkeep.steeredClocks');
 /** Global, since a runner may load the package anew for the program under test. */
-const shared = globalThis as { [STEERED]?: Map<string, LeaseClock> };
+const shared = globalThis as { [TEST_CLOCKS]?: Map<string, LeaseClock> };
 
 /** Returns those of the clusters in this process, by each of their addresses. */
-export function steeredClocks(): Map<string, LeaseClock> {
-  shared[STEERED] ??= new Map();
-  return shared[STEERED];
+export function testClocks(): Map<string, LeaseClock> {
+  shared[TEST_CLOCKS] ??= new Map();
+  return shared[TEST_CLOCKS];
 }
 
 /** Returns the clock of the cluster that is at these addresses now. */
-export function leaseClockAt(endpoints: readonly string[]): LeaseClock {
-  const clocks = shared[STEERED];
+export function leaseClockFor(endpoints: readonly string[]): LeaseClock {
+  const clocks = shared[TEST_CLOCKS];
   if (clocks === undefined) return processLeaseClock;
   for (const [address, clock] of clocks) if (endpoints.includes(address)) return clock;
   return processLeaseClock;

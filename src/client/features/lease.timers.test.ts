@@ -7,8 +7,12 @@ import {
   ScriptedServer,
   StoreModel,
 } from '../../../test/support/doubles/client-network.ts';
-import { inTime, pass, useVirtualTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, endOf, errorOf } from '../../../test/support/fixtures/client-fixtures.ts';
+import {
+  advanceTime,
+  advanceUntilSettled,
+  useVirtualTime,
+} from '../../../test/support/doubles/virtual-time.ts';
+import { clientFor, errorOf, failureCodeOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import { LEASE_TTL_MS, LEASE_TTL_MS_MAX } from '../../common/limits.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
 
@@ -33,7 +37,7 @@ describe('a lease', () => {
     const { db, router } = setUp();
     const lease = await db.lease('service:1', 'here', { ttlMs: TTL_MS });
     expect(lease.fence).toBeNull();
-    await pass(4 * TTL_MS);
+    await advanceTime(4 * TTL_MS);
     expect(await db.get('service:1')).toBe('here');
     expect(lease.held).toBe(true);
     const touches = router.requests.filter(({ operation }) => operation === 'touch');
@@ -48,7 +52,7 @@ describe('a lease', () => {
     expect(await db.get('service:1')).toBeUndefined();
     expect(await lease.release()).toBe(false);
     // The client looks once more whether anything is open.
-    await pass(50);
+    await advanceTime(50);
     expect(vi.getTimerCount()).toBe(0);
   });
 
@@ -58,9 +62,9 @@ describe('a lease', () => {
     await former.lease('service:1', 'former', { ttlMs: TTL_MS });
     former.destroy();
     const waiting = db.lease('service:1', 'next', { ttlMs: TTL_MS });
-    await pass(TTL_MS - 50);
+    await advanceTime(TTL_MS - 50);
     expect(await db.get('service:1')).toBe('former');
-    await pass(300);
+    await advanceTime(300);
     expect(await db.get('service:1')).toBe('next');
     expect((await waiting).held).toBe(true);
   });
@@ -69,7 +73,7 @@ describe('a lease', () => {
     const { db } = setUp();
     const lease = await db.lease('service:1', 'mine', { ttlMs: TTL_MS });
     await db.put('service:1', 'theirs');
-    await pass(TTL_MS / 3 + 10);
+    await advanceTime(TTL_MS / 3 + 10);
     expect(lease.signal.aborted).toBe(true);
     expect(lease.signal.reason).toMatchObject({ code: 'DEADLINE_EXCEEDED' });
     expect(await lease.release()).toBe(false);
@@ -85,11 +89,11 @@ describe('a lease', () => {
     const lease = await db.lease('service:1', 'mine', { ttlMs: TTL_MS });
     // The first renewal takes a while; what counts is when it was sent, after 1,000 ms.
     router.script = (request, session) => void setTimeout(() => answer(request, session), 400);
-    await pass(1_500);
+    await advanceTime(1_500);
     router.script = () => {};
-    await pass(1_000 + TTL_MS - 1_500 - 10);
+    await advanceTime(1_000 + TTL_MS - 1_500 - 10);
     expect(lease.held).toBe(true);
-    await pass(10);
+    await advanceTime(10);
     expect(lease.signal.aborted).toBe(true);
     expect(lease.held).toBe(false);
   });
@@ -110,9 +114,9 @@ describe('a lease', () => {
     const lease = await db.lease('service:1', 'mine', { ttlMs: TTL_MS });
     // Not one that the client sends again by itself.
     router.script = (request, session) => session.reply(refusal(request, 'DISK_FULL'));
-    await pass(TTL_MS - 500);
+    await advanceTime(TTL_MS - 500);
     router.script = answer;
-    await pass(TTL_MS);
+    await advanceTime(TTL_MS);
     expect(lease.held).toBe(true);
     expect(await db.get('service:1')).toBe('mine');
   });
@@ -121,9 +125,9 @@ describe('a lease', () => {
     const { db } = setUp();
     const lease = await db.lease('service:1', 'mine', { ttlMs: TTL_MS });
     await db.close();
-    await pass(TTL_MS / 3 + 10);
+    await advanceTime(TTL_MS / 3 + 10);
     expect(lease.signal.reason).toMatchObject({ code: 'CLOSED' });
-    expect(await endOf(lease.release())).toBe('CLOSED not_applied');
+    expect(await failureCodeOf(lease.release())).toBe('CLOSED not_applied');
     await lease[Symbol.asyncDispose]();
     expect(vi.getTimerCount()).toBe(0);
   });
@@ -132,9 +136,9 @@ describe('a lease', () => {
     const { db, router, answer } = setUp();
     const lease = await db.lease('service:1', 'mine', { ttlMs: TTL_MS });
     router.script = (request, session) => void setTimeout(() => answer(request, session), 200);
-    await pass(TTL_MS / 3 + 10);
+    await advanceTime(TTL_MS / 3 + 10);
     expect(router.requests.at(-1)!.operation).toBe('touch');
-    expect(await inTime(lease.release())).toBe(true);
+    expect(await advanceUntilSettled(lease.release())).toBe(true);
     router.script = answer;
     expect(await db.get('service:1')).toBeUndefined();
   });
@@ -143,7 +147,7 @@ describe('a lease', () => {
     const { db, router } = setUp();
     await db.put('service:1', 'stays');
     const waiting = errorOf(db.lease('service:1', 'mine', { timeoutMs: 2_000 }));
-    const { code, outcome, message } = await inTime(waiting);
+    const { code, outcome, message } = await advanceUntilSettled(waiting);
     expect([code, outcome]).toEqual(['DEADLINE_EXCEEDED', 'not_applied']);
     expect(message).toContain('service:1 has a value and stays');
     const sent = router.requests.length;

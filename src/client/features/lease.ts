@@ -20,12 +20,12 @@ export interface HeldRow<F extends Fence | null> {
 }
 
 /** A renewal is sent when this part of the time has passed, and has the rest of it to succeed. */
-const RENEWED_AFTER = 1 / 3;
+const RENEW_AFTER_FRACTION = 1 / 3;
 /** One that was refused is sent again after this part. */
-const AGAIN_AFTER = 1 / 10;
+const RETRY_AFTER_FRACTION = 1 / 10;
 
 /** Lets an operating error pass; anything else is a bug. */
-export function ignoreTrouble(error: unknown): void {
+export function ignoreRingkeepError(error: unknown): void {
   if (!(error instanceof RingkeepError)) throw error;
 }
 
@@ -45,16 +45,16 @@ export class Lease<F extends Fence | null = null> {
   readonly #row: HeldRow<F>;
   readonly #ttlMs: number;
   readonly #clock: LeaseClock;
-  readonly #lost = new AbortController();
+  readonly #lostController = new AbortController();
   #version = 0;
   /** Monotonic ms; the row may be gone from then on. */
-  #until = 0;
-  #cancelEnd = (): void => {};
+  #expiresAt = 0;
+  #cancelExpiry = (): void => {};
   #cancelRenewal = (): void => {};
   #renewing: Promise<void> | null = null;
-  #returned = false;
+  #isReleased = false;
   /** The store has said that the row is not there any more. */
-  #gone = false;
+  #isRowGone = false;
 
   /** @internal `takenAt`: when the write was sent that made the row, monotonic ms. Use `db.lease` or `db.lock`. */
   constructor(row: HeldRow<F>, ttlMs: number, version: number, takenAt: number, clock: LeaseClock) {
@@ -74,13 +74,13 @@ export class Lease<F extends Fence | null = null> {
    * hint that comes in time as long as this process runs: only the store knows better, by `ifFence`.
    */
   get signal(): AbortSignal {
-    return this.#lost.signal;
+    return this.#lostController.signal;
   }
 
   /** Whether it is held, as far as this process can know now: also right after a pause, before `signal` had a chance. */
   get held(): boolean {
-    if (this.#clock.now() >= this.#until) this.#loseByTime();
-    return !this.#returned && !this.signal.aborted;
+    if (this.#clock.now() >= this.#expiresAt) this.#expire();
+    return !this.#isReleased && !this.signal.aborted;
   }
 
   /**
@@ -88,30 +88,30 @@ export class Lease<F extends Fence | null = null> {
    * as `delete` does; its time ends it then. Can be called again.
    */
   async release(): Promise<boolean> {
-    this.#returned = true;
-    this.#stop();
+    this.#isReleased = true;
+    this.#cancelTimers();
     // It may give the row another version.
     await this.#renewing;
-    if (this.#gone) return false;
+    if (this.#isRowGone) return false;
     const { applied } = await this.#row.remove(this.#version);
-    this.#gone = true;
+    this.#isRowGone = true;
     return applied;
   }
 
   /** As `release`, for `await using`. Never rejects: what cannot be given back goes when its time is over. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.release().catch(ignoreTrouble);
+    await this.release().catch(ignoreRingkeepError);
   }
 
   /** The row has this version, and stays for its time from when that was asked for. */
-  #extend(version: number, askedAt: number): void {
+  #extend(version: number, sentAt: number): void {
     this.#version = version;
-    this.#until = askedAt + this.#ttlMs;
-    if (this.#returned || this.signal.aborted) return;
-    this.#stop();
+    this.#expiresAt = sentAt + this.#ttlMs;
+    if (this.#isReleased || this.signal.aborted) return;
+    this.#cancelTimers();
     const now = this.#clock.now();
-    this.#cancelEnd = this.#clock.after(this.#until - now, () => this.#loseByTime());
-    this.#renewAfter(askedAt + this.#ttlMs * RENEWED_AFTER - now);
+    this.#cancelExpiry = this.#clock.after(this.#expiresAt - now, () => this.#expire());
+    this.#renewAfter(sentAt + this.#ttlMs * RENEW_AFTER_FRACTION - now);
   }
 
   #renewAfter(ms: number): void {
@@ -122,33 +122,36 @@ export class Lease<F extends Fence | null = null> {
   }
 
   async #renew(): Promise<void> {
-    const askedAt = this.#clock.now();
+    const sentAt = this.#clock.now();
     try {
-      const { applied, version } = await this.#row.renew(this.#version, Math.max(1, this.#until - askedAt));
-      if (applied) return this.#extend(version, askedAt);
-      this.#gone = true;
-      this.#lose(new RingkeepError('DEADLINE_EXCEEDED', 'its time was over, or somebody has removed it'));
+      const { applied, version } = await this.#row.renew(
+        this.#version,
+        Math.max(1, this.#expiresAt - sentAt),
+      );
+      if (applied) return this.#extend(version, sentAt);
+      this.#isRowGone = true;
+      this.#markLost(new RingkeepError('DEADLINE_EXCEEDED', 'its time was over, or somebody has removed it'));
     } catch (error) {
-      ignoreTrouble(error);
+      ignoreRingkeepError(error);
       const { code, outcome } = error as RingkeepError;
-      if (this.#returned || this.signal.aborted) return;
+      if (this.#isReleased || this.signal.aborted) return;
       // After an unknown outcome nobody can tell the version of the row, and a closed client will not renew it.
-      if (outcome !== 'not_applied' || code === 'CLOSED') this.#lose(error as RingkeepError);
-      else this.#renewAfter(this.#ttlMs * AGAIN_AFTER);
+      if (outcome !== 'not_applied' || code === 'CLOSED') this.#markLost(error as RingkeepError);
+      else this.#renewAfter(this.#ttlMs * RETRY_AFTER_FRACTION);
     }
   }
 
-  #loseByTime(): void {
-    this.#lose(new RingkeepError('DEADLINE_EXCEEDED', 'it could not be renewed in time'));
+  #expire(): void {
+    this.#markLost(new RingkeepError('DEADLINE_EXCEEDED', 'it could not be renewed in time'));
   }
 
-  #lose(reason: RingkeepError): void {
-    this.#stop();
-    if (!this.#returned) this.#lost.abort(reason);
+  #markLost(reason: RingkeepError): void {
+    this.#cancelTimers();
+    if (!this.#isReleased) this.#lostController.abort(reason);
   }
 
-  #stop(): void {
-    this.#cancelEnd();
+  #cancelTimers(): void {
+    this.#cancelExpiry();
     this.#cancelRenewal();
   }
 }

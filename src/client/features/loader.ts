@@ -6,35 +6,35 @@
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
-import { RUN_BYTES_TARGET, RUN_OPERATIONS_MAX } from '../../common/limits.ts';
-import { type BatchItem, describe, type PutOperation } from '../../wire/protocol/index.ts';
-import { type Ack, NO_OPTIONS, type OperationSpec, putSpec, runSpec } from '../calls/index.ts';
-import { isLostForGood, retryClass } from '../engine/index.ts';
+import { COALESCED_BYTES_TARGET, COALESCED_OPERATIONS_MAX } from '../../common/limits.ts';
+import { type BatchItem, messageWithoutCode, type PutOperation } from '../../wire/protocol/index.ts';
+import { type Ack, coalescedSpec, NO_OPTIONS, type OperationSpec, putSpec } from '../calls/index.ts';
+import { isPermanentDataLoss, retryClass } from '../engine/index.ts';
 import type { KeyspaceContext } from './context.ts';
 
 /** While other runs are under way, one that is not full waits so long for more, ms. */
-const FILL_MS = 50;
+const LINGER_MS = 50;
 
 /** Told once, after the call, when a write has ended: with the error if it has failed. */
-type Ended = (error?: unknown) => void;
+type DoneCallback = (error?: unknown) => void;
 
 /** Values of one partition that wait. */
-interface Run {
+interface PendingBatch {
   readonly items: BatchItem[];
-  readonly callers: Ended[];
+  readonly callbacks: DoneCallback[];
   bytes: number;
 }
 
 /** See the head of this file. The client is connected. */
-export class Loader {
+export class BulkLoader {
   readonly #context: KeyspaceContext;
   readonly #options: { readonly ack?: Ack };
-  readonly #waiting = new Map<number, Run>();
-  #underWay = 0;
+  readonly #waiting = new Map<number, PendingBatch>();
+  #inFlight = 0;
   #timer: NodeJS.Timeout | undefined;
-  #willLook = false;
+  #isFlushScheduled = false;
   /** False once a server has turned out to speak an earlier protocol. */
-  #takesRuns = true;
+  #supportsCoalescing = true;
 
   constructor(context: KeyspaceContext, ack?: Ack) {
     this.#context = context;
@@ -42,69 +42,70 @@ export class Loader {
   }
 
   /** Writes bytes under the tag of their codec; they must not change meanwhile. Fails as a put does. */
-  put(key: Uint8Array, put: PutOperation, ended: Ended): void {
+  put(key: Uint8Array, put: PutOperation, done: DoneCallback): void {
     const item: BatchItem = { key, operation: 'put', put };
-    if (!this.#takesRuns || put.value.length >= RUN_BYTES_TARGET) return void this.#writeAlone(item, ended);
+    if (!this.#supportsCoalescing || put.value.length >= COALESCED_BYTES_TARGET)
+      return void this.#writeAlone(item, done);
     const partition = partitionOf(key, this.#context.cluster.partitions);
-    let run = this.#waiting.get(partition);
-    if (run === undefined) {
-      run = { items: [], callers: [], bytes: 0 };
-      this.#waiting.set(partition, run);
-      this.#lookSoon();
+    let batch = this.#waiting.get(partition);
+    if (batch === undefined) {
+      batch = { items: [], callbacks: [], bytes: 0 };
+      this.#waiting.set(partition, batch);
+      this.#scheduleFlush();
     }
-    run.callers.push(ended);
-    run.bytes += key.length + put.value.length;
-    if (run.items.push(item) === RUN_OPERATIONS_MAX || run.bytes >= RUN_BYTES_TARGET)
-      void this.#send(partition, run);
+    batch.callbacks.push(done);
+    batch.bytes += key.length + put.value.length;
+    if (batch.items.push(item) === COALESCED_OPERATIONS_MAX || batch.bytes >= COALESCED_BYTES_TARGET)
+      void this.#send(partition, batch);
   }
 
   /** At the end of the turn, when the caller has given all that it has. */
-  #lookSoon(): void {
-    if (this.#willLook) return;
-    this.#willLook = true;
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     setImmediate(() => {
-      this.#willLook = false;
-      if (this.#underWay === 0) this.#sendAll();
-      else if (this.#waiting.size > 0) this.#timer ??= setTimeout(() => this.#sendAll(), FILL_MS);
+      this.#isFlushScheduled = false;
+      if (this.#inFlight === 0) this.#sendAll();
+      else if (this.#waiting.size > 0) this.#timer ??= setTimeout(() => this.#sendAll(), LINGER_MS);
     });
   }
 
   #sendAll(): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;
-    for (const [partition, run] of this.#waiting) void this.#send(partition, run);
+    for (const [partition, batch] of this.#waiting) void this.#send(partition, batch);
   }
 
-  async #send(partition: number, { items, callers }: Run): Promise<void> {
+  async #send(partition: number, { items, callbacks }: PendingBatch): Promise<void> {
     this.#waiting.delete(partition);
-    this.#underWay++;
-    const error = await this.#submit(() => runSpec(this.#context, items, this.#options));
-    this.#underWay--;
-    this.#lookSoon();
+    this.#inFlight++;
+    const error = await this.#submit(() => coalescedSpec(this.#context, items, this.#options));
+    this.#inFlight--;
+    this.#scheduleFlush();
     const isRefusal =
-      error instanceof RingkeepError && (retryClass(error.code) === 'never' || isLostForGood(error));
+      error instanceof RingkeepError && (retryClass(error.code) === 'never' || isPermanentDataLoss(error));
     if (isRefusal && error.outcome === 'not_applied') {
-      if (error.code === 'VERSION_MISMATCH') this.#takesRuns = false;
-      for (const [at, item] of items.entries()) void this.#writeAlone(item, callers[at]!);
+      if (error.code === 'VERSION_MISMATCH') this.#supportsCoalescing = false;
+      for (const [index, item] of items.entries()) void this.#writeAlone(item, callbacks[index]!);
       return;
     }
     // An earlier attempt of a refused run may still take effect, behind what is written next; and which value it is refused for is not known.
     const failure = isRefusal
-      ? new RingkeepError('UNAVAILABLE', describe(error), error.outcome, { cause: error })
+      ? new RingkeepError('UNAVAILABLE', messageWithoutCode(error), error.outcome, { cause: error })
       : error;
-    for (const ended of callers) ended(failure);
+    for (const done of callbacks) done(failure);
   }
 
-  async #writeAlone({ key, put }: BatchItem, ended: Ended): Promise<void> {
+  async #writeAlone({ key, put }: BatchItem, done: DoneCallback): Promise<void> {
     const { value, codec, ttlMs } = put!;
     const options = ttlMs ? { ...this.#options, ttlMs } : this.#options;
-    ended(await this.#submit(() => putSpec(this.#context, key, value, codec, options)));
+    done(await this.#submit(() => putSpec(this.#context, key, value, codec, options)));
   }
 
   /** Resolves with the error, if there is one. */
-  async #submit(specOf: () => OperationSpec): Promise<unknown> {
+  async #submit(buildSpec: () => OperationSpec): Promise<unknown> {
     try {
-      await this.#context.runner.submit(specOf());
+      await this.#context.runner.submit(buildSpec());
       return undefined;
     } catch (error) {
       return error;

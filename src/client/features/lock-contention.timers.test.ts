@@ -9,7 +9,7 @@ import {
   ScriptedServer,
   StoreModel,
 } from '../../../test/support/doubles/client-network.ts';
-import { inTime, useVirtualTime } from '../../../test/support/doubles/virtual-time.ts';
+import { advanceUntilSettled, useVirtualTime } from '../../../test/support/doubles/virtual-time.ts';
 import { clientFor } from '../../../test/support/fixtures/client-fixtures.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { createRandom, type Random } from '../../common/random.ts';
@@ -28,7 +28,7 @@ afterEach(() => {
 const delay = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** Lets everything through with a small delay, and now and then nothing for up to three times as long as a lock stays; some answers are lost. */
-function fitfulScript(random: Random, answer: Script): Script {
+function flakyScript(random: Random, answer: Script): Script {
   let heldUntil = 0;
   return (request, session) => {
     const now = performance.now();
@@ -64,7 +64,7 @@ class Contention {
 
   private holder(at: number): RingkeepClient {
     const router = new ScriptedServer(`r${at}:1`);
-    router.script = fitfulScript(this.random, this.answer);
+    router.script = flakyScript(this.random, this.answer);
     this.network.add(router);
     return clientFor(this.network.transport, `ringkeep://r${at}:1`, { requestTimeoutMs: 4_000 });
   }
@@ -99,7 +99,7 @@ class Contention {
 describe('holders that contend', () => {
   it.each([1, 2, 3, 4])('never write after a later one has (seed %i)', async (seed) => {
     const contention = new Contention(seed);
-    await inTime(contention.run(), 600_000);
+    await advanceUntilSettled(contention.run(), 600_000);
     const { tokens, fenced } = contention;
     expect(tokens, `seed ${seed}`).toEqual(tokens.toSorted((a, b) => a - b));
     // It was put to the test: many holders, and some that came too late.

@@ -9,11 +9,16 @@ import {
   ScriptedServer,
   StoreModel,
 } from '../../../test/support/doubles/client-network.ts';
-import { inTime, pass, settle, useVirtualTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, endOf, errorOf } from '../../../test/support/fixtures/client-fixtures.ts';
+import {
+  advanceTime,
+  advanceUntilSettled,
+  settle,
+  useVirtualTime,
+} from '../../../test/support/doubles/virtual-time.ts';
+import { clientFor, errorOf, failureCodeOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import { hashTag } from '../../common/hash.ts';
 import type { HistoryEvent } from '../../common/history.ts';
-import { BATCH_DEPENDING_MAX, BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
+import { BATCH_DEPENDENT_MAX, BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
 import { type Fence, lockKeys } from '../calls/fence.ts';
 
 const TTL_MS = 3_000;
@@ -44,10 +49,10 @@ describe('a lock', () => {
     // Also for its own client: it knows nothing of calls that belong together.
     expect(await db.tryLock('report')).toBeNull();
     const waiting = other.lock('report', { ttlMs: TTL_MS });
-    await pass(2 * TTL_MS);
+    await advanceTime(2 * TTL_MS);
     expect(first.held).toBe(true);
     expect(await first.release()).toBe(true);
-    const second = await inTime(waiting);
+    const second = await advanceUntilSettled(waiting);
     expect(second.fence.token).toBeGreaterThan(first.fence.token);
     expect(await second.release()).toBe(true);
     expect(await db.getMany(ROWS)).toEqual([undefined, undefined]);
@@ -58,7 +63,9 @@ describe('a lock', () => {
   it('is told as held by whom when the time of a call is over', async () => {
     const { db } = setUp();
     await db.lock('report', { ttlMs: TTL_MS });
-    const { code, outcome, message } = await inTime(errorOf(db.lock('report', { timeoutMs: 500 })));
+    const { code, outcome, message } = await advanceUntilSettled(
+      errorOf(db.lock('report', { timeoutMs: 500 })),
+    );
     expect([code, outcome]).toEqual(['DEADLINE_EXCEEDED', 'not_applied']);
     expect(message).toContain(`/${process.pid}/`);
   });
@@ -67,18 +74,20 @@ describe('a lock', () => {
     const { db } = setUp();
     await db.lock('report', { ttlMs: TTL_MS });
     const controller = new AbortController();
-    const waiting = endOf(db.lock('report', { signal: controller.signal }));
-    await pass(1_000);
+    const waiting = failureCodeOf(db.lock('report', { signal: controller.signal }));
+    await advanceTime(1_000);
     controller.abort();
     expect(await waiting).toBe('CANCELLED not_applied');
-    expect(await endOf(db.lock('report', { signal: controller.signal }))).toBe('CANCELLED not_applied');
+    expect(await failureCodeOf(db.lock('report', { signal: controller.signal }))).toBe(
+      'CANCELLED not_applied',
+    );
   });
 
   it('is free again at once when its caller was gone before the answer came', async () => {
     const { db, router, answer, client } = setUp();
     await db.ready();
     const controller = new AbortController();
-    const lost = endOf(db.lock('report', { signal: controller.signal, ttlMs: 60_000 }));
+    const lost = failureCodeOf(db.lock('report', { signal: controller.signal, ttlMs: 60_000 }));
     // It is taken, and nobody hears of it.
     router.script = (request, session) => {
       answer(request, { ...session, reply: () => {} });
@@ -87,7 +96,7 @@ describe('a lock', () => {
     };
     expect(await lost).toBe('CANCELLED unknown');
     await settle();
-    expect((await inTime(client().lock('report', { timeoutMs: 1_000 }))).held).toBe(true);
+    expect((await advanceUntilSettled(client().lock('report', { timeoutMs: 1_000 }))).held).toBe(true);
   });
 
   it('is not handed out when its time was over before the answer came', async () => {
@@ -100,7 +109,7 @@ describe('a lock', () => {
       });
       if (request.operation === 'batch') router.script = answer;
     };
-    const lock = await inTime(db.lock('report', { ttlMs: 1_000, timeoutMs: 60_000 }));
+    const lock = await advanceUntilSettled(db.lock('report', { ttlMs: 1_000, timeoutMs: 60_000 }));
     expect(lock.held).toBe(true);
     expect(await db.put('report', 1, { ifFence: lock.fence })).toMatchObject({ applied: true });
   });
@@ -110,7 +119,7 @@ describe('a lock', () => {
     const dead = client();
     await dead.lock('report', { ttlMs: TTL_MS });
     dead.destroy();
-    await pass(TTL_MS + 10);
+    await advanceTime(TTL_MS + 10);
     expect(await db.getMany(ROWS)).toEqual([undefined, '']);
     const next = await db.lock('report', { ttlMs: TTL_MS });
     await next.release();
@@ -127,7 +136,7 @@ describe('a lock', () => {
       model.time = () => (request.operation === 'get' ? takenAt : Date.now());
       answer(request, session);
     };
-    await inTime(db.lock('report', { timeoutMs: 2 * TTL_MS }));
+    await advanceUntilSettled(db.lock('report', { timeoutMs: 2 * TTL_MS }));
     expect(Date.now() - takenAt).toBeLessThan(TTL_MS + 100);
   });
 
@@ -140,7 +149,7 @@ describe('a lock', () => {
       if (request.operation === 'batch') writes += 1;
       answer(request, session);
     };
-    expect(await inTime(endOf(db.lock('report', { timeoutMs: 2_000 })))).toBe(
+    expect(await advanceUntilSettled(failureCodeOf(db.lock('report', { timeoutMs: 2_000 })))).toBe(
       'DEADLINE_EXCEEDED not_applied',
     );
     // Five growing pauses, then at least 125 ms each.
@@ -151,17 +160,17 @@ describe('a lock', () => {
     const { db, client, router, answer } = setUp();
     const late = await db.lock('report', { ttlMs: TTL_MS });
     router.script = () => {};
-    await pass(TTL_MS + 10);
+    await advanceTime(TTL_MS + 10);
     router.script = answer;
     expect(late.signal.aborted).toBe(true);
-    expect(await inTime(late.release())).toBe(false);
+    expect(await advanceUntilSettled(late.release())).toBe(false);
     expect(await db.getMany(ROWS)).toEqual([undefined, undefined]);
     const later = await db.lock('report', { ttlMs: TTL_MS });
     router.script = () => {};
-    await pass(TTL_MS + 10);
+    await advanceTime(TTL_MS + 10);
     router.script = answer;
-    const next = await inTime(client().lock('report', { ttlMs: TTL_MS }));
-    expect(await inTime(later.release())).toBe(false);
+    const next = await advanceUntilSettled(client().lock('report', { ttlMs: TTL_MS }));
+    expect(await advanceUntilSettled(later.release())).toBe(false);
     expect(await db.put('report', 1, { ifFence: next.fence })).toMatchObject({ applied: true });
   });
 
@@ -221,9 +230,9 @@ describe('a fence', () => {
     // It goes on elsewhere: a fence can be handed to other processes.
     const ifFence: Fence = JSON.parse(JSON.stringify(fence));
     paused.destroy();
-    await pass(TTL_MS - 10);
+    await advanceTime(TTL_MS - 10);
     expect(await db.put('report', 'in time', { ifFence })).toMatchObject({ applied: true });
-    await pass(20);
+    await advanceTime(20);
     const writes = async () => [
       await db.put('report', 'late', { ifFence }),
       await db.delete('report', { ifFence }),
@@ -246,7 +255,7 @@ describe('a fence', () => {
     const { fence } = await pages.lock('report', { ttlMs: TTL_MS });
     expect(await db.tryLock('report')).not.toBeNull();
     expect(await pages.put('report', Buffer.from('1'), { ifFence: fence })).toMatchObject({ applied: true });
-    expect(await endOf(db.put('report', 1, { ifFence: fence }))).toBe('INVALID_ARGUMENT not_applied');
+    expect(await failureCodeOf(db.put('report', 1, { ifFence: fence }))).toBe('INVALID_ARGUMENT not_applied');
   });
 
   it('is refused before anything is sent where it cannot be checked', async () => {
@@ -254,26 +263,26 @@ describe('a fence', () => {
     const lock = await db.lock('report', { ttlMs: TTL_MS });
     const { fence: ifFence } = lock;
     const sent = router.requests.length;
-    const checks = Array.from({ length: BATCH_DEPENDING_MAX - 1 }, (_, at) => ({
+    const checks = Array.from({ length: BATCH_DEPENDENT_MAX - 1 }, (_, at) => ({
       ...({ type: 'check', key: `{report}:${at}`, ifAbsent: true } as const),
     }));
     const puts = Array.from({ length: BATCH_OPERATIONS_MAX - 1 }, (_, at) => ({
       ...({ type: 'put', key: `{report}:${at}`, value: 1 } as const),
     }));
     const ends = await Promise.all([
-      endOf(db.put('other', 1, { ifFence })),
-      endOf(db.batch([{ type: 'delete', key: 'other' }], { ifFence })),
-      endOf(db.batch(checks, { ifFence })),
-      endOf(db.batch(puts, { ifFence })),
-      endOf(db.put('report', 1, { ifFence, ack: 'leader' })),
-      endOf(db.batch([], { ifFence })),
-      endOf(db.add('report', 1, { ifFence } as never)),
-      endOf(db.expire('report', 1_000, { ifFence } as never)),
-      endOf(db.update('report', () => 1, { ifFence } as never)),
-      endOf(db.putMany([['report', 1]], { ifFence } as never)),
-      endOf(db.put('report', 1, { ifFence: lock as never })),
-      endOf(db.put('report', 1, { ifFence: { ...ifFence, token: 0 } })),
-      endOf(db.put('report', 1, { ifFence: null as never })),
+      failureCodeOf(db.put('other', 1, { ifFence })),
+      failureCodeOf(db.batch([{ type: 'delete', key: 'other' }], { ifFence })),
+      failureCodeOf(db.batch(checks, { ifFence })),
+      failureCodeOf(db.batch(puts, { ifFence })),
+      failureCodeOf(db.put('report', 1, { ifFence, ack: 'leader' })),
+      failureCodeOf(db.batch([], { ifFence })),
+      failureCodeOf(db.add('report', 1, { ifFence } as never)),
+      failureCodeOf(db.expire('report', 1_000, { ifFence } as never)),
+      failureCodeOf(db.update('report', () => 1, { ifFence } as never)),
+      failureCodeOf(db.putMany([['report', 1]], { ifFence } as never)),
+      failureCodeOf(db.put('report', 1, { ifFence: lock as never })),
+      failureCodeOf(db.put('report', 1, { ifFence: { ...ifFence, token: 0 } })),
+      failureCodeOf(db.put('report', 1, { ifFence: null as never })),
     ]);
     expect(ends.map((end) => end.replace(' not_applied', ''))).toEqual([
       ...[

@@ -51,12 +51,12 @@ function holderName(): string {
   return `${hostname()}/${process.pid}/${randomBytes(8).toString('hex')}`;
 }
 
-function when(expiresAt: number | null): string {
+function describeExpiry(expiresAt: number | null): string {
   return expiresAt === null ? 'and stays' : `until ${new Date(expiresAt).toISOString()} unless it is renewed`;
 }
 
 /** The operations that claims are made of. */
-function rowsOf(context: KeyspaceContext) {
+function rowOperations(context: KeyspaceContext) {
   const { runner } = context;
   const defaults: CallDefaults = { ...context, codec: 'string', ack: 'quorum' };
   return {
@@ -74,27 +74,27 @@ function rowsOf(context: KeyspaceContext) {
 
 /** The claim to a key that holds a value as long as it is renewed. */
 function leaseClaim(context: KeyspaceContext, key: Key, value: Uint8Array, ttlMs: number): Claim<null> {
-  const rows = rowsOf(context);
+  const rows = rowOperations(context);
   // A copy, if it was given as bytes.
   const row = encodeKey(key);
   return {
-    take: (_over, options) => rows.put(row, value, { ...options, ttlMs, ifAbsent: true }),
-    look: (options) => rows.getEntry(row, options),
-    isNobodys: () => false,
-    describe: ({ expiresAt }) => `${keyText(row)} has a value ${when(expiresAt)}`,
+    take: (_staleVersion, options) => rows.put(row, value, { ...options, ttlMs, ifAbsent: true }),
+    read: (options) => rows.getEntry(row, options),
+    isOrphaned: () => false,
+    describe: ({ expiresAt }) => `${keyText(row)} has a value ${describeExpiry(expiresAt)}`,
     held: () => ({
       fence: null,
       renew: (ifVersion, timeoutMs) => rows.expire(row, ttlMs, { ifVersion, timeoutMs }),
       remove: (ifVersion) => rows.delete(row, { ifVersion }),
     }),
     // Nothing tells its value from another one that is equal: it goes when its time is over.
-    disown: () => Promise.resolve(),
+    abandon: () => Promise.resolve(),
   };
 }
 
 /** The claim to a lock. */
 function lockClaim(context: KeyspaceContext, lock: Key, ttlMs: number): Claim<Fence> {
-  const rows = rowsOf(context);
+  const rows = rowOperations(context);
   const { lease, fence } = lockKeys(lock);
   const name = typeof lock === 'string' ? lock : encodeKey(lock);
   const holder = holderName();
@@ -112,17 +112,17 @@ function lockClaim(context: KeyspaceContext, lock: Key, ttlMs: number): Claim<Fe
     },
   });
   return {
-    take: (over, options) => {
-      const condition = over === 0 ? { ifAbsent: true } : { ifVersion: over };
-      const taken: BatchOperation = { type: 'put', key: lease, value: holder, ttlMs, ...condition };
-      return rows.batch([taken, { type: 'put', key: fence, value: '' }], options);
+    take: (staleVersion, options) => {
+      const condition = staleVersion === 0 ? { ifAbsent: true } : { ifVersion: staleVersion };
+      const putLease: BatchOperation = { type: 'put', key: lease, value: holder, ttlMs, ...condition };
+      return rows.batch([putLease, { type: 'put', key: fence, value: '' }], options);
     },
-    look: (options) => rows.getEntry(lease, options),
+    read: (options) => rows.getEntry(lease, options),
     // Rows from an export of format 1 have no time to live.
-    isNobodys: ({ expiresAt }) => expiresAt === null,
-    describe: ({ value, expiresAt }) => `the lock is held by ${value} ${when(expiresAt)}`,
+    isOrphaned: ({ expiresAt }) => expiresAt === null,
+    describe: ({ value, expiresAt }) => `the lock is held by ${value} ${describeExpiry(expiresAt)}`,
     held,
-    disown: async () => {
+    abandon: async () => {
       // Decided behind whatever has reached the leader before, which a read is not.
       const { applied } = await rows.batch([{ type: 'check', key: lease, ifAbsent: true }]);
       const entry = applied ? undefined : await rows.getEntry(lease);
@@ -140,14 +140,14 @@ export async function takeLease(
 ): Promise<Lease> {
   // As it is now, however long the lease has to wait.
   const bytes = encodeValue(context.codec, value);
-  return acquired(
+  return assertAcquired(
     await acquire(context, 'lease', options, (ttlMs) => leaseClaim(context, key, bytes, ttlMs)),
   );
 }
 
 /** See `Keyspace.lock`. */
 export async function takeLock(context: KeyspaceContext, name: Key, options: LeaseOptions): Promise<Lock> {
-  return acquired(await acquire(context, 'lock', options, (ttlMs) => lockClaim(context, name, ttlMs)));
+  return assertAcquired(await acquire(context, 'lock', options, (ttlMs) => lockClaim(context, name, ttlMs)));
 }
 
 /** See `Keyspace.tryLock`. */
@@ -155,7 +155,7 @@ export function tryLock(context: KeyspaceContext, name: Key, options: LeaseOptio
   return acquire(context, 'tryLock', options, (ttlMs) => lockClaim(context, name, ttlMs));
 }
 
-function acquired<L>(lease: L | null): L {
+function assertAcquired<L>(lease: L | null): L {
   assert(lease !== null, 'who waits has it in the end, or is told why not');
   return lease;
 }

@@ -11,7 +11,7 @@ import { partitionOf } from '../../common/hash.ts';
 import {
   asEntry,
   asStored,
-  checkNames,
+  checkOptionNames,
   decodeEntry,
   invalid,
   isIntegerIn,
@@ -53,8 +53,8 @@ const STALENESS_MS_DEFAULT = 1_000;
 const STALENESS_MS_MIN = 100;
 
 /** Returns the options with their defaults. @throws RingkeepError INVALID_ARGUMENT */
-export function checkCache(options: CacheOptions): Required<CacheOptions> {
-  checkNames('cache', options, CACHE_NAMES);
+export function resolveCacheOptions(options: CacheOptions): Required<CacheOptions> {
+  checkOptionNames('cache', options, CACHE_NAMES);
   const {
     entriesMax = ENTRIES_DEFAULT,
     bytesMax = BYTES_DEFAULT,
@@ -81,7 +81,7 @@ export class NearCache {
     this.#state = new CacheState(options, (subscription) => void this.#watch(subscription));
   }
 
-  get figures(): CacheFigures {
+  get stats(): CacheFigures {
     return { hits: this.#hits, misses: this.#misses, entries: this.#state.size, bytes: this.#state.bytes };
   }
 
@@ -118,7 +118,7 @@ export class NearCache {
       receipt = await this.#context.runner.submit<R>(spec);
       return receipt;
     } finally {
-      for (const key of keys) this.#state.wrote(key, receipt);
+      for (const key of keys) this.#state.recordWrite(key, receipt);
     }
   }
 
@@ -127,15 +127,15 @@ export class NearCache {
     const { partition } = subscription;
     const state = this.#state;
     const context = this.#context;
-    const signal = context.ending;
+    const signal = context.closeSignal;
     const range = rangeOf('', {});
     const options: FeedOptions = { context, range, keysOnly: true, waitMs: state.pollMs, signal };
     try {
-      const feed = new WatchFeed(partition, options, await WatchFeed.now(partition, options));
+      const feed = new WatchFeed(partition, options, await WatchFeed.currentPosition(partition, options));
       state.watchStarted(subscription);
       while (!signal.aborted && !state.isIdle(subscription, performance.now())) {
         const changes = (await feed.next()).map(({ change }) => change);
-        state.watchReported(subscription, changes, feed.toldAt);
+        state.watchReported(subscription, changes, feed.currentAt);
       }
     } catch (error) {
       // TOO_OLD, or the client was closed. The next get starts a new watch.

@@ -33,12 +33,12 @@ export interface Range {
 const ZERO = Uint8Array.of(0);
 
 /** The first key behind one. */
-export function behind(key: Uint8Array): Uint8Array {
+export function keyAfter(key: Uint8Array): Uint8Array {
   return Buffer.concat([key, ZERO]);
 }
 
 /** The first key behind all that begin with `prefix`; empty: there is none. */
-function behindPrefix(prefix: Uint8Array): Uint8Array {
+function prefixEnd(prefix: Uint8Array): Uint8Array {
   let length = prefix.length;
   while (length > 0 && prefix[length - 1] === 0xff) length--;
   if (length === 0) return NO_BYTES;
@@ -47,11 +47,11 @@ function behindPrefix(prefix: Uint8Array): Uint8Array {
   return end;
 }
 
-function later(one: Uint8Array, other: Uint8Array): Uint8Array {
+function maxKey(one: Uint8Array, other: Uint8Array): Uint8Array {
   return Buffer.compare(one, other) >= 0 ? one : other;
 }
 
-function earlierEnd(one: Uint8Array, other: Uint8Array): Uint8Array {
+function minEnd(one: Uint8Array, other: Uint8Array): Uint8Array {
   if (one.length === 0 || other.length === 0) return one.length === 0 ? other : one;
   return Buffer.compare(one, other) <= 0 ? one : other;
 }
@@ -65,11 +65,11 @@ export function rangeOf(prefix: Key, { gt, gte, lt, lte }: RangeOptions): Range 
     throw invalid('gt and gte exclude each other, and so do lt and lte');
   const begin = prefix.length === 0 ? NO_BYTES : encodeKey(prefix);
   let from = begin;
-  let to = behindPrefix(begin);
-  if (gte !== undefined) from = later(from, encodeKey(gte));
-  if (gt !== undefined) from = later(from, behind(encodeKey(gt)));
-  if (lt !== undefined) to = earlierEnd(to, encodeKey(lt));
-  if (lte !== undefined) to = earlierEnd(to, behind(encodeKey(lte)));
+  let to = prefixEnd(begin);
+  if (gte !== undefined) from = maxKey(from, encodeKey(gte));
+  if (gt !== undefined) from = maxKey(from, keyAfter(encodeKey(gt)));
+  if (lt !== undefined) to = minEnd(to, encodeKey(lt));
+  if (lte !== undefined) to = minEnd(to, keyAfter(encodeKey(lte)));
   return { from, to, prefix: begin };
 }
 
@@ -80,7 +80,7 @@ export function isEmpty({ from, to }: Range): boolean {
 
 /** Returns the range of one key. */
 export function rangeOfKey(key: Uint8Array): Range {
-  return { from: key, to: behind(key), prefix: key };
+  return { from: key, to: keyAfter(key), prefix: key };
 }
 
 /** Whether a key is in a range. */

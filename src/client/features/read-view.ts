@@ -10,10 +10,17 @@ import { READ_VIEW_IDLE_MS } from '../../common/limits.ts';
 import { encodeKey, type Key, type ScanPage } from '../calls/index.ts';
 import type { KeyspaceContext } from './context.ts';
 import { type Range, rangeOf, rangeOfKey } from './range.ts';
-import { entryOf, readPage, type ScannedEntry, type ScanOptions, scanned, scanQuery } from './scan.ts';
+import {
+  readPage,
+  type ScannedEntry,
+  type ScanOptions,
+  scanMapped,
+  scanQuery,
+  toScannedEntry,
+} from './scan.ts';
 
 /** A range without keys. */
-const NOTHING: Range = { from: Uint8Array.of(0), to: Uint8Array.of(0), prefix: NO_BYTES };
+const EMPTY_RANGE: Range = { from: Uint8Array.of(0), to: Uint8Array.of(0), prefix: NO_BYTES };
 
 /**
  * All keys of a keyspace that have one hash tag, as they were when it was opened. Made by `keyspace.view(key)`. Ends with `close`. It also
@@ -24,22 +31,22 @@ export class ReadView<T = unknown> {
   readonly #partition: number;
   readonly #tag: Uint8Array;
   readonly #id: string;
-  readonly #reminder: NodeJS.Timeout;
-  readonly #forget = (): void => clearInterval(this.#reminder);
+  readonly #keepAliveTimer: NodeJS.Timeout;
+  readonly #stopKeepAlive = (): void => clearInterval(this.#keepAliveTimer);
   /** The entry of the partition's log up to which it shows everything. */
   readonly index: number;
 
   /** @internal Use `keyspace.view(key)`. */
-  constructor(context: KeyspaceContext, partition: number, tag: Uint8Array, opened: ScanPage) {
+  constructor(context: KeyspaceContext, partition: number, tag: Uint8Array, firstPage: ScanPage) {
     this.#context = context;
     this.#partition = partition;
     this.#tag = tag;
-    this.#id = opened.view;
-    this.index = opened.index;
+    this.#id = firstPage.view;
+    this.index = firstPage.index;
     // What fails here, the next read will tell.
-    const remind = (): void => void this.#read(NOTHING).catch(() => undefined);
-    this.#reminder = setInterval(remind, READ_VIEW_IDLE_MS / 3).unref();
-    context.ending.addEventListener('abort', this.#forget, { once: true });
+    const keepAlive = (): void => void this.#read(EMPTY_RANGE).catch(() => undefined);
+    this.#keepAliveTimer = setInterval(keepAlive, READ_VIEW_IDLE_MS / 3).unref();
+    context.closeSignal.addEventListener('abort', this.#stopKeepAlive, { once: true });
   }
 
   /**
@@ -52,9 +59,9 @@ export class ReadView<T = unknown> {
     const { runner, cluster, requestTimeoutMs } = context;
     if (cluster.partitions === 0) await runner.ready(requestTimeoutMs);
     const partition = partitionOf(bytes, cluster.partitions);
-    const query = scanQuery(context, NOTHING, 'SCAN_KEYS', {});
-    const opened = await readPage(context, partition, query, NO_BYTES, 1, 'VIEW_OPEN');
-    return new ReadView<T>(context, partition, hashTag(bytes), opened);
+    const query = scanQuery(context, EMPTY_RANGE, 'SCAN_KEYS', {});
+    const firstPage = await readPage(context, partition, query, NO_BYTES, 1, 'VIEW_OPEN');
+    return new ReadView<T>(context, partition, hashTag(bytes), firstPage);
   }
 
   #read(range: Range): Promise<ScanPage> {
@@ -72,7 +79,7 @@ export class ReadView<T = unknown> {
     if (Buffer.compare(hashTag(bytes), this.#tag) !== 0)
       throw new RingkeepError('CROSS_PARTITION', 'the key has another hash tag than the read view');
     const { rows } = await this.#read(rangeOfKey(bytes));
-    return rows[0] === undefined ? undefined : entryOf<T>(rows[0]);
+    return rows[0] === undefined ? undefined : toScannedEntry<T>(rows[0]);
   }
 
   /** Reads the value of a key as it was; otherwise as `getEntry`. */
@@ -84,14 +91,14 @@ export class ReadView<T = unknown> {
   scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
     const range = rangeOf(prefix, options);
     const query = { ...scanQuery(this.#context, range, 'SCAN_ROWS', options), view: this.#id };
-    return scanned(this.#context, query, entryOf<T>, [this.#partition]);
+    return scanMapped(this.#context, query, toScannedEntry<T>, [this.#partition]);
   }
 
   /** Gives the view up. Never rejects: a node that cannot be told forgets it after a minute. */
   async close(): Promise<void> {
-    this.#forget();
-    this.#context.ending.removeEventListener('abort', this.#forget);
-    const query = { ...scanQuery(this.#context, NOTHING, 'SCAN_KEYS', {}), view: this.#id };
+    this.#stopKeepAlive();
+    this.#context.closeSignal.removeEventListener('abort', this.#stopKeepAlive);
+    const query = { ...scanQuery(this.#context, EMPTY_RANGE, 'SCAN_KEYS', {}), view: this.#id };
     await readPage(this.#context, this.#partition, query, NO_BYTES, 1, 'VIEW_CLOSE').catch(() => undefined);
   }
 

@@ -28,7 +28,7 @@ const KEYS = [
   '\u{10000}',
 ];
 
-const COURSES = fc.record({
+const SCENARIOS = fc.record({
   seed: fc.nat(),
   before: fc.integer({ min: 0, max: 40 }),
   trouble: fc.constantFrom(0, 0, 0.2),
@@ -36,7 +36,7 @@ const COURSES = fc.record({
   reverse: fc.boolean(),
   limit: fc.constantFrom(0, 1, 3, 7, Number.POSITIVE_INFINITY),
 });
-type Course = typeof COURSES extends fc.Arbitrary<infer T> ? T : never;
+type Scenario = typeof SCENARIOS extends fc.Arbitrary<infer T> ? T : never;
 const BOUND = fc.constantFrom(undefined, undefined, ...KEYS);
 const BOUNDS = fc.record({ lower: BOUND, isLowerIn: fc.boolean(), upper: BOUND, isUpperIn: fc.boolean() });
 type Bounds = typeof BOUNDS extends fc.Arbitrary<infer T> ? T : never;
@@ -55,10 +55,10 @@ function isWithin(key: string, { lower, isLowerIn, upper, isUpperIn }: Bounds): 
   return isAbove && (upper === undefined || compared(upper) < (isUpperIn ? 1 : 0));
 }
 
-function modelFor({ seed, before, trouble }: Course, writes: number): RangeModel {
+function modelFor({ seed, before, trouble }: Scenario, writes: number): RangeModel {
   const model = new RangeModel(createRandom(seed), KEYS, writes, PARTITIONS);
   for (let at = 0; at < before; at += 1) model.writeSome();
-  model.trouble = trouble;
+  model.failureRate = trouble;
   return model;
 }
 
@@ -70,7 +70,7 @@ async function all<T>(rows: AsyncIterable<T>): Promise<T[]> {
 
 describe('a scan', () => {
   it('tells what is in its range, in order, and so do keys and counts', async () => {
-    const check = async (course: Course, bounds: Bounds): Promise<void> => {
+    const check = async (course: Scenario, bounds: Bounds): Promise<void> => {
       const model = modelFor(course, 0);
       const db = clientOf(model);
       const { prefix, reverse, limit } = course;
@@ -85,11 +85,11 @@ describe('a scan', () => {
       expect(keys.map(({ key }) => key)).toEqual(expected.map(([key]) => key));
       expect(count).toBe(inRange.length);
     };
-    await fc.assert(fc.asyncProperty(COURSES, BOUNDS, check), { numRuns: 200 });
+    await fc.assert(fc.asyncProperty(SCENARIOS, BOUNDS, check), { numRuns: 200 });
   });
 
   it('meets what is there all the time once, while everything else changes', async () => {
-    const check = async (course: Course): Promise<void> => {
+    const check = async (course: Scenario): Promise<void> => {
       const model = modelFor(course, 30);
       const db = clientOf(model);
       const { prefix, reverse } = course;
@@ -120,7 +120,7 @@ describe('a scan', () => {
         order: '',
       });
     };
-    await fc.assert(fc.asyncProperty(COURSES, check), { numRuns: 200 });
+    await fc.assert(fc.asyncProperty(SCENARIOS, check), { numRuns: 200 });
   });
 });
 
@@ -134,7 +134,7 @@ function orderProblem(rows: readonly ScannedKey[], reverse: boolean): string {
 
 describe('a read view', () => {
   it('shows one moment of a hash tag, however it is read and whatever is written', async () => {
-    const check = async (course: Course): Promise<void> => {
+    const check = async (course: Scenario): Promise<void> => {
       const model = modelFor(course, 40);
       const db = clientOf(model);
       const view = await db.view('{t}');
@@ -153,7 +153,7 @@ describe('a read view', () => {
       expect(reads).toEqual([expected, expected]);
       expect(values).toEqual(tagged.map((key) => new Map(expected as [string, string][]).get(key)));
     };
-    await fc.assert(fc.asyncProperty(COURSES, check), { numRuns: 100 });
+    await fc.assert(fc.asyncProperty(SCENARIOS, check), { numRuns: 100 });
   });
 
   it('refuses keys of other hash tags', async () => {

@@ -10,19 +10,19 @@ import { assert } from '../../common/errors.ts';
 import { SCAN_BYTES_MAX } from '../../common/limits.ts';
 import type { Reply, ScanContent } from '../../wire/protocol/index.ts';
 import {
-  type Answered,
-  checkNames,
+  type AnsweredOperation,
+  checkOptionNames,
   checkSignal,
   createSpec,
   decodeValue,
-  detached,
+  detachBytes,
   invalid,
   isIntegerIn,
   type Key,
   type ScanPage,
   type ScanRow,
+  throwUnexpectedReply,
   timeoutOf,
-  unexpected,
 } from '../calls/index.ts';
 import { mapBounded } from './concurrency.ts';
 import type { KeyspaceContext } from './context.ts';
@@ -67,7 +67,7 @@ export interface ScannedEntry<T = unknown> extends ScannedKey {
 const COUNT_NAMES: ReadonlySet<string> = new Set([...RANGE_NAMES, 'timeoutMs', 'signal']);
 const SCAN_NAMES: ReadonlySet<string> = new Set([...COUNT_NAMES, 'reverse', 'limit', 'pageBytes']);
 const PAGE_BYTES_MIN = 16 * 1024;
-const COUNTED_AT_ONCE_MIN = 4;
+const COUNT_CONCURRENCY_MIN = 4;
 
 /** What pages are asked for. */
 export interface PageQuery {
@@ -91,7 +91,7 @@ export function scanQuery(
   content: ScanContent,
   options: ScanOptions,
 ): PageQuery {
-  checkNames('scan', options, SCAN_NAMES);
+  checkOptionNames('scan', options, SCAN_NAMES);
   const { reverse = false, limit = Number.POSITIVE_INFINITY, pageBytes } = options;
   if (typeof reverse !== 'boolean') throw invalid('reverse must be true or false');
   if (limit !== Number.POSITIVE_INFINITY && !isIntegerIn(limit, 0))
@@ -109,9 +109,9 @@ export function defaultPageBytes(partitions: number): number {
 }
 
 /** Reads the answer to a scan. */
-export function asPage(reply: Reply, operation: Answered): ScanPage {
-  const { cursor, index = 0, count = 0, view = '' } = reply.rows ?? unexpected(reply, operation);
-  return { rows: operation.rows ?? [], cursor: detached(cursor), index, count, view };
+export function asPage(reply: Reply, operation: AnsweredOperation): ScanPage {
+  const { cursor, index = 0, count = 0, view = '' } = reply.rows ?? throwUnexpectedReply(reply, operation);
+  return { rows: operation.rows ?? [], cursor: detachBytes(cursor), index, count, view };
 }
 
 /** Asks for one page. */
@@ -150,38 +150,40 @@ export async function* partitionPages(
   query: PageQuery,
   cursor: Uint8Array = NO_BYTES,
 ): AsyncGenerator<readonly ScanRow[], void, undefined> {
-  let left = query.limit;
-  let ahead: Promise<ScanPage> | null = readPage(context, partition, query, cursor, left);
-  while (ahead !== null) {
-    const page: ScanPage = await ahead;
-    left -= page.rows.length;
-    ahead =
-      page.cursor.length === 0 || left <= 0 ? null : readPage(context, partition, query, page.cursor, left);
+  let remaining = query.limit;
+  let prefetch: Promise<ScanPage> | null = readPage(context, partition, query, cursor, remaining);
+  while (prefetch !== null) {
+    const page: ScanPage = await prefetch;
+    remaining -= page.rows.length;
+    prefetch =
+      page.cursor.length === 0 || remaining <= 0
+        ? null
+        : readPage(context, partition, query, page.cursor, remaining);
     // Looked at when it is needed; until then its failure is nobody's.
-    ahead?.catch(() => undefined);
+    prefetch?.catch(() => undefined);
     if (page.rows.length > 0) yield page.rows;
   }
 }
 
 /** A partition in the merge: the page at hand, its next row, and the pages to come. */
-interface Run {
+interface MergeSource {
   readonly rows: readonly ScanRow[];
   at: number;
   readonly pages: AsyncIterator<readonly ScanRow[], void>;
 }
 
 /** Keeps `runs` sorted by their next rows; the one whose row comes first in the scan is last. */
-function insertRun(runs: Run[], run: Run, reverse: boolean): void {
-  const { key } = run.rows[run.at]!;
+function insertSource(sources: MergeSource[], source: MergeSource, reverse: boolean): void {
+  const { key } = source.rows[source.at]!;
   let low = 0;
-  for (let high = runs.length; low < high; ) {
+  for (let high = sources.length; low < high; ) {
     const middle = (low + high) >> 1;
-    const { rows, at } = runs[middle]!;
+    const { rows, at } = sources[middle]!;
     const order = Buffer.compare(key, rows[at]!.key);
     if (reverse ? order > 0 : order < 0) low = middle + 1;
     else high = middle;
   }
-  runs.splice(low, 0, run);
+  sources.splice(low, 0, source);
 }
 
 /** Yields the rows of a query in the order of their keys. `partitions`: where they may lie; absent: as the range says. */
@@ -194,21 +196,21 @@ export async function* scanRows(
   if (isEmpty(range) || limit === 0) return;
   const { runner, cluster } = context;
   if (cluster.partitions === 0) await runner.ready(timeoutMs);
-  const runs: Run[] = [];
-  const load = async (pages: Run['pages']): Promise<void> => {
+  const sources: MergeSource[] = [];
+  const load = async (pages: MergeSource['pages']): Promise<void> => {
     const { done, value } = await pages.next();
-    if (!done) insertRun(runs, { rows: value, at: 0, pages }, reverse);
+    if (!done) insertSource(sources, { rows: value, at: 0, pages }, reverse);
   };
-  const asked = partitions ?? partitionsOf(range, cluster.partitions);
-  await Promise.all(asked.map((partition) => load(partitionPages(context, partition, query))));
-  for (let told = 0; told < limit; told++) {
-    const run = runs.pop();
-    if (run === undefined) return;
-    const row = run.rows[run.at++];
+  const targets = partitions ?? partitionsOf(range, cluster.partitions);
+  await Promise.all(targets.map((partition) => load(partitionPages(context, partition, query))));
+  for (let yielded = 0; yielded < limit; yielded++) {
+    const source = sources.pop();
+    if (source === undefined) return;
+    const row = source.rows[source.at++];
     assert(row !== undefined, 'a partition without a row is not among those that are merged');
     yield row;
-    if (run.at < run.rows.length) insertRun(runs, run, reverse);
-    else await load(run.pages);
+    if (source.at < source.rows.length) insertSource(sources, source, reverse);
+    else await load(source.pages);
   }
 }
 
@@ -216,7 +218,7 @@ export async function* scanRows(
 export type CountProgress = (count: number, total: number | null) => void;
 
 function countQuery(context: KeyspaceContext, range: Range, options: CountOptions): PageQuery {
-  checkNames('count', options, COUNT_NAMES);
+  checkOptionNames('count', options, COUNT_NAMES);
   return { ...scanQuery(context, range, 'SCAN_COUNT', options), pageBytes: SCAN_BYTES_MAX };
 }
 
@@ -225,14 +227,14 @@ export async function countPartition(
   context: KeyspaceContext,
   partition: number,
   query = countQuery(context, rangeOf('', {}), {}),
-  add: (keys: number) => void = () => {},
+  onPage: (keys: number) => void = () => {},
 ): Promise<number> {
   let count = 0;
   let cursor = NO_BYTES;
   do {
     const page = await readPage(context, partition, query, cursor, Number.POSITIVE_INFINITY);
     count += page.count;
-    add(page.count);
+    onPage(page.count);
     cursor = page.cursor;
   } while (cursor.length > 0);
   return count;
@@ -251,40 +253,40 @@ export async function countRows(
   if (isEmpty(range)) return 0;
   if (cluster.partitions === 0) await runner.ready(query.timeoutMs);
   const partitions = partitionsOf(range, cluster.partitions);
-  const through = { partitions: 0, keys: 0 };
+  const completed = { partitions: 0, keys: 0 };
   let count = 0;
-  const add = (keys: number): void => {
+  const onPage = (keys: number): void => {
     count += keys;
     progress?.(
       count,
-      through.partitions === 0 ? null : (through.keys * partitions.length) / through.partitions,
+      completed.partitions === 0 ? null : (completed.keys * partitions.length) / completed.partitions,
     );
   };
   const countOne = async (partition: number): Promise<void> => {
-    const keys = await countPartition(context, partition, query, add);
-    through.keys += keys;
-    through.partitions += 1;
+    const keys = await countPartition(context, partition, query, onPage);
+    completed.keys += keys;
+    completed.partitions += 1;
   };
-  await mapBounded(partitions, countOne, progress && Math.max(COUNTED_AT_ONCE_MIN, partitions.length >> 2));
+  await mapBounded(partitions, countOne, progress && Math.max(COUNT_CONCURRENCY_MIN, partitions.length >> 2));
   return count;
 }
 
 /** Returns a row's key as it is told. */
-export function keyOf({ key, version, expiresAt }: ScanRow): ScannedKey {
+export function toScannedKey({ key, version, expiresAt }: ScanRow): ScannedKey {
   return { key: asBuffer(key).toString('utf8'), keyBytes: key, version, expiresAt: expiresAt || null };
 }
 
 /** Returns a row as it is told. */
-export function entryOf<T>(row: ScanRow): ScannedEntry<T> {
-  return { ...keyOf(row), value: decodeValue(row.codec, row.value) as T };
+export function toScannedEntry<T>(row: ScanRow): ScannedEntry<T> {
+  return { ...toScannedKey(row), value: decodeValue(row.codec, row.value) as T };
 }
 
 /** Yields what `told` makes of the rows of a query. */
-export async function* scanned<R>(
+export async function* scanMapped<R>(
   context: KeyspaceContext,
   query: PageQuery,
-  told: (row: ScanRow) => R,
+  convert: (row: ScanRow) => R,
   partitions?: readonly number[],
 ): AsyncGenerator<R, void, undefined> {
-  for await (const row of scanRows(context, query, partitions)) yield told(row);
+  for await (const row of scanRows(context, query, partitions)) yield convert(row);
 }

@@ -8,9 +8,9 @@ import { assert } from '../../common/errors.ts';
 import { KEYSPACE_BYTES_MAX, PARTITIONS_MAX, SCAN_BYTES_MAX } from '../../common/limits.ts';
 import { type Reply, unpackRows } from '../../wire/protocol/index.ts';
 import {
-  type Answered,
+  type AnsweredOperation,
   asStored,
-  checkNames,
+  checkOptionNames,
   createSpec,
   getSpec,
   invalid,
@@ -23,7 +23,7 @@ import {
 } from '../calls/index.ts';
 import type { KeyspaceContext } from './context.ts';
 import { rangeOf } from './range.ts';
-import { asPage, keyOf, type ScannedEntry, type ScanOptions, scanned, scanQuery } from './scan.ts';
+import { asPage, type ScannedEntry, type ScanOptions, scanMapped, scanQuery, toScannedKey } from './scan.ts';
 import { Watch, type WatchOptions } from './watch.ts';
 
 /** Bytes with the tag of their codec. */
@@ -45,7 +45,7 @@ export function scanStored(
   options: ScanOptions,
 ): AsyncIterable<ScannedEntry<Stored>> {
   const query = scanQuery(context, rangeOf(prefix, options), 'SCAN_ROWS', options);
-  return scanned(context, query, (row) => ({ ...keyOf(row), value: row }));
+  return scanMapped(context, query, (row) => ({ ...toScannedKey(row), value: row }));
 }
 
 /** Watches the keys that begin with `prefix`. */
@@ -79,7 +79,7 @@ export async function* scanPages(
   context: KeyspaceContext,
   options: PageOptions,
 ): AsyncGenerator<ScanPage, void, undefined> {
-  checkNames('pages', options, PAGE_NAMES);
+  checkOptionNames('pages', options, PAGE_NAMES);
   const { partition, keyspace = '', bytesMax = SCAN_BYTES_MAX } = options;
   const allKeyspaces = options.keyspace === undefined;
   if (!isIntegerIn(partition, 0, PARTITIONS_MAX - 1))
@@ -102,7 +102,7 @@ export async function* scanPages(
 }
 
 /** Packed rows share the memory of their message. */
-function asPackedPage(reply: Reply, operation: Answered): ScanPage {
+function asPackedPage(reply: Reply, operation: AnsweredOperation): ScanPage {
   const page = asPage(reply, operation);
   const packed = reply.rows?.packed;
   return packed?.length ? { ...page, rows: unpackRows(packed, operation.spec.keyspace) } : page;

@@ -9,7 +9,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import {
   type CallDefaults,
   checkAck,
-  checkNames,
+  checkOptionNames,
   checkTtl,
   type Entry,
   invalid,
@@ -55,19 +55,19 @@ export async function runUpdate<T>(
   compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
   options: LivingOptions,
 ): Promise<UpdateResult<T>> {
-  checkNames('update', options, OPTION_NAMES.living);
+  checkOptionNames('update', options, OPTION_NAMES.writeWithTtl);
   const { ack, ttlMs } = options;
   checkTtl(ttlMs);
   if (typeof compute !== 'function') throw invalid('update takes a function that computes the value');
   refuseLeaderAck(checkAck(ack, defaults.ack));
   const deadline = new CallDeadline(options, timeoutOf(defaults, options));
   for (let calls = 1; ; calls++) {
-    const entry = await target.getEntry(key, { ...deadline.left, read: 'linearizable' });
+    const entry = await target.getEntry(key, { ...deadline.nextOptions, read: 'linearizable' });
     const value = await compute(entry?.value);
     if (value === undefined) return { value: entry?.value, receipt: null, calls };
     const condition = entry === undefined ? { ifAbsent: true } : { ifVersion: entry.version };
-    const level = { ...(ack === undefined ? {} : { ack }), ...(ttlMs === undefined ? {} : { ttlMs }) };
-    const receipt = await target.put(key, value, { ...deadline.left, ...level, ...condition });
+    const writeOptions = { ...(ack === undefined ? {} : { ack }), ...(ttlMs === undefined ? {} : { ttlMs }) };
+    const receipt = await target.put(key, value, { ...deadline.nextOptions, ...writeOptions, ...condition });
     if (receipt.applied) return { value, receipt, calls };
     if (await deadline.pause(pauseMs(calls))) continue;
     const text = `others have written in each of the ${calls} times that it was tried`;

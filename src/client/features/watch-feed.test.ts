@@ -24,8 +24,8 @@ it('what was written before a question counts as told only once the end of the l
     { changes: [], index: 7, more: false },
   ]);
   await feed.next();
-  expect(feed.toldAt).toBe(Number.NEGATIVE_INFINITY);
+  expect(feed.currentAt).toBe(Number.NEGATIVE_INFINITY);
   const askedAt = performance.now();
   await feed.next();
-  expect(feed.toldAt).toBeGreaterThanOrEqual(askedAt);
+  expect(feed.currentAt).toBeGreaterThanOrEqual(askedAt);
 });

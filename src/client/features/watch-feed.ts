@@ -9,27 +9,27 @@ import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { Changes, Reply, Change as WireChange } from '../../wire/protocol/index.ts';
 import {
-  type Answered,
+  type AnsweredOperation,
   createSpec,
-  detached,
+  detachBytes,
   type ScanPage,
   type ScanRow,
-  unexpected,
+  throwUnexpectedReply,
 } from '../calls/index.ts';
-import { isLostForGood, retryClass } from '../engine/index.ts';
+import { isPermanentDataLoss, retryClass } from '../engine/index.ts';
 import type { KeyspaceContext } from './context.ts';
-import { behind, type Range } from './range.ts';
+import { keyAfter, type Range } from './range.ts';
 import { defaultPageBytes, readPage, scanQuery } from './scan.ts';
 import type { Position } from './watch-position.ts';
 
 /** Time for an answer beside what it may wait for news, ms: a failover takes one or two seconds. */
-const ANSWER_MS = 10_000;
+const REPLY_TIMEOUT_MS = 10_000;
 /** Pause after an answer without news that came at once, as from a node that has too many to wait for; and after a failure. */
 const PAUSE_MS = 200;
 const PAUSE_MS_MAX = 3_200;
 
 /** One change of a partition, and how far the watch has come once it is told. */
-export interface Fed {
+export interface FeedItem {
   readonly change: WireChange;
   /** It is part of the state that the watch began with. */
   readonly initial: boolean;
@@ -52,10 +52,10 @@ export class WatchFeed {
   readonly #options: FeedOptions;
   #position: Position;
   /** Everything that was acknowledged before has been told, on the process's monotonic clock. */
-  toldAt = Number.NEGATIVE_INFINITY;
+  currentAt = Number.NEGATIVE_INFINITY;
   /** The next page of the state, while what has happened up to it is told. */
   #page: ScanPage | null = null;
-  #hasAnswer = false;
+  #hasReply = false;
   #pauseMs = PAUSE_MS;
 
   constructor(partition: number, options: FeedOptions, position: Position) {
@@ -70,9 +70,9 @@ export class WatchFeed {
   }
 
   /** Resolves with where a watch stands that begins now. Rejects as a get does. */
-  static async now(partition: number, options: FeedOptions): Promise<Position> {
+  static async currentPosition(partition: number, options: FeedOptions): Promise<Position> {
     const feed = new WatchFeed(partition, options, { index: 0, skip: 0, cursor: null });
-    const { index } = await feed.#ask({ now: true, waitMs: 0 }, options.context.requestTimeoutMs);
+    const { index } = await feed.#request({ now: true, waitMs: 0 }, options.context.requestTimeoutMs);
     return { index, skip: 0, cursor: null };
   }
 
@@ -80,72 +80,79 @@ export class WatchFeed {
   static async probe(partition: number, options: FeedOptions, position: Position): Promise<void> {
     const feed = new WatchFeed(partition, { ...options, keysOnly: true }, position);
     // Before the first page of the state, nothing of the log is needed.
-    await feed.#ask({ now: position.cursor?.length === 0, waitMs: 0 }, options.context.requestTimeoutMs);
+    await feed.#request({ now: position.cursor?.length === 0, waitMs: 0 }, options.context.requestTimeoutMs);
   }
 
   /** Resolves with the next changes, none if there was no news for a while. Rejects with what no waiting can cure, or CANCELLED. */
-  async next(): Promise<Fed[]> {
-    return this.#position.cursor === null ? this.#follow() : this.#tellState(this.#position.cursor);
+  async next(): Promise<FeedItem[]> {
+    return this.#position.cursor === null
+      ? this.#nextChanges()
+      : this.#nextInitialItems(this.#position.cursor);
   }
 
-  async #follow(): Promise<Fed[]> {
+  async #nextChanges(): Promise<FeedItem[]> {
     const { index, skip } = this.#position;
     const { watchSlots } = this.#options.context;
-    await watchSlots.enter();
+    await watchSlots.acquire();
     const waitMs = watchSlots.waitMs(this.#options.waitMs);
-    let askedAt = 0;
+    let sentAt = 0;
     let changes: Changes;
     try {
-      changes = await this.#retrying(() => {
-        askedAt = performance.now();
-        return this.#ask({ waitMs });
+      changes = await this.#withRetries(() => {
+        sentAt = performance.now();
+        return this.#request({ waitMs });
       });
     } finally {
-      watchSlots.leave();
+      watchSlots.release();
     }
-    this.toldAt = currentAfter(changes, askedAt, this.toldAt);
-    const fed = this.#fed(changes, index, skip, null);
-    const isEarly = changes.index === index && performance.now() - askedAt < Math.min(waitMs, PAUSE_MS);
-    if (isEarly) await this.#pauseLonger();
+    this.currentAt = currentAfter(changes, sentAt, this.currentAt);
+    const items = this.#toItems(changes, index, skip, null);
+    const isEarly = changes.index === index && performance.now() - sentAt < Math.min(waitMs, PAUSE_MS);
+    if (isEarly) await this.#backOff();
     else this.#pauseMs = PAUSE_MS;
-    return fed;
+    return items;
   }
 
   /** Pairs changes with positions, and goes on behind them. */
-  #fed({ changes, index: end }: Changes, index: number, skip: number, cursor: Uint8Array | null): Fed[] {
-    const fed: Fed[] = [];
-    let at: Position = { index, skip, cursor };
-    let nth = 0;
-    for (const [place, change] of changes.entries()) {
-      nth = change.version === changes[place - 1]?.version ? nth + 1 : 1;
+  #toItems(
+    { changes, index: end }: Changes,
+    index: number,
+    skip: number,
+    cursor: Uint8Array | null,
+  ): FeedItem[] {
+    const items: FeedItem[] = [];
+    let current: Position = { index, skip, cursor };
+    let countInEntry = 0;
+    for (const [offset, change] of changes.entries()) {
+      countInEntry = change.version === changes[offset - 1]?.version ? countInEntry + 1 : 1;
       // Told before the token was taken.
-      if (change.version === index + 1 && nth <= skip) continue;
-      const isLast = changes[place + 1]?.version !== change.version;
-      at = isLast
+      if (change.version === index + 1 && countInEntry <= skip) continue;
+      const isLast = changes[offset + 1]?.version !== change.version;
+      current = isLast
         ? { index: change.version, skip: 0, cursor }
-        : { index: change.version - 1, skip: nth, cursor };
-      fed.push({ change, initial: false, position: at });
+        : { index: change.version - 1, skip: countInEntry, cursor };
+      items.push({ change, initial: false, position: current });
     }
     this.#position = { index: Math.max(end, index), skip: 0, cursor };
-    return fed;
+    return items;
   }
 
   /** One page of the state; before it, an answer at a time, what has happened up to then to the keys before it. */
-  async #tellState(cursor: Uint8Array): Promise<Fed[]> {
+  async #nextInitialItems(cursor: Uint8Array): Promise<FeedItem[]> {
     this.#page ??= await this.#nextPage(cursor);
     const page = this.#page;
     if (cursor.length > 0 && this.#position.index < page.index) return this.#catchUp(cursor, page.index);
     this.#page = null;
     const last = page.rows.at(-1);
-    const isOver = page.cursor.length === 0;
-    const fed = page.rows.map((row): Fed => {
-      const isEnd = isOver && row === last;
-      const position = { index: page.index, skip: 0, cursor: isEnd ? null : behind(row.key) };
+    const isLastPage = page.cursor.length === 0;
+    const items = page.rows.map((row): FeedItem => {
+      const isEnd = isLastPage && row === last;
+      const position = { index: page.index, skip: 0, cursor: isEnd ? null : keyAfter(row.key) };
       return { change: changeOf(row), initial: true, position };
     });
-    const next = isOver || last === undefined ? null : behind(last.key);
+    const next = isLastPage || last === undefined ? null : keyAfter(last.key);
     this.#position = { index: page.index, skip: 0, cursor: next };
-    return fed;
+    return items;
   }
 
   #nextPage(cursor: Uint8Array): Promise<ScanPage> {
@@ -153,39 +160,44 @@ export class WatchFeed {
     // The cursor of a page begins with the keyspace; that of a position is the key alone.
     const rest: Range = { ...range, from: cursor.length === 0 ? range.from : cursor };
     const query = scanQuery(context, rest, keysOnly ? 'SCAN_KEYS' : 'SCAN_ROWS', {
-      timeoutMs: ANSWER_MS,
+      timeoutMs: REPLY_TIMEOUT_MS,
       signal,
     });
-    return this.#retrying(() => readPage(context, this.partition, query, NO_BYTES, Number.POSITIVE_INFINITY));
+    return this.#withRetries(() =>
+      readPage(context, this.partition, query, NO_BYTES, Number.POSITIVE_INFINITY),
+    );
   }
 
   /** What has changed next, up to an index at most, of the keys before the cursor. */
-  async #catchUp(cursor: Uint8Array, until: number): Promise<Fed[]> {
+  async #catchUp(cursor: Uint8Array, until: number): Promise<FeedItem[]> {
     const { index, skip } = this.#position;
-    const answer = await this.#retrying(() => this.#ask({ waitMs: 0, to: cursor }));
-    const changes = answer.changes.filter(({ version }) => version <= until);
-    return this.#fed({ ...answer, changes, index: Math.min(answer.index, until) }, index, skip, cursor);
+    const reply = await this.#withRetries(() => this.#request({ waitMs: 0, to: cursor }));
+    const changes = reply.changes.filter(({ version }) => version <= until);
+    return this.#toItems({ ...reply, changes, index: Math.min(reply.index, until) }, index, skip, cursor);
   }
 
-  #ask(more: { waitMs: number; now?: boolean; to?: Uint8Array }, answerMs = ANSWER_MS): Promise<Changes> {
+  #request(
+    overrides: { waitMs: number; now?: boolean; to?: Uint8Array },
+    replyTimeoutMs = REPLY_TIMEOUT_MS,
+  ): Promise<Changes> {
     const { context, range, signal, keysOnly } = this.#options;
     const bytesMax = defaultPageBytes(context.cluster.partitions);
     const { from, to } = range;
-    const asked = { partition: this.partition, after: this.#position.index, now: false, from, to };
-    const deadline = performance.now() + more.waitMs + answerMs;
+    const base = { partition: this.partition, after: this.#position.index, now: false, from, to };
+    const deadline = performance.now() + overrides.waitMs + replyTimeoutMs;
     const spec = createSpec('watch', asChanges, context.name, NO_BYTES, deadline);
-    spec.watch = { ...asked, allKeyspaces: false, keysOnly, bytesMax, ...more };
+    spec.watch = { ...base, allKeyspaces: false, keysOnly, bytesMax, ...overrides };
     spec.signal = signal;
     return context.runner.submit(spec);
   }
 
   /** Repeats what fails for want of a leader, or the like, for as long as it takes. */
-  async #retrying<R>(ask: () => Promise<R>): Promise<R> {
+  async #withRetries<R>(request: () => Promise<R>): Promise<R> {
     for (;;) {
       try {
-        const answer = await ask();
-        this.#hasAnswer = true;
-        return answer;
+        const reply = await request();
+        this.#hasReply = true;
+        return reply;
       } catch (error) {
         if (!this.#isTransient(error) || this.#options.signal.aborted) throw error;
         await this.#pause(PAUSE_MS);
@@ -194,13 +206,13 @@ export class WatchFeed {
   }
 
   #isTransient(error: unknown): boolean {
-    if (!(error instanceof RingkeepError) || isLostForGood(error)) return false;
+    if (!(error instanceof RingkeepError) || isPermanentDataLoss(error)) return false;
     // Somebody speaks an earlier protocol for a while, as in an upgrade that has gone back.
-    return retryClass(error.code) !== 'never' || (error.code === 'VERSION_MISMATCH' && this.#hasAnswer);
+    return retryClass(error.code) !== 'never' || (error.code === 'VERSION_MISMATCH' && this.#hasReply);
   }
 
   /** The node has too many who wait: each asks less and less often. */
-  async #pauseLonger(): Promise<void> {
+  async #backOff(): Promise<void> {
     const ms = this.#pauseMs;
     this.#pauseMs = Math.min(2 * ms, PAUSE_MS_MAX);
     await this.#pause(ms);
@@ -225,8 +237,12 @@ function changeOf({ keyspace, key, value, codec, version, expiresAt }: ScanRow):
 }
 
 /** Reads the answer to a question of a watch. */
-export function asChanges(reply: Reply, operation: Answered): Changes {
-  const { changes, ...told } = reply.changes ?? unexpected(reply, operation);
-  const kept = changes.map((one) => ({ ...one, key: detached(one.key), value: detached(one.value) }));
-  return { changes: kept, ...told };
+export function asChanges(reply: Reply, operation: AnsweredOperation): Changes {
+  const { changes, ...rest } = reply.changes ?? throwUnexpectedReply(reply, operation);
+  const copies = changes.map((change) => ({
+    ...change,
+    key: detachBytes(change.key),
+    value: detachBytes(change.value),
+  }));
+  return { changes: copies, ...rest };
 }

@@ -9,7 +9,7 @@ import { asBuffer } from '../../common/bytes.ts';
 import { xxh64 } from '../../common/hash.ts';
 import { isCount } from '../../common/json-shape.ts';
 import { PARTITIONS_MAX } from '../../common/limits.ts';
-import { invalid, tokenParts } from '../calls/index.ts';
+import { decodeToken, invalid } from '../calls/index.ts';
 import type { Range } from './range.ts';
 
 /** Of one partition. */
@@ -55,7 +55,7 @@ function isRow(row: unknown): row is TokenRow {
  * @throws RingkeepError INVALID_ARGUMENT if it is none, or of another watch
  */
 export function positionsOf(token: string, fingerprint: string): Map<number, Position> {
-  const [version, watched, rows] = tokenParts(token);
+  const [version, watched, rows] = decodeToken(token);
   if (version !== TOKEN_VERSION || !Array.isArray(rows) || !rows.every(isRow))
     throw invalid('this is not the token of a watch');
   if (watched !== fingerprint) throw invalid('the token is of a watch of other keys, or of another cluster');

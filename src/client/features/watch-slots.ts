@@ -15,7 +15,7 @@ export class WatchSlots {
   readonly #waiting: (() => void)[] = [];
 
   /** Resolves when a question may be asked; `leave` gives its place away. */
-  async enter(): Promise<void> {
+  async acquire(): Promise<void> {
     if (this.#open < OPEN_MAX) this.#open += 1;
     else await new Promise<void>((resolve) => void this.#waiting.push(resolve));
   }
@@ -26,7 +26,7 @@ export class WatchSlots {
   }
 
   /** A question has been answered. */
-  leave(): void {
+  release(): void {
     const next = this.#waiting.shift();
     if (next === undefined) this.#open -= 1;
     else next();

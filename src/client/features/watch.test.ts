@@ -22,7 +22,7 @@ const LAST_KEYS = Array.from({ length: PARTITIONS }, (_, partition) => {
     if (partitionOf(Buffer.from(`z\u{10ffff}${at}`), PARTITIONS) === partition) return `z\u{10ffff}${at}`;
 });
 
-interface Course {
+interface Scenario {
   readonly seed: number;
   /** Entries that are there before, and that are written meanwhile. */
   readonly before: number;
@@ -33,7 +33,7 @@ interface Course {
   readonly breaks: readonly number[];
 }
 
-const COURSES = fc.record<Course>({
+const SCENARIOS = fc.record<Scenario>({
   seed: fc.nat(),
   before: fc.integer({ min: 0, max: 30 }),
   writes: fc.integer({ min: 0, max: 30 }),
@@ -42,7 +42,7 @@ const COURSES = fc.record<Course>({
   breaks: fc.array(fc.integer({ min: 1, max: 6 }), { maxLength: 6 }),
 });
 
-function modelFor({ seed, before, writes, trouble }: Course): {
+function modelFor({ seed, before, writes, trouble }: Scenario): {
   model: RangeModel;
   db: RingkeepClient;
   random: Random;
@@ -50,7 +50,7 @@ function modelFor({ seed, before, writes, trouble }: Course): {
   const random = createRandom(seed);
   const model = new RangeModel(random, KEYS, writes, PARTITIONS);
   for (let at = 0; at < before; at += 1) model.writeSome();
-  model.trouble = trouble;
+  model.failureRate = trouble;
   const db = clientOf(model);
   return { model, db, random };
 }
@@ -69,7 +69,7 @@ async function writeAll(model: RangeModel, random: Random): Promise<void> {
 /** Takes all changes up to the last ones, in as many watches as the course says. `begun` is told when the first one has begun. */
 async function takeAll(
   db: RingkeepClient,
-  { prefix, breaks }: Course,
+  { prefix, breaks }: Scenario,
   options: WatchOptions,
   begun: () => void = () => {},
 ): Promise<Change[]> {
@@ -144,20 +144,20 @@ function problems(
 
 describe('a watch', () => {
   it('with a snapshot comes to what is there, whatever is written while it is told', async () => {
-    const check = async (course: Course): Promise<void> => {
-      const { model, db, random } = modelFor(course);
-      const [told] = await Promise.all([takeAll(db, course, { snapshot: true }), writeAll(model, random)]);
+    const check = async (scenario: Scenario): Promise<void> => {
+      const { model, db, random } = modelFor(scenario);
+      const [told] = await Promise.all([takeAll(db, scenario, { snapshot: true }), writeAll(model, random)]);
       db.destroy();
       const map = new Map<string, unknown>();
       for (const { key, type, value } of told) {
         if (type === 'delete') map.delete(key);
         else map.set(key, value);
       }
-      const state = model.state.filter(([key]) => key.startsWith(course.prefix));
+      const state = model.state.filter(([key]) => key.startsWith(scenario.prefix));
       expect(new Map([...map].sort())).toEqual(new Map(state.sort()));
-      expect(problems(model, course.prefix, told, null)).toEqual([]);
+      expect(problems(model, scenario.prefix, told, null)).toEqual([]);
     };
-    await fc.assert(fc.asyncProperty(COURSES, check), { numRuns: 100 });
+    await fc.assert(fc.asyncProperty(SCENARIOS, check), { numRuns: 100 });
   });
 
   it('has no token before it is settled everywhere where it begins', async () => {
@@ -177,18 +177,18 @@ describe('a watch', () => {
   });
 
   it('tells every change behind its beginning once', async () => {
-    const check = async (course: Course): Promise<void> => {
-      const { model, db, random } = modelFor(course);
+    const check = async (scenario: Scenario): Promise<void> => {
+      const { model, db, random } = modelFor(scenario);
       let since: number[] = [];
       const begun = (): void => {
         since = model.logs.map((log) => log.length);
         void writeAll(model, random);
       };
-      const told = await takeAll(db, course, {}, begun);
+      const told = await takeAll(db, scenario, {}, begun);
       db.destroy();
-      expect(problems(model, course.prefix, told, since)).toEqual([]);
+      expect(problems(model, scenario.prefix, told, since)).toEqual([]);
     };
-    await fc.assert(fc.asyncProperty(COURSES, check), { numRuns: 100 });
+    await fc.assert(fc.asyncProperty(SCENARIOS, check), { numRuns: 100 });
   });
 
   it('stands in the history with every change that it hands out', async () => {

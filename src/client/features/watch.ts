@@ -5,10 +5,10 @@
  */
 import { setMaxListeners } from 'node:events';
 import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
-import { checkNames, checkSignal, decodedOrBytes, invalid, type Key } from '../calls/index.ts';
+import { checkOptionNames, checkSignal, decodeOrBytes, invalid, type Key } from '../calls/index.ts';
 import type { KeyspaceContext } from './context.ts';
 import { isEmpty, partitionsOf, RANGE_NAMES, type Range, type RangeOptions, rangeOf } from './range.ts';
-import { type Fed, type FeedOptions, WatchFeed } from './watch-feed.ts';
+import { type FeedItem, type FeedOptions, WatchFeed } from './watch-feed.ts';
 import { fingerprintOf, type Position, positionsOf, tokenOf } from './watch-position.ts';
 
 /** Options of a watch. */
@@ -55,9 +55,9 @@ const WAIT_MS = 15_000;
 
 type Decode = (codec: number, value: Uint8Array) => unknown;
 
-interface Loaded {
+interface FeedBatch {
   readonly feed: WatchFeed;
-  readonly fed: readonly Fed[];
+  readonly items: readonly FeedItem[];
 }
 
 /**
@@ -69,9 +69,9 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
   readonly #context: KeyspaceContext;
   readonly #range: Range;
   readonly #options: WatchOptions;
-  readonly #ending = new AbortController();
+  readonly #abortController = new AbortController();
   readonly #signals: readonly AbortSignal[];
-  readonly #end = (): void => this.#ending.abort();
+  readonly #abort = (): void => this.#abortController.abort();
   readonly #positions = new Map<number, Position>();
   #fingerprint = '';
   readonly #started: Promise<WatchFeed[]>;
@@ -81,8 +81,8 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
   readonly #decode: Decode;
 
   /** @internal Use `keyspace.watch(prefix, options)`. */
-  constructor(context: KeyspaceContext, prefix: Key, options: WatchOptions, decode: Decode = decodedOrBytes) {
-    checkNames('watch', options, WATCH_NAMES);
+  constructor(context: KeyspaceContext, prefix: Key, options: WatchOptions, decode: Decode = decodeOrBytes) {
+    checkOptionNames('watch', options, WATCH_NAMES);
     if (options.from !== undefined && options.snapshot === true)
       throw invalid('from and snapshot exclude each other');
     if (options.from !== undefined && typeof options.from !== 'string')
@@ -92,18 +92,18 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
     this.#decode = decode;
     this.#range = rangeOf(prefix, options);
     // Every partition's question listens.
-    setMaxListeners(0, this.#ending.signal);
+    setMaxListeners(0, this.#abortController.signal);
     const signal = checkSignal(options.signal);
-    this.#signals = signal === null ? [context.ending] : [context.ending, signal];
-    for (const one of this.#signals) {
-      if (one.aborted) this.#end();
-      one.addEventListener('abort', this.#end, { once: true });
+    this.#signals = signal === null ? [context.closeSignal] : [context.closeSignal, signal];
+    for (const source of this.#signals) {
+      if (source.aborted) this.#abort();
+      source.addEventListener('abort', this.#abort, { once: true });
     }
-    const isClientClosed = context.ending.aborted;
+    const isClientClosed = context.closeSignal.aborted;
     this.#started = this.#start();
     // Told by the loop, or by `ready`.
     this.#started.catch(() => {
-      this.#hasFailed = isClientClosed || !this.#ending.signal.aborted;
+      this.#hasFailed = isClientClosed || !this.#abortController.signal.aborted;
       this.close();
     });
   }
@@ -120,24 +120,26 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
       range: this.#range,
       keysOnly,
       waitMs: WAIT_MS,
-      signal: this.#ending.signal,
+      signal: this.#abortController.signal,
     };
-    const known = from === undefined ? null : positionsOf(from, fingerprint);
-    const own = isEmpty(this.#range) ? [] : partitionsOf(this.#range, partitions);
-    if (known !== null && !own.every((partition) => known.has(partition)))
+    const resumed = from === undefined ? null : positionsOf(from, fingerprint);
+    const watched = isEmpty(this.#range) ? [] : partitionsOf(this.#range, partitions);
+    if (resumed !== null && !watched.every((partition) => resumed.has(partition)))
       throw invalid('the token does not speak of all partitions');
     const feeds = await Promise.all(
-      own.map(async (partition) => {
-        const given = snapshot ? { index: 0, skip: 0, cursor: NO_BYTES } : known?.get(partition);
-        const position = given ?? (await WatchFeed.now(partition, options));
+      watched.map(async (partition) => {
+        const start = snapshot ? { index: 0, skip: 0, cursor: NO_BYTES } : resumed?.get(partition);
+        const position = start ?? (await WatchFeed.currentPosition(partition, options));
         this.#positions.set(partition, position);
         return new WatchFeed(partition, options, position);
       }),
     );
-    if ((snapshot || known !== null) && own.length > 0) {
+    if ((snapshot || resumed !== null) && watched.length > 0) {
       // One answer is enough: a partition that is away is waited for, and holds up no other.
-      const asked = [...this.#positions].map(([partition, at]) => WatchFeed.probe(partition, options, at));
-      await Promise.any(asked).catch(({ errors }: AggregateError) => Promise.reject(errors[0]));
+      const probes = [...this.#positions].map(([partition, position]) =>
+        WatchFeed.probe(partition, options, position),
+      );
+      await Promise.any(probes).catch(({ errors }: AggregateError) => Promise.reject(errors[0]));
     }
     // Only now a token speaks of all of them.
     this.#fingerprint = fingerprint;
@@ -162,8 +164,8 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
 
   /** Ends the watch, and its loop. */
   close(): void {
-    this.#end();
-    for (const signal of this.#signals) signal.removeEventListener('abort', this.#end);
+    this.#abort();
+    for (const signal of this.#signals) signal.removeEventListener('abort', this.#abort);
   }
 
   /** Yields the changes, to one loop. */
@@ -173,43 +175,43 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
     try {
       yield* this.#changes(await this.#started);
     } catch (error) {
-      if (this.#hasFailed || !this.#ending.signal.aborted) throw error;
+      if (this.#hasFailed || !this.#abortController.signal.aborted) throw error;
     } finally {
       this.close();
     }
   }
 
   async *#changes(feeds: readonly WatchFeed[]): AsyncGenerator<Change<T>, void, undefined> {
-    const { signal } = this.#ending;
+    const { signal } = this.#abortController;
     const { keysOnly = false } = this.#options;
     const recorder = keysOnly ? null : this.#context.recorder;
-    const recorded = recorder?.beginWatch() ?? '';
-    const load = async (feed: WatchFeed): Promise<Loaded> => ({ feed, fed: await feed.next() });
-    const inbox = new Inbox<Loaded>();
-    for (const feed of feeds) inbox.await(load(feed));
+    const watchName = recorder?.beginWatch() ?? '';
+    const load = async (feed: WatchFeed): Promise<FeedBatch> => ({ feed, items: await feed.next() });
+    const completions = new CompletionQueue<FeedBatch>();
+    for (const feed of feeds) completions.add(load(feed));
     while (!signal.aborted && feeds.length > 0) {
-      const { feed, fed } = await inbox.next();
-      for (const { change, initial, position } of fed) {
-        const news = told<T>(change, feed.partition, initial, keysOnly ? null : this.#decode);
+      const { feed, items } = await completions.next();
+      for (const { change, initial, position } of items) {
+        const event = toChange<T>(change, feed.partition, initial, keysOnly ? null : this.#decode);
         this.#positions.set(feed.partition, position);
         // The state was recorded as what a scan has read.
-        if (!initial) recorder?.told(recorded, this.#context.name, change);
-        yield news;
+        if (!initial) recorder?.recordChange(watchName, this.#context.name, change);
+        yield event;
         if (signal.aborted) return;
       }
       // Also without news: a token must not grow old while nothing happens.
       this.#positions.set(feed.partition, feed.position);
-      inbox.await(load(feed));
+      completions.add(load(feed));
     }
   }
 }
 
 /** Hands out what promises come to, in the order in which they do. */
-class Inbox<T> {
+class CompletionQueue<T> {
   readonly #settled: Promise<T>[] = [];
   #waiting: (() => void) | null = null;
 
-  await(promise: Promise<T>): void {
+  add(promise: Promise<T>): void {
     const settled = (): void => {
       this.#settled.push(promise);
       this.#waiting?.();
@@ -228,8 +230,8 @@ class Inbox<T> {
   }
 }
 
-function told<T>(
-  change: Fed['change'],
+function toChange<T>(
+  change: FeedItem['change'],
   partition: number,
   initial: boolean,
   decode: Decode | null,

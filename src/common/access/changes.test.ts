@@ -1,21 +1,28 @@
 import { describe, expect, it } from 'vitest';
 import { LOGINS_MAX } from '../limits.ts';
-import { type Change, changed, FIRST_POLICY, type Policy, parseOrder, type Token } from './index.ts';
+import {
+  applyChange,
+  INITIAL_POLICY,
+  type Policy,
+  type PolicyChange,
+  parsePolicyRequest,
+  type Token,
+} from './index.ts';
 
 const NOW = 1_000_000;
-const policyAfter = (...changes: Change[]): Policy =>
-  changes.reduce((policy, change) => changed(policy, change, NOW), FIRST_POLICY);
-const user = (name: string, ...roles: string[]): Change => ({
+const policyAfter = (...changes: PolicyChange[]): Policy =>
+  changes.reduce((policy, change) => applyChange(policy, change, NOW), INITIAL_POLICY);
+const user = (name: string, ...roles: string[]): PolicyChange => ({
   order: 'addUser',
   name,
   password: null,
   roles,
 });
-const token = (id: string, more: Partial<Token> = {}): Change => ({
+const token = (id: string, more: Partial<Token> = {}): PolicyChange => ({
   order: 'addToken',
   token: { id, user: 'admin', hash: '', createdAt: 0, expiresAt: null, isLogin: false, note: '', ...more },
 });
-const ROLE: Change = { order: 'addRole', name: 'r' };
+const ROLE: PolicyChange = { order: 'addRole', name: 'r' };
 const SCOPE = { role: 'r', keyspace: 'shop', prefix: 'a' };
 const PROVIDER = {
   ...({
@@ -31,7 +38,7 @@ const PROVIDER = {
 
 describe('a change', () => {
   it('adds rights to the grant of the same keys, and takes them from it', () => {
-    const allowed: Change[] = [
+    const allowed: PolicyChange[] = [
       ROLE,
       { order: 'allow', ...SCOPE, rights: ['write'] },
       { order: 'allow', ...SCOPE, rights: ['read'] },
@@ -52,7 +59,7 @@ describe('a change', () => {
   });
 
   it('leaves nothing behind that a name would inherit', () => {
-    const all: Change[] = [
+    const all: PolicyChange[] = [
       ROLE,
       PROVIDER,
       user('ada', 'r'),
@@ -66,15 +73,15 @@ describe('a change', () => {
       ['admin'],
       [],
     ]);
-    const last: Change[] = [
+    const last: PolicyChange[] = [
       { order: 'removeUser', name: 'ada' },
       { order: 'removeProvider', name: 'sso' },
       { order: 'removeRole', name: 'r' },
     ];
-    expect(policyAfter(...all, ...last)).toEqual(FIRST_POLICY);
+    expect(policyAfter(...all, ...last)).toEqual(INITIAL_POLICY);
   });
 
-  it.each<[RegExp, ...Change[]]>([
+  it.each<[RegExp, ...PolicyChange[]]>([
     [/nobody would be left/, { order: 'removeUser', name: 'admin' }],
     [
       /nobody would be left/,
@@ -125,10 +132,10 @@ describe('an order', () => {
       (jwksUrl): [RegExp, unknown] => [/jwksUrl must be/, { ...PROVIDER, jwksUrl }],
     ),
   ])('is refused: %s %j', (cause, order) => {
-    expect(() => parseOrder(JSON.stringify(order))).toThrow(cause);
+    expect(() => parsePolicyRequest(JSON.stringify(order))).toThrow(cause);
   });
 
   it('is taken as it is written', () => {
-    expect(parseOrder(JSON.stringify(PROVIDER))).toEqual(PROVIDER);
+    expect(parsePolicyRequest(JSON.stringify(PROVIDER))).toEqual(PROVIDER);
   });
 });

@@ -17,7 +17,7 @@ import {
 import { type Explanation, OPERATION_RIGHTS, type OperationName } from './rights.ts';
 
 /** The fields of each order, beside `order`, its name. */
-interface Fields {
+interface RequestFields {
   show: object;
   whoami: object;
   can: { user: string; operation: OperationName; keyspace: string; key: string };
@@ -39,13 +39,13 @@ interface Fields {
   setRate: Rate;
 }
 
-export type OrderName = keyof Fields;
-export type Order<Name extends OrderName = OrderName> = {
-  [N in Name]: Readonly<{ order: N } & Fields[N]>;
+export type PolicyRequestName = keyof RequestFields;
+export type PolicyRequest<Name extends PolicyRequestName = PolicyRequestName> = {
+  [N in Name]: Readonly<{ order: N } & RequestFields[N]>;
 }[Name];
 
 /** The policy without its hashes. */
-export interface ShownPolicy extends Pick<Policy, 'roles' | 'providers' | 'rates'> {
+export interface PolicySummary extends Pick<Policy, 'roles' | 'providers' | 'rates'> {
   readonly revision: number;
   readonly users: readonly (Omit<User, 'password'> & { readonly hasPassword: boolean })[];
   readonly tokens: readonly Omit<Token, 'hash'>[];
@@ -61,7 +61,7 @@ export interface Identity {
 }
 
 /** A change that is stored. */
-export interface Changed {
+export interface ChangeResult {
   readonly revision: number;
   /** Nodes and routers that have not confirmed it: they go by the old policy until they are reached. */
   readonly behind: readonly string[];
@@ -69,13 +69,13 @@ export interface Changed {
   readonly token?: { readonly id: string; readonly secret: string; readonly expiresAt: number | null };
 }
 
-export type Answer<Name extends OrderName> = Name extends 'show'
-  ? ShownPolicy
+export type PolicyResponse<Name extends PolicyRequestName> = Name extends 'show'
+  ? PolicySummary
   : Name extends 'whoami'
     ? Identity
     : Name extends 'can'
       ? Explanation
-      : Changed;
+      : ChangeResult;
 
 /** None of them has a secret key that a verifier would hold too. */
 export const PROVIDER_ALGORITHMS: readonly string[] = [
@@ -87,32 +87,35 @@ const DAY_MS = 24 * 3_600_000;
 const LIST_MAX = 256;
 
 /** What a field must be, in words, and whether a value is that. */
-type Form = readonly [what: string, holds: (value: unknown) => boolean];
+type FieldRule = readonly [what: string, holds: (value: unknown) => boolean];
 
-const matching = (what: string, pattern: RegExp): Form => [
-  what,
+const matching = (description: string, pattern: RegExp): FieldRule => [
+  description,
   (value) => typeof value === 'string' && pattern.test(value),
 ];
-const text = (least: number, most: number): Form => [
-  `a text of ${least} to ${most} bytes`,
+const text = (min: number, max: number): FieldRule => [
+  `a text of ${min} to ${max} bytes`,
   (value) =>
     typeof value === 'string' &&
     !/\p{Cs}/u.test(value) &&
-    Buffer.byteLength(value) >= least &&
-    Buffer.byteLength(value) <= most,
+    Buffer.byteLength(value) >= min &&
+    Buffer.byteLength(value) <= max,
 ];
-const whole = (least: number, most: number): Form => [
-  `a whole number from ${least} to ${most}`,
-  (value) => Number.isInteger(value) && (value as number) >= least && (value as number) <= most,
+const integer = (min: number, max: number): FieldRule => [
+  `a whole number from ${min} to ${max}`,
+  (value) => Number.isInteger(value) && (value as number) >= min && (value as number) <= max,
 ];
-const oneOf = (names: readonly string[]): Form => [
+const oneOf = (names: readonly string[]): FieldRule => [
   `one of ${names.join(', ')}`,
   (value) => names.includes(value as string),
 ];
-const orNull = ([what, holds]: Form): Form => [what, (value) => value === null || holds(value)];
-const list = ([what, holds]: Form, least: number): Form => [
-  `a list of ${least} to ${LIST_MAX}, each ${what}`,
-  (value) => Array.isArray(value) && value.length >= least && value.length <= LIST_MAX && value.every(holds),
+const orNull = ([description, isValid]: FieldRule): FieldRule => [
+  description,
+  (value) => value === null || isValid(value),
+];
+const list = ([description, isValid]: FieldRule, min: number): FieldRule => [
+  `a list of ${min} to ${LIST_MAX}, each ${description}`,
+  (value) => Array.isArray(value) && value.length >= min && value.length <= LIST_MAX && value.every(isValid),
 ];
 
 const NAME = matching(
@@ -123,7 +126,7 @@ const USER = matching(
   `${NAME[0]}; or PROVIDER:NAME`,
   /^[A-Za-z0-9][\w.@-]{0,63}(:[^\p{Cc}\p{Cs}]{1,255})?$/u,
 );
-const PASSWORD = orNull(text(PASSWORD_LENGTH.least, PASSWORD_LENGTH.most));
+const PASSWORD = orNull(text(PASSWORD_LENGTH.min, PASSWORD_LENGTH.max));
 const KEYSPACE = text(0, KEYSPACE_BYTES_MAX);
 const GRANT = {
   role: NAME,
@@ -131,7 +134,7 @@ const GRANT = {
   keyspace: orNull(KEYSPACE),
   prefix: text(0, KEY_BYTES_MAX),
 };
-const GROUP: Form = [
+const GROUP: FieldRule = [
   'a group with a role',
   (value) => {
     const { group, role, ...rest } = Object(value);
@@ -139,11 +142,11 @@ const GROUP: Form = [
   },
 ];
 
-const FORMS: { readonly [N in OrderName]: Record<keyof Fields[N], Form> } = {
+const FIELD_RULES: { readonly [N in PolicyRequestName]: Record<keyof RequestFields[N], FieldRule> } = {
   show: {},
   whoami: {},
   can: { user: USER, operation: oneOf(Object.keys(OPERATION_RIGHTS)), keyspace: KEYSPACE, key: GRANT.prefix },
-  login: { ttlMs: whole(1_000, 30 * DAY_MS) },
+  login: { ttlMs: integer(1_000, 30 * DAY_MS) },
   logout: {},
   addUser: { name: USER, password: PASSWORD, roles: list(NAME, 0) },
   removeUser: { name: USER },
@@ -154,7 +157,7 @@ const FORMS: { readonly [N in OrderName]: Record<keyof Fields[N], Form> } = {
   removeRole: { name: NAME },
   allow: GRANT,
   disallow: GRANT,
-  createToken: { user: USER, ttlMs: orNull(whole(1_000, 3_660 * DAY_MS)), note: text(0, 200) },
+  createToken: { user: USER, ttlMs: orNull(integer(1_000, 3_660 * DAY_MS)), note: text(0, 200) },
   revokeToken: { id: matching('the 16 hexadecimal digits of a token', /^[0-9a-f]{16}$/) },
   setProvider: {
     name: NAME,
@@ -165,7 +168,7 @@ const FORMS: { readonly [N in OrderName]: Record<keyof Fields[N], Form> } = {
       /^(https:\/\/[\w.:[\]-]{1,260}|http:\/\/(localhost|127(\.\d{1,3}){3}|\[::1\])(:\d{1,5})?)(\/[!-~]{0,1024})?$/,
     ),
     algorithms: list(oneOf(PROVIDER_ALGORITHMS), 1),
-    clockSkewSeconds: whole(0, 600),
+    clockSkewSeconds: integer(0, 600),
     userClaim: text(1, 255),
     groupsClaim: text(1, 255),
     groups: list(GROUP, 0),
@@ -174,31 +177,32 @@ const FORMS: { readonly [N in OrderName]: Record<keyof Fields[N], Form> } = {
   setRate: {
     of: oneOf(['user', 'keyspace']),
     name: text(0, 320),
-    requests: whole(0, 1e9),
-    bytes: whole(0, 2 ** 40),
+    requests: integer(0, 1e9),
+    bytes: integer(0, 2 ** 40),
   },
 };
 
-export const ORDER_NAMES = Object.keys(FORMS) as OrderName[];
-const ORDER_LENGTH_MAX = 128 * 1024;
+export const POLICY_REQUEST_NAMES = Object.keys(FIELD_RULES) as PolicyRequestName[];
+const REQUEST_LENGTH_MAX = 128 * 1024;
 
 /** Reads an order; it has exactly the fields of its kind. @throws RingkeepError INVALID_ARGUMENT */
-export function parseOrder(json: string): Order {
-  const refuse = (why: string): never => {
-    throw new RingkeepError('INVALID_ARGUMENT', why);
+export function parsePolicyRequest(json: string): PolicyRequest {
+  const refuse = (reason: string): never => {
+    throw new RingkeepError('INVALID_ARGUMENT', reason);
   };
-  if (json.length > ORDER_LENGTH_MAX) refuse(`an order has at most ${ORDER_LENGTH_MAX} characters`);
-  let given: Record<string, unknown> = {};
+  if (json.length > REQUEST_LENGTH_MAX) refuse(`an order has at most ${REQUEST_LENGTH_MAX} characters`);
+  let parsed: Record<string, unknown> = {};
   try {
-    given = Object(JSON.parse(json));
+    parsed = Object(JSON.parse(json));
   } catch {
     refuse('the order is not JSON');
   }
-  const name = ORDER_NAMES.find((known) => known === given.order);
-  if (name === undefined) return refuse(`order must be one of ${ORDER_NAMES.join(', ')}`);
-  const forms = Object.entries<Form>(FORMS[name]);
-  for (const [field, [what, holds]] of forms) if (!holds(given[field])) refuse(`${field} must be ${what}`);
-  if (Object.keys(given).length > forms.length + 1)
-    refuse(`${name} has no fields but ${['order', ...Object.keys(FORMS[name])].join(', ')}`);
-  return given as Order;
+  const name = POLICY_REQUEST_NAMES.find((known) => known === parsed.order);
+  if (name === undefined) return refuse(`order must be one of ${POLICY_REQUEST_NAMES.join(', ')}`);
+  const rules = Object.entries<FieldRule>(FIELD_RULES[name]);
+  for (const [field, [description, isValid]] of rules)
+    if (!isValid(parsed[field])) refuse(`${field} must be ${description}`);
+  if (Object.keys(parsed).length > rules.length + 1)
+    refuse(`${name} has no fields but ${['order', ...Object.keys(FIELD_RULES[name])].join(', ')}`);
+  return parsed as PolicyRequest;
 }

@@ -80,7 +80,7 @@ export const ADMIN_ROLE: Role = { name: ADMIN, grants: [{ rights: RIGHTS, keyspa
 export const EVERY_USER = '*';
 
 /** What holds until somebody changes it: one administrator, who signs in by certificate. */
-export const FIRST_POLICY: Policy = {
+export const INITIAL_POLICY: Policy = {
   users: [{ name: ADMIN, roles: [ADMIN], password: null }],
   roles: [],
   tokens: [],
@@ -89,8 +89,8 @@ export const FIRST_POLICY: Policy = {
 };
 
 /** Returns the policy that a topology carries. */
-export function policyIn(access: StoredAccess | null | undefined): Policy {
-  return access ? JSON.parse(access.policy) : FIRST_POLICY;
+export function parsePolicy(access: StoredAccess | null | undefined): Policy {
+  return access ? JSON.parse(access.policy) : INITIAL_POLICY;
 }
 
 /** Returns those of the roles that have one of these names. */

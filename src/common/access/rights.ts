@@ -14,13 +14,13 @@ interface Scope {
 }
 
 /** Returns the first key behind all that begin with a text; UTF-8 has no byte 0xff. */
-export function behindPrefix(prefix: string): Buffer {
+export function prefixEnd(prefix: string): Buffer {
   const end = Buffer.from(prefix);
   if (end.length > 0) end[end.length - 1]! += 1;
   return end;
 }
 
-function begins(key: Uint8Array, prefix: Buffer): boolean {
+function hasPrefix(key: Uint8Array, prefix: Buffer): boolean {
   for (let at = 0; at < prefix.length; at++) if (key[at] !== prefix[at]) return false;
   return true;
 }
@@ -29,26 +29,26 @@ function begins(key: Uint8Array, prefix: Buffer): boolean {
 export class Rights {
   readonly #scopes: Record<Right, Scope[]> = { read: [], write: [], watch: [], administer: [] };
   /** Whether all is allowed, so that nothing needs a look. */
-  readonly isEverything: boolean;
+  readonly allowsEverything: boolean;
 
   constructor(roles: readonly Role[]) {
     for (const { name: role, grants } of roles) {
       for (const { rights, keyspace, prefix } of grants) {
-        const scope = { role, keyspace, prefix: Buffer.from(prefix), end: behindPrefix(prefix) };
+        const scope = { role, keyspace, prefix: Buffer.from(prefix), end: prefixEnd(prefix) };
         for (const right of rights) this.#scopes[right].push(scope);
       }
     }
-    this.isEverything = RIGHTS.every((right) => this.toRange(right, null) !== undefined);
+    this.allowsEverything = RIGHTS.every((right) => this.roleForRange(right, null) !== undefined);
   }
 
-  toKey(right: Right, keyspace: string, key: Uint8Array): string | undefined {
+  roleForKey(right: Right, keyspace: string, key: Uint8Array): string | undefined {
     for (const scope of this.#scopes[right])
-      if ((scope.keyspace ?? keyspace) === keyspace && begins(key, scope.prefix)) return scope.role;
+      if ((scope.keyspace ?? keyspace) === keyspace && hasPrefix(key, scope.prefix)) return scope.role;
     return undefined;
   }
 
   /** To all keys with `from <= key < to`; an empty bound is none, the keyspace null is all of them. */
-  toRange(
+  roleForRange(
     right: Right,
     keyspace: string | null,
     from: Uint8Array = NO_BYTES,
@@ -61,19 +61,21 @@ export class Rights {
   }
 
   /** To any key of a keyspace. */
-  toSome(right: Right, keyspace: string): string | undefined {
+  roleForAnyKey(right: Right, keyspace: string): string | undefined {
     return this.#scopes[right].find((scope) => (scope.keyspace ?? keyspace) === keyspace)?.role;
   }
 
   /** Whether the cluster itself may be administered. */
-  get administers(): boolean {
-    return this.toRange('administer', null) !== undefined;
+  get isAdmin(): boolean {
+    return this.roleForRange('administer', null) !== undefined;
   }
 
   /** Whether these allow all that the others do. */
   includes(others: Rights): boolean {
     return RIGHTS.every((right) =>
-      others.#scopes[right].every(({ keyspace, prefix, end }) => this.toRange(right, keyspace, prefix, end)),
+      others.#scopes[right].every(({ keyspace, prefix, end }) =>
+        this.roleForRange(right, keyspace, prefix, end),
+      ),
     );
   }
 }
@@ -108,8 +110,8 @@ export function explain(
 ): Explanation {
   const roleOf = (right: Right): string | undefined =>
     operation === 'scan' || operation === 'watch'
-      ? rights.toRange(right, keyspace, Buffer.from(key), behindPrefix(key))
-      : rights.toKey(right, keyspace, Buffer.from(key));
+      ? rights.roleForRange(right, keyspace, Buffer.from(key), prefixEnd(key))
+      : rights.roleForKey(right, keyspace, Buffer.from(key));
   const needs = OPERATION_RIGHTS[operation].map((right) => ({ right, role: roleOf(right) ?? null }));
   return { allowed: needs.every(({ role }) => role !== null), needs };
 }

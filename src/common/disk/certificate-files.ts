@@ -2,7 +2,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { RingkeepError } from '../errors.ts';
-import { savedText } from '../saved-text.ts';
+import { decodeText } from '../saved-text.ts';
 
 /** Whom a certificate is for. Its subject has `OU=ringkeep-ROLE` and `CN=NAME`. */
 export type CertificateRole = 'node' | 'router' | 'user' | 'etcd';
@@ -23,21 +23,21 @@ export function certificateFiles(directory: string, role: CertificateRole, name:
 }
 
 /** Returns the text of a file in PEM, however an editor has saved it. `what` names it in errors. @throws RingkeepError INVALID_ARGUMENT */
-export function readPem(what: string, file: string): string {
-  const refuse = (why: string, cause?: unknown) =>
-    new RingkeepError('INVALID_ARGUMENT', `${what} ${file} ${why}`, 'not_applied', { cause });
+export function readPem(label: string, file: string): string {
+  const invalidFile = (reason: string, cause?: unknown) =>
+    new RingkeepError('INVALID_ARGUMENT', `${label} ${file} ${reason}`, 'not_applied', { cause });
   // Somebody has given the contents in the place of the path; that may be a key.
   if (file.includes('-----BEGIN '))
-    throw new RingkeepError('INVALID_ARGUMENT', `${what} takes the path of a file`);
+    throw new RingkeepError('INVALID_ARGUMENT', `${label} takes the path of a file`);
   let text: string | null;
   try {
     const stats = statSync(file);
-    text = stats.isFile() && stats.size <= PEM_BYTES_MAX ? savedText(readFileSync(file)) : null;
+    text = stats.isFile() && stats.size <= PEM_BYTES_MAX ? decodeText(readFileSync(file)) : null;
   } catch (cause) {
-    throw refuse(`cannot be read: ${(cause as NodeJS.ErrnoException).code}`, cause);
+    throw invalidFile(`cannot be read: ${(cause as NodeJS.ErrnoException).code}`, cause);
   }
-  if (!text?.includes('-----BEGIN ')) throw refuse('is not in PEM');
+  if (!text?.includes('-----BEGIN ')) throw invalidFile('is not in PEM');
   if (text.includes('ENCRYPTED PRIVATE KEY-----') || text.includes('Proc-Type: 4,ENCRYPTED'))
-    throw refuse('has a passphrase: take it off with `openssl pkey`');
+    throw invalidFile('has a passphrase: take it off with `openssl pkey`');
   return text.replace(/^[ \t]+|[ \t\r]+$/gm, '');
 }

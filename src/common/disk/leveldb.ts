@@ -30,7 +30,7 @@ interface LevelControls {
 export type LevelDatabase = Level<Uint8Array, Uint8Array> & LevelControls;
 
 /** What LevelDB says about its tables. */
-export interface LevelFigures {
+export interface LevelStats {
   /** Files in level 0: writes are slowed at 8 and stop at 12 until compaction has caught up. */
   readonly level0Files: number;
   /** Bytes in all tables, to the MiB per level. */
@@ -65,12 +65,12 @@ export async function openLevel(directory: string, options: LevelOptions): Promi
 }
 
 /** Reads how full the levels are. Cheap; takes LevelDB's mutex for a moment. */
-export function readFigures(database: Pick<LevelDatabase, 'getProperty'>): LevelFigures {
+export function readStats(database: Pick<LevelDatabase, 'getProperty'>): LevelStats {
   return parseStats(database.getProperty('leveldb.stats'));
 }
 
 /** Returns the figures in the text of the property `leveldb.stats` (db/db_impl.cc, GetProperty). */
-export function parseStats(text: string): LevelFigures {
+export function parseStats(text: string): LevelStats {
   // "Level Files Size(MB) Time(sec) Read(MB) Write(MB)" below three heading lines; empty levels may be left
   // out.
   let level0Files = 0;
@@ -115,7 +115,7 @@ export function isCorruption(error: unknown): boolean {
  * Translates an error of LevelDB, or a chain of causes that holds one, to a DiskError that says `what`
  * failed.
  */
-export function toDiskError(error: unknown, what: string): DiskError {
+export function toDiskError(error: unknown, context: string): DiskError {
   if (error instanceof DiskError) return error;
   let code: DiskErrorCode = 'EOTHER';
   let text = '';
@@ -127,5 +127,5 @@ export function toDiskError(error: unknown, what: string): DiskError {
   // LevelDB hands errno on as text only (util/env_posix.cc, IOError), in the C locale: no code says "disk
   // full".
   if (text.endsWith('No space left on device') || text.endsWith('Disk quota exceeded')) code = 'ENOSPC';
-  return new DiskError(code, text === '' ? what : `${what}: ${text}`, error);
+  return new DiskError(code, text === '' ? context : `${context}: ${text}`, error);
 }

@@ -31,7 +31,7 @@ export function diskError(cause: unknown): DiskError {
 }
 
 /** Runs a blocking call and maps what it throws. */
-export function mapped<T>(call: () => T): T {
+export function withDiskErrors<T>(call: () => T): T {
   try {
     return call();
   } catch (error) {
@@ -40,7 +40,7 @@ export function mapped<T>(call: () => T): T {
 }
 
 /** The chunks that remain after the first `written` bytes of `chunks`. */
-function remaining(chunks: readonly Uint8Array[], written: number): Uint8Array[] {
+function remainingChunks(chunks: readonly Uint8Array[], written: number): Uint8Array[] {
   const rest: Uint8Array[] = [];
   let skip = written;
   for (const chunk of chunks) {
@@ -74,7 +74,7 @@ const SYNC_WRITE_PAUSE_MS = 1_000;
 class NodeFile implements DiskFile {
   readonly #descriptor: number;
   /** When writes may be done within the call again, on the monotonic clock. */
-  #quickFrom = 0;
+  #syncWritesResumeAt = 0;
 
   constructor(descriptor: number) {
     this.#descriptor = descriptor;
@@ -88,10 +88,10 @@ class NodeFile implements DiskFile {
       return;
     }
     const start = performance.now();
-    if (left <= SYNC_WRITE_BYTES_MAX && start >= this.#quickFrom) {
-      process.nextTick(done, this.#writeNow(offset, chunks, left));
+    if (left <= SYNC_WRITE_BYTES_MAX && start >= this.#syncWritesResumeAt) {
+      process.nextTick(done, this.#writeSync(offset, chunks, left));
       const end = performance.now();
-      if (end - start > SYNC_WRITE_SLOW_MS) this.#quickFrom = end + SYNC_WRITE_PAUSE_MS;
+      if (end - start > SYNC_WRITE_SLOW_MS) this.#syncWritesResumeAt = end + SYNC_WRITE_PAUSE_MS;
       return;
     }
     const attempt = (at: number, rest: Uint8Array[]): void => {
@@ -100,16 +100,16 @@ class NodeFile implements DiskFile {
         if (error !== null) done(diskError(error));
         else if (written === 0) done(new DiskError('EIO', 'write took no bytes'));
         else if (left === 0) done(null);
-        else attempt(at + written, remaining(rest, written));
+        else attempt(at + written, remainingChunks(rest, written));
       });
     };
-    attempt(offset, remaining(chunks, 0));
+    attempt(offset, remainingChunks(chunks, 0));
   }
 
-  #writeNow(offset: number, chunks: readonly Uint8Array[], bytes: number): DiskError | null {
+  #writeSync(offset: number, chunks: readonly Uint8Array[], bytes: number): DiskError | null {
     try {
       for (let written = 0; written < bytes; ) {
-        const count = fs.writevSync(this.#descriptor, remaining(chunks, written), offset + written);
+        const count = fs.writevSync(this.#descriptor, remainingChunks(chunks, written), offset + written);
         if (count === 0) return new DiskError('EIO', 'write took no bytes');
         written += count;
       }
@@ -137,15 +137,15 @@ class NodeFile implements DiskFile {
   }
 
   truncateSync(length: number): void {
-    mapped(() => fs.ftruncateSync(this.#descriptor, length));
+    withDiskErrors(() => fs.ftruncateSync(this.#descriptor, length));
   }
 
   sizeSync(): number {
-    return mapped(() => fs.fstatSync(this.#descriptor).size);
+    return withDiskErrors(() => fs.fstatSync(this.#descriptor).size);
   }
 
   closeSync(): void {
-    mapped(() => fs.closeSync(this.#descriptor));
+    withDiskErrors(() => fs.closeSync(this.#descriptor));
   }
 }
 
@@ -168,21 +168,21 @@ export class NodeDisk implements Disk {
 
   openSync(path: string, create: boolean): DiskFile {
     const flags = fs.constants.O_RDWR | (create ? fs.constants.O_CREAT : 0);
-    return new NodeFile(mapped(() => fs.openSync(this.#absolute(path), flags, 0o600)));
+    return new NodeFile(withDiskErrors(() => fs.openSync(this.#absolute(path), flags, 0o600)));
   }
 
   listSync(directory: string): string[] {
     try {
       return fs.readdirSync(this.#absolute(directory)).sort();
     } catch (error) {
-      const known = diskError(error);
-      if (known.code === 'ENOENT') return [];
-      throw known;
+      const mappedError = diskError(error);
+      if (mappedError.code === 'ENOENT') return [];
+      throw mappedError;
     }
   }
 
   makeDirectorySync(path: string): void {
-    mapped(() => makeDirectories(this.#absolute(path), 0o700));
+    withDiskErrors(() => makeDirectories(this.#absolute(path), 0o700));
   }
 
   existsSync(path: string): boolean {
@@ -190,46 +190,46 @@ export class NodeDisk implements Disk {
   }
 
   readSync(path: string): Uint8Array {
-    return mapped(() => fs.readFileSync(this.#absolute(path)));
+    return withDiskErrors(() => fs.readFileSync(this.#absolute(path)));
   }
 
   replaceSync(path: string, contents: Uint8Array): void {
     const target = this.#absolute(path);
-    const beside = `${target}.tmp`;
+    const temporary = `${target}.tmp`;
     try {
-      const descriptor = fs.openSync(beside, 'w', 0o600);
+      const descriptor = fs.openSync(temporary, 'w', 0o600);
       try {
         writeAllSync(descriptor, contents);
         fs.fsyncSync(descriptor);
       } finally {
         fs.closeSync(descriptor);
       }
-      fs.renameSync(beside, target);
+      fs.renameSync(temporary, target);
     } catch (error) {
       // The half-written copy would hold space that a full disk needs.
-      fs.rmSync(beside, { force: true });
+      fs.rmSync(temporary, { force: true });
       throw diskError(error);
     }
-    mapped(() => syncPath(dirname(target)));
+    withDiskErrors(() => syncPath(dirname(target)));
   }
 
   renameSync(from: string, to: string): void {
-    mapped(() => fs.renameSync(this.#absolute(from), this.#absolute(to)));
+    withDiskErrors(() => fs.renameSync(this.#absolute(from), this.#absolute(to)));
   }
 
   removeSync(path: string): void {
-    mapped(() => fs.unlinkSync(this.#absolute(path)));
+    withDiskErrors(() => fs.unlinkSync(this.#absolute(path)));
   }
 
   syncDirectorySync(path: string): void {
-    mapped(() => syncPath(this.#absolute(path)));
+    withDiskErrors(() => syncPath(this.#absolute(path)));
   }
 
   freeBytesSync(): number {
-    return mapped(() => {
-      const figures = fs.statfsSync(this.#root);
-      this.#blockBytes ??= blockBytes(this.#root, figures);
-      return figures.bavail * this.#blockBytes;
+    return withDiskErrors(() => {
+      const stats = fs.statfsSync(this.#root);
+      this.#blockBytes ??= blockBytes(this.#root, stats);
+      return stats.bavail * this.#blockBytes;
     });
   }
 }
@@ -249,11 +249,13 @@ export function blockBytes(path: string, { bsize, frsize }: { bsize: number; frs
 }
 
 /** btrfs, ZFS and bcachefs, by their numbers in Linux's statfs(2). */
-const COPYING_TYPES: ReadonlySet<number> = new Set([0x9123683e, 0x2fc12fc1, 0xca451a4e]);
+const COPY_ON_WRITE_TYPES: ReadonlySet<number> = new Set([0x9123683e, 0x2fc12fc1, 0xca451a4e]);
 
 /** Tells whether the file system of `path` is known to take new blocks for what is overwritten, as APFS on macOS does too. */
 export function copiesOnWrite(path: string): boolean {
-  return process.platform === 'darwin' || COPYING_TYPES.has(mapped(() => fs.statfsSync(path).type));
+  return (
+    process.platform === 'darwin' || COPY_ON_WRITE_TYPES.has(withDiskErrors(() => fs.statfsSync(path).type))
+  );
 }
 
 /**
@@ -342,7 +344,7 @@ export async function lockDirectory(path: string): Promise<DirectoryLock> {
     const lock = join(path, LOCK_NAME);
     if (error instanceof RingkeepError || !fs.existsSync(join(lock, 'CURRENT'))) throw error;
     // Its other files hold nothing, and may be damaged. LOCK stays, so that two who do this still exclude each other.
-    mapped(() => {
+    withDiskErrors(() => {
       for (const name of fs.readdirSync(lock))
         if (name !== 'LOCK') fs.rmSync(join(lock, name), { force: true });
     });

@@ -11,33 +11,33 @@ export const LOG_BYTES_MAX = 8 * 1024 * 1024;
 export class RotatingFile {
   readonly #path: string;
   readonly #bytesMax: number;
-  readonly #kept: number;
+  readonly #backupCount: number;
   #file: number | null = null;
   #bytes = 0;
 
   /** `kept`: full files beside the one that is written. */
-  constructor(path: string, bytesMax: number = LOG_BYTES_MAX, kept = 1) {
-    this.#kept = kept;
+  constructor(path: string, bytesMax: number = LOG_BYTES_MAX, backupCount = 1) {
+    this.#backupCount = backupCount;
     this.#path = path;
     this.#bytesMax = bytesMax;
   }
 
   /** Appends whole pieces; a piece is never divided between two files. Returns whether it was written. */
-  write(piece: Uint8Array): boolean {
+  write(chunk: Uint8Array): boolean {
     try {
       // A file that somebody has deleted would take lines that nobody can read.
       if (this.#file !== null && fstatSync(this.#file).nlink === 0) this.close();
       let file = this.#file ?? this.#open();
-      if (this.#bytes > 0 && this.#bytes + piece.length > this.#bytesMax) {
+      if (this.#bytes > 0 && this.#bytes + chunk.length > this.#bytesMax) {
         this.close();
-        for (let n = this.#kept - 1; n > 0; n--)
+        for (let n = this.#backupCount - 1; n > 0; n--)
           if (existsSync(`${this.#path}.${n}`)) renameSync(`${this.#path}.${n}`, `${this.#path}.${n + 1}`);
         renameSync(this.#path, `${this.#path}.1`);
         file = this.#open();
       }
-      const written = writeSync(file, piece);
+      const written = writeSync(file, chunk);
       this.#bytes += written;
-      return written === piece.length;
+      return written === chunk.length;
     } catch {
       this.close();
       return false;

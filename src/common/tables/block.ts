@@ -20,16 +20,16 @@ export const TAG_BYTES = 8;
 const MAGIC = 0xdb4775248b80fb57n;
 const RAW = 0;
 /** Buffers of the library's own take twice as long to make and to free. */
-const UNPACKING = { copyOutputData: true };
+const SNAPPY_OPTIONS = { copyOutputData: true };
 
 /** Where a block is stored; `bytes` with its trailer. */
-export interface Handle {
+export interface BlockHandle {
   readonly offset: number;
   readonly bytes: number;
 }
 
 /** Reads whole numbers of variable length. */
-export class Varints {
+export class VarintReader {
   readonly bytes: Buffer;
   at: number;
 
@@ -49,12 +49,12 @@ export class Varints {
     }
   }
 
-  handle(): Handle {
+  handle(): BlockHandle {
     return { offset: this.next(), bytes: this.next() + TRAILER_BYTES };
   }
 
   /** A copy of the bytes behind their length. */
-  counted(): Buffer {
+  lengthPrefixed(): Buffer {
     const length = this.next();
     this.at += length;
     return Buffer.from(this.bytes.subarray(this.at - length, this.at));
@@ -62,7 +62,7 @@ export class Varints {
 }
 
 /** Encodes what `Varints` reads. */
-export function varints(...numbers: readonly number[]): Buffer {
+export function encodeVarints(...numbers: readonly number[]): Buffer {
   const bytes: number[] = [];
   for (let rest of numbers) {
     for (; rest >= 128; rest = Math.floor(rest / 128)) bytes.push((rest % 128) + 128);
@@ -77,7 +77,7 @@ export function compareTagged(tagged: Uint8Array, key: Uint8Array): number {
 }
 
 /** Returns the first number below `count` that is not `isBefore`, or `count`. */
-export function firstNotBefore(count: number, isBefore: (at: number) => boolean): number {
+export function lowerBound(count: number, isBefore: (at: number) => boolean): number {
   let low = 0;
   for (let high = count; low < high; ) {
     const middle = (low + high) >>> 1;
@@ -88,45 +88,45 @@ export function firstNotBefore(count: number, isBefore: (at: number) => boolean)
 }
 
 /** Returns a checksum as it is stored: one of bytes that hold a checksum would be weak. */
-export function masked(crc: number): number {
+export function maskCrc(crc: number): number {
   return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;
 }
 
 /** Returns the checksum of a stored block, which lies in `[from, to)`; null: the block does not match it. */
-export function checksumOf(bytes: Buffer, from = 0, to = bytes.length): number | null {
+export function verifyBlockChecksum(bytes: Buffer, from = 0, to = bytes.length): number | null {
   const end = to - 4;
   if (end - from < 1 || to > bytes.length) return null;
   const checksum = bytes.readUInt32LE(end);
-  return masked(crc32cBetween(bytes, from, end)) === checksum ? checksum : null;
+  return maskCrc(crc32cBetween(bytes, from, end)) === checksum ? checksum : null;
 }
 
 /** Returns the contents of a stored block that matches its checksum, in memory of their own unless they are `fleeting`. */
-export function unpack(stored: Buffer, fleeting = false): Buffer {
+export function decompressBlock(stored: Buffer, isTransient = false): Buffer {
   const contents = stored.subarray(0, -TRAILER_BYTES);
-  if (stored[contents.length] !== RAW) return uncompressSync(contents, UNPACKING) as Buffer;
-  if (fleeting) return contents;
+  if (stored[contents.length] !== RAW) return uncompressSync(contents, SNAPPY_OPTIONS) as Buffer;
+  if (isTransient) return contents;
   const copy = Buffer.allocUnsafeSlow(contents.length);
   copy.set(contents);
   return copy;
 }
 
 /** Returns what a footer points to; null: it is none. */
-export function decodeFooter(footer: Buffer): { filters: Handle; index: Handle } | null {
+export function decodeFooter(footer: Buffer): { filters: BlockHandle; index: BlockHandle } | null {
   if (footer.length !== FOOTER_BYTES || footer.readBigUInt64LE(FOOTER_BYTES - 8) !== MAGIC) return null;
-  const numbers = new Varints(footer);
-  return { filters: numbers.handle(), index: numbers.handle() };
+  const reader = new VarintReader(footer);
+  return { filters: reader.handle(), index: reader.handle() };
 }
 
 /** Returns a table without a filter of stored blocks of rows; `last` is the last key in each, with its tag. */
 export function encodeTable(blocks: readonly { readonly stored: Buffer; readonly last: Buffer }[]): Buffer {
   let offset = 0;
-  const place = ({ length }: Buffer): Buffer => {
+  const allocateHandle = ({ length }: Buffer): Buffer => {
     offset += length;
-    return varints(offset - length, length - TRAILER_BYTES);
+    return encodeVarints(offset - length, length - TRAILER_BYTES);
   };
   const filters = encodeBlock([]);
-  const index = encodeBlock(blocks.map(({ stored, last }) => [last, place(stored)]));
-  const footer = Buffer.concat([place(filters), place(index)], FOOTER_BYTES);
+  const index = encodeBlock(blocks.map(({ stored, last }) => [last, allocateHandle(stored)]));
+  const footer = Buffer.concat([allocateHandle(filters), allocateHandle(index)], FOOTER_BYTES);
   footer.writeBigUInt64LE(MAGIC, FOOTER_BYTES - 8);
   return Buffer.concat([...blocks.map(({ stored }) => stored), filters, index, footer]);
 }
@@ -141,7 +141,7 @@ export function taggedKey(key: Uint8Array, sequence: number, isDeletion: boolean
 /** Returns an uncompressed stored block of keys and values, with a restart at every entry. */
 export function encodeBlock(pairs: readonly (readonly [Buffer, Buffer])[]): Buffer {
   const entries = pairs.map(([key, value]) =>
-    Buffer.concat([varints(0, key.length, value.length), key, value]),
+    Buffer.concat([encodeVarints(0, key.length, value.length), key, value]),
   );
   const restarts = Math.max(1, entries.length);
   const end = Buffer.alloc(4 * restarts + 4 + TRAILER_BYTES);
@@ -152,7 +152,7 @@ export function encodeBlock(pairs: readonly (readonly [Buffer, Buffer])[]): Buff
   }
   end.writeUInt32LE(restarts, 4 * restarts);
   const stored = Buffer.concat([...entries, end]);
-  stored.writeUInt32LE(masked(crc32c(stored.subarray(0, -4))), stored.length - 4);
+  stored.writeUInt32LE(maskCrc(crc32c(stored.subarray(0, -4))), stored.length - 4);
   return stored;
 }
 
@@ -162,63 +162,63 @@ let sharedKey = Buffer.alloc(256);
 /** Reads the contents of a block. All readers put keys together in one buffer: walk one block at a time, within one event. */
 export class BlockReader {
   readonly restarts: number;
-  readonly #numbers: Varints;
+  readonly #varints: VarintReader;
   readonly #end: number;
   /** Of the present entry, with its tag. */
   #keyBytes = 0;
   #valueAt = 0;
 
   constructor(contents: Buffer) {
-    this.#numbers = new Varints(contents);
+    this.#varints = new VarintReader(contents);
     this.restarts = contents.readUInt32LE(contents.length - 4);
     this.#end = contents.length - 4 * this.restarts - 4;
   }
 
   /** Moves to the next entry; false: there is none. */
   next(): boolean {
-    const numbers = this.#numbers;
-    if (numbers.at >= this.#end) return false;
-    const shared = numbers.next();
-    const own = numbers.next();
-    const valueBytes = numbers.next();
-    const { bytes, at } = numbers;
-    this.#keyBytes = shared + own;
+    const reader = this.#varints;
+    if (reader.at >= this.#end) return false;
+    const shared = reader.next();
+    const unshared = reader.next();
+    const valueBytes = reader.next();
+    const { bytes, at } = reader;
+    this.#keyBytes = shared + unshared;
     if (sharedKey.length < this.#keyBytes) sharedKey = Buffer.concat([sharedKey], 2 * this.#keyBytes);
     const key = sharedKey;
-    for (let i = 0; i < own; i++) key[shared + i] = bytes[at + i]!;
-    this.#valueAt = at + own;
-    numbers.at = at + own + valueBytes;
+    for (let i = 0; i < unshared; i++) key[shared + i] = bytes[at + i]!;
+    this.#valueAt = at + unshared;
+    reader.at = at + unshared + valueBytes;
     return true;
   }
 
   /** The first restart whose row key is not below `key`, or `restarts`. In an index: the block where that row would begin. */
-  restartOf(key: Uint8Array): number {
-    const numbers = this.#numbers;
+  findRestart(key: Uint8Array): number {
+    const reader = this.#varints;
     let low = 0;
     for (let high = this.restarts; low < high; ) {
       const middle = (low + high) >>> 1;
       const keyBytes = this.#keyAt(middle);
-      if (compareAt(numbers.bytes, numbers.at, keyBytes - TAG_BYTES, key) < 0) low = middle + 1;
+      if (compareAt(reader.bytes, reader.at, keyBytes - TAG_BYTES, key) < 0) low = middle + 1;
       else high = middle;
     }
     return low;
   }
 
   /** The handle that is the value at a restart. */
-  handleAt(restart: number): Handle {
+  handleAt(restart: number): BlockHandle {
     const keyBytes = this.#keyAt(restart);
-    this.#numbers.at += keyBytes;
-    return this.#numbers.handle();
+    this.#varints.at += keyBytes;
+    return this.#varints.handle();
   }
 
   /** All handles of an index, or of a list of filters. */
-  handles(): Handle[] {
+  handles(): BlockHandle[] {
     return Array.from({ length: this.#end === 0 ? 0 : this.restarts }, (_, at) => this.handleAt(at));
   }
 
   /** Moves to the first entry whose row key is not below `key`; false: there is none. */
   seek(key: Uint8Array): boolean {
-    this.#moveTo(Math.max(0, this.restartOf(key) - 1));
+    this.#moveTo(Math.max(0, this.findRestart(key) - 1));
     while (this.next()) if (this.compare(key) >= 0) return true;
     return false;
   }
@@ -255,7 +255,7 @@ export class BlockReader {
   }
 
   get valueEnd(): number {
-    return this.#numbers.at;
+    return this.#varints.at;
   }
 
   sequence(): number {
@@ -265,19 +265,19 @@ export class BlockReader {
 
   /** A view on the block; null: the entry is a deletion. */
   value(): Buffer | null {
-    return this.isDeletion ? null : this.#numbers.bytes.subarray(this.#valueAt, this.valueEnd);
+    return this.isDeletion ? null : this.#varints.bytes.subarray(this.#valueAt, this.valueEnd);
   }
 
   #moveTo(restart: number): void {
-    this.#numbers.at = this.#numbers.bytes.readUInt32LE(this.#end + 4 * restart);
+    this.#varints.at = this.#varints.bytes.readUInt32LE(this.#end + 4 * restart);
   }
 
   /** Moves to the bytes of the key at a restart, and returns how many they are. */
   #keyAt(restart: number): number {
     this.#moveTo(restart);
-    this.#numbers.next();
-    const keyBytes = this.#numbers.next();
-    this.#numbers.next();
+    this.#varints.next();
+    const keyBytes = this.#varints.next();
+    this.#varints.next();
     return keyBytes;
   }
 }

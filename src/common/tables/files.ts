@@ -6,9 +6,9 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { DiskError } from '../disk/disk.ts';
-import { diskError, mapped } from '../disk/node-disk.ts';
+import { diskError, withDiskErrors } from '../disk/node-disk.ts';
 
-const PIECE_BYTES = 1024 * 1024;
+const CHUNK_BYTES = 1024 * 1024;
 
 /** A file of the store is not what was written. */
 export class StoreDamage extends DiskError {
@@ -24,7 +24,7 @@ export class StoreDamage extends DiskError {
 }
 
 /** Resolves with the damage that a promise is rejected with, instead. */
-export function orDamage<T>(promise: Promise<T>): Promise<T | StoreDamage> {
+export function catchDamage<T>(promise: Promise<T>): Promise<T | StoreDamage> {
   return promise.catch((error: unknown) => {
     if (error instanceof StoreDamage) return error;
     throw error;
@@ -37,7 +37,7 @@ function readError(name: string, cause: unknown): DiskError {
   return error.code === 'EIO' ? new StoreDamage(name, 'the disk cannot read it', cause) : error;
 }
 
-function fail(cause: unknown): never {
+function throwDiskError(cause: unknown): never {
   throw diskError(cause);
 }
 
@@ -52,7 +52,7 @@ export class OpenFile {
   }
 
   stat(): fs.Stats {
-    return mapped(() => fs.fstatSync(this.#descriptor));
+    return withDiskErrors(() => fs.fstatSync(this.#descriptor));
   }
 
   /** Fills `into` with the bytes at `offset`. */
@@ -78,7 +78,7 @@ export class OpenFile {
 
   /** Makes durable what somebody else has written to it. */
   sync(): Promise<void> {
-    return promisify(fs.fdatasync)(this.#descriptor).catch(fail);
+    return promisify(fs.fdatasync)(this.#descriptor).catch(throwDiskError);
   }
 
   /** Once, when no read is under way. Nothing was written, so an error tells nothing. */
@@ -93,11 +93,11 @@ export class StoreFiles {
 
   constructor(directory: string) {
     this.directory = directory;
-    mapped(() => fs.mkdirSync(directory, { recursive: true }));
+    withDiskErrors(() => fs.mkdirSync(directory, { recursive: true }));
   }
 
   list(): string[] {
-    return mapped(() => fs.readdirSync(this.directory));
+    return withDiskErrors(() => fs.readdirSync(this.directory));
   }
 
   /** False also where the making of one was interrupted. */
@@ -107,7 +107,7 @@ export class StoreFiles {
 
   /** Undefined: there is no such file. */
   stat(name: string): fs.Stats | undefined {
-    return mapped(() => fs.statSync(join(this.directory, name), { throwIfNoEntry: false }));
+    return withDiskErrors(() => fs.statSync(join(this.directory, name), { throwIfNoEntry: false }));
   }
 
   open(name: string): OpenFile {
@@ -125,26 +125,27 @@ export class StoreFiles {
   }
 
   /** Reads a file piece by piece, up to offset `end` at most. For files that may be too large to read at once. */
-  async *pieces(name: string, end = Number.POSITIVE_INFINITY): AsyncGenerator<Buffer> {
+  async *readChunks(name: string, end = Number.POSITIVE_INFINITY): AsyncGenerator<Buffer> {
     const file = this.open(name);
     try {
       const size = Math.min(end, file.stat().size);
-      for (let at = 0; at < size; at += PIECE_BYTES)
-        yield await file.read(Buffer.allocUnsafe(Math.min(PIECE_BYTES, size - at)), at);
+      for (let at = 0; at < size; at += CHUNK_BYTES)
+        yield await file.read(Buffer.allocUnsafe(Math.min(CHUNK_BYTES, size - at)), at);
     } finally {
       file.close();
     }
   }
 
   /** Gives a file a second name; false: it is gone, the name is taken, or the file system has no hard links. */
-  link(name: string, second: string): Promise<boolean> {
+  link(name: string, linkName: string): Promise<boolean> {
     return new Promise((resolve) => {
-      fs.link(join(this.directory, name), join(this.directory, second), (error) => resolve(error === null));
+      fs.link(join(this.directory, name), join(this.directory, linkName), (error) => resolve(error === null));
     });
   }
 
   async remove(names: readonly string[]): Promise<void> {
-    for (const name of names) await fs.promises.rm(join(this.directory, name), { force: true }).catch(fail);
+    for (const name of names)
+      await fs.promises.rm(join(this.directory, name), { force: true }).catch(throwDiskError);
   }
 
   /** Replaces a file in one step. It is durable then, and so are all names in the directory. */
@@ -156,12 +157,12 @@ export class StoreFiles {
       const directory = await fs.promises.open(this.directory, 'r');
       await directory.sync().finally(() => directory.close());
     } catch (error) {
-      fail(error);
+      throwDiskError(error);
     }
   }
 }
 
 /** Removes the directory of a store that is not open. */
 export function removeStore(directory: string): Promise<void> {
-  return fs.promises.rm(directory, { recursive: true, force: true }).catch(fail);
+  return fs.promises.rm(directory, { recursive: true, force: true }).catch(throwDiskError);
 }

@@ -6,7 +6,7 @@
  */
 
 /** Tells whether the block of rows at `offset` may have a key with this hash. */
-export function mayHave(filters: Buffer, offset: number, hash: number): boolean {
+export function mayContain(filters: Buffer, offset: number, hash: number): boolean {
   const end = filters.length - 5;
   const at = filters.readUInt32LE(end) + 4 * (offset >>> filters[end + 4]!);
   const from = filters.readUInt32LE(at);

@@ -1,22 +1,22 @@
 /** LevelDB's files, read and checked by us: tables, their blocks and filters, the MANIFEST. */
 export {
+  type BlockHandle,
   BlockReader,
-  checksumOf,
   compareTagged,
   decodeFooter,
+  decompressBlock,
   encodeBlock,
   encodeTable,
   FOOTER_BYTES,
-  firstNotBefore,
-  type Handle,
-  masked,
+  lowerBound,
+  maskCrc,
   TAG_BYTES,
   TRAILER_BYTES,
   taggedKey,
-  unpack,
-  Varints,
+  VarintReader,
+  verifyBlockChecksum,
 } from './block.ts';
 export * from './files.ts';
-export { mayHave } from './filter.ts';
+export { mayContain } from './filter.ts';
 export * from './manifest.ts';
 export * from './table-check.ts';

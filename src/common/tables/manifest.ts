@@ -8,7 +8,7 @@
  */
 import { Packr } from 'msgpackr';
 import { crc32c } from '../crc32c.ts';
-import { masked, Varints, varints } from './block.ts';
+import { encodeVarints, maskCrc, VarintReader } from './block.ts';
 import { StoreDamage, type StoreFiles } from './files.ts';
 
 export const CHECKED_NAME = 'CHECKED';
@@ -42,7 +42,7 @@ export interface TableList {
 }
 
 /** What CHECKED holds. */
-export interface Checked extends TableList {
+export interface CheckedList extends TableList {
   /** A table was found damaged while the store was open: nothing that LevelDB has made since this list counts. */
   readonly met?: { readonly file: string; readonly problem: string };
   /**
@@ -55,17 +55,17 @@ export interface Checked extends TableList {
 }
 
 const FRAME_BYTES = 32_768;
-const HEAD_BYTES = 7;
+const HEADER_BYTES = 7;
 const [FULL, FIRST, MIDDLE, LAST] = [1, 2, 3, 4] as const;
 const TAG = {
-  order: 1,
+  comparator: 1,
   log: 2,
   nextFile: 3,
   sequence: 4,
-  pointer: 5,
+  compactPointer: 5,
   removed: 6,
   added: 7,
-  oldLog: 9,
+  prevLog: 9,
 } as const;
 const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false });
 
@@ -92,7 +92,7 @@ export function emptyList(manifest: number): TableList {
 }
 
 /** Returns the highest file number among the names in a store's directory and in its list. */
-export function highestNumber(names: Iterable<string>, { log, manifest, tables }: TableList): number {
+export function highestFileNumber(names: Iterable<string>, { log, manifest, tables }: TableList): number {
   const numbers = [...names].map((name) => Number(/\d+/.exec(name)?.[0] ?? 0));
   return [...numbers, ...tables.map(({ number }) => number)].reduce(
     (a, b) => Math.max(a, b),
@@ -107,21 +107,21 @@ export async function installManifest(files: StoreFiles, list: TableList): Promi
 }
 
 /** Returns a list with the records in `bytes`, which follow its end; the last one may be unfinished. Throws StoreDamage. */
-export function readOn(list: TableList, bytes: Buffer): TableList {
+export function applyManifestRecords(list: TableList, bytes: Buffer): TableList {
   const state = { ...list, tables: new Map(list.tables.map((table) => [table.number, table])) };
   let fragments: Buffer[] = [];
   for (let at = 0; ; ) {
     const left = FRAME_BYTES - ((list.end + at) % FRAME_BYTES);
-    if (left < HEAD_BYTES) at += left;
-    if (at + HEAD_BYTES > bytes.length || bytes.subarray(at).every((byte) => byte === 0)) break;
-    const end = at + HEAD_BYTES + bytes.readUInt16LE(at + 4);
+    if (left < HEADER_BYTES) at += left;
+    if (at + HEADER_BYTES > bytes.length || bytes.subarray(at).every((byte) => byte === 0)) break;
+    const end = at + HEADER_BYTES + bytes.readUInt16LE(at + 4);
     if (end > bytes.length) break;
-    if (masked(crc32c(bytes.subarray(at + 6, end))) !== bytes.readUInt32LE(at))
+    if (maskCrc(crc32c(bytes.subarray(at + 6, end))) !== bytes.readUInt32LE(at))
       throw new StoreDamage(manifestName(list.manifest), `the record at ${list.end + at} fails its checksum`);
-    fragments.push(bytes.subarray(at + HEAD_BYTES, end));
+    fragments.push(bytes.subarray(at + HEADER_BYTES, end));
     if (bytes[at + 6] === FULL || bytes[at + 6] === LAST) {
       const { log } = state;
-      applyEdit(state, new Varints(Buffer.concat(fragments)));
+      applyEdit(state, new VarintReader(Buffer.concat(fragments)));
       if (state.log > log) [state.flushed, state.flushing] = [state.flushing, state.sequence];
       state.end = list.end + end;
       fragments = [];
@@ -135,10 +135,10 @@ export function readOn(list: TableList, bytes: Buffer): TableList {
 export async function readManifest(files: StoreFiles, number: number): Promise<TableList> {
   let list = emptyList(number);
   let unread: Buffer = Buffer.alloc(0);
-  for await (const piece of files.pieces(manifestName(number))) {
-    const bytes = Buffer.concat([unread, piece]);
+  for await (const chunk of files.readChunks(manifestName(number))) {
+    const bytes = Buffer.concat([unread, chunk]);
     const { end } = list;
-    list = readOn(list, bytes);
+    list = applyManifestRecords(list, bytes);
     unread = bytes.subarray(list.end - end);
   }
   return list;
@@ -146,13 +146,13 @@ export async function readManifest(files: StoreFiles, number: number): Promise<T
 
 function applyEdit(
   state: { manifest: number; log: number; sequence: number; tables: Map<number, TableEntry> },
-  edit: Varints,
+  edit: VarintReader,
 ): void {
   while (edit.at < edit.bytes.length) {
     const tag = edit.next();
     const first = edit.next();
     switch (tag) {
-      case TAG.order:
+      case TAG.comparator:
         edit.at += first;
         break;
       case TAG.log:
@@ -161,19 +161,23 @@ function applyEdit(
       case TAG.sequence:
         state.sequence = first;
         break;
-      case TAG.pointer:
-        edit.counted();
+      case TAG.compactPointer:
+        edit.lengthPrefixed();
         break;
       case TAG.removed:
         state.tables.delete(edit.next());
         break;
       case TAG.added: {
         const table = { level: first, number: edit.next(), bytes: edit.next() };
-        state.tables.set(table.number, { ...table, smallest: edit.counted(), largest: edit.counted() });
+        state.tables.set(table.number, {
+          ...table,
+          smallest: edit.lengthPrefixed(),
+          largest: edit.lengthPrefixed(),
+        });
         break;
       }
       case TAG.nextFile:
-      case TAG.oldLog:
+      case TAG.prevLog:
         break;
       default:
         throw new StoreDamage(manifestName(state.manifest), `a record has the unknown tag ${tag}`);
@@ -183,38 +187,38 @@ function applyEdit(
 
 /** Returns a MANIFEST that says what a list does. Its own number is the highest of all files. */
 function encodeManifest({ manifest, log, sequence, tables }: TableList): Buffer {
-  const counted = (bytes: Buffer): Buffer[] => [varints(bytes.length), bytes];
+  const lengthPrefixed = (bytes: Buffer): Buffer[] => [encodeVarints(bytes.length), bytes];
   const edit = Buffer.concat([
-    varints(TAG.log, log, TAG.nextFile, manifest + 1, TAG.sequence, sequence),
+    encodeVarints(TAG.log, log, TAG.nextFile, manifest + 1, TAG.sequence, sequence),
     ...tables.flatMap(({ level, number, bytes, smallest, largest }) => [
-      varints(TAG.added, level, number, bytes),
-      ...counted(smallest),
-      ...counted(largest),
+      encodeVarints(TAG.added, level, number, bytes),
+      ...lengthPrefixed(smallest),
+      ...lengthPrefixed(largest),
     ]),
   ]);
   const frames: Buffer[] = [];
-  const room = FRAME_BYTES - HEAD_BYTES;
-  for (let at = 0; at < edit.length; at += room) {
-    const frame = Buffer.concat([Buffer.alloc(HEAD_BYTES), edit.subarray(at, at + room)]);
-    const [first, later] = at + room >= edit.length ? [FULL, LAST] : [FIRST, MIDDLE];
-    frame.writeUInt16LE(frame.length - HEAD_BYTES, 4);
+  const payloadBytesMax = FRAME_BYTES - HEADER_BYTES;
+  for (let at = 0; at < edit.length; at += payloadBytesMax) {
+    const frame = Buffer.concat([Buffer.alloc(HEADER_BYTES), edit.subarray(at, at + payloadBytesMax)]);
+    const [first, later] = at + payloadBytesMax >= edit.length ? [FULL, LAST] : [FIRST, MIDDLE];
+    frame.writeUInt16LE(frame.length - HEADER_BYTES, 4);
     frame[6] = at === 0 ? first : later;
-    frame.writeUInt32LE(masked(crc32c(frame.subarray(6))), 0);
+    frame.writeUInt32LE(maskCrc(crc32c(frame.subarray(6))), 0);
     frames.push(frame);
   }
   return Buffer.concat(frames);
 }
 
 /** Returns the bytes of CHECKED. */
-export function encodeChecked(checked: Checked): Buffer {
+export function encodeChecked(checked: CheckedList): Buffer {
   const bytes = Buffer.concat([Buffer.alloc(4), packr.pack(checked)]);
   bytes.writeUInt32LE(crc32c(bytes.subarray(4)), 0);
   return bytes;
 }
 
 /** Decodes CHECKED. Throws StoreDamage. */
-export function decodeChecked(bytes: Buffer): Checked {
+export function decodeChecked(bytes: Buffer): CheckedList {
   if (bytes.length <= 4 || crc32c(bytes.subarray(4)) !== bytes.readUInt32LE(0))
     throw new StoreDamage(CHECKED_NAME, 'it fails its checksum');
-  return packr.unpack(bytes.subarray(4)) as Checked;
+  return packr.unpack(bytes.subarray(4)) as CheckedList;
 }

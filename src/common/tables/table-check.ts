@@ -4,7 +4,14 @@
  */
 import { crc32c } from '../crc32c.ts';
 import { diskError } from '../disk/node-disk.ts';
-import { BlockReader, checksumOf, decodeFooter, FOOTER_BYTES, type Handle, unpack } from './block.ts';
+import {
+  type BlockHandle,
+  BlockReader,
+  decodeFooter,
+  decompressBlock,
+  FOOTER_BYTES,
+  verifyBlockChecksum,
+} from './block.ts';
 import { type OpenFile, StoreDamage, StoreFiles } from './files.ts';
 import { CURRENT_NAME, decodeCurrent, readManifest, type TableEntry, tableName } from './manifest.ts';
 
@@ -15,12 +22,12 @@ const WINDOW_BYTES = 1024 * 1024;
 let spareWindow: Buffer | null = null;
 
 /** A block that was found whole. */
-export interface CheckedBlock extends Handle {
+export interface CheckedBlock extends BlockHandle {
   readonly checksum: number;
 }
 
 /** What a whole table is made of. */
-export interface TableParts {
+export interface TableLayout {
   readonly index: CheckedBlock;
   readonly filter: CheckedBlock | null;
   /** Of the blocks of rows, in order. */
@@ -34,31 +41,38 @@ export function digestOf(checksums: Uint32Array): number {
 }
 
 /** Checks the file of a table. Rejects with StoreDamage. */
-export async function checkTable(file: OpenFile, entry: TableEntry): Promise<TableParts> {
+export async function checkTable(file: OpenFile, entry: TableEntry): Promise<TableLayout> {
   const { size } = file.stat();
   if (size !== entry.bytes)
     throw new StoreDamage(file.name, `it has ${size} bytes instead of ${entry.bytes}`);
   const end = size - FOOTER_BYTES;
   const footer = decodeFooter(await file.read(Buffer.allocUnsafe(FOOTER_BYTES), end));
   if (footer === null) throw new StoreDamage(file.name, 'it has no footer');
-  const part = async (what: string, { offset, bytes }: Handle) => {
-    if (!(offset + bytes <= end)) throw new StoreDamage(file.name, `its ${what} lies beyond its end`);
+  const readBlock = async (label: string, { offset, bytes }: BlockHandle) => {
+    if (!(offset + bytes <= end)) throw new StoreDamage(file.name, `its ${label} lies beyond its end`);
     const stored = await file.read(Buffer.allocUnsafe(bytes), offset);
-    const checksum = checksumOf(stored);
-    if (checksum === null) throw new StoreDamage(file.name, `its ${what} fails its checksum`);
-    return { block: { offset, bytes, checksum }, handles: () => new BlockReader(unpack(stored)).handles() };
+    const checksum = verifyBlockChecksum(stored);
+    if (checksum === null) throw new StoreDamage(file.name, `its ${label} fails its checksum`);
+    return {
+      block: { offset, bytes, checksum },
+      handles: () => new BlockReader(decompressBlock(stored)).handles(),
+    };
   };
-  const index = await part('index', footer.index);
-  const [handle] = (await part('list of filters', footer.filters)).handles();
-  const filter = handle === undefined ? null : (await part('filter', handle)).block;
-  const checksums = await checkRows(file, index.handles(), end);
+  const index = await readBlock('index', footer.index);
+  const [handle] = (await readBlock('list of filters', footer.filters)).handles();
+  const filter = handle === undefined ? null : (await readBlock('filter', handle)).block;
+  const checksums = await checkDataBlocks(file, index.handles(), end);
   const digest = digestOf(checksums);
   if (digest !== (entry.digest ?? digest))
     throw new StoreDamage(file.name, 'it has the rows of another table');
   return { index: index.block, filter, checksums, digest };
 }
 
-async function checkRows(file: OpenFile, blocks: readonly Handle[], end: number): Promise<Uint32Array> {
+async function checkDataBlocks(
+  file: OpenFile,
+  blocks: readonly BlockHandle[],
+  end: number,
+): Promise<Uint32Array> {
   const checksums = new Uint32Array(blocks.length);
   let window = spareWindow ?? Buffer.allocUnsafeSlow(WINDOW_BYTES);
   spareWindow = null;
@@ -72,7 +86,7 @@ async function checkRows(file: OpenFile, blocks: readonly Handle[], end: number)
       if (window.length < to - from) window = Buffer.allocUnsafeSlow(to - from);
       await file.read(window.subarray(0, to - from), from);
     }
-    const checksum = checksumOf(window, offset - from, offset - from + bytes);
+    const checksum = verifyBlockChecksum(window, offset - from, offset - from + bytes);
     if (checksum === null)
       throw new StoreDamage(file.name, `the block of rows at ${offset} fails its checksum`);
     checksums[at] = checksum;
@@ -82,7 +96,7 @@ async function checkRows(file: OpenFile, blocks: readonly Handle[], end: number)
 }
 
 /** Opens a table by its name, and checks it. Rejects with StoreDamage. */
-export async function checkNamed(files: StoreFiles, entry: TableEntry): Promise<TableParts> {
+export async function openAndCheckTable(files: StoreFiles, entry: TableEntry): Promise<TableLayout> {
   const file = files.open(tableName(entry));
   return checkTable(file, entry).finally(() => file.close());
 }
@@ -97,12 +111,12 @@ export async function checkDatabase(directory: string): Promise<void> {
   if (!files.hasDatabase()) return;
   const number = decodeCurrent(await files.read(CURRENT_NAME));
   const { tables, log } = await readManifest(files, number);
-  for (const table of tables) await checkNamed(files, table);
+  for (const table of tables) await openAndCheckTable(files, table);
   const logs = files.list().filter((name) => /^\d+\.log$/.test(name) && Number.parseInt(name, 10) >= log);
-  for (const name of logs) await files.read(name).catch(unlessGone);
+  for (const name of logs) await files.read(name).catch(ignoreMissingFile);
 }
 
 /** A log that has gone since it was listed was flushed by a process that has the database open; its lock will say so. */
-function unlessGone(error: unknown): void {
+function ignoreMissingFile(error: unknown): void {
   if (!(error instanceof StoreDamage) || diskError(error.cause).code !== 'ENOENT') throw error;
 }

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import {
   BATCH_BYTES_MAX,
-  BATCH_DEPENDING_MAX,
+  BATCH_DEPENDENT_MAX,
   BATCH_OPERATIONS_MAX,
   IDEMPOTENCY_KEY_BYTES_MAX,
 } from '../../common/limits.ts';
@@ -42,9 +42,9 @@ describe('a batch', () => {
   it('has at most so many operations, and so many that depend on values', () => {
     expect(codeOf(batch(many(BATCH_OPERATIONS_MAX, remove)))).toBeUndefined();
     expect(codeOf(batch(many(BATCH_OPERATIONS_MAX + 1, remove)))).toBe('BATCH_TOO_LARGE');
-    expect(codeOf(batch(many(BATCH_DEPENDING_MAX, count)))).toBeUndefined();
-    expect(codeOf(batch(many(BATCH_DEPENDING_MAX + 1, count)))).toBe('BATCH_TOO_LARGE');
-    const checks = many(BATCH_DEPENDING_MAX + 1, (at) => ({
+    expect(codeOf(batch(many(BATCH_DEPENDENT_MAX, count)))).toBeUndefined();
+    expect(codeOf(batch(many(BATCH_DEPENDENT_MAX + 1, count)))).toBe('BATCH_TOO_LARGE');
+    const checks = many(BATCH_DEPENDENT_MAX + 1, (at) => ({
       key: keyAt(at),
       operation: 'check',
       check: {},

@@ -8,9 +8,10 @@ import { assert, RingkeepError } from '../../common/errors.ts';
 import { hashTag, partitionOf } from '../../common/hash.ts';
 import {
   BATCH_BYTES_MAX,
-  BATCH_DEPENDING_MAX,
+  BATCH_DEPENDENT_MAX,
   BATCH_OPERATIONS_MAX,
   CLIENT_ID_BYTES,
+  COALESCED_OPERATIONS_MAX,
   CODEC_TAG_MAX,
   IDEMPOTENCY_KEY_BYTES_MAX,
   KEY_BYTES_MAX,
@@ -18,7 +19,6 @@ import {
   KEYSPACE_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
   REQUEST_TIMEOUT_MS_MAX,
-  RUN_OPERATIONS_MAX,
   SALT_COPIES_MAX,
   TTL_MS_MAX,
 } from '../../common/limits.ts';
@@ -27,7 +27,7 @@ import {
   type AckName,
   type BatchItem,
   batchBytes,
-  callsOf,
+  countCalls,
   dependsOnValue,
   heldBytes,
   type Request,
@@ -39,21 +39,21 @@ import type { KeyOperation } from './replication/index.ts';
 
 const ACK_NAMES: ReadonlySet<AckName> = new Set(['ACK_LEADER', 'ACK_QUORUM', 'ACK_ALL', 'ACK_DEFAULT']);
 
-function invalid(message: string): RingkeepError {
+function invalidArgument(message: string): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', message);
 }
 
 /** Checks everything that can be checked without state; null when the request is well formed. */
 export function checkRequest(request: Request, valueBytesMax: number): RingkeepError | null {
   const { key, keyspace, operation } = request;
-  if (operation === undefined) return invalid('a request without an operation');
-  if (!isCount(request.id)) return invalid('id out of range');
+  if (operation === undefined) return invalidArgument('a request without an operation');
+  if (!isNonNegativeInteger(request.id)) return invalidArgument('id out of range');
   if (operation === 'scan' || operation === 'watch') return checkRange(request);
   const problem = checkKey(key) ?? checkKeyspace(keyspace);
   if (problem !== null) return problem;
   if (operation === 'get') return checkGet(request);
-  if (request.saltIn && !isOfSub(request))
-    return invalid(
+  if (request.saltIn && !isSubCounterIncrement(request))
+    return invalidArgument(
       'only a get can be asked of a copy, and only an increment without a result of a sub-counter',
     );
   if (operation === 'gets') return checkGets(request);
@@ -61,23 +61,30 @@ export function checkRequest(request: Request, valueBytesMax: number): RingkeepE
   return checkWrite(request, valueBytesMax);
 }
 
-const NO_DELTA = 'the delta is not an integer of 64 bits';
+const INVALID_DELTA_MESSAGE = 'the delta is not an integer of 64 bits';
 
-function isCount(number: number): boolean {
+function isNonNegativeInteger(number: number): boolean {
   return Number.isSafeInteger(number) && number >= 0;
 }
 
 function checkGet({ get, saltIn }: Request): RingkeepError | null {
-  if (!get) return invalid('a get without its operation');
-  if (saltIn && get.level !== 'READ_LINEARIZABLE') return invalid('copies are read at READ_LINEARIZABLE');
-  const isMark = ({ index, epoch }: SessionMark): boolean => isCount(index) && isCount(epoch);
-  if (isCount(get.sessionIndex) && isCount(get.maxStalenessMs) && get.early.every(isMark)) return null;
-  return invalid('bad numbers in a get');
+  if (!get) return invalidArgument('a get without its operation');
+  if (saltIn && get.level !== 'READ_LINEARIZABLE')
+    return invalidArgument('copies are read at READ_LINEARIZABLE');
+  const isValidMark = ({ index, epoch }: SessionMark): boolean =>
+    isNonNegativeInteger(index) && isNonNegativeInteger(epoch);
+  if (
+    isNonNegativeInteger(get.sessionIndex) &&
+    isNonNegativeInteger(get.maxStalenessMs) &&
+    get.early.every(isValidMark)
+  )
+    return null;
+  return invalidArgument('bad numbers in a get');
 }
 
 function checkGets({ gets }: Request): RingkeepError | null {
-  if (!gets?.keys.length || gets.keys.length > RUN_OPERATIONS_MAX)
-    return invalid(`a run has 1 to ${RUN_OPERATIONS_MAX} gets`);
+  if (!gets?.keys.length || gets.keys.length > COALESCED_OPERATIONS_MAX)
+    return invalidArgument(`a run has 1 to ${COALESCED_OPERATIONS_MAX} gets`);
   for (const key of gets.keys) {
     const problem = checkKey(key);
     if (problem !== null) return problem;
@@ -87,28 +94,28 @@ function checkGets({ gets }: Request): RingkeepError | null {
 
 function checkSalt({ salt }: Request): RingkeepError | null {
   if (!salt || salt.copies > SALT_COPIES_MAX)
-    return invalid(`a key has at most ${SALT_COPIES_MAX} copies, or sub-counters`);
-  return isDelta(salt.delta ?? 0) ? null : invalid(NO_DELTA);
+    return invalidArgument(`a key has at most ${SALT_COPIES_MAX} copies, or sub-counters`);
+  return isValidDelta(salt.delta ?? 0) ? null : invalidArgument(INVALID_DELTA_MESSAGE);
 }
 
 /** Whether it is an increment that a sub-counter can take. */
-function isOfSub({ operation, increment, saltSet = 0, idempotencyKey }: Request): boolean {
+function isSubCounterIncrement({ operation, increment, saltSet = 0, idempotencyKey }: Request): boolean {
   const isPlain = operation === 'increment' && increment?.unread === true && increment.ttlMs === 0;
   return isPlain && Number.isSafeInteger(saltSet) && saltSet > 0 && (idempotencyKey?.length ?? 0) === 0;
 }
 
 function checkRange({ scan, watch, keyspace }: Request): RingkeepError | null {
-  const asked = scan ?? watch;
-  if (!asked) return invalid('a scan or a watch without its operation');
+  const range = scan ?? watch;
+  if (!range) return invalidArgument('a scan or a watch without its operation');
   const problem = checkKeyspace(keyspace);
   if (problem !== null) return problem;
-  const { from = NO_BYTES, to = NO_BYTES } = asked;
-  const isLong = Math.max(from.length, to.length) > KEY_BYTES_MAX + 1;
-  if (isLong || (scan?.cursor.length ?? 0) > KEY_BYTES_MAX + KEYSPACE_BYTES_MAX + 2)
-    return invalid('a bound of a range is longer than any key');
-  if (asked.allKeyspaces && from.length + to.length > 0)
-    return invalid('a range of keys is one of a single keyspace');
-  return watch && !isCount(watch.after) ? invalid('indexes start at 1') : null;
+  const { from = NO_BYTES, to = NO_BYTES } = range;
+  const isTooLong = Math.max(from.length, to.length) > KEY_BYTES_MAX + 1;
+  if (isTooLong || (scan?.cursor.length ?? 0) > KEY_BYTES_MAX + KEYSPACE_BYTES_MAX + 2)
+    return invalidArgument('a bound of a range is longer than any key');
+  if (range.allKeyspaces && from.length + to.length > 0)
+    return invalidArgument('a range of keys is one of a single keyspace');
+  return watch && !isNonNegativeInteger(watch.after) ? invalidArgument('indexes start at 1') : null;
 }
 
 const UNSEQUENCED = new Set<Request['operation']>(['get', 'gets', 'scan', 'watch', 'salt']);
@@ -121,18 +128,19 @@ function isDeduplicated({ operation }: Request): boolean {
 /** Checks who asks; null when that is well formed. */
 export function checkClient(request: Request, client: Uint8Array): RingkeepError | null {
   if (!isDeduplicated(request) || client.length === CLIENT_ID_BYTES) return null;
-  return invalid(`a write needs a client id of ${CLIENT_ID_BYTES} bytes`);
+  return invalidArgument(`a write needs a client id of ${CLIENT_ID_BYTES} bytes`);
 }
 
 function checkWrite(request: Request, valueBytesMax: number): RingkeepError | null {
   const { sequence, lowWater, sessionTime } = request;
-  if (!ACK_NAMES.has(request.ack)) return invalid('unknown acknowledgement level');
-  if (!Number.isSafeInteger(sequence) || sequence < 1) return invalid('sequences start at 1');
-  if (!isCount(lowWater) || lowWater > sequence) return invalid('the low water is above the sequence');
-  if (!isCount(sessionTime)) return invalid('bad session time');
+  if (!ACK_NAMES.has(request.ack)) return invalidArgument('unknown acknowledgement level');
+  if (!Number.isSafeInteger(sequence) || sequence < 1) return invalidArgument('sequences start at 1');
+  if (!isNonNegativeInteger(lowWater) || lowWater > sequence)
+    return invalidArgument('the low water is above the sequence');
+  if (!isNonNegativeInteger(sessionTime)) return invalidArgument('bad session time');
   if ((request.idempotencyKey?.length ?? 0) > IDEMPOTENCY_KEY_BYTES_MAX) {
     const text = `an idempotency key has at most ${IDEMPOTENCY_KEY_BYTES_MAX} bytes`;
-    return invalid(text);
+    return invalidArgument(text);
   }
   return request.operation === 'batch'
     ? checkBatch(request, valueBytesMax)
@@ -147,7 +155,7 @@ function checkKeyCommand(
   const problem = checkCondition(operation, condition);
   if (problem !== null) return problem;
   if (operation === 'put') {
-    if (!put) return invalid('a put without its operation');
+    if (!put) return invalidArgument('a put without its operation');
     if (put.value.length > valueBytesMax) {
       return new RingkeepError(
         'VALUE_TOO_LARGE',
@@ -155,37 +163,40 @@ function checkKeyCommand(
       );
     }
     // 0: a client in another language that says nothing; read as bytes.
-    if (put.codec > CODEC_TAG_MAX) return invalid(`codec tags are 0 to ${CODEC_TAG_MAX}`);
+    if (put.codec > CODEC_TAG_MAX) return invalidArgument(`codec tags are 0 to ${CODEC_TAG_MAX}`);
     if (put.codec === CODEC_COUNTER && parseCounter(put.value) === null)
-      return invalid('a counter is put as the digits of a 64-bit integer');
+      return invalidArgument('a counter is put as the digits of a 64-bit integer');
   }
-  if (operation === 'increment' && !(increment && isDelta(increment.delta))) return invalid(NO_DELTA);
-  if (operation === 'touch' && !touch) return invalid('a touch without its operation');
+  if (operation === 'increment' && !(increment && isValidDelta(increment.delta)))
+    return invalidArgument(INVALID_DELTA_MESSAGE);
+  if (operation === 'touch' && !touch) return invalidArgument('a touch without its operation');
   return checkTtl(put?.ttlMs ?? increment?.ttlMs ?? touch?.ttlMs ?? 0);
 }
 
 function checkBatch({ key, condition, batch }: Request, valueBytesMax: number): RingkeepError | null {
   const items = batch?.items ?? [];
   if (condition && condition.kind !== 'CONDITION_NONE') {
-    return invalid('the conditions of a batch are those of its operations');
+    return invalidArgument('the conditions of a batch are those of its operations');
   }
-  if (items.length === 0) return invalid('a batch without operations');
+  if (items.length === 0) return invalidArgument('a batch without operations');
   const bytes = batchBytes(items);
   if (items.length > BATCH_OPERATIONS_MAX || bytes > BATCH_BYTES_MAX) {
     const limits = `at most ${BATCH_OPERATIONS_MAX} operations and ${BATCH_BYTES_MAX} bytes`;
     return new RingkeepError('BATCH_TOO_LARGE', `a batch has ${limits}, not ${items.length} and ${bytes}`);
   }
-  const depending = items.filter(dependsOnValue).length;
-  if (depending > BATCH_DEPENDING_MAX) {
-    const text = `at most ${BATCH_DEPENDING_MAX} operations of a batch depend on values, not ${depending}`;
+  const dependentCount = items.filter(dependsOnValue).length;
+  if (dependentCount > BATCH_DEPENDENT_MAX) {
+    const text = `at most ${BATCH_DEPENDENT_MAX} operations of a batch depend on values, not ${dependentCount}`;
     return new RingkeepError('BATCH_TOO_LARGE', text);
   }
-  if (batch?.run && (depending > 0 || items.length > RUN_OPERATIONS_MAX))
-    return invalid(`a run has up to ${RUN_OPERATIONS_MAX} puts and deletes, without conditions`);
+  if (batch?.run && (dependentCount > 0 || items.length > COALESCED_OPERATIONS_MAX))
+    return invalidArgument(
+      `a run has up to ${COALESCED_OPERATIONS_MAX} puts and deletes, without conditions`,
+    );
   const tag = asBuffer(hashTag(key));
   const names = new Set<string>();
   for (const item of items) {
-    if (item.operation === undefined) return invalid('a batch with an empty operation');
+    if (item.operation === undefined) return invalidArgument('a batch with an empty operation');
     const problem = checkKey(item.key) ?? checkItem(item, valueBytesMax);
     if (problem !== null) return problem;
     if (!batch?.run && !tag.equals(hashTag(item.key))) {
@@ -194,7 +205,7 @@ function checkBatch({ key, condition, batch }: Request, valueBytesMax: number): 
     }
     names.add(toLatin1(item.key));
   }
-  if (names.size < items.length) return invalid('a batch with a key twice');
+  if (names.size < items.length) return invalidArgument('a batch with a key twice');
   return null;
 }
 
@@ -202,7 +213,7 @@ function checkItem(item: BatchItem, valueBytesMax: number): RingkeepError | null
   if (item.operation !== 'check') return checkKeyCommand(item, valueBytesMax);
   if (item.condition && item.condition.kind !== 'CONDITION_NONE')
     return checkCondition('check', item.condition);
-  return invalid('a check without a condition');
+  return invalidArgument('a check without a condition');
 }
 
 function checkKey(key: Uint8Array): RingkeepError | null {
@@ -213,16 +224,16 @@ function checkKey(key: Uint8Array): RingkeepError | null {
 
 function checkKeyspace(keyspace: string): RingkeepError | null {
   if (Buffer.byteLength(keyspace) <= KEYSPACE_BYTES_MAX) return null;
-  return invalid(`a keyspace name has at most ${KEYSPACE_BYTES_MAX} bytes`);
+  return invalidArgument(`a keyspace name has at most ${KEYSPACE_BYTES_MAX} bytes`);
 }
 
-function isDelta(delta: number | bigint): boolean {
+function isValidDelta(delta: number | bigint): boolean {
   return typeof delta === 'bigint' ? isInt64(delta) : Number.isSafeInteger(delta);
 }
 
 function checkTtl(ttlMs: number): RingkeepError | null {
-  if (isCount(ttlMs) && ttlMs <= TTL_MS_MAX) return null;
-  return invalid(`a time to live has at most ${TTL_MS_MAX} ms`);
+  if (isNonNegativeInteger(ttlMs) && ttlMs <= TTL_MS_MAX) return null;
+  return invalidArgument(`a time to live has at most ${TTL_MS_MAX} ms`);
 }
 
 const CONDITIONAL: ReadonlySet<string> = new Set(['put', 'delete', 'touch', 'check']);
@@ -233,16 +244,16 @@ function checkCondition(
 ): RingkeepError | null {
   if (!condition || condition.kind === 'CONDITION_NONE') return null;
   if (!CONDITIONAL.has(operation)) {
-    return invalid('only a put, a delete, a touch and a check may have a condition');
+    return invalidArgument('only a put, a delete, a touch and a check may have a condition');
   }
   const { kind, version } = condition;
   if (operation === 'touch' && kind === 'CONDITION_ABSENT') {
-    return invalid('what is absent has no time to live');
+    return invalidArgument('what is absent has no time to live');
   }
   if (kind === 'CONDITION_ABSENT' || kind === 'CONDITION_EXISTS') return null;
-  if (kind !== 'CONDITION_VERSION') return invalid('unknown condition');
+  if (kind !== 'CONDITION_VERSION') return invalidArgument('unknown condition');
   if (Number.isSafeInteger(version) && version >= 1) return null;
-  return invalid('versions start at 1');
+  return invalidArgument('versions start at 1');
 }
 
 /** The partition that a request belongs to. */
@@ -251,7 +262,7 @@ export function partitionFor({ scan, watch, key }: Request, partitions: number):
 }
 
 /** Whether a request is a run with a key of another partition than `home`. */
-export function strays({ batch, gets }: Request, home: number, partitions: number): boolean {
+export function hasCrossPartitionKey({ batch, gets }: Request, home: number, partitions: number): boolean {
   if (gets?.keys.some((key) => partitionOf(key, partitions) !== home)) return true;
   return batch?.run === true && batch.items.some(({ key }) => partitionOf(key, partitions) !== home);
 }
@@ -259,21 +270,21 @@ export function strays({ batch, gets }: Request, home: number, partitions: numbe
 // ---------------------------------------------------------------- bounds
 
 /** The handle of a request that has come at `now`. */
-export function handleOf(
+export function createHandle(
   connection: number,
   request: Request,
   now: number,
   valueBytesMax: number,
 ): RequestHandle {
-  const asked = request.timeLeftMs > 0 ? request.timeLeftMs : REQUEST_TIMEOUT_MS;
-  const deadline = now + Math.min(asked, REQUEST_TIMEOUT_MS_MAX);
+  const timeoutMs = request.timeLeftMs > 0 ? request.timeLeftMs : REQUEST_TIMEOUT_MS;
+  const deadline = now + Math.min(timeoutMs, REQUEST_TIMEOUT_MS_MAX);
   return {
     connection,
     id: request.id,
     bytes: requestBytes(request, valueBytesMax),
     deadline,
-    cameAt: request.watch ? null : now,
-    calls: callsOf(request),
+    receivedAt: request.watch ? null : now,
+    calls: countCalls(request),
   };
 }
 
@@ -283,8 +294,8 @@ export function handleOf(
  */
 export function requestBytes(request: Request, valueBytesMax: number): number {
   const { scan, touch } = request;
-  const read = (scan ? pageBytes(scan.bytesMax) : 0) + (touch ? valueBytesMax : 0);
-  return 64 + heldBytes(request) + read;
+  const readBytes = (scan ? pageBytes(scan.bytesMax) : 0) + (touch ? valueBytesMax : 0);
+  return 64 + heldBytes(request) + readBytes;
 }
 
 /**
@@ -325,10 +336,10 @@ export class OpenRequests {
   }
 
   /** How long the oldest one that is no watch has been open at `now`; null: there is none. */
-  oldestMs(now: number): number | null {
+  oldestAgeMs(now: number): number | null {
     let oldest = Number.POSITIVE_INFINITY;
     for (const requests of this.#connections.values())
-      for (const { cameAt } of requests.values()) oldest = Math.min(oldest, cameAt ?? oldest);
+      for (const { receivedAt } of requests.values()) oldest = Math.min(oldest, receivedAt ?? oldest);
     return oldest > now ? null : now - oldest;
   }
 

@@ -2,7 +2,7 @@
 
 import type { Leadership } from './leadership.ts';
 
-export interface CoreFigures {
+export interface CoreStats {
   readonly replicas: number;
   readonly leaders: number;
   readonly openRequests: number;
@@ -37,12 +37,13 @@ export interface CoreFigures {
 }
 
 /** Returns the figures that are of what a node leads. */
-export function leaderFigures(leaderships: readonly Leadership[]) {
-  const sum = (of: (each: Leadership) => number) => leaderships.reduce((total, each) => total + of(each), 0);
+export function collectLeaderStats(leaderships: readonly Leadership[]) {
+  const sum = (select: (leadership: Leadership) => number) =>
+    leaderships.reduce((total, leadership) => total + select(leadership), 0);
   return {
     leaders: leaderships.length,
     saltedKeys: sum(({ salting }) => salting.size),
-    keyCopies: sum(({ salting }) => salting.held.count),
+    keyCopies: sum(({ salting }) => salting.heldCopies.count),
     writesWaiting: sum(({ salting }) => salting.keyCopies.waitingCount + salting.counters.waitingCount),
     slowedPartitions: sum(({ writes }) => (writes.throttle === null ? 0 : 1)),
     expiryLatenessMs: Math.max(0, ...leaderships.map(({ expiry }) => expiry.latenessMs)),

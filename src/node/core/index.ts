@@ -1,15 +1,16 @@
 /** All that a node decides, without its I/O: events in, effects out. Begin with node-core.ts, then replica-driver.ts. */
-export type { CoreFigures } from './figures.ts';
+export type { CoreStats } from './figures.ts';
 export type { CoreEvent, Effects, NodeCoreOptions } from './host/index.ts';
 export { Salting } from './hot-keys/index.ts';
 export { GENERATIONS_PER_BOOT, NodeCore } from './node-core.ts';
-export { blankMeta } from './replica-set.ts';
-export { Leader, type Leading, Replica } from './replication/index.ts';
+export { initialMeta } from './replica-set.ts';
+export { Leader, type LeaderRole, Replica } from './replication/index.ts';
 export {
   ALL_KEYS,
-  behindApplied,
-  blankState,
+  addRowChecksum,
+  appliedMarkTrailer,
   type Command,
+  commandDependencies,
   DamagedRowError,
   type DedupLimits,
   DedupTable,
@@ -17,31 +18,30 @@ export {
   decodeEntry,
   decodeValue,
   dedupLimits,
+  describeLostRanges,
   EpochStarts,
   encodeApplied,
   expiryRow,
   generationOf,
-  hexOf,
-  isGated,
+  initialState,
   isLost,
   keyCommands,
+  keyToHex,
   Machine,
   type MachineState,
   NO_CONDITION,
-  needsOf,
-  openRow,
   ReplicaLog,
+  readCheckpointIndex,
   relativeKey,
   replayDedup,
+  requiresProtocolGate,
   SaltSets,
   type StoredValue,
   type StoreEffect,
-  SUB_ROWS,
-  sealRow,
-  shownLost,
-  storedCheckpoint,
+  SUB_COUNTER_PREFIX,
   storeKey,
   storeRange,
+  stripRowChecksum,
   TABLE_DEDUP,
   TABLE_EPOCHS,
   TABLE_EXPIRIES,

@@ -4,18 +4,18 @@
 
 import type { PartitionRecord } from '../../common/topology.ts';
 import { Salting } from './hot-keys/index.ts';
-import { type AtLeader, type ReadViews, Watches, type WatchLoad } from './reads/index.ts';
+import { type LeaderContext, type ReadViews, Watches, type WatchLimiter } from './reads/index.ts';
 import { CatchUp, Expiry, Leader, ReadIndex, type Replica, WritePath } from './replication/index.ts';
 import { ScrubRound, type ScrubScheduler } from './scrub/index.ts';
 
 /** The controller is told the indexes this often when nothing else happens. */
-export const REPORT_MS = 1_000;
+export const REPORT_INTERVAL_MS = 1_000;
 
 /** What the reads, hot keys and scrubs of all replicas of a node have in common. */
-export interface Shared {
+export interface NodeResources {
   readonly scrubs: ScrubScheduler;
   readonly views: ReadViews;
-  readonly watches: WatchLoad;
+  readonly watches: WatchLimiter;
   /** Gets that were answered by what was read for another one, since the start. */
   sharedReads: number;
   /** Bytes of the copies of hot keys that are held here. */
@@ -23,7 +23,7 @@ export interface Shared {
 }
 
 /** One replica's time as leader of one epoch. */
-export class Leadership implements AtLeader {
+export class Leadership implements LeaderContext {
   readonly leader: Leader;
   readonly writes: WritePath;
   readonly readIndex: ReadIndex;
@@ -34,7 +34,7 @@ export class Leadership implements AtLeader {
   readonly #catchUp: CatchUp;
   #nextReportAt = 0;
 
-  constructor(replica: Replica, record: PartitionRecord, shared: Shared) {
+  constructor(replica: Replica, record: PartitionRecord, shared: NodeResources) {
     const leader = new Leader(replica, record, (to) => this.readIndex.probe(to));
     this.leader = leader;
     this.#catchUp = new CatchUp(replica, leader);
@@ -47,8 +47,8 @@ export class Leadership implements AtLeader {
     leader.append({ kind: 'establish' });
   }
 
-  get isAtRest(): boolean {
-    return this.leader.isAtRest && this.writes.isIdle && this.expiry.isIdle && this.scrubs.isIdle;
+  get isQuiescent(): boolean {
+    return this.leader.isQuiescent && this.writes.isIdle && this.expiry.isIdle && this.scrubs.isIdle;
   }
 
   /** Heartbeats and deadlines. */
@@ -63,8 +63,8 @@ export class Leadership implements AtLeader {
     this.expiry.tick();
     this.salting.tick();
     if (now < this.#nextReportAt) return;
-    this.#nextReportAt = now + REPORT_MS;
-    this.leader.replica.touch();
+    this.#nextReportAt = now + REPORT_INTERVAL_MS;
+    this.leader.replica.markDirty();
   }
 
   /** Everything that waits is answered. */

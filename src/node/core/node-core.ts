@@ -5,10 +5,10 @@
  */
 import { toLatin1 } from '../../common/bytes.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { BEAT_MS, OVERLOADED_RETRY_AFTER_MS, STORE_READS_MAX } from '../../common/limits.ts';
+import { IDLE_HEARTBEAT_MS, OVERLOADED_RETRY_AFTER_MS, STORE_READS_MAX } from '../../common/limits.ts';
 import { hexId } from '../../common/random.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName, Topology } from '../../common/topology.ts';
-import { joined, TopologyCache } from '../../common/topology-cache.ts';
+import { mergeChanges, TopologyCache } from '../../common/topology-cache.ts';
 import {
   type PeerMessage,
   type Prepare,
@@ -21,8 +21,15 @@ import {
   toFailure,
 } from '../../wire/protocol/index.ts';
 import type { WalAppend } from '../wal/index.ts';
-import { checkClient, checkRequest, handleOf, OpenRequests, partitionFor, strays } from './admission.ts';
-import { type CoreFigures, leaderFigures } from './figures.ts';
+import {
+  checkClient,
+  checkRequest,
+  createHandle,
+  hasCrossPartitionKey,
+  OpenRequests,
+  partitionFor,
+} from './admission.ts';
+import { type CoreStats, collectLeaderStats } from './figures.ts';
 import {
   type CoreEvent,
   type Effects,
@@ -34,22 +41,22 @@ import {
   type RestoreInput,
   type WalReadEffect,
 } from './host/index.ts';
-import { HotKeyFinder, nodeOfAnswer, SaltPolicy } from './hot-keys/index.ts';
-import type { Leadership, Shared } from './leadership.ts';
+import { HotKeyFinder, relayTargetOfReply, SaltPolicy } from './hot-keys/index.ts';
+import type { Leadership, NodeResources } from './leadership.ts';
 import { MemoryPressure } from './memory-pressure.ts';
-import { ReadViews, scanView, WatchLoad } from './reads/index.ts';
+import { ReadViews, scanView, WatchLimiter } from './reads/index.ts';
 import type { ReplicaDriver } from './replica-driver.ts';
 import { ReplicaSet } from './replica-set.ts';
 import { Checkpoints } from './replication/index.ts';
 import { ScrubScheduler } from './scrub/index.ts';
-import { type StoreEffect, type StoreRead, StoreReads, userKey } from './state/index.ts';
-import { DiskRoom, TransferBudget, WalHolds } from './transfers/index.ts';
+import { type StoreEffect, type StoreRead, StoreReadQueue, userKey } from './state/index.ts';
+import { DiskHeadroom, TransferBudget, WalHolds } from './transfers/index.ts';
 
 /** Generations of one process run: boot * this + a counter, as a u32: 262,144 boots. Every snapshot attempt takes one. */
 export const GENERATIONS_PER_BOOT = 16_384;
 
 /** Ticks are not punctual: a beat may come so much before its time, ms. */
-const BEAT_EARLY_MS = 50;
+const IDLE_HEARTBEAT_SLACK_MS = 50;
 
 /** All that a node decides. Every event may add effects; `advance` precedes each with the current times. */
 export class NodeCore implements Host {
@@ -57,9 +64,9 @@ export class NodeCore implements Host {
   readonly replicas: ReplicaSet;
   readonly scrubs: ScrubScheduler;
   now = 0;
-  wall = 0;
-  isBeat = false;
-  #nextBeatAt = 0;
+  wallMs = 0;
+  isIdleHeartbeatTick = false;
+  #nextIdleHeartbeatAt = 0;
   durableLsn = 0;
   /** Keys and values of all writes of clients that took effect in the replicas here, since this process began. */
   clientBytes = 0;
@@ -67,29 +74,29 @@ export class NodeCore implements Host {
   overloaded = false;
   applyBehind = false;
   dedupFull = false;
-  #effects: Effects = noEffects();
+  #effects: Effects = emptyEffects();
   #lastLsn = 0;
   #nextGenerationOffset = 1;
   readonly transfers: TransferBudget;
-  readonly hot: HotKeyFinder;
+  readonly hotKeys: HotKeyFinder;
   readonly protocols: PeerProtocols;
   readonly views: ReadViews = new ReadViews(this);
-  readonly #shared: Shared;
+  readonly #shared: NodeResources;
   readonly #saltPolicy: SaltPolicy;
-  readonly room: DiskRoom;
-  readonly holds: WalHolds;
+  readonly diskHeadroom: DiskHeadroom;
+  readonly walHolds: WalHolds;
   #draining = false;
   #admitted = false;
   /** Of replicas here to other ones here. */
-  #ownMessages: PeerMessage[] = [];
+  #localMessages: PeerMessage[] = [];
   /** Replaced rather than emptied: V8 puts the new table of an old set into the old generation. */
   #dirty = new Set<number>();
-  #awaiting = new Set<number>();
+  #awaitingDurable = new Set<number>();
   /** Partitions that something has happened to since a tick found them at rest. */
   #awake = new Set<number>();
   readonly #pressure = new MemoryPressure();
   readonly #requests: OpenRequests;
-  readonly #reads = new StoreReads(STORE_READS_MAX, (read) => this.store(read));
+  readonly #reads = new StoreReadQueue(STORE_READS_MAX, (read) => this.store(read));
   readonly #cache = new TopologyCache();
   readonly #checkpoints: Checkpoints;
 
@@ -103,31 +110,31 @@ export class NodeCore implements Host {
       () => new Map(this.leaderships().map(({ leader, scrubs }) => [leader.replica.partition, scrubs])),
     );
     const { scrubs, views } = this;
-    this.#shared = { scrubs, views, watches: new WatchLoad(), sharedReads: 0, keyCopyBytes: 0 };
+    this.#shared = { scrubs, views, watches: new WatchLimiter(), sharedReads: 0, keyCopyBytes: 0 };
     this.replicas = new ReplicaSet(this, this.#shared, options.boot * GENERATIONS_PER_BOOT);
     this.#checkpoints = new Checkpoints(this, this.replicas.byPartition);
     this.transfers = new TransferBudget(options.snapshotBytesPerSecond, options.snapshotChunkBytes, () =>
-      this.#requests.oldestMs(this.now),
+      this.#requests.oldestAgeMs(this.now),
     );
-    this.hot = new HotKeyFinder(options.boot);
+    this.hotKeys = new HotKeyFinder(options.boot);
     this.#saltPolicy = new SaltPolicy({
       options,
-      hot: this.hot,
+      hotKeys: this.hotKeys,
       partitionCount: () => this.partitionCount,
       recordOf: (partition) => this.recordOf(partition),
       homeOf: (partition) => this.leadershipOf(partition)?.salting.keyCopies,
       homes: () => this.leaderships().map(({ salting }) => salting.keyCopies),
     });
-    this.room = new DiskRoom(options.copyReserveBytes);
-    this.holds = new WalHolds(options.walHeldBytes);
+    this.diskHeadroom = new DiskHeadroom(options.copyReserveBytes);
+    this.walHolds = new WalHolds(options.walHeldBytes);
   }
 
   // ---------------------------------------------------------------- events
 
   /** Sets monotonic and wall time in ms. Wall time feeds log timestamps only. */
-  advance(now: number, wall: number): void {
+  advanceClock(now: number, wallMs: number): void {
     this.now = Math.max(this.now, now);
-    this.wall = Math.floor(wall);
+    this.wallMs = Math.floor(wallMs);
   }
 
   restore(input: RestoreInput): void {
@@ -136,25 +143,26 @@ export class NodeCore implements Host {
     for (const recovered of input.replicas) this.replicas.restore(recovered, input);
     if (input.topology !== null) this.#cache.merge(input.topology);
     this.replicas.clearLeftovers(this.#cache.partitionCount);
-    for (const partition of this.replicas.byPartition.keys()) this.touch(partition);
+    for (const partition of this.replicas.byPartition.keys()) this.markDirty(partition);
   }
 
   /** The clock's tick, so many ms later than it was to come. */
   tick(lateMs = 0): void {
     this.transfers.refill(this.now, this.#cache.moves.bytesPerSecond, lateMs);
-    this.hot.tick(this.now);
+    this.hotKeys.tick(this.now);
     this.#saltPolicy.tick(this.now);
     this.scrubs.tick(this.now);
     this.views.tick();
-    this.isBeat = this.now >= this.#nextBeatAt;
-    if (this.isBeat) this.#nextBeatAt = this.now + BEAT_MS - BEAT_EARLY_MS;
-    const drivers = this.isBeat ? [...this.replicas.drivers.values()] : this.#awakeDrivers();
+    this.isIdleHeartbeatTick = this.now >= this.#nextIdleHeartbeatAt;
+    if (this.isIdleHeartbeatTick)
+      this.#nextIdleHeartbeatAt = this.now + IDLE_HEARTBEAT_MS - IDLE_HEARTBEAT_SLACK_MS;
+    const drivers = this.isIdleHeartbeatTick ? [...this.replicas.drivers.values()] : this.#awakeDrivers();
     this.#awake = new Set();
     for (const driver of drivers) {
       driver.tick();
-      if (!driver.isAtRest) this.#awake.add(driver.replica.partition);
+      if (!driver.isQuiescent) this.#awake.add(driver.replica.partition);
     }
-    this.#pressure.weigh(drivers, this.isBeat);
+    this.#pressure.update(drivers, this.isIdleHeartbeatTick);
     this.overloaded = this.#pressure.overloaded;
     this.dedupFull = this.#pressure.dedupFull;
     this.applyBehind = this.#pressure.applyBehind;
@@ -166,25 +174,25 @@ export class NodeCore implements Host {
   }
 
   /** A peer link to `node` came up anew: messages sent before may be lost. */
-  peerConnected(node: string): void {
-    for (const { leader } of this.leaderships()) leader.reconnected(node);
+  onPeerConnected(node: string): void {
+    for (const { leader } of this.leaderships()) leader.onReconnected(node);
   }
 
   /** `node`, whose messages come from now on, speaks this protocol version with us. */
-  peerSpeaks(node: string, protocol: number): void {
-    this.protocols.note(node, protocol);
+  setPeerProtocol(node: string, protocol: number): void {
+    this.protocols.set(node, protocol);
   }
 
-  peerMessages(node: string, messages: readonly PeerMessage[]): void {
+  onPeerMessages(node: string, messages: readonly PeerMessage[]): void {
     if (!this.#admitted) return;
     for (const message of messages) {
       const driver = this.replicas.drivers.get(message.partition);
-      const elsewhere =
+      const relayNode =
         driver?.replica.meta.replica === message.to
           ? null
-          : nodeOfAnswer(message, this.recordOf(message.partition));
-      if (elsewhere === null) driver?.onMessage(node, message);
-      else this.relay(elsewhere, { ...message, relayed: true });
+          : relayTargetOfReply(message, this.recordOf(message.partition));
+      if (relayNode === null) driver?.onMessage(node, message);
+      else this.relay(relayNode, { ...message, relayed: true });
     }
   }
 
@@ -196,27 +204,27 @@ export class NodeCore implements Host {
    * A full topology or changed records, pushed by a router. Once one names this very run of the node, it is admitted: until
    * then it answers no Seal and no other node, since its directory may be an old copy that has forgotten what it swore.
    */
-  topologyPushed(topology: Topology): void {
-    const known = this.#cache.snapshot();
+  onTopology(topology: Topology): void {
+    const cached = this.#cache.snapshot();
     assert(
-      known === null || topology.clusterId === known.clusterId || topology.clusterId === '',
+      cached === null || topology.clusterId === cached.clusterId || topology.clusterId === '',
       'the shell refuses the topology of another cluster',
     );
     const gateBefore = this.protocolGate;
-    const news = this.#cache.merge(topology);
+    const changedRecords = this.#cache.merge(topology);
     const { protocolGate } = this;
     const { nodes, routers = [], acks, moves, access } = topology;
     if (
-      news.length + nodes.length + routers.length > 0 ||
+      changedRecords.length + nodes.length + routers.length > 0 ||
       acks ||
       moves ||
       access ||
       protocolGate !== gateBefore
     ) {
-      const change = { ...topology, full: false, records: news, protocolGate };
-      this.#effects.topologyChanged = joined(this.#effects.topologyChanged, change);
+      const change = { ...topology, full: false, records: changedRecords, protocolGate };
+      this.#effects.topologyChanged = mergeChanges(this.#effects.topologyChanged, change);
     }
-    if (this.#admitted) for (const record of news) this.replicas.onRecord(record);
+    if (this.#admitted) for (const record of changedRecords) this.replicas.onRecord(record);
     else if (this.isAdmittedBy(topology)) this.#admit();
   }
 
@@ -245,7 +253,7 @@ export class NodeCore implements Host {
   /** A validated stream's request; the reply comes with the same connection and request id. */
   request(connection: number, request: Request, clientId: Uint8Array): void {
     const { valueBytesMax } = this.options;
-    const handle = handleOf(connection, request, this.now, valueBytesMax);
+    const handle = createHandle(connection, request, this.now, valueBytesMax);
     if (!this.#requests.open(handle)) {
       const details = { retryAfterMs: OVERLOADED_RETRY_AFTER_MS };
       const error = new RingkeepError(
@@ -280,22 +288,22 @@ export class NodeCore implements Host {
       const message = `partition ${partition} has nothing of that`;
       return this.fail(handle, new RingkeepError('INVALID_ARGUMENT', message));
     }
-    if (strays(request, home, topology.partitionCount))
+    if (hasCrossPartitionKey(request, home, topology.partitionCount))
       return this.fail(handle, new RingkeepError('CROSS_PARTITION', 'the keys of a run have one partition'));
     const driver = this.replicas.drivers.get(partition);
     const { get } = request;
     this.#awake.add(partition);
     if (driver?.replica.usable === true && get && get.level !== 'READ_LINEARIZABLE' && partition === home) {
-      this.hot.note(partition, request);
+      this.hotKeys.record(partition, request);
       return driver.read(handle, userKey(request.keyspace, request.key), get);
     }
-    if (!driver?.leadership) return this.fail(handle, this.#notLeader(partition));
-    this.hot.note(partition, request);
+    if (!driver?.leadership) return this.fail(handle, this.#notLeaderError(partition));
+    this.hotKeys.record(partition, request);
     driver.dispatch(handle, request, client, home);
   }
 
   /** Says that this node does not lead, and who does as far as it knows. */
-  #notLeader(partition: number): RingkeepError {
+  #notLeaderError(partition: number): RingkeepError {
     const record = this.recordOf(partition);
     const message = `this node ${this.#draining ? 'is stopping and ' : ''}does not lead partition ${partition}`;
     const details = { partition, retryAfterMs: 20, epoch: record?.epoch, leader: record?.leader?.node };
@@ -308,24 +316,24 @@ export class NodeCore implements Host {
     this.fail(handle, new RingkeepError('CANCELLED', 'cancelled by the client', 'unknown'));
   }
 
-  connectionClosed(connection: number): void {
+  onConnectionClosed(connection: number): void {
     this.#requests.closeConnection(connection);
   }
 
   /** The WAL has fsynced everything up to `lsn`. */
-  durable(lsn: number): void {
+  onDurable(lsn: number): void {
     this.durableLsn = lsn;
     if (this.replicas.dropping.length > 0) this.#effects.reports.push(...this.replicas.onDurable());
-    const awaiting = this.#awaiting;
-    this.#awaiting = new Set();
+    const awaiting = this.#awaitingDurable;
+    this.#awaitingDurable = new Set();
     for (const partition of awaiting) {
       const driver = this.replicas.drivers.get(partition);
       driver?.onDurable();
-      if (driver?.replica.awaitsDurable) this.#awaiting.add(partition);
+      if (driver?.replica.awaitsDurable) this.#awaitingDurable.add(partition);
     }
   }
 
-  diskFullChanged(full: boolean): void {
+  setDiskFull(full: boolean): void {
     if (full !== this.diskFull)
       this.event({ level: full ? 'error' : 'info', event: full ? 'disk_full' : 'disk_ok' });
     this.diskFull = full;
@@ -335,17 +343,20 @@ export class NodeCore implements Host {
    * The WAL's size, and the bytes that were written to it since the start, told now and then: drives checkpoints. `firstIndex` tells the first entry that
    * it has of a partition, at any time.
    */
-  walSize(bytes: number, written: number, firstIndex: (partition: number) => number): void {
-    this.holds.wrote(written);
-    this.#checkpoints.walSize(bytes, firstIndex);
+  onWalSize(bytes: number, writtenBytes: number, firstIndex: (partition: number) => number): void {
+    this.walHolds.setWrittenBytes(writtenBytes);
+    this.#checkpoints.onWalSize(bytes, firstIndex);
   }
 
   /** Free bytes of the disk, told now and then: whether copies of replicas are taken. */
-  diskSpace(freeBytes: number): void {
-    const { full } = this.room;
-    this.room.look(freeBytes);
-    if (full === this.room.full) return;
-    this.event({ level: full ? 'info' : 'warn', event: full ? 'room_for_copies' : 'no_room_for_copies' });
+  onDiskSpace(freeBytes: number): void {
+    const { isExhausted: wasExhausted } = this.diskHeadroom;
+    this.diskHeadroom.update(freeBytes);
+    if (wasExhausted === this.diskHeadroom.isExhausted) return;
+    this.event({
+      level: wasExhausted ? 'info' : 'warn',
+      event: wasExhausted ? 'room_for_copies' : 'no_room_for_copies',
+    });
   }
 
   /** Graceful stop: refusals say so; what is led here is served until the controller has handed it over. */
@@ -356,8 +367,8 @@ export class NodeCore implements Host {
   // ---------------------------------------------------------------- what the shell asks
 
   /** Carries out what is due and hands over all effects since the last call. */
-  take(): Effects {
-    this.#deliverOwn();
+  takeEffects(): Effects {
+    this.#deliverLocalMessages();
     for (let round = 0; this.#dirty.size > 0; round++) {
       assert(round < 1_000, 'flushing ends');
       const partitions = this.#dirty;
@@ -365,20 +376,20 @@ export class NodeCore implements Host {
       for (const partition of partitions) {
         const driver = this.replicas.drivers.get(partition);
         driver?.flush();
-        if (driver?.isAtRest === false) this.#awake.add(partition);
+        if (driver?.isQuiescent === false) this.#awake.add(partition);
         const report = driver?.takeReport(this.now, this.replicas.drivers.size);
         if (report) this.#effects.reports.push(report);
       }
-      this.#deliverOwn();
+      this.#deliverLocalMessages();
     }
     const effects = this.#effects;
-    this.#effects = noEffects();
+    this.#effects = emptyEffects();
     return effects;
   }
 
   /** Whether a tick every PULSE_MS is enough for now. Any event may end that. */
-  get isAtRest(): boolean {
-    if (this.#requests.size > 0 || this.#draining || this.#checkpoints.isUnderWay) return false;
+  get isQuiescent(): boolean {
+    if (this.#requests.size > 0 || this.#draining || this.#checkpoints.isInProgress) return false;
     return this.#awake.size === 0;
   }
 
@@ -391,13 +402,13 @@ export class NodeCore implements Host {
   }
 
   /** Reports for a new controller connection: of all replicas, and of those that this run has dropped. */
-  openingReports(): ReplicaReport[] {
+  initialReports(): ReplicaReport[] {
     return this.replicas.reports();
   }
 
   /** Reports of all replicas. */
   reportAll(): ReplicaReport[] {
-    return this.replicas.held();
+    return this.replicas.liveReports();
   }
 
   /** What this node leads. */
@@ -415,18 +426,18 @@ export class NodeCore implements Host {
   }
 
   /** What metrics tell of this core. */
-  figures(): CoreFigures {
+  stats(): CoreStats {
     const { moveLimit, sentBytes, receivedBytes, sentLogBytes, receivedLogBytes } = this.transfers;
     return {
       replicas: this.replicas.byPartition.size,
       openRequests: this.#requests.size,
       durableLsn: this.durableLsn,
       diskFull: this.diskFull,
-      roomForCopies: !this.room.full,
+      roomForCopies: !this.diskHeadroom.isExhausted,
       sharedReads: this.#shared.sharedReads,
       scrubbedBytes: this.scrubs.bytesRead,
-      ...this.hot.shares(),
-      ...leaderFigures(this.leaderships()),
+      ...this.hotKeys.shares(),
+      ...collectLeaderStats(this.leaderships()),
       moveLimit,
       sentBytes,
       receivedBytes,
@@ -436,7 +447,7 @@ export class NodeCore implements Host {
   }
 
   /** Leaderships that another voter could take over. */
-  handOverCount(): number {
+  pendingHandoverCount(): number {
     return this.leaderships().filter(({ leader }) => leader.progress.size > 0).length;
   }
 
@@ -451,11 +462,11 @@ export class NodeCore implements Host {
   }
 
   get isCheckpointing(): boolean {
-    return this.#checkpoints.isUnderWay;
+    return this.#checkpoints.isInProgress;
   }
 
   /** Whether nobody waits for an answer and everything that is led here is committed. */
-  get settled(): boolean {
+  get isSettled(): boolean {
     const logs = this.leaderships().map(({ leader }) => leader.replica.log);
     return logs.every((log) => log.commitIndex >= log.lastIndex) && this.#requests.size === 0;
   }
@@ -473,7 +484,7 @@ export class NodeCore implements Host {
 
   appendWal(record: WalAppend): number {
     this.#effects.wal.push(record);
-    this.#awaiting.add(record.partition);
+    this.#awaitingDurable.add(record.partition);
     this.#lastLsn++;
     return this.#lastLsn;
   }
@@ -486,9 +497,9 @@ export class NodeCore implements Host {
     this.#effects.store.push(effect);
   }
 
-  read(read: StoreRead, wanted?: () => boolean): void {
-    if (wanted === undefined) this.#reads.addUrgent(read);
-    else this.#reads.add(read, wanted);
+  read(read: StoreRead, isWanted?: () => boolean): void {
+    if (isWanted === undefined) this.#reads.addUrgent(read);
+    else this.#reads.add(read, isWanted);
   }
 
   isOpen(handle: RequestHandle): boolean {
@@ -496,32 +507,34 @@ export class NodeCore implements Host {
   }
 
   dropWalBelow(floors: Map<number, number>): void {
-    const held = this.diskFull || this.room.tight ? 0 : this.holds.bytes;
-    this.#effects.walFloors = { floors, keepBytes: this.options.walRetentionBytes + held };
+    const heldBytes = this.diskFull || this.diskHeadroom.isBelowReserve ? 0 : this.walHolds.bytes;
+    this.#effects.walFloors = { floors, keepBytes: this.options.walRetentionBytes + heldBytes };
   }
 
-  endHold(replica: string): void {
+  releaseWalHold(replica: string): void {
     // What was kept for it alone goes soon, also when nobody writes any more.
-    if ((this.holds.of(replica)?.grown ?? 0) >= this.options.checkpointBytes) this.#checkpoints.hasten();
-    this.holds.end(replica);
+    if ((this.walHolds.get(replica)?.heldBytes ?? 0) >= this.options.checkpointBytes)
+      this.#checkpoints.requestSoon();
+    this.walHolds.end(replica);
   }
 
   send(partition: number, epoch: number, from: string, to: ReplicaName, body: PeerBody): void {
     const message = { partition, epoch, from, to: to.id, ...body };
-    if (to.node === this.options.nodeId) this.#ownMessages.push(message);
+    if (to.node === this.options.nodeId) this.#localMessages.push(message);
     else this.#effects.peers.push({ node: to.node, message });
   }
 
   /** Delivers what replicas of this node tell each other: leaders about copies of hot keys. */
-  #deliverOwn(): void {
-    if (this.#ownMessages.length > 0) this.peerMessages(this.options.nodeId, this.#ownMessages.splice(0));
+  #deliverLocalMessages(): void {
+    if (this.#localMessages.length > 0)
+      this.onPeerMessages(this.options.nodeId, this.#localMessages.splice(0));
   }
 
-  sealReply(reply: SealReply): void {
+  sendSealReply(reply: SealReply): void {
     this.#effects.sealReplies.push(reply);
   }
 
-  touch(partition: number): void {
+  markDirty(partition: number): void {
     this.#dirty.add(partition);
   }
 
@@ -534,7 +547,7 @@ export class NodeCore implements Host {
     return this.options.boot * GENERATIONS_PER_BOOT + this.#nextGenerationOffset++;
   }
 
-  wrote(bytes: number): void {
+  countClientBytes(bytes: number): void {
     this.clientBytes += bytes;
   }
 
@@ -561,7 +574,7 @@ export class NodeCore implements Host {
 
   reply(handle: RequestHandle, result: Omit<Reply, 'id' | 'end'>): void {
     if (!this.#requests.close(handle)) return;
-    if (handle.cameAt !== null) this.transfers.answered(this.now - handle.cameAt);
+    if (handle.receivedAt !== null) this.transfers.recordLatency(this.now - handle.receivedAt);
     this.#effects.replies.push({
       connection: handle.connection,
       reply: { id: handle.id, end: true, ...result },
@@ -579,7 +592,7 @@ export class NodeCore implements Host {
 }
 
 /** Returns an empty set of effects. */
-function noEffects(): Effects {
+function emptyEffects(): Effects {
   return {
     wal: [],
     walReads: [],

@@ -7,7 +7,7 @@ const handle = (connection: number, id: number, bytes = 10): RequestHandle => ({
   id,
   bytes,
   calls: 1,
-  cameAt: 0,
+  receivedAt: 0,
   deadline: 0,
 });
 

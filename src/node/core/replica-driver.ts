@@ -7,10 +7,10 @@ import { assert } from '../../common/errors.ts';
 import type { PartitionRecord } from '../../common/topology.ts';
 import type { GetOperation, PeerMessage, ReplicaReport, Request } from '../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from './host/index.ts';
-import { relayOrder } from './hot-keys/index.ts';
-import { Leadership, REPORT_MS, type Shared } from './leadership.ts';
-import { LocalReads, QuorumReads, readRun, SharedGets, scan } from './reads/index.ts';
-import { Follower, type Leader, Replica, type ReplicaStart } from './replication/index.ts';
+import { relayRequest } from './hot-keys/index.ts';
+import { Leadership, type NodeResources, REPORT_INTERVAL_MS } from './leadership.ts';
+import { LocalReads, QuorumReads, readCoalescedGets, SharedGets, scan } from './reads/index.ts';
+import { Follower, type Leader, Replica, type ReplicaInit } from './replication/index.ts';
 import { ReplicaScrubs } from './scrub/index.ts';
 import { type Entry, isSaltCommand, userKey, type WriteResult } from './state/index.ts';
 
@@ -20,7 +20,7 @@ const REPORT_UNCHANGED_MS = 30_000;
 /** A node with many replicas tells their indexes less often: 200 reports a second in all. */
 const REPORT_MS_PER_REPLICA = 5;
 /** Between two batches of the store for the few writes of a replica, ms. Each has two rows of its own. */
-const STORE_EVERY_MS = 100;
+const STORE_FLUSH_INTERVAL_MS = 100;
 
 /** One replica with its roles and services. */
 export class ReplicaDriver {
@@ -28,20 +28,20 @@ export class ReplicaDriver {
   readonly follower: Follower;
   readonly scrubs: ReplicaScrubs;
   leadership: Leadership | null = null;
-  readonly #shared: Shared;
+  readonly #shared: NodeResources;
   readonly #gets: SharedGets;
   readonly #localReads: LocalReads;
   readonly #quorumReads: QuorumReads;
-  #reported: { readonly report: ReplicaReport; readonly at: number } | null = null;
+  #lastReport: { readonly report: ReplicaReport; readonly at: number } | null = null;
   #repeats = 0;
-  #storeAt = 0;
+  #nextStoreFlushAt = 0;
 
-  constructor(host: Host, start: ReplicaStart, shared: Shared) {
+  constructor(host: Host, start: ReplicaInit, shared: NodeResources) {
     const replica = new Replica(host, start, {
-      decided: (entry, result) => this.#decided(entry, result),
-      deposed: () => this.#deposed(),
-      switching: () => this.scrubs.close(),
-      damaged: (reason) => this.#damaged(reason),
+      onDecided: (entry, result) => this.#onDecided(entry, result),
+      onDeposed: () => this.#onDeposed(),
+      onSnapshotSwitch: () => this.scrubs.close(),
+      onDamaged: (reason) => this.#onDamaged(reason),
     });
     this.replica = replica;
     this.#shared = shared;
@@ -60,20 +60,20 @@ export class ReplicaDriver {
     const { leader, writes, readIndex, watches, salting } = leadership;
     const { operation, keyspace } = request;
     leader.requests += handle.calls;
-    if (request.get && home !== this.replica.partition) return salting.held.read(handle, request, home);
+    if (request.get && home !== this.replica.partition) return salting.heldCopies.read(handle, request, home);
     if (operation === 'get') {
       const key = userKey(keyspace, request.key);
       return readIndex.read(handle, () => this.#gets.add(handle, key));
     }
     if (operation === 'gets')
-      return readIndex.read(handle, () => readRun(this.replica, salting, handle, request));
+      return readIndex.read(handle, () => readCoalescedGets(this.replica, salting, handle, request));
     if (operation === 'scan')
       return readIndex.read(handle, () =>
         scan(this.replica, leadership, this.#shared.views, handle, request),
       );
     if (leader.isPaused)
       return this.replica.refuse(handle, 'NOT_LEADER', 'the leadership is being handed over', 5);
-    if (operation === 'watch') return readIndex.read(handle, () => watches.take(handle, request));
+    if (operation === 'watch') return readIndex.read(handle, () => watches.add(handle, request));
     if (operation === 'salt') return salting.request(handle, userKey(keyspace, request.key), request.salt!);
     writes.propose(handle, request, client);
   }
@@ -91,22 +91,23 @@ export class ReplicaDriver {
     if (!replica.usable || message.to !== replica.meta.replica) return;
     const { epoch } = message;
     const from = { id: message.from, node };
-    const ofEpoch = leadership?.leader.epoch === epoch ? leadership : null;
+    const epochLeadership = leadership?.leader.epoch === epoch ? leadership : null;
     switch (message.body) {
       case 'append':
-        assert(ofEpoch === null, 'one leader per epoch');
+        assert(epochLeadership === null, 'one leader per epoch');
         return follower.onAppend(from, epoch, message.append!);
       case 'appendReply':
-        if (ofEpoch?.leader.onAppendReply(from.id, message.appendReply!)) ofEpoch.writes.acknowledgeFsynced();
+        if (epochLeadership?.leader.onAppendReply(from.id, message.appendReply!))
+          epochLeadership.writes.acknowledgeFsynced();
         return;
       case 'confirm':
         return follower.onConfirm(from, epoch, message.confirm!);
       case 'confirmReply':
-        return ofEpoch?.readIndex.onReply(from.id, message.confirmReply!);
+        return epochLeadership?.readIndex.onReply(from.id, message.confirmReply!);
       case 'snapshotOffer':
         return follower.onOffer(from, epoch, message.snapshotOffer!);
       case 'snapshotPull':
-        return ofEpoch?.leader.onSnapshotPull(from.id, message.snapshotPull!);
+        return epochLeadership?.leader.onSnapshotPull(from.id, message.snapshotPull!);
       case 'snapshotChunk':
         return follower.onChunk(message.snapshotChunk!);
       case 'scrub':
@@ -117,7 +118,7 @@ export class ReplicaDriver {
         return this.#quorumReads.onReply(from.id, epoch, message.probeReply!);
       default:
         return leadership === null
-          ? relayOrder(replica, message)
+          ? relayRequest(replica, message)
           : leadership.salting.onMessage(from, message);
     }
   }
@@ -125,7 +126,7 @@ export class ReplicaDriver {
   /** Takes a newer record that names this replica. */
   onRecord(record: PartitionRecord): void {
     this.replica.record = record;
-    this.replica.touch();
+    this.replica.markDirty();
     if (!this.replica.usable) return;
     const leader = this.leadership?.leader;
     if (leader?.epoch === record.epoch) leader.updateMembers(record);
@@ -143,26 +144,26 @@ export class ReplicaDriver {
    * Whether nothing is due here before the next beat, so that ticks until then are left out. A wrong yes delays by a beat what
    * a tick does; no guarantee rests on it.
    */
-  get isAtRest(): boolean {
+  get isQuiescent(): boolean {
     const { log, machine, hasReads, snapshotBytes } = this.replica;
     if (machine.appliedIndex < log.lastIndex || hasReads || snapshotBytes !== null) return false;
-    return this.scrubs.isIdle && (this.leadership?.isAtRest ?? true);
+    return this.scrubs.isIdle && (this.leadership?.isQuiescent ?? true);
   }
 
   tick(): void {
     const { replica } = this;
     const { now } = replica.host;
-    if (replica.usable && now >= this.#storeAt && replica.machine.flush())
-      this.#storeAt = now + STORE_EVERY_MS;
+    if (replica.usable && now >= this.#nextStoreFlushAt && replica.machine.flush())
+      this.#nextStoreFlushAt = now + STORE_FLUSH_INTERVAL_MS;
     this.leadership?.tick(now);
     this.#quorumReads.tick();
     this.#localReads.tick();
     this.follower.tick();
     this.scrubs.tick();
-    replica.hasReads &&= this.#readsWait();
+    replica.hasReads &&= this.#hasPendingReads();
   }
 
-  #readsWait(): boolean {
+  #hasPendingReads(): boolean {
     const { readIndex, watches } = this.leadership ?? {};
     const all = [this.#gets, this.#localReads, this.#quorumReads, readIndex, watches];
     return all.some((reads) => reads?.isIdle === false);
@@ -191,12 +192,12 @@ export class ReplicaDriver {
     if (replica.hasReads) this.#gets.flush();
   }
 
-  #decided(entry: Entry, result: WriteResult | null): void {
+  #onDecided(entry: Entry, result: WriteResult | null): void {
     if (this.leadership !== null) {
       const { leader, writes, salting, expiry } = this.leadership;
-      writes.decided(entry, result);
-      if (entry.command.kind === 'expireKeys') expiry.decided(entry.index);
-      if (leader.gate !== null || isSaltCommand(entry.command)) salting.decided(entry);
+      writes.onDecided(entry, result);
+      if (entry.command.kind === 'expireKeys') expiry.onDecided(entry.index);
+      if (leader.gate !== null || isSaltCommand(entry.command)) salting.onDecided(entry);
     }
     if (entry.command.kind === 'scrub') this.scrubs.start(entry.index);
   }
@@ -212,23 +213,23 @@ export class ReplicaDriver {
     if (leader.boot !== host.options.boot) return;
     if (record.epoch !== meta.promiseEpoch || record.reservationId !== meta.reservationId) return;
     if (!replica.promiseDurable || replica.log.lastEpoch >= record.epoch) return;
-    this.follower.endInstall('this replica leads now');
+    this.follower.abortInstall('this replica leads now');
     replica.setMeta({ ...meta, ledEpoch: record.epoch });
     this.leadership = new Leadership(replica, record, this.#shared);
     replica.leading = this.leadership.leader;
     replica.event('info', 'leader_started', { epoch: record.epoch });
   }
 
-  #deposed(): void {
+  #onDeposed(): void {
     const { leadership } = this;
     this.leadership = null;
     leadership?.end();
   }
 
-  #damaged(reason: string): void {
-    this.scrubs.metDamage();
+  #onDamaged(reason: string): void {
+    this.scrubs.onDamaged();
     this.replica.stepDown(`damaged: ${reason}`);
-    this.follower.endInstall('damaged');
+    this.follower.abortInstall('damaged');
     this.#endReads();
   }
 
@@ -237,8 +238,8 @@ export class ReplicaDriver {
     this.replica.retired = true;
     this.#endReads();
     this.replica.stepDown(reason);
-    this.follower.endInstall(reason);
-    this.follower.noteDropped();
+    this.follower.abortInstall(reason);
+    this.follower.onDropped();
     this.scrubs.close();
     this.replica.machine.close();
   }
@@ -257,14 +258,15 @@ export class ReplicaDriver {
 
   /** The report, if the last one is old or something has changed that matters at once. `replicas`: of this node. */
   takeReport(now: number, replicas: number): ReplicaReport | null {
-    const last = this.#reported;
-    if (last === null || !saysTheSame(last.report, this.replica, this.leadership?.leader)) this.#repeats = 0;
-    else if (now - last.at < Math.max(REPORT_MS, replicas * REPORT_MS_PER_REPLICA)) return null;
-    else if (!hasTheSameIndexes(last.report, this.replica)) this.#repeats = 0;
+    const last = this.#lastReport;
+    if (last === null || !hasSameStatus(last.report, this.replica, this.leadership?.leader))
+      this.#repeats = 0;
+    else if (now - last.at < Math.max(REPORT_INTERVAL_MS, replicas * REPORT_MS_PER_REPLICA)) return null;
+    else if (!hasSameIndexes(last.report, this.replica)) this.#repeats = 0;
     else if (this.#repeats < REPORT_REPEATS) this.#repeats++;
     else if (now - last.at < REPORT_UNCHANGED_MS) return null;
-    this.#reported = { report: this.report(), at: now };
-    return this.#reported.report;
+    this.#lastReport = { report: this.report(), at: now };
+    return this.#lastReport.report;
   }
 }
 
@@ -293,8 +295,8 @@ function buildReport(replica: Replica, leader: Leader | undefined): ReplicaRepor
     ledEpoch: leader?.epoch ?? 0,
     established: leader?.serving ?? false,
     paused: leader?.isPaused ?? false,
-    levelTarget: leader?.levelTarget() ?? '',
-    levelLearners: leader?.levelLearners() ?? [],
+    levelTarget: leader?.caughtUpTarget() ?? '',
+    levelLearners: leader?.caughtUpLearners() ?? [],
     // An installed snapshot counts once the base that it has given to the log is durable.
     durableEpoch: replica.promiseDurable ? (log.epochAt(log.durableIndex) ?? 0) : 0,
   };
@@ -304,7 +306,7 @@ function buildReport(replica: Replica, leader: Leader | undefined): ReplicaRepor
  * Whether what is told at once is still as in the last report; indexes alone are told with the periodic ones. Asked after
  * every flush, so it builds nothing.
  */
-function saysTheSame(last: ReplicaReport, replica: Replica, leader: Leader | undefined): boolean {
+function hasSameStatus(last: ReplicaReport, replica: Replica, leader: Leader | undefined): boolean {
   const { meta } = replica;
   return (
     last.state === stateOf(replica) &&
@@ -313,18 +315,18 @@ function saysTheSame(last: ReplicaReport, replica: Replica, leader: Leader | und
     last.ledEpoch === (leader?.epoch ?? 0) &&
     last.established === (leader?.serving ?? false) &&
     last.paused === (leader?.isPaused ?? false) &&
-    last.levelTarget === (leader?.levelTarget() ?? '') &&
-    (leader === undefined || sameTexts(last.levelLearners, leader.levelLearners()))
+    last.levelTarget === (leader?.caughtUpTarget() ?? '') &&
+    (leader === undefined || stringArraysEqual(last.levelLearners, leader.caughtUpLearners()))
   );
 }
 
-function hasTheSameIndexes(last: ReplicaReport, { log, machine }: Replica): boolean {
+function hasSameIndexes(last: ReplicaReport, { log, machine }: Replica): boolean {
   const isApplied = last.appliedIndex === machine.appliedIndex && last.appliedIndex === log.lastIndex;
   return isApplied && last.lastIndex === log.lastIndex;
 }
 
-function sameTexts(one: readonly string[], other: readonly string[]): boolean {
-  if (one.length !== other.length) return false;
-  for (let at = 0; at < one.length; at++) if (one[at] !== other[at]) return false;
+function stringArraysEqual(a: readonly string[], b: readonly string[]): boolean {
+  if (a.length !== b.length) return false;
+  for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return false;
   return true;
 }

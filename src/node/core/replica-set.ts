@@ -10,25 +10,25 @@ import type { PartitionRecord } from '../../common/topology.ts';
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
 import type { RecoveredReplica, ReplicaMeta } from '../wal/index.ts';
 import type { Host, RestoreInput } from './host/index.ts';
-import type { Shared } from './leadership.ts';
+import type { NodeResources } from './leadership.ts';
 import { ReplicaDriver } from './replica-driver.ts';
-import type { Replica, ReplicaStart } from './replication/index.ts';
+import type { Replica, ReplicaInit } from './replication/index.ts';
 import {
-  blankState,
+  checkRecoveredState,
   DamagedRowError,
   type DedupLimits,
   dedupLimits,
+  initialState,
   ReplicaLog,
   readState,
   replayDedup,
-  restoreProblem,
   storeKey,
   storeRange,
   UnknownEntryError,
 } from './state/index.ts';
 
 /** Returns the durable state of a replica that has promised nothing. */
-export function blankMeta(replica: string, generation: number): ReplicaMeta {
+export function initialMeta(replica: string, generation: number): ReplicaMeta {
   const promise = { promiseEpoch: 0, reservationId: '', configuration: 0, voters: [], previousVoters: [] };
   return { replica, ...promise, generation, baseIndex: 0, baseEpoch: 0, damaged: false };
 }
@@ -40,7 +40,7 @@ export class ReplicaSet {
   readonly drivers = new Map<number, ReplicaDriver>();
   readonly #host: Host;
   readonly #appendWal: Host['appendWal'];
-  readonly #shared: Shared;
+  readonly #shared: NodeResources;
   readonly #limits: DedupLimits;
   /** Whose rows are still there, by the record that drops them. */
   readonly dropping: { lsn: number; generation: number; report: ReplicaReport }[] = [];
@@ -50,7 +50,7 @@ export class ReplicaSet {
   readonly #newestGeneration: number;
 
   /** `newestGeneration`: no copy made by an earlier process run has a generation at or above it. */
-  constructor(host: Host, shared: Shared, newestGeneration: number) {
+  constructor(host: Host, shared: NodeResources, newestGeneration: number) {
     this.#host = host;
     this.#appendWal = host.appendWal.bind(host);
     this.#shared = shared;
@@ -64,7 +64,7 @@ export class ReplicaSet {
   restore(recovered: RecoveredReplica, input: RestoreInput): void {
     const { partition, meta } = recovered;
     let damage = recovered.damage;
-    let state = blankState(this.#limits);
+    let state = initialState(this.#limits);
     try {
       const keyOf = (table: number) => storeKey(partition, meta.generation, table, NO_BYTES);
       state = readState((table) => input.store.getSync(keyOf(table)), this.#limits);
@@ -74,7 +74,7 @@ export class ReplicaSet {
       damage ??= error.message;
     }
     const { mark, dedup, checkpointIndex } = state;
-    damage ??= this.#foreignProblem(meta) ?? restoreProblem(recovered, mark, checkpointIndex);
+    damage ??= this.#checkIncarnation(meta) ?? checkRecoveredState(recovered, mark, checkpointIndex);
     if (damage !== null) return this.#restoreDamaged(recovered, damage);
     const start = {
       baseIndex: meta.baseIndex,
@@ -94,37 +94,37 @@ export class ReplicaSet {
       return this.#restoreDamaged(recovered, error.message);
     }
     this.#add({ meta, log, state });
-    this.#clearOthers(partition, meta.generation);
+    this.#clearOtherGenerations(partition, meta.generation);
   }
 
   /** A directory that turned out to be an old copy has another incarnation since: what it held before counts no more. */
-  #foreignProblem({ replica }: ReplicaMeta): string | null {
-    const made = parseReplicaId(replica)?.incarnation;
-    return made === this.#host.options.incarnation
+  #checkIncarnation({ replica }: ReplicaMeta): string | null {
+    const createdIn = parseReplicaId(replica)?.incarnation;
+    return createdIn === this.#host.options.incarnation
       ? null
-      : `it was made in incarnation ${made} of the directory`;
+      : `it was made in incarnation ${createdIn} of the directory`;
   }
 
   #restoreDamaged(recovered: RecoveredReplica, reason: string): void {
     const { partition, meta, lastIndex } = recovered;
-    const { replica } = this.#addBlank(partition, meta, lastIndex);
+    const { replica } = this.#addEmpty(partition, meta, lastIndex);
     // The WAL has marked what it found damaged itself; that is told here like all other damage.
     if (replica.usable) replica.markDamaged(reason);
     else this.#host.event({ level: 'error', event: 'replica_damaged', partition, reason });
   }
 
   /** Removes copies that an interrupted install or switch has left behind. */
-  #clearOthers(partition: number, generation: number): void {
-    this.#clear(partition, generation);
-    const own = storeRange(partition, generation);
+  #clearOtherGenerations(partition: number, generation: number): void {
+    this.#clearGenerationsBelow(partition, generation);
+    const currentRange = storeRange(partition, generation);
     if (generation + 1 < this.#newestGeneration) {
       const { from: end } = storeRange(partition, this.#newestGeneration);
-      this.#host.store({ kind: 'clear', from: own.to, to: end });
+      this.#host.store({ kind: 'clear', from: currentRange.to, to: end });
     }
   }
 
   /** Removes every copy of a partition below a generation. */
-  #clear(partition: number, generation: number): void {
+  #clearGenerationsBelow(partition: number, generation: number): void {
     const { from } = storeRange(partition, 0);
     const { from: to } = storeRange(partition, generation);
     this.#host.store({ kind: 'clear', from, to });
@@ -133,11 +133,11 @@ export class ReplicaSet {
   /** Removes what is left of replicas that were dropped before the restart; after every `restore`. */
   clearLeftovers(partitions: number): void {
     for (let partition = 0; partition < partitions; partition++) {
-      if (!this.byPartition.has(partition)) this.#clear(partition, this.#newestGeneration);
+      if (!this.byPartition.has(partition)) this.#clearGenerationsBelow(partition, this.#newestGeneration);
     }
   }
 
-  #add(start: ReplicaStart): ReplicaDriver {
+  #add(start: ReplicaInit): ReplicaDriver {
     const driver = new ReplicaDriver(this.#host, start, this.#shared);
     this.drivers.set(start.log.partition, driver);
     this.byPartition.set(start.log.partition, driver.replica);
@@ -145,11 +145,11 @@ export class ReplicaSet {
   }
 
   /** Adds a replica that holds nothing, and whose log ends at `index`. */
-  #addBlank(partition: number, meta: ReplicaMeta, index: number): ReplicaDriver {
+  #addEmpty(partition: number, meta: ReplicaMeta, index: number): ReplicaDriver {
     const start = { baseIndex: index, baseEpoch: 0, lastIndex: index, commitIndex: index, logTime: 0 };
     const log = new ReplicaLog(partition, this.#appendWal, start, []);
     const mark = { index, epoch: 0, logTime: 0 };
-    return this.#add({ meta, log, state: { ...blankState(this.#limits), mark, checkpointIndex: index } });
+    return this.#add({ meta, log, state: { ...initialState(this.#limits), mark, checkpointIndex: index } });
   }
 
   /**
@@ -161,7 +161,7 @@ export class ReplicaSet {
     while (this.dropping[0] !== undefined && this.dropping[0].lsn <= this.#host.durableLsn) {
       const { generation, report } = this.dropping.shift()!;
       // A replica made later gets a higher generation, so nothing is ever written into the range being cleared.
-      this.#clear(report.partition, generation + 1);
+      this.#clearGenerationsBelow(report.partition, generation + 1);
       this.#removed.push(report);
     }
     return this.#removed.slice(before);
@@ -169,11 +169,11 @@ export class ReplicaSet {
 
   /** What this node holds, and what this run of it has dropped. */
   reports(): ReplicaReport[] {
-    return [...this.held(), ...this.#removed];
+    return [...this.liveReports(), ...this.#removed];
   }
 
   /** What this node holds. */
-  held(): ReplicaReport[] {
+  liveReports(): ReplicaReport[] {
     return [...this.drivers.values()].map((driver) => driver.report());
   }
 
@@ -181,24 +181,24 @@ export class ReplicaSet {
 
   /** Follows a newer record: hands it to the replica it names, creates or drops one. */
   onRecord(record: PartitionRecord): void {
-    const own = this.drivers.get(record.partition);
-    const fresh = this.#freshName(record);
-    if (own !== undefined) {
-      if (!own.replica.usable && fresh !== null) this.#drop(own, 'replaced after damage');
-      else if (mayDrop(record, own.replica)) this.#drop(own, 'no longer named');
-      else return own.onRecord(record);
+    const existing = this.drivers.get(record.partition);
+    const newId = this.#findCreatableId(record);
+    if (existing !== undefined) {
+      if (!existing.replica.usable && newId !== null) this.#drop(existing, 'replaced after damage');
+      else if (mayDrop(record, existing.replica)) this.#drop(existing, 'no longer named');
+      else return existing.onRecord(record);
     }
-    if (fresh !== null) this.#create(record, fresh);
+    if (newId !== null) this.#create(record, newId);
   }
 
   /** An id on this node that may still be created: a learner, or a voter of a partition that never had a leader. */
-  #freshName(record: PartitionRecord): string | null {
+  #findCreatableId(record: PartitionRecord): string | null {
     const { nodeId, incarnation, boot } = this.#host.options;
-    const run = { node: nodeId, incarnation, boot };
+    const startIdentity = { node: nodeId, incarnation, boot };
     const neverLed = !record.led && record.previousVoters.length === 0;
-    for (const name of neverLed ? [...record.learners, ...record.voters] : record.learners) {
-      if (name.node !== nodeId || this.#created.has(name.id)) continue;
-      if (mayCreateReplica(name.id, run)) return name.id;
+    for (const member of neverLed ? [...record.learners, ...record.voters] : record.learners) {
+      if (member.node !== nodeId || this.#created.has(member.id)) continue;
+      if (mayCreateReplica(member.id, startIdentity)) return member.id;
     }
     return null;
   }
@@ -206,8 +206,8 @@ export class ReplicaSet {
   #create(record: PartitionRecord, id: string): void {
     const { partition } = record;
     this.#created.add(id);
-    const meta = blankMeta(id, this.#host.nextGeneration());
-    const driver = this.#addBlank(partition, meta, 0);
+    const meta = initialMeta(id, this.#host.nextGeneration());
+    const driver = this.#addEmpty(partition, meta, 0);
     driver.replica.setMeta(meta);
     driver.replica.event('info', 'replica_created', { replica: id });
     driver.onRecord(record);
@@ -226,12 +226,12 @@ export class ReplicaSet {
   }
 }
 
-function isNamed(record: PartitionRecord, id: string): boolean {
-  return [...record.voters, ...record.previousVoters, ...record.learners].some((name) => name.id === id);
+function isMember(record: PartitionRecord, id: string): boolean {
+  return [...record.voters, ...record.previousVoters, ...record.learners].some((member) => member.id === id);
 }
 
 /** Only an established record without previous voters proves that a replica it does not name is not needed any more. */
 function mayDrop(record: PartitionRecord, replica: Replica): boolean {
   if (!record.established || record.previousVoters.length > 0) return false;
-  return !isNamed(record, replica.meta.replica) && replica.meta.promiseEpoch <= record.epoch;
+  return !isMember(record, replica.meta.replica) && replica.meta.promiseEpoch <= record.epoch;
 }

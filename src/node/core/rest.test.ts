@@ -1,11 +1,11 @@
 /** A node at rest: when it may rest, what it still does, and what wakes it. */
 import { describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../test/support/fixtures/core-bench.ts';
-import { BEAT_MS, PULSE_MS } from '../../common/limits.ts';
+import { IDLE_HEARTBEAT_MS, SLOW_TICK_MS } from '../../common/limits.ts';
 import { LINEARIZABLE_GET } from '../../wire/protocol/index.ts';
 
 /** A partition that `a` leads, with one write that everybody has applied. */
-function rested(protocols: Record<string, number> = {}, ttlMs = 0): CoreBench {
+function quiescentBench(protocols: Record<string, number> = {}, ttlMs = 0): CoreBench {
   const bench = new CoreBench(['a', 'b', 'c'], { protocols });
   bench.lead('a', 1);
   bench.put('a', { sequence: 1, put: { value: Buffer.from('v'), codec: 1, ttlMs } });
@@ -13,14 +13,14 @@ function rested(protocols: Record<string, number> = {}, ttlMs = 0): CoreBench {
   return bench;
 }
 
-function resting(bench: CoreBench): string {
-  return bench.nodes.flatMap(({ id, core }) => (core.isAtRest ? id : [])).join('');
+function quiescentNodes(bench: CoreBench): string {
+  return bench.nodes.flatMap(({ id, core }) => (core.isQuiescent ? id : [])).join('');
 }
 
 /** Lets time pass as the shell does at rest. */
-function pulse(bench: CoreBench, ms: number): void {
-  for (let left = ms; left > 0; left -= PULSE_MS) {
-    bench.tick(PULSE_MS);
+function advanceSlowTicks(bench: CoreBench, ms: number): void {
+  for (let left = ms; left > 0; left -= SLOW_TICK_MS) {
+    bench.tick(SLOW_TICK_MS);
     bench.pump();
   }
 }
@@ -33,10 +33,10 @@ function appendsWithin(bench: CoreBench, ms: number): number {
 
 describe('a node at rest', () => {
   it('sends one heartbeat to each follower with every beat, and keeps its quorum and its lease', () => {
-    const bench = rested();
+    const bench = quiescentBench();
     bench.delivered.clear();
-    pulse(bench, 20 * BEAT_MS);
-    expect([resting(bench), bench.delivered.get('append')]).toEqual(['abc', 40]);
+    advanceSlowTicks(bench, 20 * IDLE_HEARTBEAT_MS);
+    expect([quiescentNodes(bench), bench.delivered.get('append')]).toEqual(['abc', 40]);
     bench.cut.add('a');
     const early = bench.put('a', { sequence: 2, ack: 'ACK_LEADER' });
     bench.pump();
@@ -44,62 +44,62 @@ describe('a node at rest', () => {
   });
 
   it('is woken by a write, and rests again only when followers have applied it', () => {
-    const bench = rested();
+    const bench = quiescentBench();
     bench.put('a', { sequence: 2 });
     bench.pump();
-    expect(resting(bench)).toBe('');
+    expect(quiescentNodes(bench)).toBe('');
     bench.advance(200);
     expect(bench.nodes.map(({ replica }) => replica.machine.appliedIndex)).toEqual([3, 3, 3]);
-    expect(resting(bench)).toBe('abc');
+    expect(quiescentNodes(bench)).toBe('abc');
   });
 
   it('wakes when a follower falls silent, and refuses without a quorum', () => {
-    const bench = rested();
+    const bench = quiescentBench();
     bench.cut.add('a');
-    pulse(bench, 2_500);
-    expect(resting(bench)).toBe('bc');
+    advanceSlowTicks(bench, 2_500);
+    expect(quiescentNodes(bench)).toBe('bc');
     const late = bench.put('a', { sequence: 2 });
     bench.pump();
     expect(bench.outcome('a', late)).toBe('NO_QUORUM');
   });
 
   it('wakes before a value is due', () => {
-    const bench = rested({}, 10_000);
-    expect(resting(bench)).toBe('abc');
-    pulse(bench, 6_750);
-    expect(resting(bench)).toBe('bc');
+    const bench = quiescentBench({}, 10_000);
+    expect(quiescentNodes(bench)).toBe('abc');
+    advanceSlowTicks(bench, 6_750);
+    expect(quiescentNodes(bench)).toBe('bc');
   });
 
   it('is not at rest as the leader of a node of protocol 4', () => {
-    const bench = rested({ c: 4 });
-    expect(resting(bench)).toBe('bc');
+    const bench = quiescentBench({ c: 4 });
+    expect(quiescentNodes(bench)).toBe('bc');
     expect(appendsWithin(bench, 1_600)).toBe(20);
   });
 
   it.each([0, 100, 200, 300, 400])(
     'answers the first stale read with a bound below a beat (%i ms later)',
     (ms) => {
-      const bench = rested();
+      const bench = quiescentBench();
       bench.advance(ms);
       const get = { ...LINEARIZABLE_GET, level: 'READ_STALE' } as const;
       const id = bench.put('b', { sequence: 1, operation: 'get', put: null, get });
       bench.pump();
       bench.advance(60);
       const { value } = bench.node('b').replies.find((reply) => reply.id === id)!;
-      expect(value?.stalenessMs).toBeLessThanOrEqual(BEAT_MS);
+      expect(value?.stalenessMs).toBeLessThanOrEqual(IDLE_HEARTBEAT_MS);
       expect(appendsWithin(bench, 1_600)).toBe(20);
       bench.advance(61_000);
-      expect(resting(bench)).toBe('abc');
+      expect(quiescentNodes(bench)).toBe('abc');
     },
   );
 
   it('answers a stale read without its leader, with the true bound', () => {
-    const bench = rested();
+    const bench = quiescentBench();
     bench.cut.add('a');
     const get = { ...LINEARIZABLE_GET, level: 'READ_STALE' } as const;
     const id = bench.put('b', { sequence: 1, operation: 'get', put: null, get });
     bench.advance(120);
     const { value } = bench.node('b').replies.find((reply) => reply.id === id)!;
-    expect(value?.stalenessMs).toBeGreaterThan(BEAT_MS);
+    expect(value?.stalenessMs).toBeGreaterThan(IDLE_HEARTBEAT_MS);
   });
 });

@@ -2,31 +2,41 @@
 import { describe, expect, it } from 'vitest';
 import { CounterBench, HITS, saltedCounter } from '../../../test/support/fixtures/counter-bench.ts';
 import { partitionOf } from '../../common/hash.ts';
-import { RUN_ANSWER_BYTES_TARGET, RUN_OPERATIONS_MAX } from '../../common/limits.ts';
+import { COALESCED_OPERATIONS_MAX, COALESCED_REPLY_BYTES_TARGET } from '../../common/limits.ts';
 import type { BatchItem, Request } from '../../wire/protocol/index.ts';
 
 const NAMES = Array.from({ length: 600 }, (_, at) => `key${at}`);
 /** Of partition 0, which `a` leads, without a hash tag in common. */
 const OWN = NAMES.filter((key) => partitionOf(Buffer.from(key), 3) === 0);
 const [A, B, C] = OWN as [string, string, string];
-const STRAY = NAMES.find((key) => !OWN.includes(key))!;
+const OTHER_PARTITION_KEY = NAMES.find((key) => !OWN.includes(key))!;
 
 function put(key: string, value: Uint8Array = Buffer.from(key)): BatchItem {
   return { key: Buffer.from(key), operation: 'put', put: { value, codec: 1, ttlMs: 0 } };
 }
 
 function write(bench: CounterBench, items: BatchItem[], fields: Partial<Request> = {}, node = 'a'): string {
-  const id = bench.ask(node, { operation: 'batch', batch: { items, run: true }, sequence: 9, ...fields }, A);
+  const id = bench.request(
+    node,
+    { operation: 'batch', batch: { items, run: true }, sequence: 9, ...fields },
+    A,
+  );
   bench.advance(100);
-  return bench.told(node, id);
+  return bench.replySummary(node, id);
 }
 
 /** The values that a run of gets is answered with, or what else it has come to. */
 function read(bench: CounterBench, keys: readonly string[], node = 'a'): string[] | string {
-  const id = bench.ask(node, { operation: 'gets', gets: { keys: keys.map((key) => Buffer.from(key)) } }, A);
+  const id = bench.request(
+    node,
+    { operation: 'gets', gets: { keys: keys.map((key) => Buffer.from(key)) } },
+    A,
+  );
   bench.advance(100);
   const values = bench.reply(node, id)?.values?.values;
-  return values?.map(({ found, value }) => (found ? String(value) : 'absent')) ?? bench.told(node, id);
+  return (
+    values?.map(({ found, value }) => (found ? String(value) : 'absent')) ?? bench.replySummary(node, id)
+  );
 }
 
 describe('a run of writes', () => {
@@ -51,7 +61,7 @@ describe('a run of writes', () => {
       const bench = new CounterBench();
       const both = [{ items: [put(A), put(B)], run: true }, { items: [check] }];
       const ids = (isRunFirst ? both : both.toReversed()).map((batch) => {
-        const id = bench.ask('a', { operation: 'batch', batch }, A);
+        const id = bench.request('a', { operation: 'batch', batch }, A);
         bench.advance(100);
         return id;
       });
@@ -64,8 +74,8 @@ describe('a run of writes', () => {
 
   it('is refused with a key of another partition', () => {
     const bench = new CounterBench();
-    expect(write(bench, [put(A), put(STRAY)])).toBe('CROSS_PARTITION not_applied');
-    expect(read(bench, [A, STRAY])).toBe('CROSS_PARTITION not_applied');
+    expect(write(bench, [put(A), put(OTHER_PARTITION_KEY)])).toBe('CROSS_PARTITION not_applied');
+    expect(read(bench, [A, OTHER_PARTITION_KEY])).toBe('CROSS_PARTITION not_applied');
   });
 
   it('is refused with a key twice, a condition, an increment, or too many writes', () => {
@@ -74,7 +84,7 @@ describe('a run of writes', () => {
       [put(A), put(A)],
       [{ ...put(A), condition: { kind: 'CONDITION_ABSENT', version: 0 } }],
       [{ key: Buffer.from(A), operation: 'increment', increment: { delta: 1, ttlMs: 0 } }],
-      OWN.slice(0, RUN_OPERATIONS_MAX + 1).map((key) => put(key)),
+      OWN.slice(0, COALESCED_OPERATIONS_MAX + 1).map((key) => put(key)),
     ];
     for (const items of refused) expect(write(bench, items)).toBe('INVALID_ARGUMENT not_applied');
     expect(write(bench, refused[3]!.slice(1))).toBe('quorum');
@@ -82,7 +92,7 @@ describe('a run of writes', () => {
 
   it('does not wait for the copies of one of its keys', () => {
     const bench = new CounterBench();
-    bench.ask('a', { operation: 'salt', salt: { copies: 1 } }, A);
+    bench.request('a', { operation: 'salt', salt: { copies: 1 } }, A);
     bench.advance(300);
     expect(write(bench, [put(B), put(A)])).toBe('BATCH_TOO_LARGE not_applied');
     expect(write(bench, [put(B), put(C)])).toBe('quorum');
@@ -114,9 +124,9 @@ describe('a run of gets', () => {
   it('has a bounded number of well-formed keys', () => {
     const bench = new CounterBench();
     expect(read(bench, [])).toBe('INVALID_ARGUMENT not_applied');
-    expect(read(bench, OWN.slice(0, RUN_OPERATIONS_MAX + 1))).toBe('INVALID_ARGUMENT not_applied');
+    expect(read(bench, OWN.slice(0, COALESCED_OPERATIONS_MAX + 1))).toBe('INVALID_ARGUMENT not_applied');
     expect(read(bench, [A, ''])).toBe('KEY_TOO_LARGE not_applied');
-    expect(read(bench, OWN.slice(0, RUN_OPERATIONS_MAX))).toHaveLength(RUN_OPERATIONS_MAX);
+    expect(read(bench, OWN.slice(0, COALESCED_OPERATIONS_MAX))).toHaveLength(COALESCED_OPERATIONS_MAX);
   });
 
   it('is answered only up to a salted counter', () => {
@@ -127,7 +137,7 @@ describe('a run of gets', () => {
 
   it('is answered only until its values are long', () => {
     const bench = new CounterBench();
-    const long = Buffer.alloc(RUN_ANSWER_BYTES_TARGET / 2, 'x');
+    const long = Buffer.alloc(COALESCED_REPLY_BYTES_TARGET / 2, 'x');
     expect(write(bench, [put(A, long), put(B, long), put(C, long)])).toBe('quorum');
     expect(read(bench, [A, B, C]).length).toBe(2);
   });

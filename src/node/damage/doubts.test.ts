@@ -3,13 +3,13 @@ import { expect, it } from 'vitest';
 import { LOST_RANGES_MAX } from '../../common/limits.ts';
 import { storeKey, storeRange, TABLE_META, TABLE_VALUES } from '../core/state/layout.ts';
 import { isLost } from '../core/state/lost-keys.ts';
-import { Doubts } from './doubts.ts';
+import { SuspectKeys } from './doubts.ts';
 
 it('names every key that it was told, in few ranges, and no other one while there is room', () => {
   const key = fc.uint8Array({ minLength: 1, maxLength: 3 });
   fc.assert(
     fc.property(fc.array(key, { maxLength: 400, size: 'max' }), key, (keys, other) => {
-      const doubts = new Doubts([]);
+      const doubts = new SuspectKeys([]);
       for (const one of keys) doubts.addKey(one);
       const ranges = doubts.ranges();
       expect(ranges.length).toBeLessThanOrEqual(LOST_RANGES_MAX);
@@ -21,7 +21,7 @@ it('names every key that it was told, in few ranges, and no other one while ther
 });
 
 it('takes of a range of the store what lies among the values of its replica', () => {
-  const doubts = new Doubts([]);
+  const doubts = new SuspectKeys([]);
   const values = storeRange(1, 5, TABLE_VALUES);
   const at = (partition: number, table: number, byte: number) =>
     storeKey(partition, 5, table, Buffer.of(byte));

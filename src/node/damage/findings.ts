@@ -3,11 +3,11 @@ import { DAMAGE_KINDS, type DamageReport, type Finding } from '../../common/dama
 import type { Log } from '../../common/log.ts';
 import { byLabel, expose, type Registry } from '../../common/metrics.ts';
 
-const KEPT_MAX = 32;
+const RECENT_MAX = 32;
 
 /** Outlives the reopenings of a node. */
 export class Findings {
-  readonly newest: Finding[] = [];
+  readonly recent: Finding[] = [];
   readonly #counts = new Map(DAMAGE_KINDS.map((kind) => [kind, 0]));
   readonly #log: Log;
 
@@ -16,23 +16,24 @@ export class Findings {
   }
 
   add(finding: Omit<Finding, 'at'>): void {
-    this.newest.push({ at: Date.now(), ...finding });
-    if (this.newest.length > KEPT_MAX) this.newest.shift();
+    this.recent.push({ at: Date.now(), ...finding });
+    if (this.recent.length > RECENT_MAX) this.recent.shift();
     this.#counts.set(finding.kind, this.#counts.get(finding.kind)! + 1);
     this.#log.error('damage_found', { ...finding, partitions: finding.partitions.join(' ') });
   }
 
   /** Adds the metrics of damage to a registry. */
   register(registry: Registry, report: () => DamageReport): void {
-    const found = 'Damaged files and replicas that were found, by kind.';
-    expose(registry, 'ringkeep_node_damage_found_total', found, () => byLabel('kind', this.#counts), [
+    const foundHelp = 'Damaged files and replicas that were found, by kind.';
+    expose(registry, 'ringkeep_node_damage_found_total', foundHelp, () => byLabel('kind', this.#counts), [
       'kind',
     ]);
-    const left = 'What is left of damage: replicas being replaced, ranges of lost keys, stores set aside.';
+    const openHelp =
+      'What is left of damage: replicas being replaced, ranges of lost keys, stores set aside.';
     const counts = () => {
       const { mending, lost, setAside } = report();
       return Object.entries({ mending: mending.length, lost: lost.length, set_aside: setAside.length });
     };
-    expose(registry, 'ringkeep_node_damage_open', left, () => byLabel('state', counts()), ['state']);
+    expose(registry, 'ringkeep_node_damage_open', openHelp, () => byLabel('state', counts()), ['state']);
   }
 }

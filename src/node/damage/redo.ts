@@ -11,14 +11,14 @@ import type { WalEntry } from '../wal/index.ts';
 const CHUNK_BYTES = 1024 * 1024;
 
 /** One copy of a partition in a store. */
-export interface Copy {
+export interface ReplicaStorage {
   readonly store: Store;
   readonly partition: number;
   readonly generation: number;
 }
 
 /** Writes a batch. Rejects with DiskError. */
-export async function write(store: Store, batch: readonly StoreWrite[]): Promise<void> {
+export async function writeBatch(store: Store, batch: readonly StoreWrite[]): Promise<void> {
   await promisify(store.write.bind(store))(batch);
 }
 
@@ -42,22 +42,22 @@ function raise(error: Error): never {
 
 /** Applies the entries that follow `state`, writing the rows that it `takes`. Resolves with the machine behind the last one. */
 export async function redo(
-  { store, partition, generation }: Copy,
+  { store, partition, generation }: ReplicaStorage,
   state: MachineState,
   entries: Iterable<WalEntry>,
-  takes: (row: StoreWrite) => boolean = () => true,
+  shouldWrite: (row: StoreWrite) => boolean = () => true,
 ): Promise<Machine> {
   let written = Promise.resolve();
   const machine: Machine = new Machine(partition, generation, state, {
     store: (effect) => {
       if (effect.kind === 'write')
-        written = write(store, effect.batch.filter(takes)).then(() => effect.done(null));
+        written = writeBatch(store, effect.batch.filter(shouldWrite)).then(() => effect.done(null));
     },
     read: ({ key, done }) => done(null, store.getSync(key)),
-    applied: (index) => machine.outcomes.forget(index),
-    damaged: (reason) => raise(new DamagedRowError(reason)),
-    decided: () => {},
-    wrote: () => {},
+    onApplied: (index) => machine.outcomes.evict(index),
+    onDamaged: (reason) => raise(new DamagedRowError(reason)),
+    onDecided: () => {},
+    countClientBytes: () => {},
     resume: () => {},
   });
   for (const chunk of chunksOf(entries)) {

@@ -7,8 +7,8 @@
  */
 import { keyAfter, NO_BYTES } from '../../common/bytes.ts';
 import {
-  behindApplied,
-  blankState,
+  addRowChecksum,
+  appliedMarkTrailer,
   DamagedRowError,
   type DedupLimits,
   DedupTable,
@@ -18,15 +18,15 @@ import {
   EpochStarts,
   encodeApplied,
   expiryRow,
+  initialState,
   type MachineState,
-  openRow,
   relativeKey,
   replayDedup,
   SaltSets,
   type StoredValue,
-  sealRow,
   storeKey,
   storeRange,
+  stripRowChecksum,
   TABLE_DEDUP,
   TABLE_EPOCHS,
   TABLE_EXPIRIES,
@@ -34,17 +34,23 @@ import {
   TABLE_VALUES,
   verifyRow,
 } from '../core/index.ts';
-import { type NodeStore, overlap, type RowRange, type StoreRow, type StoreWrite } from '../store/index.ts';
+import {
+  type NodeStore,
+  type RowRange,
+  rangesOverlap,
+  type StoreRow,
+  type StoreWrite,
+} from '../store/index.ts';
 import type { RecoveredReplica, ReplicaMeta, WalEntry } from '../wal/index.ts';
-import { Doubts } from './doubts.ts';
-import { redo, write } from './redo.ts';
+import { SuspectKeys } from './doubts.ts';
+import { redo, writeBatch } from './redo.ts';
 
 const PAGE_BYTES = 1024 * 1024;
 /** Where the end of a log is not known, versions go on so much higher: none that a client holds, as a fence, comes again. */
-const UNKNOWN_ENTRIES = 2 ** 32;
+const UNKNOWN_END_INDEX_GAP = 2 ** 32;
 
 /** What is left of a replica. */
-export interface Remains extends RecoveredReplica {
+export interface DamagedReplica extends RecoveredReplica {
   readonly store: NodeStore;
   /** Where the store has lost rows. */
   readonly lost: readonly RowRange[];
@@ -57,28 +63,28 @@ export interface Remains extends RecoveredReplica {
 /** Returns how far the store says that it has applied a replica's log; 0 if it does not. */
 export function storedIndex(store: NodeStore, { partition, meta }: RecoveredReplica): number {
   const bytes = store.getSync(storeKey(partition, meta.generation, TABLE_META, NO_BYTES));
-  return (bytes && unlessBad(() => decodeApplied(openRow(NO_BYTES, bytes)).index)) ?? 0;
+  return (bytes && tryDecode(() => decodeApplied(stripRowChecksum(NO_BYTES, bytes)).index)) ?? 0;
 }
 
 /** Tells whether the log has every entry that there ever was. One whose end is cut off looks whole, but to the store. */
-export function hasWholeLog(remains: Remains): boolean {
-  const { meta, firstIndex, lastIndex, endIndex, store } = remains;
+export function hasCompleteLog(replica: DamagedReplica): boolean {
+  const { meta, firstIndex, lastIndex, endIndex, store } = replica;
   return (
     meta.baseIndex === 0 &&
     firstIndex <= 1 &&
     lastIndex === endIndex &&
-    storedIndex(store, remains) <= lastIndex
+    storedIndex(store, replica) <= lastIndex
   );
 }
 
 /** Makes all rows anew under an unused generation. Resolves with the meta that switches to them, once the store is synced. */
-export async function rebuild(remains: Remains, generation: number): Promise<ReplicaMeta> {
-  await redo({ ...remains, generation }, blankState(remains.limits), remains.entries(1));
-  return { ...remains.meta, generation, damaged: false };
+export async function rebuild(replica: DamagedReplica, generation: number): Promise<ReplicaMeta> {
+  await redo({ ...replica, generation }, initialState(replica.limits), replica.entries(1));
+  return { ...replica.meta, generation, damaged: false };
 }
 
 /** Null where a row fails its own checksum: an earlier build has compacted it unchecked. */
-function unlessBad<T>(decode: () => T): T | null {
+function tryDecode<T>(decode: () => T): T | null {
   try {
     return decode();
   } catch (error) {
@@ -88,52 +94,55 @@ function unlessBad<T>(decode: () => T): T | null {
 }
 
 class Salvage {
-  readonly #remains: Remains;
-  readonly #doubts: Doubts;
+  readonly #replica: DamagedReplica;
+  readonly #suspectKeys: SuspectKeys;
   /** Deletions of rows that fail their checksums. */
-  readonly #bad: StoreWrite[] = [];
+  readonly #corruptRowDeletions: StoreWrite[] = [];
 
-  constructor(remains: Remains) {
-    this.#remains = remains;
-    const { partition, meta, lost } = remains;
-    this.#doubts = new Doubts(meta.lost ?? []);
+  constructor(replica: DamagedReplica) {
+    this.#replica = replica;
+    const { partition, meta, lost } = replica;
+    this.#suspectKeys = new SuspectKeys(meta.lost ?? []);
     const values = storeRange(partition, meta.generation, TABLE_VALUES);
-    for (const rows of lost) this.#doubts.addRows(rows, values);
+    for (const rows of lost) this.#suspectKeys.addRows(rows, values);
   }
 
   async run(): Promise<ReplicaMeta> {
-    const { store, partition, meta, lastIndex, endIndex, entries, epochs: runs } = this.#remains;
-    const { state, known } = await this.#startingPoint();
-    const reached = Math.max(state.mark.index, lastIndex);
-    if (reached !== endIndex) this.#doubts.addAll();
+    const { store, partition, meta, lastIndex, endIndex, entries, epochs: epochRuns } = this.#replica;
+    const { state, known } = await this.#findStartingState();
+    const highestIndex = Math.max(state.mark.index, lastIndex);
+    if (highestIndex !== endIndex) this.#suspectKeys.addAll();
     for (const { payload } of entries(state.mark.index + 1))
-      this.#doubts.addCommand(decodeEntry(payload).command, known);
-    const index = reached === endIndex ? reached + 1 : Math.max(reached, endIndex ?? 0) + UNKNOWN_ENTRIES;
-    const epoch = Math.max(state.mark.epoch, runs.at(-1)?.epoch ?? 0, meta.baseEpoch, 1);
+      this.#suspectKeys.addCommand(decodeEntry(payload).command, known);
+    const index =
+      highestIndex === endIndex
+        ? highestIndex + 1
+        : Math.max(highestIndex, endIndex ?? 0) + UNKNOWN_END_INDEX_GAP;
+    const epoch = Math.max(state.mark.epoch, epochRuns.at(-1)?.epoch ?? 0, meta.baseEpoch, 1);
     const markRow = (logTime: number): StoreWrite =>
-      this.#sealed(
+      this.#checksummedWrite(
         TABLE_META,
         encodeApplied({ index, epoch, logTime }, state.salts.size === 0 ? NO_BYTES : state.salts.encoded),
       );
-    await write(store, [...this.#bad, markRow(state.mark.logTime)]);
-    const isNoMark = ({ key }: StoreWrite): boolean => relativeKey(key)[0] !== TABLE_META;
+    await writeBatch(store, [...this.#corruptRowDeletions, markRow(state.mark.logTime)]);
+    const isNotMarkRow = ({ key }: StoreWrite): boolean => relativeKey(key)[0] !== TABLE_META;
     const { mark, epochs, dedup } = await redo(
       { store, partition, generation: meta.generation },
       state,
       entries(state.mark.index + 1),
-      isNoMark,
+      isNotMarkRow,
     );
     if (epochs.lastEpoch < epoch) epochs.add(index, epoch);
     const now = Math.max(mark.logTime, Date.now());
-    await write(store, [
+    await writeBatch(store, [
       markRow(now + 1),
-      this.#sealed(TABLE_EPOCHS, epochs.encode()),
-      this.#sealed(TABLE_DEDUP, dedup.encode(index)),
+      this.#checksummedWrite(TABLE_EPOCHS, epochs.encode()),
+      this.#checksummedWrite(TABLE_DEDUP, dedup.encode(index)),
     ]);
-    const lost = this.#doubts.ranges();
-    const { broken: _, ...promise } = meta;
+    const lost = this.#suspectKeys.ranges();
+    const { broken: _, ...keptMeta } = meta;
     return {
-      ...promise,
+      ...keptMeta,
       ...{
         promiseEpoch: Math.max(meta.promiseEpoch, epoch),
         baseIndex: index,
@@ -141,7 +150,7 @@ class Salvage {
         damaged: false,
       },
       ...(lost.length > 0 ? { lost } : {}),
-      ...(known.sessions && lastIndex === endIndex && reached === endIndex ? {} : { forgotAt: now }),
+      ...(known.sessions && lastIndex === endIndex && highestIndex === endIndex ? {} : { forgotAt: now }),
     };
   }
 
@@ -149,34 +158,35 @@ class Salvage {
    * The last entry that the store has surely applied, with the state as of it. An earlier version of the mark looks like the newest
    * one; earlier tables of sessions and of epochs are as good as the log reaches back, or give themselves away.
    */
-  async #startingPoint(): Promise<{ state: MachineState; known: { mark: boolean; sessions: boolean } }> {
-    const { lost, limits, firstIndex, entries } = this.#remains;
-    const blank = blankState(limits);
-    const applied = this.#row(TABLE_META);
+  async #findStartingState(): Promise<{ state: MachineState; known: { mark: boolean; sessions: boolean } }> {
+    const { lost, limits, firstIndex, entries } = this.#replica;
+    const blank = initialState(limits);
+    const applied = this.#readRow(TABLE_META);
     const mark = applied ? decodeApplied(applied) : blank.mark;
-    const table = this.#row(TABLE_DEDUP);
+    const table = this.#readRow(TABLE_DEDUP);
     const { dedup, index: tableIndex } = table ? DedupTable.decode(table, limits) : { ...blank, index: 0 };
-    const shown = Math.max(mark.index, tableIndex, await this.#survey(mark.index));
+    const provenIndex = Math.max(mark.index, tableIndex, await this.#scanRows(mark.index));
     const from = this.#key(TABLE_META);
-    const isMarkHit = applied === null || lost.some((rows) => overlap(rows, { from, to: keyAfter(from) }));
+    const isMarkDamaged =
+      applied === null || lost.some((rows) => rangesOverlap(rows, { from, to: keyAfter(from) }));
     // The log's head went only when the store had it. If a whole mark says otherwise, the store has gone back.
-    const index = Math.max(shown, firstIndex - 1);
-    if (index > mark.index && !isMarkHit) this.#doubts.addAll();
+    const index = Math.max(provenIndex, firstIndex - 1);
+    if (index > mark.index && !isMarkDamaged) this.#suspectKeys.addAll();
     replayDedup(dedup, entries(tableIndex + 1), index);
-    const epochs = EpochStarts.decode(this.#row(TABLE_EPOCHS) ?? NO_BYTES);
+    const epochs = EpochStarts.decode(this.#readRow(TABLE_EPOCHS) ?? NO_BYTES);
     const state = {
       ...blank,
       mark: { ...mark, index },
       dedup,
-      salts: applied ? SaltSets.decode(behindApplied(applied)) : blank.salts,
+      salts: applied ? SaltSets.decode(appliedMarkTrailer(applied)) : blank.salts,
       epochs: index === mark.index && epochs.lastEpoch === mark.epoch ? epochs : blank.epochs,
     };
-    return { state, known: { mark: !isMarkHit, sessions: firstIndex <= tableIndex + 1 } };
+    return { state, known: { mark: !isMarkDamaged, sessions: firstIndex <= tableIndex + 1 } };
   }
 
   /** Reads every row, and writes the times of values to expire again. Resolves with the highest version. */
-  async #survey(markIndex: number): Promise<number> {
-    const { store, partition, meta } = this.#remains;
+  async #scanRows(markIndex: number): Promise<number> {
+    const { store, partition, meta } = this.#replica;
     const range = { ...storeRange(partition, meta.generation), bytesMax: PAGE_BYTES };
     let highest = 0;
     for (let from: Uint8Array | null = range.from; from !== null; ) {
@@ -184,11 +194,12 @@ class Salvage {
       const expiries: StoreWrite[] = [];
       for (const [key, { kind, version, expiresAt }] of this.#valuesIn(rows)) {
         highest = Math.max(highest, version);
-        if (expiresAt > 0) expiries.push(this.#sealed(TABLE_EXPIRIES, NO_BYTES, expiryRow(expiresAt, key)));
+        if (expiresAt > 0)
+          expiries.push(this.#checksummedWrite(TABLE_EXPIRIES, NO_BYTES, expiryRow(expiresAt, key)));
         // The mark that is gone may have said that it is salted, and only a part of a sum.
-        if (kind === 'counter' && version > markIndex) this.#doubts.addKey(key);
+        if (kind === 'counter' && version > markIndex) this.#suspectKeys.addKey(key);
       }
-      await write(store, expiries);
+      await writeBatch(store, expiries);
       from = more ? keyAfter(rows.at(-1)!.key) : null;
     }
     return highest;
@@ -198,26 +209,26 @@ class Salvage {
     for (const { key, value } of rows) {
       const relative = relativeKey(key);
       const row = relative.subarray(1);
-      if (unlessBad(() => verifyRow(relative, value)) === null) {
+      if (tryDecode(() => verifyRow(relative, value)) === null) {
         // Its key may be what is wrong with it: then any other one may be missing.
-        this.#doubts.addAll();
-        this.#bad.push({ key, value: null });
+        this.#suspectKeys.addAll();
+        this.#corruptRowDeletions.push({ key, value: null });
       } else if (relative[0] === TABLE_VALUES) yield [row, decodeValue(row, value)];
     }
   }
 
   #key(table: number, row = NO_BYTES): Buffer {
-    return storeKey(this.#remains.partition, this.#remains.meta.generation, table, row);
+    return storeKey(this.#replica.partition, this.#replica.meta.generation, table, row);
   }
 
   /** The only row of a table; undefined: there is none; null: it is bad. */
-  #row(table: number): Buffer | null | undefined {
-    const bytes = this.#remains.store.getSync(this.#key(table));
-    return bytes && unlessBad(() => openRow(NO_BYTES, bytes));
+  #readRow(table: number): Buffer | null | undefined {
+    const bytes = this.#replica.store.getSync(this.#key(table));
+    return bytes && tryDecode(() => stripRowChecksum(NO_BYTES, bytes));
   }
 
-  #sealed(table: number, bytes: Uint8Array, row = NO_BYTES): StoreWrite {
-    return { key: this.#key(table, row), value: sealRow(row, bytes) };
+  #checksummedWrite(table: number, bytes: Uint8Array, row = NO_BYTES): StoreWrite {
+    return { key: this.#key(table, row), value: addRowChecksum(row, bytes) };
   }
 }
 
@@ -225,6 +236,6 @@ class Salvage {
  * Makes a state of what is left. Resolves with the meta of an empty log behind it, to be written once the store is synced. Rejects
  * with `UnknownEntryError` before anything has changed.
  */
-export function salvage(remains: Remains): Promise<ReplicaMeta> {
-  return new Salvage(remains).run();
+export function salvage(replica: DamagedReplica): Promise<ReplicaMeta> {
+  return new Salvage(replica).run();
 }

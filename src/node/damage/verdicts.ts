@@ -5,20 +5,20 @@
 import { parseReplicaId } from '../../common/replica-id.ts';
 import type { PartitionRecord, Topology } from '../../common/topology.ts';
 import {
-  blankMeta,
   dedupLimits,
   GENERATIONS_PER_BOOT,
   generationOf,
+  initialMeta,
   type NodeCoreOptions,
   storeRange,
   UnknownEntryError,
 } from '../core/index.ts';
-import { type NodeStore, overlap, type RowRange } from '../store/index.ts';
+import { type NodeStore, type RowRange, rangesOverlap } from '../store/index.ts';
 import type { OpenedWal, RecoveredReplica, ReplicaMeta, WalAppend } from '../wal/index.ts';
-import { hasWholeLog, rebuild, salvage, storedIndex } from './salvage.ts';
+import { hasCompleteLog, rebuild, salvage, storedIndex } from './salvage.ts';
 
 /** What may become of a replica, as people are told. */
-export const FATES = {
+export const OUTCOME_MESSAGES = {
   replaced: 'replicas are given up and built anew from the others',
   rebuilt: 'replicas are made anew from the WAL, no key is lost',
   whole: 'replicas go on from the store, no key is lost',
@@ -26,15 +26,15 @@ export const FATES = {
 } as const;
 
 /** What is to become of one. */
-export interface Verdict {
+export interface DamageDecision {
   readonly replica: RecoveredReplica;
-  readonly fate: keyof typeof FATES;
+  readonly outcome: keyof typeof OUTCOME_MESSAGES;
   /** For the WAL, once the store is synced. */
   readonly records: readonly WalAppend[];
 }
 
 /** What a start has found. */
-export interface Found {
+export interface RecoveryContext {
   readonly options: NodeCoreOptions;
   readonly store: NodeStore;
   readonly lost: readonly RowRange[];
@@ -43,30 +43,40 @@ export interface Found {
 }
 
 /** Tells whether rows of a replica lie in one of the ranges. */
-export function isHit({ partition, meta }: RecoveredReplica, lost: readonly RowRange[]): boolean {
-  return lost.some((rows) => overlap(rows, storeRange(partition, meta.generation)));
+export function hasLostRows({ partition, meta }: RecoveredReplica, lost: readonly RowRange[]): boolean {
+  return lost.some((rows) => rangesOverlap(rows, storeRange(partition, meta.generation)));
 }
 
 /** Tells whether no other replica may hold what this one has acknowledged, by its promise or a record that is not older. */
-export function isAlone(meta: ReplicaMeta, record: PartitionRecord | undefined): boolean {
+export function isSoleVoter(meta: ReplicaMeta, record: PartitionRecord | undefined): boolean {
   const { voters, previousVoters } =
     record !== undefined && record.epoch >= meta.promiseEpoch ? record : meta;
   return voters.length === 1 && voters[0]!.id === meta.replica && previousVoters.length === 0;
 }
 
 /** Only replicas whose very identity has gone with a part of the WAL: the topology still names them, and the store has their rows. */
-async function nameless({ options, store, opened, topology }: Found): Promise<RecoveredReplica[]> {
+async function findOrphanedReplicas({
+  options,
+  store,
+  opened,
+  topology,
+}: RecoveryContext): Promise<RecoveredReplica[]> {
   const known = new Set(opened.replicas.map(({ partition }) => partition));
   const replicas: RecoveredReplica[] = [];
   for (const record of topology?.records ?? []) {
     const { partition, voters, configuration } = record;
-    const own = voters.find(({ id }) => parseReplicaId(id)?.incarnation === options.incarnation);
-    if (known.has(partition) || own === undefined || !record.led || !isAlone(blankMeta(own.id, 0), record))
+    const ownVoter = voters.find(({ id }) => parseReplicaId(id)?.incarnation === options.incarnation);
+    if (
+      known.has(partition) ||
+      ownVoter === undefined ||
+      !record.led ||
+      !isSoleVoter(initialMeta(ownVoter.id, 0), record)
+    )
       continue;
     const range = { from: storeRange(partition, 0).from, to: storeRange(partition + 1, 0).from };
     const [last] = (await store.page({ ...range, reverse: true, bytesMax: 1 })).rows;
     const generation = last === undefined ? spareGeneration(options) : generationOf(last.key);
-    const meta = { ...blankMeta(own.id, generation), voters, configuration };
+    const meta = { ...initialMeta(ownVoter.id, generation), voters, configuration };
     replicas.push({ partition, meta, firstIndex: 1, lastIndex: 0, epochs: [], damage: 'its log is gone' });
   }
   return replicas;
@@ -77,63 +87,67 @@ function spareGeneration({ boot }: NodeCoreOptions): number {
   return boot * GENERATIONS_PER_BOOT;
 }
 
-function givenUp(replica: RecoveredReplica): Verdict {
+function markForReplacement(replica: RecoveredReplica): DamageDecision {
   const { partition, meta } = replica;
   const record = { type: 'meta', partition, meta: { ...meta, damaged: true } } as const;
-  return { replica, fate: 'replaced', records: meta.damaged ? [] : [record] };
+  return { replica, outcome: 'replaced', records: meta.damaged ? [] : [record] };
 }
 
-async function salvaged(
+async function salvageReplica(
   replica: RecoveredReplica,
-  { options, store, lost, opened }: Found,
-): Promise<Verdict> {
+  { options, store, lost, opened }: RecoveryContext,
+): Promise<DamageDecision> {
   const { partition } = replica;
-  const remains = {
+  const damaged = {
     ...{ ...replica, store, lost, limits: dedupLimits(options) },
     endIndex: opened.ends.get(partition) ?? null,
     entries: (from: number) => opened.entries(partition, from),
   };
-  if (hasWholeLog(remains) && !opened.broken.has(partition)) {
-    const meta = await rebuild(remains, spareGeneration(options));
-    return { replica, fate: 'rebuilt', records: [{ type: 'meta', partition, meta }] };
+  if (hasCompleteLog(damaged) && !opened.broken.has(partition)) {
+    const meta = await rebuild(damaged, spareGeneration(options));
+    return { replica, outcome: 'rebuilt', records: [{ type: 'meta', partition, meta }] };
   }
   // Where the store has all that lies before a break of the log, the entries behind it are what it needs.
-  const rest = opened.rests.get(partition);
-  const behind =
-    rest !== undefined && storedIndex(store, replica) >= replica.lastIndex
+  const suffix = opened.rests.get(partition);
+  const suffixFields =
+    suffix !== undefined && storedIndex(store, replica) >= replica.lastIndex
       ? {
-          firstIndex: rest.firstIndex,
-          lastIndex: rest.lastIndex,
-          epochs: rest.epochs,
-          entries: (from: number) => opened.restEntries(partition, from),
+          firstIndex: suffix.firstIndex,
+          lastIndex: suffix.lastIndex,
+          epochs: suffix.epochs,
+          entries: (from: number) => opened.suffixEntries(partition, from),
         }
       : {};
-  const meta = await salvage({ ...remains, ...behind });
+  const meta = await salvage({ ...damaged, ...suffixFields });
   // Only a log that begins anew ends its damage.
   const drop: WalAppend[] = opened.replicas.includes(replica) ? [{ type: 'drop', partition }] : [];
   return {
     replica,
-    fate: meta.lost ? 'lost' : 'whole',
+    outcome: meta.lost ? 'lost' : 'whole',
     records: [...drop, { type: 'meta', partition, meta }],
   };
 }
 
 /** Decides of every damaged replica, and writes to the store what the only ones go on with. Rejects with DiskError. */
-export async function judge(found: Found): Promise<Verdict[]> {
-  const { options, opened, lost, topology } = found;
-  const verdicts: Verdict[] = [];
-  for (const replica of [...opened.replicas, ...(await nameless(found))]) {
+export async function resolveDamage(context: RecoveryContext): Promise<DamageDecision[]> {
+  const { options, opened, lost, topology } = context;
+  const decisions: DamageDecision[] = [];
+  for (const replica of [...opened.replicas, ...(await findOrphanedReplicas(context))]) {
     const { partition, meta, damage } = replica;
-    if (damage === null && !isHit(replica, lost)) continue;
+    if (damage === null && !hasLostRows(replica, lost)) continue;
     const isOwn = parseReplicaId(meta.replica)?.incarnation === options.incarnation;
-    const record = topology?.records.find((one) => one.partition === partition);
+    const record = topology?.records.find((candidate) => candidate.partition === partition);
     try {
-      verdicts.push(isOwn && isAlone(meta, record) ? await salvaged(replica, found) : givenUp(replica));
+      decisions.push(
+        isOwn && isSoleVoter(meta, record)
+          ? await salvageReplica(replica, context)
+          : markForReplacement(replica),
+      );
     } catch (error) {
       // A later build has written it, and can go on with it.
       if (!(error instanceof UnknownEntryError)) throw error;
-      verdicts.push(givenUp(replica));
+      decisions.push(markForReplacement(replica));
     }
   }
-  return verdicts;
+  return decisions;
 }

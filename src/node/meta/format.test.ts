@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { SimDisk } from '../../../test/support/doubles/sim-disk.ts';
-import { Machine, meta } from '../../../test/support/fixtures/wal-machine.ts';
+import { meta, WalMachine } from '../../../test/support/fixtures/wal-machine.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { createRandom } from '../../common/random.ts';
-import { mendFormat, openFormat } from './format.ts';
+import { openFormat, repairFormat } from './format.ts';
 
 const disk = (random: () => number = () => 0.5) => new SimDisk(() => {}, random);
 let ids = 0;
@@ -72,8 +72,8 @@ describe('FORMAT', () => {
     const start = () => openFormat(data, { nodeId: 'n1', newId });
     start();
     const admitted = start();
-    admitted.admit();
-    admitted.admit();
+    admitted.markAdmitted();
+    admitted.markAdmitted();
     data.crash();
     const since = Array.from({ length: 3 }, start);
     expect(since.map(({ admittedBoot }) => admittedBoot)).toEqual([2, 2, 2]);
@@ -85,29 +85,29 @@ describe('FORMAT', () => {
     const start = (end: number) => {
       data.crash();
       const format = openFormat(data, { nodeId: 'n1', newId });
-      format.noteLogEnd(end);
+      format.recordLogEnd(end);
       return format;
     };
     const first = start(0);
-    expect(first.toldLogEnd(7)).toBe(0);
-    first.admit();
-    expect(first.toldLogEnd(7)).toBe(7);
-    expect(start(8).toldLogEnd(11)).toBe(8);
+    expect(first.reportedLogEnd(7)).toBe(0);
+    first.markAdmitted();
+    expect(first.reportedLogEnd(7)).toBe(7);
+    expect(start(8).reportedLogEnd(11)).toBe(8);
     const third = start(12);
-    expect(third.toldLogEnd(15)).toBe(8);
-    third.admit();
-    expect(third.toldLogEnd(15)).toBe(15);
-    expect(start(16).toldLogEnd(20)).toBe(16);
-    start(21).renew('another');
-    expect(start(22).toldLogEnd(30)).toBe(22);
+    expect(third.reportedLogEnd(15)).toBe(8);
+    third.markAdmitted();
+    expect(third.reportedLogEnd(15)).toBe(15);
+    expect(start(16).reportedLogEnd(20)).toBe(16);
+    start(21).renewIncarnation('another');
+    expect(start(22).reportedLogEnd(30)).toBe(22);
   });
 
   test('a copy of a directory tells of a shorter log than the directory, whatever its starts write to it', () => {
-    const machine = new Machine(1, { segmentBytes: 1500 });
+    const machine = new WalMachine(1, { segmentBytes: 1500 });
     let format = openFormat(machine.disk, { nodeId: 'n1', newId });
-    machine.found = (lastLsn) => format.noteLogEnd(lastLsn);
+    machine.found = (lastLsn) => format.recordLogEnd(lastLsn);
     machine.open();
-    format.admit();
+    format.markAdmitted();
     machine.wal.append({ type: 'meta', partition: 1, meta: meta('r1') });
     machine.entries(1, 1, 80);
     machine.settle(81);
@@ -118,12 +118,12 @@ describe('FORMAT', () => {
     const copy = machine.disk.contents();
     format = openFormat(machine.disk, { nodeId: 'n1', newId });
     machine.open();
-    format.admit();
+    format.markAdmitted();
     machine.entries(1, 81, 82);
     machine.settle(machine.durableLsn + 2);
-    const heard = format.toldLogEnd(machine.wal.durableLsn());
+    const heard = format.reportedLogEnd(machine.wal.durableLsn());
     machine.crash();
-    machine.disk.putBack(copy);
+    machine.disk.restore(copy);
     for (let start = 0; start < 3; start++) {
       format = openFormat(machine.disk, { nodeId: 'n1', newId });
       machine.open();
@@ -137,7 +137,7 @@ describe('FORMAT', () => {
       );
       machine.clock.run(1_000);
       expect(machine.wal.durableLsn()).toBeGreaterThan(heard);
-      expect(format.toldLogEnd(machine.wal.durableLsn())).toBeLessThan(heard);
+      expect(format.reportedLogEnd(machine.wal.durableLsn())).toBeLessThan(heard);
       machine.crash();
     }
   });
@@ -145,12 +145,12 @@ describe('FORMAT', () => {
   test('is renewed durably, for the next start', () => {
     const data = disk();
     const old = openFormat(data, { nodeId: 'n1', clusterId: 'c1', newId });
-    old.renew('another');
+    old.renewIncarnation('another');
     data.crash();
     const renewed = openFormat(data, { nodeId: 'n1', newId });
     expect(renewed).toMatchObject({ incarnation: 'another', boot: 2, clusterId: 'c1', admittedBoot: 0 });
     expect(renewed.runs).not.toContain(old.runs.at(-1));
-    expect(() => renewed.renew('another')).toThrow('another incarnation');
+    expect(() => renewed.renewIncarnation('another')).toThrow('another incarnation');
   });
 
   test('is mended from its copy, unless that is of an earlier start', () => {
@@ -166,13 +166,13 @@ describe('FORMAT', () => {
     ] as const;
     for (const [at, [file, harm]] of harms.entries()) {
       harm();
-      expect(mendFormat(data, () => 1)).toMatchObject({ file });
+      expect(repairFormat(data, () => 1)).toMatchObject({ file });
       expect(open()).toMatchObject({ incarnation, boot: at + 2 });
-      expect(mendFormat(data, () => 1)).toBeNull();
+      expect(repairFormat(data, () => 1)).toBeNull();
     }
     const { boot } = openFormat(data, { nodeId: 'n1', newId });
     data.flipBit('FORMAT', 20, 1);
-    expect(mendFormat(data, () => boot)).toBeNull();
+    expect(repairFormat(data, () => boot)).toBeNull();
     expect(code(open)).toBe('DAMAGED');
   });
 

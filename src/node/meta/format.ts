@@ -45,7 +45,7 @@ interface FormatFields {
 }
 
 /** Starts since the last admitted one that a directory remembers. */
-const RUNS_MAX = 1_024;
+const START_IDS_MAX = 1_024;
 
 /** An opened data directory's identity. */
 export interface Format {
@@ -72,27 +72,27 @@ export interface Format {
   /** Gives the directory one of these two formats, durably. */
   setRaised(isRaised: boolean): void;
   /** Notes, durably, that this start was admitted. */
-  admit(): void;
+  markAdmitted(): void;
   /**
    * Notes, durably, where the WAL ended that this start has found, before anything is written to it. The first of the starts
    * since the admitted one counts.
    */
-  noteLogEnd(lsn: number): void;
+  recordLogEnd(lsn: number): void;
   /**
    * What controllers are told of a WAL that is durable up to `durableLsn`. Until a start is admitted, what it and those before
    * it have added proves nothing: a copy of the directory would have added the same.
    */
-  toldLogEnd(durableLsn: number): number;
+  reportedLogEnd(durableLsn: number): number;
   /** A controller has heard of more than the WAL has; until a start is admitted. */
   readonly isLogEndLost: boolean;
   /** Notes that, durably. */
-  loseLogEnd(): void;
+  markLogEndLost(): void;
   /** Gives the directory another incarnation, durably; the next start goes by it. */
-  renew(incarnation: string): void;
+  renewIncarnation(incarnation: string): void;
 }
 
 /** The end of what is said of a directory that cannot be used any more. */
-const WIPE = 'wipe the directory and let the node join anew';
+const WIPE_ADVICE = 'wipe the directory and let the node join anew';
 
 function encode(fields: FormatFields): Uint8Array {
   const line = JSON.stringify(fields);
@@ -105,29 +105,29 @@ function isCount(value: unknown): value is number {
 }
 
 function decode(bytes: Uint8Array): FormatFields {
-  const damaged = (why: string, cause?: unknown) =>
-    new RingkeepError('DAMAGED', `${FORMAT_NAME} ${why}; ${WIPE}`, 'not_applied', { cause });
+  const damagedError = (reason: string, cause?: unknown) =>
+    new RingkeepError('DAMAGED', `${FORMAT_NAME} ${reason}; ${WIPE_ADVICE}`, 'not_applied', { cause });
   const text = Buffer.from(bytes).toString('utf8');
   const line = text.slice(0, text.indexOf('\n'));
   const sum = crc32c(Buffer.from(line)).toString(16).padStart(8, '0');
-  if (text !== `${line}\ncrc32c ${sum}\n`) throw damaged('does not match its checksum');
+  if (text !== `${line}\ncrc32c ${sum}\n`) throw damagedError('does not match its checksum');
   let fields: Partial<FormatFields>;
   try {
     fields = JSON.parse(line) as Partial<FormatFields>;
   } catch (cause) {
-    throw damaged('cannot be parsed', cause);
+    throw damagedError('cannot be parsed', cause);
   }
   const { format, cluster, node, incarnation, boot, admitted, runs, logEnd } = fields;
-  if (!isCount(format)) throw damaged('names no version');
+  if (!isCount(format)) throw damagedError('names no version');
   if (format > FORMAT_VERSION) {
     throw new RingkeepError(
       'FORMAT_TOO_NEW',
       `data format ${format}, this build knows up to ${FORMAT_VERSION}`,
     );
   }
-  if (typeof cluster !== 'string' || typeof node !== 'string') throw damaged('lacks cluster or node');
-  if (typeof incarnation !== 'string' || !isCount(boot)) throw damaged('lacks incarnation or boot');
-  if (!Array.isArray(runs) || typeof admitted?.run !== 'string') throw damaged('lacks runs');
+  if (typeof cluster !== 'string' || typeof node !== 'string') throw damagedError('lacks cluster or node');
+  if (typeof incarnation !== 'string' || !isCount(boot)) throw damagedError('lacks incarnation or boot');
+  if (!Array.isArray(runs) || typeof admitted?.run !== 'string') throw damagedError('lacks runs');
   return {
     format,
     cluster,
@@ -150,7 +150,7 @@ function readFields(disk: Disk): FormatFields | null {
 }
 
 /** The fields in a file, or what is wrong with it. */
-function lookAt(disk: Disk, name: string): FormatFields | string {
+function tryReadFields(disk: Disk, name: string): FormatFields | string {
   if (!disk.existsSync(name)) return 'it is missing';
   try {
     return decode(disk.readSync(name));
@@ -165,17 +165,17 @@ function lookAt(disk: Disk, name: string): FormatFields | string {
  * Puts the copy in the place of a FORMAT that is damaged, missing or older, and returns what was wrong with either; `openFormat` writes
  * the copy anew. A build that keeps no copy leaves an old one behind: it is not used below `knownBoot` of its incarnation.
  */
-export function mendFormat(
+export function repairFormat(
   disk: Disk,
   knownBoot: (incarnation: string) => number,
 ): { file: string; problem: string } | null {
   if (!disk.existsSync(COPY_NAME)) return null;
-  const [first, copy] = [lookAt(disk, FORMAT_NAME), lookAt(disk, COPY_NAME)];
+  const [primary, copy] = [tryReadFields(disk, FORMAT_NAME), tryReadFields(disk, COPY_NAME)];
   if (typeof copy === 'string') return { file: COPY_NAME, problem: copy };
   if (copy.boot < knownBoot(copy.incarnation)) return null;
-  if (typeof first !== 'string' && (first.boot >= copy.boot || first.node !== copy.node)) return null;
+  if (typeof primary !== 'string' && (primary.boot >= copy.boot || primary.node !== copy.node)) return null;
   disk.replaceSync(FORMAT_NAME, encode(copy));
-  return { file: FORMAT_NAME, problem: typeof first === 'string' ? first : 'it is of an earlier start' };
+  return { file: FORMAT_NAME, problem: typeof primary === 'string' ? primary : 'it is of an earlier start' };
 }
 
 function requireCluster(found: string, wanted: string): void {
@@ -184,7 +184,12 @@ function requireCluster(found: string, wanted: string): void {
 }
 
 /** Throws unless the directory is empty, or this node's and this cluster's. */
-function requireOwn(disk: Disk, found: FormatFields | null, nodeId: string, clusterId: string): void {
+function requireOwnDirectory(
+  disk: Disk,
+  found: FormatFields | null,
+  nodeId: string,
+  clusterId: string,
+): void {
   if (found === null) {
     const foreign = disk.listSync('').filter((name) => !IGNORED.has(name));
     if (foreign.length > 0) {
@@ -219,7 +224,7 @@ export function openFormat(disk: Disk, options: FormatOptions): Format {
   const { nodeId, clusterId = '', newId } = options;
   assert(nodeId !== '', 'a node has an id');
   const found = readFields(disk);
-  requireOwn(disk, found, nodeId, clusterId);
+  requireOwnDirectory(disk, found, nodeId, clusterId);
   let fields: FormatFields = {
     format: found?.format ?? UNGATED_FORMAT,
     cluster: found?.cluster || clusterId,
@@ -227,7 +232,7 @@ export function openFormat(disk: Disk, options: FormatOptions): Format {
     incarnation: found?.incarnation ?? newId(),
     boot: (found?.boot ?? 0) + 1,
     admitted: found?.admitted ?? { boot: 0, run: '' },
-    runs: [...(found?.runs ?? []), newId()].slice(-RUNS_MAX),
+    runs: [...(found?.runs ?? []), newId()].slice(-START_IDS_MAX),
     ...(found?.logEnd === undefined ? {} : { logEnd: found.logEnd }),
   };
   const save = (changed: FormatFields): void => {
@@ -258,22 +263,22 @@ export function openFormat(disk: Disk, options: FormatOptions): Format {
       return fields.format > UNGATED_FORMAT;
     },
     setRaised: (isRaised) => save({ ...fields, format: isRaised ? FORMAT_VERSION : UNGATED_FORMAT }),
-    admit(): void {
+    markAdmitted(): void {
       if (fields.runs.length === 0) return;
       const { logEnd: _, ...rest } = fields;
       save({ ...rest, admitted: { boot: fields.boot, run: fields.runs.at(-1)! }, runs: [] });
     },
-    noteLogEnd(lsn: number): void {
+    recordLogEnd(lsn: number): void {
       if (fields.logEnd === undefined) save({ ...fields, logEnd: lsn });
     },
-    toldLogEnd(durableLsn: number): number {
+    reportedLogEnd(durableLsn: number): number {
       return fields.logEnd ?? durableLsn;
     },
     get isLogEndLost() {
       return fields.logEnd === LOG_END_LOST;
     },
-    loseLogEnd: () => save({ ...fields, logEnd: LOG_END_LOST }),
-    renew(wanted: string): void {
+    markLogEndLost: () => save({ ...fields, logEnd: LOG_END_LOST }),
+    renewIncarnation(wanted: string): void {
       assert(wanted !== fields.incarnation, 'a renewed directory has another incarnation');
       const { logEnd: _, ...rest } = fields;
       save({ ...rest, incarnation: wanted, admitted: { boot: 0, run: '' }, runs: [] });

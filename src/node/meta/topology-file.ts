@@ -10,18 +10,18 @@ import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import type { Topology } from '../../common/topology.ts';
-import { readIfThere } from '../wal/index.ts';
+import { tryReadFile } from '../wal/index.ts';
 
 /** Its name in the directory. */
 export const TOPOLOGY_NAME = 'TOPOLOGY';
-const TEMPORARY = 'TOPOLOGY.tmp';
+const TEMPORARY_NAME = 'TOPOLOGY.tmp';
 /** From the end of one write to the next one at least, ms: moves bring a topology at every step, and renaming blocks. */
 const PAUSE_MS = 500;
 const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false });
 
 /** Reads the file; null when there is none that can be trusted. */
 export function readTopology(disk: Disk): Topology | null {
-  const bytes = asBuffer(readIfThere(disk, TOPOLOGY_NAME) ?? NO_BYTES);
+  const bytes = asBuffer(tryReadFile(disk, TOPOLOGY_NAME) ?? NO_BYTES);
   if (bytes.byteLength <= 4 || crc32c(bytes.subarray(4)) !== bytes.readUInt32LE(0)) return null;
   return packr.unpack(bytes.subarray(4)) as Topology;
 }
@@ -29,27 +29,27 @@ export function readTopology(disk: Disk): Topology | null {
 /** Writes the newest of the topologies it is given, one at a time and with pauses, without blocking. */
 export class TopologyFile {
   readonly #disk: Disk;
-  readonly #failed: (error: DiskError) => void;
+  readonly #onError: (error: DiskError) => void;
   #next: Topology | null = null;
   #writing = false;
-  #pausing: NodeJS.Timeout | null = null;
+  #pauseTimer: NodeJS.Timeout | null = null;
   #closed = false;
 
-  constructor(disk: Disk, failed: (error: DiskError) => void) {
+  constructor(disk: Disk, onError: (error: DiskError) => void) {
     this.#disk = disk;
-    this.#failed = failed;
+    this.#onError = onError;
   }
 
   /** Remembers a topology to be written. */
   save(topology: Topology): void {
     this.#next = topology;
-    if (!this.#writing && this.#pausing === null && !this.#closed) this.#write();
+    if (!this.#writing && this.#pauseTimer === null && !this.#closed) this.#write();
   }
 
   /** Writes nothing more. */
   close(): void {
     this.#closed = true;
-    if (this.#pausing !== null) clearTimeout(this.#pausing);
+    if (this.#pauseTimer !== null) clearTimeout(this.#pauseTimer);
   }
 
   #write(): void {
@@ -60,36 +60,36 @@ export class TopologyFile {
     bytes.set(packed, 4);
     bytes.writeUInt32LE(crc32c(packed), 0);
     try {
-      const file = this.#disk.openSync(TEMPORARY, true);
+      const file = this.#disk.openSync(TEMPORARY_NAME, true);
       file.truncateSync(0);
       file.write(0, [bytes], (writeError) => {
-        if (writeError !== null) return this.#ended(writeError, () => file.closeSync());
-        file.sync((syncError) => this.#ended(syncError, () => file.closeSync()));
+        if (writeError !== null) return this.#finishWrite(writeError, () => file.closeSync());
+        file.sync((syncError) => this.#finishWrite(syncError, () => file.closeSync()));
       });
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      this.#ended(error, () => {});
+      this.#finishWrite(error, () => {});
     }
   }
 
   #publish(): void {
     try {
-      this.#disk.renameSync(TEMPORARY, TOPOLOGY_NAME);
+      this.#disk.renameSync(TEMPORARY_NAME, TOPOLOGY_NAME);
     } catch (error) {
       // A full directory must not end the node: the file is a convenience, and is written again with the next change.
       if (!(error instanceof DiskError)) throw error;
-      this.#failed(error);
+      this.#onError(error);
     }
   }
 
-  #ended(error: DiskError | null, close: () => void): void {
+  #finishWrite(error: DiskError | null, close: () => void): void {
     this.#writing = false;
     close();
     if (this.#closed) return;
     if (error === null) this.#publish();
-    else this.#failed(error);
-    this.#pausing = setTimeout(() => {
-      this.#pausing = null;
+    else this.#onError(error);
+    this.#pauseTimer = setTimeout(() => {
+      this.#pauseTimer = null;
       if (this.#next !== null) this.#write();
     }, PAUSE_MS);
   }

@@ -12,18 +12,18 @@ it('takes a policy from another node without delay, and watches only while it ha
     connector: { watchTopology },
     overrides: undefined,
     hello: (expectedNode) => makeHello({ role: 'node', expectedNode }),
-    others: () => [{ id: 'n2', address: 'n2:1' } as NodeRecord],
-    take,
+    otherNodes: () => [{ id: 'n2', address: 'n2:1' } as NodeRecord],
+    onAccess: take,
   });
-  relay.follow(false);
+  relay.setActive(false);
   expect(watchTopology).not.toHaveBeenCalled();
 
-  relay.follow(true);
+  relay.setActive(true);
   const [address, , sink] = watchTopology.mock.calls[0]!;
   const access = { revision: 2 } as StoredAccess;
   sink.onTopology({ access } as Topology);
   expect([address, take.mock.calls]).toEqual(['n2:1', [[access]]]);
 
-  relay.follow(false);
+  relay.setActive(false);
   expect(close).toHaveBeenCalledOnce();
 });

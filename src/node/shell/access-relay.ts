@@ -3,7 +3,7 @@
  * revoked also ends at a node that is cut off from the routers alone.
  */
 import type { NodeRecord, StoredAccess } from '../../common/topology.ts';
-import { type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
+import { keepConnected, type Reconnecting } from '../../wire/dial/index.ts';
 import type { Connector, Hello, Subscription } from '../../wire/protocol/index.ts';
 
 export interface AccessRelayOptions {
@@ -11,12 +11,12 @@ export interface AccessRelayOptions {
   readonly overrides: ReadonlyMap<string, string> | undefined;
   hello(expectedNode: string): Hello;
   /** All other nodes. */
-  others(): readonly NodeRecord[];
-  take(access: StoredAccess): void;
+  otherNodes(): readonly NodeRecord[];
+  onAccess(access: StoredAccess): void;
 }
 
 /** Without a controller all nodes do this at once, so each asks only a few, and other ones whenever a watch ends. */
-const WATCHES = 4;
+const WATCHES_MAX = 4;
 
 /** See the head of this file. */
 export class AccessRelay {
@@ -28,25 +28,25 @@ export class AccessRelay {
   }
 
   /** To be called now and then. */
-  follow(isNeeded: boolean): void {
+  setActive(isNeeded: boolean): void {
     if (!isNeeded) for (const watch of this.#watches.splice(0)) watch.stop();
     if (!isNeeded || this.#watches.length > 0) return;
-    const others = this.#options.others();
-    const first = Math.floor(Math.random() * others.length);
-    const count = Math.min(WATCHES, others.length);
-    this.#watches = Array.from({ length: count }, (_, n) => this.#watch(others, first + n, count));
+    const otherNodes = this.#options.otherNodes();
+    const first = Math.floor(Math.random() * otherNodes.length);
+    const count = Math.min(WATCHES_MAX, otherNodes.length);
+    this.#watches = Array.from({ length: count }, (_, n) => this.#watch(otherNodes, first + n, count));
   }
 
   #watch(nodes: readonly NodeRecord[], first: number, step: number): Reconnecting<Subscription> {
-    const { connector, overrides, hello, take } = this.#options;
+    const { connector, overrides, hello, onAccess } = this.#options;
     let at = first;
-    return reconnecting((signals) => {
+    return keepConnected((signals) => {
       const { id, address } = nodes[at % nodes.length]!;
       at += step;
       return connector.watchTopology(overrides?.get(id) ?? address, hello(id), {
         onTopology: ({ access }) => {
           signals.up();
-          if (access) take(access);
+          if (access) onAccess(access);
         },
         onEnd: () => signals.down(),
       });

@@ -12,15 +12,15 @@ import {
 import { ControllerLinks } from './controllers.ts';
 
 /** A router that says what the test has it say. */
-async function routerOf(id: string, identity: Partial<ServerIdentity>) {
+async function startFakeRouter(id: string, identity: Partial<ServerIdentity>) {
   const streams = new Set<ControlPush>();
-  const heard: NodeMessage[] = [];
+  const received: NodeMessage[] = [];
   const server = await listen(
     {
       control: {
         onAttach: (_peer, _opening, push) => {
           streams.add(push);
-          return { onMessage: (message) => heard.push(message), onEnd: () => streams.delete(push) };
+          return { onMessage: (message) => received.push(message), onEnd: () => streams.delete(push) };
         },
       },
     },
@@ -38,12 +38,13 @@ async function routerOf(id: string, identity: Partial<ServerIdentity>) {
     store: 'etcd://e:1',
     protocol: 5,
   };
-  const tell = (revision: number) => [...streams][0]!.send({ topology: topologyOf([], [], revision) });
-  return { server, streams, heard, record, tell };
+  const pushTopology = (revision: number) =>
+    [...streams][0]!.send({ topology: topologyOf([], [], revision) });
+  return { server, streams, heard: received, record, tell: pushTopology };
 }
 
 function linksTo(routers: readonly string[]) {
-  const obeyed: number[] = [];
+  const accepted: number[] = [];
   const register = {
     address: '',
     clientAddress: '',
@@ -65,42 +66,48 @@ function linksTo(routers: readonly string[]) {
       durableLsn: 0,
       figures: [],
     }),
-    welcomed: () => true,
-    message: ({ topology }) => obeyed.push(topology!.revision),
-    refused: () => {},
+    acceptWelcome: () => true,
+    onMessage: ({ topology }) => accepted.push(topology!.revision),
+    onRefused: () => {},
   });
   onTestFinished(() => links.stop());
-  return { links, obeyed };
+  return { links, obeyed: accepted };
 }
 
 it('refuses a controller while one of a later term is attached, and not once that has gone', async () => {
-  const [old, present] = [await routerOf('r1', { term: 5 }), await routerOf('r2', { term: 9 })];
-  const { obeyed } = linksTo([old.server.address, present.server.address]);
+  const [old, present] = [await startFakeRouter('r1', { term: 5 }), await startFakeRouter('r2', { term: 9 })];
+  const { obeyed: accepted } = linksTo([old.server.address, present.server.address]);
   await until(() => old.streams.size + present.streams.size === 2, 'both are attached');
   present.tell(1);
-  await until(() => obeyed.length === 1, 'the later one is obeyed');
+  await until(() => accepted.length === 1, 'the later one is obeyed');
   const [refused] = old.streams;
   old.tell(2);
   await until(() => !old.streams.has(refused!), 'the stream of the earlier one is ended');
   present.server.kill();
   await until(() => old.streams.size === 1, 'it attaches again');
   old.tell(3);
-  await until(() => obeyed.length === 2, 'the earlier one is obeyed');
-  expect(obeyed).toEqual([1, 3]);
+  await until(() => accepted.length === 2, 'the earlier one is obeyed');
+  expect(accepted).toEqual([1, 3]);
 });
 
 it('finds a router that it was started with at its new address', async () => {
-  const [before, after] = [await routerOf('r1', { term: 1 }), await routerOf('r1', { term: 2 })];
+  const [before, after] = [
+    await startFakeRouter('r1', { term: 1 }),
+    await startFakeRouter('r1', { term: 2 }),
+  ];
   const { links } = linksTo([before.server.address]);
-  links.learn([before.record]);
+  links.setRouters([before.record]);
   await until(() => links.attached, 'it is attached');
-  links.learn([after.record]);
+  links.setRouters([after.record]);
   before.server.kill();
   await until(() => after.streams.size === 1, 'it is attached at the new address');
 });
 
 it('attaches once to each router that it is told of, until it is not told any more', async () => {
-  const [given, told] = [await routerOf('r1', { standby: true }), await routerOf('r2', { term: 1 })];
+  const [given, told] = [
+    await startFakeRouter('r1', { standby: true }),
+    await startFakeRouter('r2', { term: 1 }),
+  ];
   const { links } = linksTo([given.server.address.replace('127.0.0.1', 'localhost')]);
   await until(() => given.streams.size === 1, 'the given one is attached');
   expect(links.attached).toBe(false);
@@ -111,6 +118,6 @@ it('attaches once to each router that it is told of, until it is not told any mo
   await until(() => told.heard.length === 2 && given.heard.length > 0, 'both have heard');
   expect(given.heard).toMatchObject([{ heartbeat: { sequence: 1 } }]);
   expect([given.streams.size, told.streams.size]).toEqual([1, 1]);
-  links.learn([given.record]);
+  links.setRouters([given.record]);
   await until(() => told.streams.size === 0, 'the other one is left');
 });

@@ -12,19 +12,19 @@ import { type RouterRecord, usesEtcd } from '../../common/topology.ts';
 import {
   type ConnectionSignals,
   grpcConnector,
+  keepConnected,
   type Reconnecting,
-  reconnecting,
 } from '../../wire/dial/index.ts';
 import {
   type AddressCheck,
   type Attachment,
+  type AttachOpening,
   type Connector,
   type ControllerMessage,
   type Heartbeat,
   type Hello,
-  isRefusal,
+  isAuthError,
   type NodePart,
-  type Opening,
   type Welcome,
 } from '../../wire/protocol/index.ts';
 import { FollowedStore, isSuperseded } from './followed-store.ts';
@@ -32,13 +32,13 @@ import type { NodeOptions } from './options.ts';
 
 export interface ControllerEvents {
   hello(): Hello;
-  opening(): Opening;
+  opening(): AttachOpening;
   heartbeat(sequence: number): Heartbeat;
   /** Returns false to refuse: the router belongs to another cluster. */
-  welcomed(welcome: Welcome): boolean;
-  message(message: ControllerMessage): void;
+  acceptWelcome(welcome: Welcome): boolean;
+  onMessage(onMessage: ControllerMessage): void;
   /** A router refused this node for good. */
-  refused(error: RingkeepError): void;
+  onRefused(error: RingkeepError): void;
 }
 
 /** Refusals that need an operator: dialing again does not help. */
@@ -53,20 +53,20 @@ const REFUSALS: ReadonlySet<string> = new Set([
 interface Link {
   readonly address: string;
   /** The id of the router that it was made for, if the topology has told of it; null: the node was started with it. */
-  readonly madeFor: string | null;
+  readonly routerId: string | null;
   stream?: Reconnecting<Attachment>;
   /** The last one; it counts as long as `isUp`, but for the id of the router. */
   welcome?: Welcome;
   isUp: boolean;
   /** Where the router of that welcome was first told to be. */
-  toldAt?: string | undefined;
+  firstAdvertisedAddress?: string | undefined;
 }
 
 /** Whether a link serves for a router. One that is down does so only until the router is told to be elsewhere. */
-function leadsTo(link: Link, id: string, address: string): boolean {
+function isLinkTo(link: Link, id: string, address: string): boolean {
   if (link.welcome?.nodeId !== id) return link.address === address;
-  link.toldAt ??= address;
-  return link.isUp || [link.toldAt, link.address].includes(address);
+  link.firstAdvertisedAddress ??= address;
+  return link.isUp || [link.firstAdvertisedAddress, link.address].includes(address);
 }
 
 /** Keeps a stream to every router open: to those that the node was started with, and to all others that may become the controller. */
@@ -77,7 +77,7 @@ export class ControllerLinks {
   readonly #connector: Connector;
   readonly #log: Log;
   readonly #followed = new FollowedStore();
-  #told: readonly RouterRecord[] = [];
+  #knownRouters: readonly RouterRecord[] = [];
   #sequence = 0;
   #sentAt = Number.NEGATIVE_INFINITY;
   #isStopped = false;
@@ -96,9 +96,9 @@ export class ControllerLinks {
   }
 
   /** Takes all routers that there are. */
-  learn(routers: readonly RouterRecord[]): void {
+  setRouters(routers: readonly RouterRecord[]): void {
     if (this.#isStopped) return;
-    this.#told = routers;
+    this.#knownRouters = routers;
     const wanted = new Map(
       routers
         .filter((router) => router.address !== '' && (router.controller || usesEtcd(router)))
@@ -106,25 +106,27 @@ export class ControllerLinks {
     );
     // Two streams to one router would replace each other without end.
     for (const link of this.#links)
-      for (const [id, at] of wanted) if (link.madeFor === null && leadsTo(link, id, at)) wanted.delete(id);
+      for (const [id, at] of wanted) if (link.routerId === null && isLinkTo(link, id, at)) wanted.delete(id);
     for (const link of this.#links) {
-      if (link.madeFor === null) continue;
-      if (wanted.get(link.madeFor) === link.address) wanted.delete(link.madeFor);
+      if (link.routerId === null) continue;
+      if (wanted.get(link.routerId) === link.address) wanted.delete(link.routerId);
       else this.#close(link);
     }
     for (const [id, address] of wanted) this.#open(address, id);
   }
 
   /** Takes some routers, from one that stands by or calls. That one may know less than this node: nobody is forgotten on its word. */
-  hearOf(routers: readonly RouterRecord[]): void {
+  mergeRouters(routers: readonly RouterRecord[]): void {
     if (this.attached) return;
-    this.learn([...new Map([...this.#told, ...routers].map((router) => [router.id, router])).values()]);
+    this.setRouters([
+      ...new Map([...this.#knownRouters, ...routers].map((router) => [router.id, router])).values(),
+    ]);
   }
 
-  #open(address: string, madeFor: string | null): void {
-    const link: Link = { address, madeFor, isUp: false };
+  #open(address: string, routerId: string | null): void {
+    const link: Link = { address, routerId, isUp: false };
     this.#links.add(link);
-    link.stream = reconnecting((signals) => this.#attach(link, signals));
+    link.stream = keepConnected((signals) => this.#attach(link, signals));
   }
 
   #close(link: Link): void {
@@ -135,65 +137,65 @@ export class ControllerLinks {
   #attach(link: Link, signals: ConnectionSignals): Attachment {
     const { address } = link;
     const storeId = this.#followed.current(performance.now());
-    const hello = { ...this.#events.hello(), expectedNode: link.madeFor ?? '', storeId };
-    let follows = false;
+    const hello = { ...this.#events.hello(), expectedNode: link.routerId ?? '', storeId };
+    let isFollowing = false;
     const attachment = this.#connector.attachController(address, hello, this.#events.opening(), {
       onWelcome: (welcome) => {
-        if (!this.#events.welcomed(welcome)) {
+        if (!this.#events.acceptWelcome(welcome)) {
           const text = `the router at ${address} leads ${welcome.clusterId}`;
-          this.#events.refused(new RingkeepError('WRONG_CLUSTER', text));
+          this.#events.onRefused(new RingkeepError('WRONG_CLUSTER', text));
           return attachment.close();
         }
         link.welcome = welcome;
         link.isUp = true;
-        link.toldAt = undefined;
+        link.firstAdvertisedAddress = undefined;
         signals.up();
         this.#log.info(welcome.standby ? 'router_attached' : 'controller_attached', { router: address });
-        this.learn(this.#told);
+        this.setRouters(this.#knownRouters);
       },
       onMessage: (message) => {
-        if (message.addressCheck !== null) return this.#addressChecked(address, message.addressCheck);
-        if (message.routers?.length) return this.hearOf(message.routers);
-        if (!this.#obeys(link)) return attachment.close();
-        if (message.topology !== null && !follows) {
-          follows = true;
+        if (message.addressCheck !== null) return this.#logAddressCheck(address, message.addressCheck);
+        if (message.routers?.length) return this.mergeRouters(message.routers);
+        if (!this.#acceptsController(link)) return attachment.close();
+        if (message.topology !== null && !isFollowing) {
+          isFollowing = true;
           this.#followed.joined(link.welcome!.storeId);
         }
-        this.#events.message(message);
+        this.#events.onMessage(message);
       },
       onEnd: (error) => {
         link.isUp = false;
-        if (follows) this.#followed.left(link.welcome!.storeId, performance.now());
+        if (isFollowing) this.#followed.left(link.welcome!.storeId, performance.now());
         this.#log.debug('controller_detached', { router: address, code: error.code });
-        if (REFUSALS.has(error.code) || isRefusal(error)) this.#events.refused(error);
+        if (REFUSALS.has(error.code) || isAuthError(error)) this.#events.onRefused(error);
         signals.down();
-        this.learn(this.#told);
+        this.setRouters(this.#knownRouters);
       },
     });
     return attachment;
   }
 
-  #obeys({ address, welcome }: Link): boolean {
+  #acceptsController({ address, welcome }: Link): boolean {
     const { storeId, term = 0 } = welcome!;
     if (!this.#followed.allows(storeId, performance.now())) {
       this.#log.error('second_router', { router: address, storeId });
       return false;
     }
-    const present = [...this.#links].flatMap((link) => (link.isUp ? link.welcome! : []));
-    if (!isSuperseded(welcome!, present)) return true;
+    const connected = [...this.#links].flatMap((link) => (link.isUp ? link.welcome! : []));
+    if (!isSuperseded(welcome!, connected)) return true;
     this.#log.warn('stale_controller_refused', { router: address, term });
     return false;
   }
 
   /** Such a message carries nothing else. */
-  #addressChecked(router: string, { address, trouble }: AddressCheck): void {
+  #logAddressCheck(router: string, { address, trouble }: AddressCheck): void {
     if (trouble === '') this.#log.info('advertised_address_reached', { address, router });
     else this.#log.error('advertised_address_unreachable', { address, router, trouble });
   }
 
   /** Sends the regular heartbeats, with the node's ticks: with each of a node at rest. */
-  tick(isResting: boolean): void {
-    if (isResting || performance.now() - this.#sentAt >= HEARTBEAT_MS - TICK_MS / 2) this.heartbeat();
+  tick(isQuiescent: boolean): void {
+    if (isQuiescent || performance.now() - this.#sentAt >= HEARTBEAT_MS - TICK_MS / 2) this.heartbeat();
   }
 
   /** Sends a heartbeat now. */

@@ -47,10 +47,10 @@ export class CoreRunner {
   readonly replies = new Map<string, number>();
   readonly #store: Store;
   readonly #outputs: RunnerOutputs;
-  readonly #wall: () => number;
+  readonly #wallClock: () => number;
   readonly #timers = new Set<NodeJS.Timeout>();
   #wal: Wal | null = null;
-  #nextStream = 1;
+  #nextStreamId = 1;
   #isWalFull = false;
   #isSpaceLow = false;
   #scheduled = false;
@@ -58,8 +58,8 @@ export class CoreRunner {
   #ticker: Ticker | null = null;
   #hasTicked = false;
 
-  constructor(core: NodeCore, store: Store, outputs: RunnerOutputs, wall = Date.now) {
-    this.#wall = wall;
+  constructor(core: NodeCore, store: Store, outputs: RunnerOutputs, wallClock = Date.now) {
+    this.#wallClock = wallClock;
     this.core = core;
     this.#store = store;
     this.#outputs = outputs;
@@ -74,20 +74,20 @@ export class CoreRunner {
   run(event: (core: NodeCore) => void): void {
     if (this.#stopped) return;
     try {
-      this.core.advance(performance.now(), this.#wall());
+      this.core.advanceClock(performance.now(), this.#wallClock());
       event(this.core);
     } catch (error) {
       return this.fail(error);
     }
     if (this.#scheduled) return;
     this.#scheduled = true;
-    setImmediate(() => this.#carryOut());
+    setImmediate(() => this.#flushEffects());
   }
 
   /** Ticks the core from now on, as often as it needs. `before` runs before each tick, and leaves it out by returning false. */
-  startTicks(before: (isResting: boolean) => boolean): void {
+  startTicks(beforeTick: (isQuiescent: boolean) => boolean): void {
     const ticker = new Ticker(TICK_MS, (lateMs) => {
-      if (!before(ticker.isResting)) return;
+      if (!beforeTick(ticker.isQuiescent)) return;
       this.#hasTicked = true;
       this.run((core) => core.tick(lateMs));
     });
@@ -95,31 +95,31 @@ export class CoreRunner {
   }
 
   /** After a turn: any event may wake the core, and only a tick lets it rest. */
-  #restOrWake(): void {
+  #updateQuiescence(): void {
     const ticker = this.#ticker;
-    if (ticker === null || !(ticker.isResting || this.#hasTicked)) return;
+    if (ticker === null || !(ticker.isQuiescent || this.#hasTicked)) return;
     this.#hasTicked = false;
-    ticker.rest(this.core.isAtRest);
+    ticker.setQuiescent(this.core.isQuiescent);
   }
 
   /** Serves the stream of a client or a router. */
   serve({ hello }: Peer, stream: ReplyStream): RequestSink {
-    const number = this.#nextStream++;
+    const streamId = this.#nextStreamId++;
     const clientId = hello.role === 'router' ? NO_BYTES : hello.clientId;
-    this.streams.set(number, stream);
+    this.streams.set(streamId, stream);
     return {
       onRequests: (requests) =>
         this.run((core) => {
-          for (const request of requests) core.request(number, request, clientId);
+          for (const request of requests) core.request(streamId, request, clientId);
         }),
       onCancels: (ids) =>
         this.run((core) => {
-          for (const id of ids) core.cancel(number, id);
+          for (const id of ids) core.cancel(streamId, id);
         }),
       onCredits: () => {},
       onEnd: () => {
-        this.streams.delete(number);
-        this.run((core) => core.connectionClosed(number));
+        this.streams.delete(streamId);
+        this.run((core) => core.onConnectionClosed(streamId));
       },
     };
   }
@@ -128,7 +128,7 @@ export class CoreRunner {
   sendTo(node: string, push: PeerPush): EndSink {
     this.peers.get(node)?.close();
     this.peers.set(node, push);
-    this.run((core) => core.peerConnected(node));
+    this.run((core) => core.onPeerConnected(node));
     return {
       onEnd: () => {
         if (this.peers.get(node) === push) this.peers.delete(node);
@@ -138,26 +138,26 @@ export class CoreRunner {
 
   /** Returns what feeds the core with the messages of a node. */
   receiveFrom(node: string): (messages: PeerMessage[]) => void {
-    return (messages) => this.run((core) => core.peerMessages(node, messages));
+    return (messages) => this.run((core) => core.onPeerMessages(node, messages));
   }
 
   readonly walListener: WalListener = {
     durable: (lsn) => {
       // Records from before are those that mend the log, not the core's.
-      if (this.#wal !== null) this.run((core) => core.durable(lsn));
+      if (this.#wal !== null) this.run((core) => core.onDurable(lsn));
     },
     full: (isFull) => {
       this.#isWalFull = isFull;
-      this.spaceLow(this.#isSpaceLow);
+      this.setSpaceLow(this.#isSpaceLow);
     },
     failed: (error) => this.fail(new FailStop('the WAL cannot be made durable', error)),
     damaged: (problem) => this.#outputs.walDamaged(problem),
   };
 
   /** Tells the core whether its disk counts as full: for this, or since the WAL finds no room. */
-  spaceLow(isLow: boolean): void {
+  setSpaceLow(isLow: boolean): void {
     this.#isSpaceLow = isLow;
-    this.run((core) => core.diskFullChanged(this.#isWalFull || isLow));
+    this.run((core) => core.setDiskFull(this.#isWalFull || isLow));
   }
 
   /** The WAL's timers. They run after `stop` too, since the WAL is closed later. */
@@ -186,12 +186,12 @@ export class CoreRunner {
     this.#ticker?.stop();
   }
 
-  #carryOut(): void {
+  #flushEffects(): void {
     this.#scheduled = false;
     if (this.#stopped) return;
     try {
-      this.#perform(this.core.take());
-      this.#restOrWake();
+      this.#perform(this.core.takeEffects());
+      this.#updateQuiescence();
     } catch (error) {
       this.fail(error);
     }

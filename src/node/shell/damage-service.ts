@@ -3,13 +3,13 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { DamageReport } from '../../common/damage.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { TICK_MS } from '../../common/limits.ts';
-import { type CoreEvent, shownLost } from '../core/index.ts';
-import { FATES, type Findings, isAlone } from '../damage/index.ts';
+import { type CoreEvent, describeLostRanges } from '../core/index.ts';
+import { type Findings, isSoleVoter, OUTCOME_MESSAGES } from '../damage/index.ts';
 import type { CoreRunner } from './core-runner.ts';
 import type { NodeDirectory } from './directory.ts';
 
 /** Longest wait for the WAL when keys are given up. */
-const DURABLE_MS = 5_000;
+const DURABLE_TIMEOUT_MS = 5_000;
 
 /** Of one opening of a node. */
 export class DamageService {
@@ -26,25 +26,25 @@ export class DamageService {
   report(): DamageReport {
     const { replicas, options } = this.#runner.core;
     const all = [...replicas.byPartition.values()];
-    const mending = all.filter(
+    const repairing = all.filter(
       ({ usable, isLearner, record }) =>
         !usable || (isLearner && record?.voters.some(({ node }) => node === options.nodeId)),
     );
     return {
-      findings: this.#findings.newest,
-      mending: mending.map(({ partition }) => partition).sort((a, b) => a - b),
-      lost: all.flatMap(({ partition, meta }) => shownLost(partition, meta)),
-      setAside: this.#directory.setAside(),
+      findings: this.#findings.recent,
+      mending: repairing.map(({ partition }) => partition).sort((a, b) => a - b),
+      lost: all.flatMap(({ partition, meta }) => describeLostRanges(partition, meta)),
+      setAside: this.#directory.quarantinedPaths(),
     };
   }
 
   /** Takes note of a replica that the core has given up. Returns whether it is an only one, which the next opening salvages. */
-  noteDamaged({ partition = 0, reason }: CoreEvent): boolean {
+  recordDamagedReplica({ partition = 0, reason }: CoreEvent): boolean {
     const { core } = this.#runner;
     const meta = core.replicas.byPartition.get(partition)?.meta;
-    if (meta === undefined || this.#directory.givenUp.has(meta.replica)) return false;
-    const alone = isAlone(meta, core.recordOf(partition));
-    const action = alone ? 'the node opens its directory again' : FATES.replaced;
+    if (meta === undefined || this.#directory.abandonedReplicas.has(meta.replica)) return false;
+    const isOnlyReplica = isSoleVoter(meta, core.recordOf(partition));
+    const action = isOnlyReplica ? 'the node opens its directory again' : OUTCOME_MESSAGES.replaced;
     this.#findings.add({
       kind: 'replica',
       file: '',
@@ -52,18 +52,18 @@ export class DamageService {
       action,
       partitions: [partition],
     });
-    return alone;
+    return isOnlyReplica;
   }
 
   /** Whether it has replicas, and each is its partition's only one. */
-  hasNobodyToAsk(): boolean {
+  hasOnlySoleVoters(): boolean {
     const { core } = this.#runner;
     const all = [...core.replicas.byPartition.values()];
-    return all.length > 0 && all.every(({ meta, partition }) => isAlone(meta, core.recordOf(partition)));
+    return all.length > 0 && all.every(({ meta, partition }) => isSoleVoter(meta, core.recordOf(partition)));
   }
 
   /** Ends the refusal of lost keys in these partitions. Resolves with the number of ranges, once that is durable. */
-  async giveUp(partitions: readonly number[]): Promise<number> {
+  async abandonLostKeys(partitions: readonly number[]): Promise<number> {
     const replicas = [...this.#runner.core.replicas.byPartition.values()].filter(({ partition }) =>
       partitions.includes(partition),
     );
@@ -83,20 +83,21 @@ export class DamageService {
       }
     });
     for (
-      let waited = 0;
+      let waitedMs = 0;
       replicas.some(({ meta, promiseDurable }) => meta.lost || !promiseDurable);
-      waited += TICK_MS
+      waitedMs += TICK_MS
     ) {
-      if (waited >= DURABLE_MS) throw new RingkeepError('UNAVAILABLE', 'the WAL has not taken it', 'unknown');
+      if (waitedMs >= DURABLE_TIMEOUT_MS)
+        throw new RingkeepError('UNAVAILABLE', 'the WAL has not taken it', 'unknown');
       await delay(TICK_MS);
     }
     return ranges;
   }
 
   /** Removes the stores that were set aside, if their space is needed and nothing waits to be replaced or given up. */
-  makeRoom(): void {
-    if (!this.#runner.core.room.full) return;
-    const { mending, lost } = this.report();
-    if (mending.length + lost.length === 0) void this.#directory.removeSetAside();
+  reclaimSpace(): void {
+    if (!this.#runner.core.diskHeadroom.isExhausted) return;
+    const { mending: repairing, lost } = this.report();
+    if (repairing.length + lost.length === 0) void this.#directory.removeQuarantined();
   }
 }

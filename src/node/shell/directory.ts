@@ -17,22 +17,28 @@ import {
 } from '../../common/disk/node-disk.ts';
 import { DISK_RESERVE_BYTES } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
-import { orDamage, removeStore, StoreDamage } from '../../common/tables/index.ts';
+import { catchDamage, removeStore, StoreDamage } from '../../common/tables/index.ts';
 import type { Topology } from '../../common/topology.ts';
-import { type NodeCoreOptions, storedCheckpoint } from '../core/index.ts';
-import { FATES, type Findings, isHit, judge, type Verdict } from '../damage/index.ts';
-import { type Format, mendFormat, openFormat, readTopology, TOPOLOGY_NAME } from '../meta/index.ts';
-import { type LevelStoreOptions, type Mended, type NodeStore, openLevelStore } from '../store/index.ts';
-import { type OpenedWal, type OpenWal, openWal, WAL_DEFAULTS } from '../wal/index.ts';
+import { type NodeCoreOptions, readCheckpointIndex } from '../core/index.ts';
+import {
+  type DamageDecision,
+  type Findings,
+  hasLostRows,
+  OUTCOME_MESSAGES,
+  resolveDamage,
+} from '../damage/index.ts';
+import { type Format, openFormat, readTopology, repairFormat, TOPOLOGY_NAME } from '../meta/index.ts';
+import { type FileRepair, type LevelStoreOptions, type NodeStore, openLevelStore } from '../store/index.ts';
+import { type OpenedWal, type OpenWalOptions, openWal, WAL_DEFAULTS } from '../wal/index.ts';
 import type { NodeOptions } from './options.ts';
 
 /** Who hears the store, and tells it of other work. */
-type StoreOwner = Required<Pick<LevelStoreOptions, 'isBusy' | 'onDamage'>>;
+type StoreCallbacks = Required<Pick<LevelStoreOptions, 'isBusy' | 'onDamage'>>;
 /** Who hears the WAL, and runs its timers. */
-type WalOwner = Pick<OpenWal, 'listener' | 'schedule'>;
+type WalCallbacks = Pick<OpenWalOptions, 'listener' | 'schedule'>;
 
-const STORE = 'store';
-const SET_ASIDE = 'store.damaged-';
+const STORE_DIRECTORY = 'store';
+const QUARANTINE_PREFIX = 'store.damaged-';
 const ALL_ROWS = { from: NO_BYTES, to: Uint8Array.of(255) };
 
 /** Returns an id for a directory or a run. */
@@ -40,7 +46,7 @@ export function randomId(): string {
   return randomBytes(8).toString('hex');
 }
 
-function withoutEnds(opened: OpenedWal): OpenedWal {
+function markLogEndsLost(opened: OpenedWal): OpenedWal {
   const damage = 'it ends before what the router has heard of';
   const replicas = opened.replicas.map((replica) => ({ ...replica, damage }));
   return {
@@ -56,17 +62,17 @@ export class NodeDirectory {
   disk!: Disk;
   format!: Format;
   store!: NodeStore;
-  opened!: OpenedWal;
+  openedWal!: OpenedWal;
   topology: Topology | null = null;
   /** What was wrong with the store. */
-  mended: readonly Mended[] = [];
+  repairs: readonly FileRepair[] = [];
   /** Ids of the replicas that were damaged before the core has seen them. */
-  readonly givenUp = new Set<string>();
+  readonly abandonedReplicas = new Set<string>();
   readonly #options: NodeOptions;
   readonly #log: Log;
   readonly #findings: Findings;
   #lock: DirectoryLock | undefined;
-  #setAside: string[] = [];
+  #quarantined: string[] = [];
 
   constructor(options: NodeOptions, log: Log, findings: Findings) {
     this.#options = options;
@@ -75,9 +81,9 @@ export class NodeDirectory {
   }
 
   /** Opens all but the WAL. A store that is `hopeless`, or cannot be opened, is set aside for an empty one. */
-  async open(hopeless: StoreDamage | null, owner: StoreOwner): Promise<void> {
+  async open(unrepairable: StoreDamage | null, callbacks: StoreCallbacks): Promise<void> {
     const { dataDirectory, id, tableCheckIntervalMs, diskReserveBytes = DISK_RESERVE_BYTES } = this.#options;
-    const memory = this.#options.surroundings?.memory;
+    const memory = this.#options.hooks?.memory;
     if (memory === undefined) {
       makeDataDirectory(dataDirectory);
       this.#lock = await lockDirectory(dataDirectory);
@@ -85,36 +91,42 @@ export class NodeDirectory {
     const disk = memory?.disk ?? new NodeDisk(dataDirectory);
     this.disk = disk;
     this.topology = readTopology(disk);
-    const wrong = mendFormat(
+    const formatProblem = repairFormat(
       disk,
       (own) => this.topology?.nodes.find(({ incarnation }) => incarnation === own)?.boot ?? 0,
     );
     this.format = openFormat(disk, { nodeId: id, newId: randomId, withCopy: true });
-    if (wrong !== null) this.#tell('format', wrong.file, wrong.problem, 'written anew from the other copy');
+    if (formatProblem !== null)
+      this.#reportDamage(
+        'format',
+        formatProblem.file,
+        formatProblem.problem,
+        'written anew from the other copy',
+      );
     if (this.topology === null && disk.existsSync(TOPOLOGY_NAME))
-      this.#tell(
+      this.#reportDamage(
         'topology',
         TOPOLOGY_NAME,
         'it fails its checksum',
         'written anew when a router tells the topology',
       );
-    const turns = tableCheckIntervalMs === undefined ? {} : { checkIntervalMs: tableCheckIntervalMs };
+    const checkInterval = tableCheckIntervalMs === undefined ? {} : { checkIntervalMs: tableCheckIntervalMs };
     const openStore = (): Promise<NodeStore> => {
-      disk.makeDirectorySync(STORE);
-      return openLevelStore(join(dataDirectory, STORE), {
+      disk.makeDirectorySync(STORE_DIRECTORY);
+      return openLevelStore(join(dataDirectory, STORE_DIRECTORY), {
         disk,
-        path: STORE,
-        mends: true,
+        path: STORE_DIRECTORY,
+        repairsDamage: true,
         diskSpace: () => ({ freeBytes: disk.freeBytesSync(), reserveBytes: diskReserveBytes }),
         onVersionCheck: (bytes) => this.#log.info('version_check_started', { bytes }),
-        ...owner,
-        ...turns,
+        ...callbacks,
+        ...checkInterval,
       });
     };
-    const store = memory?.openStore() ?? hopeless ?? (await orDamage(openStore()));
-    this.mended = store instanceof StoreDamage ? [this.#putAside(store)] : store.checked.mended;
+    const store = memory?.openStore() ?? unrepairable ?? (await catchDamage(openStore()));
+    this.repairs = store instanceof StoreDamage ? [this.#quarantineStore(store)] : store.checked.mended;
     this.store = store instanceof StoreDamage ? await openStore() : store;
-    this.#setAside = disk.listSync('').filter((name) => name.startsWith(SET_ASIDE));
+    this.#quarantined = disk.listSync('').filter((name) => name.startsWith(QUARANTINE_PREFIX));
     this.#logVersionRepair();
   }
 
@@ -130,86 +142,89 @@ export class NodeDirectory {
     });
   }
 
-  #putAside({ file, problem }: StoreDamage): Mended {
-    const name = `${SET_ASIDE}${this.format.boot}`;
-    this.disk.renameSync(STORE, name);
+  #quarantineStore({ file, problem }: StoreDamage): FileRepair {
+    const name = `${QUARANTINE_PREFIX}${this.format.boot}`;
+    this.disk.renameSync(STORE_DIRECTORY, name);
     this.disk.syncDirectorySync('');
     const action = `set aside as ${resolve(this.#options.dataDirectory, name)}`;
     return { file: '', problem: file === '' ? problem : `${file}: ${problem}`, action, lost: [ALL_ROWS] };
   }
 
   /** Opens the WAL, and settles what becomes of damaged replicas. */
-  async recover(options: NodeCoreOptions, owner: WalOwner): Promise<void> {
+  async recover(options: NodeCoreOptions, callbacks: WalCallbacks): Promise<void> {
     const { store, topology } = this;
-    const lost = [...store.checked.lost, ...this.mended.flatMap((mended) => mended.lost)];
-    const checkpointOf: OpenWal['checkpointOf'] = (partition, { generation, damaged }) =>
+    const lost = [...store.checked.lost, ...this.repairs.flatMap((repair) => repair.lost)];
+    const checkpointOf: OpenWalOptions['checkpointOf'] = (partition, { generation, damaged }) =>
       // A salvage reads all that the log has.
-      damaged ? 0 : storedCheckpoint(store, partition, generation);
-    const isSound = lost.length === 0 && !this.format.isLogEndLost;
-    const found = this.#openWal(isSound ? { ...owner, checkpointOf } : owner);
-    const opened = this.format.isLogEndLost ? withoutEnds(found) : found;
+      damaged ? 0 : readCheckpointIndex(store, partition, generation);
+    const isIntact = lost.length === 0 && !this.format.isLogEndLost;
+    const found = this.#openWal(isIntact ? { ...callbacks, checkpointOf } : callbacks);
+    const opened = this.format.isLogEndLost ? markLogEndsLost(found) : found;
     for (const problem of opened.problems) this.#log.warn('wal_problem', { problem });
-    const verdicts = await judge({ options, store, lost, opened, topology });
-    const records = verdicts.flatMap((verdict) => verdict.records);
-    this.opened = opened;
+    const decisions = await resolveDamage({ options, store, lost, opened, topology });
+    const records = decisions.flatMap((decision) => decision.records);
+    this.openedWal = opened;
     if (records.length > 0) {
       await promisify(store.sync.bind(store))();
       for (const record of records) opened.wal.append(record);
       await promisify(opened.wal.close.bind(opened.wal))();
-      owner.listener.full(false);
+      callbacks.listener.full(false);
     }
     await store.forgetLost();
-    if (records.length > 0) this.opened = this.#openWal(owner);
-    this.#tellAll(opened, verdicts);
+    if (records.length > 0) this.openedWal = this.#openWal(callbacks);
+    this.#reportAllDamage(opened, decisions);
   }
 
-  #openWal(owner: WalOwner & Pick<OpenWal, 'checkpointOf'>): OpenedWal {
+  #openWal(callbacks: WalCallbacks & Pick<OpenWalOptions, 'checkpointOf'>): OpenedWal {
     const { walSegmentBytes = WAL_DEFAULTS.segmentBytes, walReserveBytes = WAL_DEFAULTS.reserveBytes } =
       this.#options;
-    const { dataDirectory, surroundings } = this.#options;
-    const isCopied = surroundings?.memory === undefined && copiesOnWrite(dataDirectory);
-    const aheadBytes = isCopied ? 0 : WAL_DEFAULTS.aheadBytes;
+    const { dataDirectory, hooks } = this.#options;
+    const isCopyOnWrite = hooks?.memory === undefined && copiesOnWrite(dataDirectory);
+    const aheadBytes = isCopyOnWrite ? 0 : WAL_DEFAULTS.aheadBytes;
     return openWal({
       disk: this.disk,
       directory: 'wal',
-      found: (lastLsn) => this.format.noteLogEnd(lastLsn),
-      ...owner,
+      onLogEnd: (lastLsn) => this.format.recordLogEnd(lastLsn),
+      ...callbacks,
       options: { segmentBytes: walSegmentBytes, reserveBytes: walReserveBytes, aheadBytes },
     });
   }
 
-  #tellAll({ broken, replicas }: OpenedWal, verdicts: readonly Verdict[]): void {
-    const untold = new Set(verdicts);
-    const those = (is: (verdict: Verdict) => boolean): Verdict[] => {
-      const hit = verdicts.filter(is);
-      for (const verdict of hit) untold.delete(verdict);
-      return hit;
+  #reportAllDamage({ broken, replicas }: OpenedWal, decisions: readonly DamageDecision[]): void {
+    const unreported = new Set(decisions);
+    const takeMatching = (predicate: (decision: DamageDecision) => boolean): DamageDecision[] => {
+      const affected = decisions.filter(predicate);
+      for (const decision of affected) unreported.delete(decision);
+      return affected;
     };
-    for (const { file, problem, action, lost } of this.mended) {
+    for (const { file, problem, action, lost } of this.repairs) {
       const kind = file.endsWith('.ldb') ? 'table' : 'manifest';
-      this.#tell(
+      this.#reportDamage(
         file === '' ? 'store' : kind,
-        join(STORE, file),
+        join(STORE_DIRECTORY, file),
         problem,
         action,
-        those(({ replica }) => isHit(replica, lost)),
+        takeMatching(({ replica }) => hasLostRows(replica, lost)),
       );
     }
-    const inWal = those(({ replica }) => broken.has(replica.partition) || !replicas.includes(replica));
+    const inWal = takeMatching(({ replica }) => broken.has(replica.partition) || !replicas.includes(replica));
     const [problem = inWal[0]?.replica.damage] = broken.values();
-    if (problem) this.#tell('wal', 'wal', problem, inWal.length > 0 ? '' : FATES.replaced, inWal);
-    if (untold.size > 0) this.#tell('replica', '', 'found damaged before this start', '', [...untold]);
-    for (const { replica, fate } of verdicts) if (fate === 'replaced') this.givenUp.add(replica.meta.replica);
+    if (problem)
+      this.#reportDamage('wal', 'wal', problem, inWal.length > 0 ? '' : OUTCOME_MESSAGES.replaced, inWal);
+    if (unreported.size > 0)
+      this.#reportDamage('replica', '', 'found damaged before this start', '', [...unreported]);
+    for (const { replica, outcome } of decisions)
+      if (outcome === 'replaced') this.abandonedReplicas.add(replica.meta.replica);
   }
 
-  #tell(
+  #reportDamage(
     kind: Finding['kind'],
     file: string,
     problem: string,
-    done: string,
-    hit: readonly Verdict[] = [],
+    fileAction: string,
+    affected: readonly DamageDecision[] = [],
   ): void {
-    const action = [done, ...new Set(hit.map(({ fate }) => FATES[fate]))]
+    const action = [fileAction, ...new Set(affected.map(({ outcome }) => OUTCOME_MESSAGES[outcome]))]
       .filter((text) => text !== '')
       .join('; ');
     this.#findings.add({
@@ -217,21 +232,21 @@ export class NodeDirectory {
       file,
       problem,
       action,
-      partitions: hit.map(({ replica }) => replica.partition),
+      partitions: affected.map(({ replica }) => replica.partition),
     });
   }
 
   /** Paths of the stores that were set aside, and are still there. */
-  setAside(): string[] {
-    return this.#setAside
+  quarantinedPaths(): string[] {
+    return this.#quarantined
       .filter((name) => this.disk.existsSync(name))
       .map((name) => resolve(this.#options.dataDirectory, name));
   }
 
   /** Never rejects: what stays is found again at the next start. */
-  async removeSetAside(): Promise<void> {
-    const paths = this.setAside();
-    this.#setAside = [];
+  async removeQuarantined(): Promise<void> {
+    const paths = this.quarantinedPaths();
+    this.#quarantined = [];
     for (const path of paths) {
       await removeStore(path).then(
         () => this.#log.warn('damaged_store_removed', { path }),
@@ -242,7 +257,7 @@ export class NodeDirectory {
 
   /** What cannot be written any more is for the next recovery. */
   async close(): Promise<void> {
-    await new Promise((closed) => this.opened.wal.close(closed));
+    await new Promise((closed) => this.openedWal.wal.close(closed));
     await new Promise((closed) => this.store.close(closed));
     await this.#lock?.release();
   }

@@ -12,27 +12,32 @@ const SETTLE_MS = 500;
  * Whether a partition that was `led` here, since this was first asked, has no leader elsewhere yet. Not leading any more
  * is not enough: the controller still needs the answer to its Seal, or the hand-over becomes a failover.
  */
-function handsOver(core: NodeCore, led: Set<number>): boolean {
+function isHandoverPending(core: NodeCore, ledPartitions: Set<number>): boolean {
   const { nodeId, boot } = core.options;
   for (const { partition, leader, voters } of core.topology()?.records ?? []) {
-    const here = leader?.node === nodeId && leader.boot === boot;
-    if (here && voters.some(({ node }) => node !== nodeId)) led.add(partition);
-    else if (leader !== null && !here) led.delete(partition);
+    const isLedHere = leader?.node === nodeId && leader.boot === boot;
+    if (isLedHere && voters.some(({ node }) => node !== nodeId)) ledPartitions.add(partition);
+    else if (leader !== null && !isLedHere) ledPartitions.delete(partition);
   }
-  return led.size > 0 || core.handOverCount() > 0;
+  return ledPartitions.size > 0 || core.pendingHandoverCount() > 0;
 }
 
 /** Hands over until the wall time `until` at most. */
-export async function drain(runner: CoreRunner, controllers: ControllerLinks, until: number): Promise<void> {
+export async function drain(
+  runner: CoreRunner,
+  controllers: ControllerLinks,
+  deadline: number,
+): Promise<void> {
   const { core } = runner;
   runner.run(() => core.drain());
   controllers.heartbeat();
-  const led = new Set<number>();
-  while (handsOver(core, led) && controllers.attached && Date.now() < until) await delay(POLL_MS);
+  const ledPartitions = new Set<number>();
+  while (isHandoverPending(core, ledPartitions) && controllers.attached && Date.now() < deadline)
+    await delay(POLL_MS);
   // What nobody has taken over (no controller, no other voter): let it commit, and answer those who wait.
   runner.run(() => core.pauseLeaderships());
-  const settleUntil = Date.now() + SETTLE_MS;
-  while (!core.settled && Date.now() < settleUntil) await delay(POLL_MS);
+  const settleDeadline = Date.now() + SETTLE_MS;
+  while (!core.isSettled && Date.now() < settleDeadline) await delay(POLL_MS);
   runner.run(() => core.checkpointBeforeStop());
-  while (core.isCheckpointing && Date.now() < settleUntil) await delay(POLL_MS);
+  while (core.isCheckpointing && Date.now() < settleDeadline) await delay(POLL_MS);
 }

@@ -7,7 +7,7 @@
 import { FOLLOW_MS } from '../../common/limits.ts';
 
 /** Who gives orders. */
-interface Authority {
+interface ControllerIdentity {
   readonly storeId: string;
   readonly term?: number;
 }
@@ -16,8 +16,11 @@ interface Authority {
  * Whether a later controller of the same store is among those that are `present`. Terms of those that have gone do not count: they
  * begin lower again where etcd has been restored.
  */
-export function isSuperseded({ storeId, term = 0 }: Authority, present: readonly Authority[]): boolean {
-  return present.some((other) => other.storeId === storeId && (other.term ?? 0) > term);
+export function isSuperseded(
+  { storeId, term = 0 }: ControllerIdentity,
+  connected: readonly ControllerIdentity[],
+): boolean {
+  return connected.some((other) => other.storeId === storeId && (other.term ?? 0) > term);
 }
 
 /** The store that a node follows. */

@@ -3,7 +3,7 @@ import { DiskError } from '../../common/disk/disk.ts';
 import { createLog } from '../../common/log.ts';
 import { encodeEntry, NO_CONDITION } from '../core/state/index.ts';
 import type { WalAppend } from '../wal/index.ts';
-import { FormatKeeper } from './format-keeper.ts';
+import { FormatUpgrader } from './format-keeper.ts';
 
 function entry(index: number, checksExpiry: boolean): WalAppend {
   const requestId = { client: 'c'.repeat(16), sequence: index, lowWater: 0, sessionTime: 0 };
@@ -31,28 +31,28 @@ function open({ isRaised = false, isHeld = false }) {
     },
   };
   const log = createLog({ process: 'test', level: 'silent' });
-  const keeper = new FormatKeeper(format, [{ partition: 0, lastIndex: 10 }], isHeld, log);
+  const upgrader = new FormatUpgrader(format, [{ partition: 0, lastIndex: 10 }], isHeld, log);
   /** Returns whether the format is raised after a check. */
   const check = (firstIndex: number, durableLsn = 100): boolean => {
-    keeper.check({ firstIndex: () => firstIndex }, { appendedLsn: 100, durableLsn });
+    upgrader.check({ firstIndex: () => firstIndex }, { appendedLsn: 100, durableLsn });
     return format.isRaised;
   };
-  return { format, keeper, check };
+  return { format, keeper: upgrader, check };
 }
 
 describe('FormatKeeper', () => {
   it('raises the format for a gated entry only', () => {
-    const { format, keeper } = open({});
-    keeper.beforeAppend(entry(11, false));
+    const { format, keeper: upgrader } = open({});
+    upgrader.beforeAppend(entry(11, false));
     expect(format.isRaised).toBe(false);
-    keeper.beforeAppend(entry(12, true));
+    upgrader.beforeAppend(entry(12, true));
     expect(format.isRaised).toBe(true);
   });
 
   it('raises the format once a full disk has room again', () => {
-    const { format, keeper, check } = open({});
+    const { format, keeper: upgrader, check } = open({});
     format.isFull = true;
-    keeper.gateRaised();
+    upgrader.onGateRaised();
     expect(check(1)).toBe(false);
     format.isFull = false;
     expect(check(1)).toBe(true);
@@ -68,17 +68,17 @@ describe('FormatKeeper', () => {
   });
 
   it('raises the format of a held node again while its log has gated entries that it has caught up on', () => {
-    const { keeper, check } = open({ isHeld: true });
-    keeper.gateRaised();
+    const { keeper: upgrader, check } = open({ isHeld: true });
+    upgrader.onGateRaised();
     expect(check(1)).toBe(false);
-    keeper.beforeAppend(entry(12, true));
-    keeper.beforeAppend(entry(13, false));
+    upgrader.beforeAppend(entry(12, true));
+    upgrader.beforeAppend(entry(13, false));
     expect([check(12), check(13)]).toEqual([true, false]);
   });
 
   it('does not wait for the entries of a dropped replica', () => {
-    const { keeper, check } = open({ isRaised: true, isHeld: true });
-    keeper.beforeAppend({ type: 'drop', partition: 0 });
+    const { keeper: upgrader, check } = open({ isRaised: true, isHeld: true });
+    upgrader.beforeAppend({ type: 'drop', partition: 0 });
     expect([check(1, 99), check(1, 100)]).toEqual([true, false]);
   });
 });

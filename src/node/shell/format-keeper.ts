@@ -7,7 +7,7 @@
  */
 import { DiskError } from '../../common/disk/disk.ts';
 import type { Log } from '../../common/log.ts';
-import { isGated } from '../core/index.ts';
+import { requiresProtocolGate } from '../core/index.ts';
 import type { Format } from '../meta/index.ts';
 import type { RecoveredReplica, Wal, WalAppend } from '../wal/index.ts';
 
@@ -18,11 +18,11 @@ interface LogPosition {
 }
 
 /** Raises and lowers the format of one opened directory. Its methods throw DiskError, except for a full disk. */
-export class FormatKeeper {
+export class FormatUpgrader {
   readonly #format: Pick<Format, 'isRaised' | 'setRaised'>;
   readonly #log: Pick<Log, 'info' | 'warn'>;
   /** The node speaks no gated protocol (`--protocol-max`), so it may be on its way back to an earlier build. */
-  readonly #isHeld: boolean;
+  readonly #isProtocolPinned: boolean;
   /** On a held node: for each partition, the highest index that may be a gated entry. */
   readonly #lastGated = new Map<number, number>();
   /** The appended lsn at which the log was first seen without gated entries; null: it may have some. */
@@ -33,20 +33,20 @@ export class FormatKeeper {
   constructor(
     format: Pick<Format, 'isRaised' | 'setRaised'>,
     recovered: readonly Pick<RecoveredReplica, 'partition' | 'lastIndex'>[],
-    isHeld: boolean,
+    isProtocolPinned: boolean,
     log: Pick<Log, 'info' | 'warn'>,
   ) {
     this.#format = format;
-    this.#isHeld = isHeld;
+    this.#isProtocolPinned = isProtocolPinned;
     this.#log = log;
     // A start does not read the whole log, so any recovered entry may be gated.
-    if (isHeld && format.isRaised)
+    if (isProtocolPinned && format.isRaised)
       for (const { partition, lastIndex } of recovered) this.#lastGated.set(partition, lastIndex);
   }
 
   /** Takes note that the protocol gate is raised. This writes the file before the first gated entry has to wait for it. */
-  gateRaised(): void {
-    if (!this.#isHeld) this.#set(true);
+  onGateRaised(): void {
+    if (!this.#isProtocolPinned) this.#setRaised(true);
   }
 
   /**
@@ -55,8 +55,8 @@ export class FormatKeeper {
    */
   beforeAppend(record: WalAppend): void {
     if (record.type === 'drop') this.#lastGated.delete(record.partition);
-    if (record.type !== 'entry' || !isGated(record.payload)) return;
-    if (this.#isHeld) {
+    if (record.type !== 'entry' || !requiresProtocolGate(record.payload)) return;
+    if (this.#isProtocolPinned) {
       // An entry with a lower index has replaced the end of the log, which may not be durable yet.
       this.#lastGated.set(
         record.partition,
@@ -64,20 +64,20 @@ export class FormatKeeper {
       );
       this.#cleanLsn = null;
     }
-    this.#set(true);
+    this.#setRaised(true);
   }
 
   /** Repeats a raise that found the disk full, and lowers the format of a held node whose log allows it. Call it periodically. */
   check(wal: Pick<Wal, 'firstIndex'>, { appendedLsn, durableLsn }: LogPosition): void {
-    if (this.#postponed?.isRaised === true) this.#set(true);
-    if (!this.#isHeld || !this.#format.isRaised) return;
+    if (this.#postponed?.isRaised === true) this.#setRaised(true);
+    if (!this.#isProtocolPinned || !this.#format.isRaised) return;
     for (const [partition, index] of this.#lastGated) if (wal.firstIndex(partition) <= index) return;
     // A snapshot or a dropped replica removes entries by a record that may still be on its way to the disk.
     this.#cleanLsn ??= appendedLsn;
-    if (durableLsn >= this.#cleanLsn) this.#set(false);
+    if (durableLsn >= this.#cleanLsn) this.#setRaised(false);
   }
 
-  #set(isRaised: boolean): void {
+  #setRaised(isRaised: boolean): void {
     // A write that has failed may have changed one of the two files.
     if (this.#format.isRaised === isRaised && this.#postponed === null) return;
     try {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { nodeRecord, partitionRecord, topologyOf } from '../../../test/support/fixtures/router.ts';
-import { othersTakeCopies } from './moves-first.ts';
+import { areOnlyOthersCopying } from './moves-first.ts';
 
 const NODES = [
   ...['n1', 'n2', 'n3'].map((id) => nodeRecord(id, id)),
@@ -18,9 +18,9 @@ it.each([
     ...partitionRecord(partition, 'n2'),
     learners: [{ id: `${node}-new`, node }],
   }));
-  expect(othersTakeCopies(topologyOf(NODES, records), 'n1')).toBe(waits);
+  expect(areOnlyOthersCopying(topologyOf(NODES, records), 'n1')).toBe(waits);
 });
 
 it('lets nothing wait before there is a topology', () => {
-  expect(othersTakeCopies(null, 'n1')).toBe(false);
+  expect(areOnlyOthersCopying(null, 'n1')).toBe(false);
 });

@@ -2,8 +2,8 @@
 import type { Topology } from '../../common/topology.ts';
 
 /** Returns whether live nodes take copies, and `self` none: its own may need the room that a removal gives back. */
-export function othersTakeCopies(topology: Topology | null, self: string): boolean {
+export function areOnlyOthersCopying(topology: Topology | null, self: string): boolean {
   if (topology === null) return false;
-  const takers = new Set(topology.records.flatMap(({ learners }) => learners.map(({ node }) => node)));
-  return !takers.has(self) && topology.nodes.some(({ id, alive }) => alive && takers.has(id));
+  const learnerNodes = new Set(topology.records.flatMap(({ learners }) => learners.map(({ node }) => node)));
+  return !learnerNodes.has(self) && topology.nodes.some(({ id, alive }) => alive && learnerNodes.has(id));
 }

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { BatchTimes } from '../store/level-store.ts';
-import { type StorageFigures, storageFigures } from '../store/storage-figures.ts';
-import { type NodeFigures, NodeMetrics } from './node-metrics.ts';
+import { computeStorageStats, type StorageStats } from '../store/storage-figures.ts';
+import { NodeMetrics, type NodeStats } from './node-metrics.ts';
 
-const FIGURES: NodeFigures = {
+const STATS: NodeStats = {
   ...{ replicas: 4, leaders: 2, openRequests: 0, walBytes: 9, durableLsn: 7, sessions: 1, peers: 2 },
   ...{
     roomForCopies: true,
@@ -30,11 +30,11 @@ describe('the metrics of a node', () => {
   it('tell what its storage has counted, at every call anew', async () => {
     const times = new BatchTimes();
     times.add(100, 1_500);
-    let storage: StorageFigures = storageFigures(0, 0, { ...TABLES, deepestBytes: 0, ...times.figures });
+    let storage: StorageStats = computeStorageStats(0, 0, { ...TABLES, deepestBytes: 0, ...times.stats });
     let asked = 0;
     const { registry } = new NodeMetrics(
       'n1',
-      () => FIGURES,
+      () => STATS,
       () => {
         asked += 1;
         return storage;
@@ -60,7 +60,7 @@ describe('the metrics of a node', () => {
     expect(metricIn(before, 'space_amplification')).toBe('Nan');
     expect(asked).toBe(1);
     const mib = 1024 * 1024;
-    storage = storageFigures(mib, 4 * mib - 2_500, { ...TABLES, ...times.figures });
+    storage = computeStorageStats(mib, 4 * mib - 2_500, { ...TABLES, ...times.stats });
     await registry.metrics();
     expect(asked).toBe(2);
     const text = await registry.metrics();
@@ -82,10 +82,10 @@ describe('the metrics of a node', () => {
   });
 
   it('tell how scrubs ended, and how much they have read', async () => {
-    const none = storageFigures(0, 0, { ...TABLES, ...new BatchTimes().figures });
+    const none = computeStorageStats(0, 0, { ...TABLES, ...new BatchTimes().stats });
     const metrics = new NodeMetrics(
       'n1',
-      () => FIGURES,
+      () => STATS,
       () => none,
       new Map(),
     );

@@ -1,11 +1,11 @@
 /** Prometheus metrics of a node. Labels come from fixed sets: operations, result codes, event names of our own. */
 import { SLOW_BATCH_MS } from '../../common/limits.ts';
 import { byLabel, Counter, createRegistry, expose, Gauge, type Registry } from '../../common/metrics.ts';
-import type { CoreEvent, CoreFigures } from '../core/index.ts';
-import type { StorageFigures } from '../store/index.ts';
+import type { CoreEvent, CoreStats } from '../core/index.ts';
+import type { StorageStats } from '../store/index.ts';
 
 /** Figures read when somebody asks. */
-export interface NodeFigures extends CoreFigures {
+export interface NodeStats extends CoreStats {
   readonly walBytes: number;
   readonly sessions: number;
   readonly peers: number;
@@ -13,9 +13,9 @@ export interface NodeFigures extends CoreFigures {
 }
 
 /** By the name of a metric, the figure that it shows and its help. Ms are shown as seconds, and what is not known as NaN. */
-type Table<Figures> = Readonly<Record<string, readonly [keyof Figures & string, string]>>;
+type MetricTable<Stats> = Readonly<Record<string, readonly [keyof Stats & string, string]>>;
 
-const OF_NODE: Table<NodeFigures> = {
+const NODE_METRICS: MetricTable<NodeStats> = {
   shared_reads_total: [
     'sharedReads',
     'Gets that were answered by what was read for another get of the same key.',
@@ -54,7 +54,7 @@ const OF_NODE: Table<NodeFigures> = {
 };
 
 /** What is written how often, how much is on the disk, and how long writers waited. */
-const OF_STORAGE: Table<StorageFigures> = {
+const STORAGE_METRICS: MetricTable<StorageStats> = {
   client_bytes_total: ['clientBytes', 'Keys and values of writes that took effect here.'],
   wal_written_bytes_total: ['walBytesWritten', 'Bytes written to the WAL.'],
   table_written_bytes_total: [
@@ -76,14 +76,14 @@ const OF_STORAGE: Table<StorageFigures> = {
   views_revoked_total: ['revokedViews', 'Views that were ended because views retained too much.'],
 };
 
-function exposeAll<Figures>(registry: Registry, table: Table<Figures>, read: () => Figures): void {
+function exposeAll<Stats>(registry: Registry, table: MetricTable<Stats>, read: () => Stats): void {
   // They are read once for all metrics of a scrape, which are collected in one go.
-  let figures: Figures | null = null;
+  let stats: Stats | null = null;
   for (const [name, [field, help]] of Object.entries(table)) {
     expose(registry, `ringkeep_node_${name}`, help, () => {
-      if (figures === null) queueMicrotask(() => (figures = null));
-      figures ??= read();
-      return Number(figures[field] ?? Number.NaN) / (field.endsWith('Ms') ? 1_000 : 1);
+      if (stats === null) queueMicrotask(() => (stats = null));
+      stats ??= read();
+      return Number(stats[field] ?? Number.NaN) / (field.endsWith('Ms') ? 1_000 : 1);
     });
   }
 }
@@ -98,14 +98,14 @@ export class NodeMetrics {
 
   constructor(
     nodeId: string,
-    figures: () => NodeFigures,
-    storage: () => StorageFigures,
+    stats: () => NodeStats,
+    storage: () => StorageStats,
     replies: ReadonlyMap<string, number>,
   ) {
     this.registry = createRegistry({ process: 'node', node: nodeId });
     const registers = [this.registry];
-    const replied = 'Replies to requests by result: value, receipt, rows or an error code.';
-    expose(this.registry, 'ringkeep_node_replies_total', replied, () => byLabel('result', replies), [
+    const repliesHelp = 'Replies to requests by result: value, receipt, rows or an error code.';
+    expose(this.registry, 'ringkeep_node_replies_total', repliesHelp, () => byLabel('result', replies), [
       'result',
     ]);
     this.#events = new Counter({
@@ -136,18 +136,18 @@ export class NodeMetrics {
       'ringkeep_node_copied_bytes_total',
       'Bytes that replicas were filled with, by this node and on it: rows of snapshots, entries of the log.',
       () => {
-        const now = figures();
+        const current = stats();
         return [
-          [{ direction: 'sent', by: 'snapshot' }, now.sentBytes],
-          [{ direction: 'received', by: 'snapshot' }, now.receivedBytes],
-          [{ direction: 'sent', by: 'log' }, now.sentLogBytes],
-          [{ direction: 'received', by: 'log' }, now.receivedLogBytes],
+          [{ direction: 'sent', by: 'snapshot' }, current.sentBytes],
+          [{ direction: 'received', by: 'snapshot' }, current.receivedBytes],
+          [{ direction: 'sent', by: 'log' }, current.sentLogBytes],
+          [{ direction: 'received', by: 'log' }, current.receivedLogBytes],
         ];
       },
       ['direction', 'by'],
     );
-    exposeAll(this.registry, OF_NODE, figures);
-    exposeAll(this.registry, OF_STORAGE, storage);
+    exposeAll(this.registry, NODE_METRICS, stats);
+    exposeAll(this.registry, STORAGE_METRICS, storage);
   }
 
   /** Counts an event of the core. */

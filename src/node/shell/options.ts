@@ -7,7 +7,7 @@ import { createRandom } from '../../common/random.ts';
 import type { SecurityOptions } from '../../wire/guard/index.ts';
 import type { NodeCoreOptions } from '../core/index.ts';
 import type { Format } from '../meta/index.ts';
-import type { NodeSurroundings } from './surroundings.ts';
+import type { NodeTestHooks } from './surroundings.ts';
 
 /** How a node is started. Addresses are HOST:PORT; port 0 takes a free one. */
 export interface NodeOptions {
@@ -50,7 +50,7 @@ export interface NodeOptions {
   readonly protocolMax?: number;
   readonly logLevel?: LogLevel;
   readonly log?: Log;
-  readonly surroundings?: NodeSurroundings;
+  readonly hooks?: NodeTestHooks;
 }
 
 /** Returns what the core of a node is told, for one start on its directory. */
@@ -61,7 +61,7 @@ export function coreOptions(options: NodeOptions, format: Format): NodeCoreOptio
     boot: format.boot,
     run: format.runs.at(-1)!,
     valueBytesMax: options.valueBytesMax ?? limits.VALUE_BYTES_MAX,
-    random: createRandom(options.surroundings?.seed() ?? randomBytes(6).readUIntBE(0, 6)).next,
+    random: createRandom(options.hooks?.seed() ?? randomBytes(6).readUIntBE(0, 6)).next,
     checkpointBytes: options.checkpointBytes ?? limits.CHECKPOINT_BYTES,
     walRetentionBytes: options.walRetentionBytes ?? limits.WAL_RETENTION_BYTES,
     walHeldBytes: limits.WAL_HELD_BYTES,

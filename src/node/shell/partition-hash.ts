@@ -5,11 +5,11 @@ import { RingkeepError } from '../../common/errors.ts';
 import type { HashReply } from '../../wire/protocol/index.ts';
 import {
   decodeApplied,
-  openRow,
   type Replica,
   relativeKey,
   storeKey,
   storeRange,
+  stripRowChecksum,
   TABLE_META,
   TABLE_VALUES,
 } from '../core/index.ts';
@@ -46,7 +46,7 @@ export async function hashPartition(store: Store, replica: Replica): Promise<Has
     const { rows } = await readRows(view, mark, Buffer.concat([mark, Buffer.of(0)]));
     const row = rows[0];
     if (row === undefined) throw new RingkeepError('NOT_READY', 'nothing was applied yet');
-    const appliedIndex = decodeApplied(openRow(NO_BYTES, row.value)).index;
+    const appliedIndex = decodeApplied(stripRowChecksum(NO_BYTES, row.value)).index;
     const hash = createHash('sha256');
     const range = storeRange(partition, generation, TABLE_VALUES);
     let count = 0;

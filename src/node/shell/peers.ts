@@ -7,11 +7,11 @@
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
 import type { NodeRecord } from '../../common/topology.ts';
-import { type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
+import { keepConnected, type Reconnecting } from '../../wire/dial/index.ts';
 import {
   type Connector,
   type Hello,
-  isRefusal,
+  isAuthError,
   type Peer,
   type PeerPush,
   type ReplicationHandler,
@@ -43,7 +43,7 @@ export class PeerLinks {
   }
 
   /** Follows the addresses of the topology: subscribes to every other node. */
-  follow(nodes: readonly NodeRecord[]): void {
+  updatePeers(nodes: readonly NodeRecord[]): void {
     for (const node of nodes) {
       if (node.id === this.#options.nodeId) continue;
       const address = this.#options.overrides.get(node.id) ?? node.address;
@@ -61,16 +61,16 @@ export class PeerLinks {
 
   #subscribe(node: string, address: string): Reconnecting<Subscription> {
     const { connector, hello, runner, log } = this.#options;
-    return reconnecting((signals) =>
+    return keepConnected((signals) =>
       connector.subscribePeer(address, hello(node), {
         onWelcome: ({ protocol }) => {
           signals.up();
           log.info('peer_link_up', { peer: node, address, protocol });
-          runner.run((core) => core.peerSpeaks(node, protocol));
+          runner.run((core) => core.setPeerProtocol(node, protocol));
         },
         onMessages: runner.receiveFrom(node),
         onEnd: (error) => {
-          if (isRefusal(error)) log.error('peer_refused', { peer: node, address, error });
+          if (isAuthError(error)) log.error('peer_refused', { peer: node, address, error });
           else log.debug('peer_link_down', { peer: node, address, code: error.code });
           signals.down();
         },
@@ -85,7 +85,7 @@ export class PeerLinks {
       if (role !== 'node' || nodeId === '' || nodeId === this.#options.nodeId) {
         throw new RingkeepError('INVALID_ARGUMENT', 'only another node subscribes to replication');
       }
-      this.#inbound.get(nodeId)?.link.hurry();
+      this.#inbound.get(nodeId)?.link.retryNow();
       return this.#options.runner.sendTo(nodeId, push);
     },
   };

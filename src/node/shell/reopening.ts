@@ -23,28 +23,28 @@ export interface RunningNode {
 }
 
 /** A node from one opening of its directory to the closing. */
-export interface Opening extends RunningNode {
+export interface OpenedNode extends RunningNode {
   /** The address that it is bound to. */
   readonly listen: string;
   /** Whether it has found something to mend in its store. */
-  readonly hasMended: boolean;
+  readonly hasRepaired: boolean;
   /** Resolves when it has met damage, and is silent. */
   readonly damaged: Promise<Error>;
 }
 
 /** Opens a node; `hopeless` says why its store is to be set aside. */
-export type Open = (options: NodeOptions, hopeless: StoreDamage | null) => Promise<Opening>;
+export type NodeOpener = (options: NodeOptions, unrepairable: StoreDamage | null) => Promise<OpenedNode>;
 
 /** Between two reopenings at least: a disk that keeps failing must not keep the cluster in failovers. */
-const APART_MS = 2_000;
+const REOPEN_INTERVAL_MS = 2_000;
 /** A compaction that cannot be done is tried again much sooner. */
-const SUSPECT_MS = 3_600_000;
+const SUSPECT_WINDOW_MS = 3_600_000;
 
 /** Starts a node that opens again after damage. Rejects as `open` does. */
-export async function keepOpen(options: NodeOptions, open: Open): Promise<RunningNode> {
+export async function startWithReopening(options: NodeOptions, open: NodeOpener): Promise<RunningNode> {
   let node = await open(options, null);
   const { id, address, clientAddress, httpAddress, listen } = node;
-  const again = { ...options, listen, ...(httpAddress === null ? {} : { httpListen: httpAddress }) };
+  const reopenOptions = { ...options, listen, ...(httpAddress === null ? {} : { httpListen: httpAddress }) };
   const stopping = new AbortController();
   let reopening: Promise<unknown> = Promise.resolve();
   let notBefore = 0;
@@ -54,10 +54,10 @@ export async function keepOpen(options: NodeOptions, open: Open): Promise<Runnin
     await node.stop(0);
     await delay(Math.max(0, notBefore - performance.now()), null, stopping).catch(() => null);
     if (stopping.signal.aborted) return;
-    const ofLevel = damage instanceof StoreDamage && damage.file === '' ? damage : null;
-    node = await open(again, performance.now() < suspectUntil ? ofLevel : null);
-    suspectUntil = ofLevel !== null && !node.hasMended ? performance.now() + SUSPECT_MS : 0;
-    notBefore = performance.now() + APART_MS;
+    const levelDbDamage = damage instanceof StoreDamage && damage.file === '' ? damage : null;
+    node = await open(reopenOptions, performance.now() < suspectUntil ? levelDbDamage : null);
+    suspectUntil = levelDbDamage !== null && !node.hasRepaired ? performance.now() + SUSPECT_WINDOW_MS : 0;
+    notBefore = performance.now() + REOPEN_INTERVAL_MS;
   };
   const failed = new Promise<Error>((fail) => {
     const watch = (): void => {
@@ -68,11 +68,19 @@ export async function keepOpen(options: NodeOptions, open: Open): Promise<Runnin
     };
     watch();
   });
-  const last = async (): Promise<Opening> => {
+  const stopReopening = async (): Promise<OpenedNode> => {
     stopping.abort();
     await reopening;
     return node;
   };
-  const stop = async (graceMs = DRAIN_MS) => (await last()).stop(graceMs);
-  return { id, address, clientAddress, httpAddress, failed, stop, kill: async () => (await last()).kill() };
+  const stop = async (graceMs = DRAIN_MS) => (await stopReopening()).stop(graceMs);
+  return {
+    id,
+    address,
+    clientAddress,
+    httpAddress,
+    failed,
+    stop,
+    kill: async () => (await stopReopening()).kill(),
+  };
 }

@@ -4,15 +4,15 @@ import { partitionOf } from '../../common/hash.ts';
 import type { Topology } from '../../common/topology.ts';
 import {
   type AdminHandler,
+  addRepairStatus,
   type HotReply,
   hotLimit,
   type NodeStatus,
   type SaltedKey,
-  type ScrubOrder,
+  type ScrubCall,
   type ScrubReply,
   type TopologyHandler,
   type TopologyPush,
-  withRepair,
 } from '../../wire/protocol/index.ts';
 import type { Store } from '../store/index.ts';
 import type { CoreRunner } from './core-runner.ts';
@@ -21,15 +21,15 @@ import { hashPartition } from './partition-hash.ts';
 /** Watchers of the topology: the full one first, then every change. */
 export class TopologyWatchers {
   readonly #watchers = new Set<TopologyPush>();
-  readonly #full: () => Topology | null;
+  readonly #getTopology: () => Topology | null;
 
-  constructor(full: () => Topology | null) {
-    this.#full = full;
+  constructor(getTopology: () => Topology | null) {
+    this.#getTopology = getTopology;
   }
 
   readonly service: TopologyHandler = {
     onWatch: (_peer, push) => {
-      const topology = this.#full();
+      const topology = this.#getTopology();
       if (topology === null) {
         const details = { retryAfterMs: 100 };
         throw new RingkeepError('NOT_READY', 'the node knows no topology yet', 'not_applied', details);
@@ -47,34 +47,34 @@ export class TopologyWatchers {
 }
 
 /** Begins a scrub of partitions that are led here, or tells how one stands. */
-async function scrub(runner: CoreRunner, { run, partitions }: ScrubOrder): Promise<ScrubReply> {
-  let wanted = run;
-  if (wanted === 0) {
+async function scrub(runner: CoreRunner, { run, partitions }: ScrubCall): Promise<ScrubReply> {
+  let scrubId = run;
+  if (scrubId === 0) {
     // Before the core is told: what it throws ends the node.
     const count = runner.core.topology()?.partitions ?? 0;
     const unknown = partitions.find((partition) => partition >= count);
     if (unknown !== undefined)
       throw new RingkeepError('INVALID_ARGUMENT', `there is no partition ${unknown}`);
     runner.run((core) => {
-      wanted = core.scrubs.begin(partitions);
+      scrubId = core.scrubs.begin(partitions);
     });
   }
-  const found = runner.core.scrubs.tell(wanted);
+  const found = runner.core.scrubs.statusOf(scrubId);
   if (found === null) throw new RingkeepError('INVALID_ARGUMENT', `this process knows of no scrub ${run}`);
   const topology = runner.core.topology();
-  return { run: wanted, partitions: found.map((each) => withRepair(each, topology)) };
+  return { run: scrubId, partitions: found.map((result) => addRepairStatus(result, topology)) };
 }
 
 /** What this node is asked for most. */
-export function hotOf({ core }: CoreRunner, limit: number): HotReply {
-  const report = core.hot.report(hotLimit(limit));
+export function buildHotReply({ core }: CoreRunner, limit: number): HotReply {
+  const report = core.hotKeys.report(hotLimit(limit));
   const partitions = core.topology()?.partitions ?? 1;
   const keys = report.keys.map((key) => ({ ...key, partition: partitionOf(key.key, partitions) }));
-  return { ...report, keys, nodes: [], salts: saltsOf(core) };
+  return { ...report, keys, nodes: [], salts: listSaltedKeys(core) };
 }
 
 /** The salted keys of the partitions that are led here, with the nodes that lead those of their copies. */
-function saltsOf(core: CoreRunner['core']): SaltedKey[] {
+function listSaltedKeys(core: CoreRunner['core']): SaltedKey[] {
   const reports = core.leaderships().flatMap(({ salting }) => salting.report());
   if (reports.length === 0) return [];
   const leaders = new Map(core.topology()?.records.map(({ partition, leader }) => [partition, leader?.node]));
@@ -89,17 +89,17 @@ function saltsOf(core: CoreRunner['core']): SaltedKey[] {
 export function adminService(
   runner: CoreRunner,
   store: Store,
-  own: () => NodeStatus,
-  figures: () => object,
-  giveUp: (partitions: readonly number[]) => Promise<number>,
+  getStatus: () => NodeStatus,
+  getStats: () => object,
+  abandonLostKeys: (partitions: readonly number[]) => Promise<number>,
 ): AdminHandler {
   return {
-    giveUp: async (_peer, partitions) => ({ ranges: await giveUp(partitions) }),
+    giveUp: async (_peer, partitions) => ({ ranges: await abandonLostKeys(partitions) }),
     status: async () => ({
       topology: runner.core.topology(),
-      nodes: [own()],
+      nodes: [getStatus()],
       replicas: runner.core.reportAll(),
-      json: JSON.stringify(figures()),
+      json: JSON.stringify(getStats()),
     }),
     hashPartition: async (_peer, partition) => {
       const replica = runner.core.replicas.byPartition.get(partition);
@@ -120,7 +120,7 @@ export function adminService(
     moves: async () => {
       throw new RingkeepError('INVALID_ARGUMENT', 'a node moves no replicas: ask a router');
     },
-    hot: async (_peer, limit) => hotOf(runner, limit),
-    scrub: (_peer, order) => scrub(runner, order),
+    hot: async (_peer, limit) => buildHotReply(runner, limit),
+    scrub: (_peer, request) => scrub(runner, request),
   };
 }

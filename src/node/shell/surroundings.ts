@@ -5,23 +5,23 @@ import type { NodeStore } from '../store/index.ts';
 import type { CoreRunner } from './core-runner.ts';
 
 /** Storage that is no directory. */
-export interface NodeMemory {
+export interface InMemoryStorage {
   readonly disk: Disk;
   /** The store, as far as it was synced. */
   openStore(): NodeStore;
 }
 
 /** An open node, from within. */
-export interface NodeInside {
+export interface NodeInternals {
   readonly runner: CoreRunner;
   /** Has it look at its free space now. */
   checkSpace(): void;
 }
 
-export interface NodeSurroundings {
-  readonly memory: NodeMemory | undefined;
+export interface NodeTestHooks {
+  readonly memory: InMemoryStorage | undefined;
   /** Ms since 1970. */
-  readonly wall: () => number;
+  readonly wallClock: () => number;
   /** Another one for each opening. */
   seed(): number;
   /** Its ticks are left out meanwhile. */
@@ -29,5 +29,5 @@ export interface NodeSurroundings {
   isDiskFull(): boolean;
   /** Puts a network in front of what it answers. */
   intercept(services: Services): Services;
-  opened(inside: NodeInside): void;
+  onOpen(internals: NodeInternals): void;
 }

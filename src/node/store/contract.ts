@@ -33,12 +33,12 @@ export interface RowRange {
 }
 
 /** Tells whether two ranges have a key in common. */
-export function overlap(one: RowRange, other: RowRange): boolean {
+export function rangesOverlap(one: RowRange, other: RowRange): boolean {
   return Buffer.compare(one.from, other.to) < 0 && Buffer.compare(other.from, one.to) < 0;
 }
 
 /** Tells whether `inner` lies within `outer`. */
-export function contains(outer: RowRange, inner: RowRange): boolean {
+export function rangeContains(outer: RowRange, inner: RowRange): boolean {
   return Buffer.compare(outer.from, inner.from) <= 0 && Buffer.compare(inner.to, outer.to) <= 0;
 }
 

@@ -7,33 +7,33 @@
 
 import {
   CHECKED_NAME,
-  type Checked,
+  type CheckedList,
   CURRENT_NAME,
-  checkNamed,
+  catchDamage,
   decodeChecked,
   decodeCurrent,
   emptyList,
   encodeChecked,
-  highestNumber,
+  highestFileNumber,
   installManifest,
   manifestName,
-  orDamage,
+  openAndCheckTable,
   readManifest,
   StoreDamage,
   type StoreFiles,
   type TableEntry,
+  type TableLayout,
   type TableList,
-  type TableParts,
   tableName,
 } from '../../common/tables/index.ts';
 import type { RowRange } from './contract.ts';
-import { mendTable, PAGE_BYTES } from './table-mend.ts';
+import { PAGE_BYTES, repairTable } from './table-mend.ts';
 
 /** Tables that are read side by side: the disk works while the event loop sums up. */
-const READERS = 4;
+const READ_CONCURRENCY = 4;
 
 /** A damaged file, and what was done with it. */
-export interface Mended {
+export interface FileRepair {
   readonly file: string;
   readonly problem: string;
   readonly action: string;
@@ -41,11 +41,11 @@ export interface Mended {
 }
 
 /** A directory that LevelDB may open. */
-export interface Inspected {
+export interface InspectionResult {
   readonly list: TableList;
   /** Of its tables, by number. */
-  readonly parts: ReadonlyMap<number, TableParts>;
-  readonly mended: readonly Mended[];
+  readonly parts: ReadonlyMap<number, TableLayout>;
+  readonly mended: readonly FileRepair[];
   /** By this start, and by earlier ones that did not get as far as telling the replicas. */
   readonly lost: readonly RowRange[];
   /** False if a build that takes LevelDB snapshots may have written tables: see version-order.ts. */
@@ -55,122 +55,125 @@ export interface Inspected {
 class Inspection {
   readonly #files: StoreFiles;
   readonly #names: Set<string>;
-  readonly #mends: boolean;
-  readonly #mended: Mended[] = [];
-  readonly #parts = new Map<number, TableParts>();
+  readonly #repairsDamage: boolean;
+  readonly #repairs: FileRepair[] = [];
+  readonly #layouts = new Map<number, TableLayout>();
   readonly #damaged = new Map<number, StoreDamage>();
 
-  constructor(files: StoreFiles, mends: boolean) {
+  constructor(files: StoreFiles, repairsDamage: boolean) {
     this.#files = files;
     this.#names = new Set(files.list());
-    this.#mends = mends;
+    this.#repairsDamage = repairsDamage;
   }
 
-  async run(): Promise<Inspected> {
-    const own = await this.#ownList();
-    const theirs = await this.#levelList(own);
-    let list = await this.#choose(own, theirs);
-    let lost = own?.lost ?? [];
-    const isOrdered = own?.ordered === true && own.manifest === list.manifest;
-    if (this.#mended.length + this.#damaged.size > 0) ({ list, lost } = await this.#mend(list, lost));
+  async run(): Promise<InspectionResult> {
+    const checkedList = await this.#readCheckedList();
+    const manifestList = await this.#readManifestList(checkedList);
+    let list = await this.#chooseList(checkedList, manifestList);
+    let lost = checkedList?.lost ?? [];
+    const isOrdered = checkedList?.ordered === true && checkedList.manifest === list.manifest;
+    if (this.#repairs.length + this.#damaged.size > 0) ({ list, lost } = await this.#repair(list, lost));
     await this.#files.remove([...this.#names].filter((name) => name.endsWith('.kept')));
-    return { list, parts: this.#parts, mended: this.#mended, lost, isOrdered };
+    return { list, parts: this.#layouts, mended: this.#repairs, lost, isOrdered };
   }
 
-  #note(damage: StoreDamage, action: string, lost: readonly RowRange[] = []): null {
-    if (!this.#mends) throw damage;
-    this.#mended.push({ file: damage.file, problem: damage.problem, action, lost });
+  #recordRepair(damage: StoreDamage, action: string, lost: readonly RowRange[] = []): null {
+    if (!this.#repairsDamage) throw damage;
+    this.#repairs.push({ file: damage.file, problem: damage.problem, action, lost });
     return null;
   }
 
-  async #ownList(): Promise<Checked | null> {
+  async #readCheckedList(): Promise<CheckedList | null> {
     if (!this.#names.has(CHECKED_NAME)) return null;
-    const own = await orDamage(this.#files.read(CHECKED_NAME).then(decodeChecked));
-    return own instanceof StoreDamage ? this.#note(own, 'written anew from the manifest') : own;
+    const checkedList = await catchDamage(this.#files.read(CHECKED_NAME).then(decodeChecked));
+    return checkedList instanceof StoreDamage
+      ? this.#recordRepair(checkedList, 'written anew from the manifest')
+      : checkedList;
   }
 
-  #manifests(): number[] {
+  #manifestNumbers(): number[] {
     return [...this.#names]
       .filter((name) => /^MANIFEST-\d+$/.test(name))
       .map((name) => Number(name.slice(9)));
   }
 
   /** What LevelDB would go by; null: that is damaged, and `own` stands for it. */
-  async #levelList(own: Checked | null): Promise<TableList | null> {
-    if (own === null && !this.#files.hasDatabase()) return { ...emptyList(0), sequence: 0 };
-    const list = await orDamage(this.#readManifest(own));
+  async #readManifestList(checkedList: CheckedList | null): Promise<TableList | null> {
+    if (checkedList === null && !this.#files.hasDatabase()) return { ...emptyList(0), sequence: 0 };
+    const list = await catchDamage(this.#readManifest(checkedList));
     if (!(list instanceof StoreDamage)) return list;
-    if (own === null) throw list;
-    return this.#note(list, `written anew from ${CHECKED_NAME}`);
+    if (checkedList === null) throw list;
+    return this.#recordRepair(list, `written anew from ${CHECKED_NAME}`);
   }
 
-  async #readManifest(own: Checked | null): Promise<TableList> {
-    let number = await orDamage(this.#files.read(CURRENT_NAME).then(decodeCurrent));
-    const [only, another] = this.#manifests();
+  async #readManifest(checkedList: CheckedList | null): Promise<TableList> {
+    let number = await catchDamage(this.#files.read(CURRENT_NAME).then(decodeCurrent));
+    const [only, another] = this.#manifestNumbers();
     if (only !== undefined && another === undefined && number !== only) {
       const damage =
         number instanceof StoreDamage ? number : new StoreDamage(CURRENT_NAME, 'it names another manifest');
-      this.#note(damage, 'written anew');
+      this.#recordRepair(damage, 'written anew');
       number = only;
     }
     if (number instanceof StoreDamage) throw number;
     const list = await readManifest(this.#files, number);
     const isBehind =
-      own !== null && ((number - own.manifest || list.end - own.end) < 0 || list.log < own.log);
+      checkedList !== null &&
+      ((number - checkedList.manifest || list.end - checkedList.end) < 0 || list.log < checkedList.log);
     if (list.sequence < 0 || isBehind)
       throw new StoreDamage(manifestName(number), 'its last records are gone');
-    const known = new Map(own?.tables.map((table) => [table.number, table]));
+    const known = new Map(checkedList?.tables.map((table) => [table.number, table]));
     const withDigest = (table: TableEntry): TableEntry => ({ ...known.get(table.number), ...table });
     return { ...list, tables: list.tables.map(withDigest) };
   }
 
   /** LevelDB's list, unless what it has done since our own was written has met damage, and can be undone. */
-  async #choose(own: Checked | null, theirs: TableList | null): Promise<TableList> {
-    const list = theirs ?? own!;
+  async #chooseList(checkedList: CheckedList | null, manifestList: TableList | null): Promise<TableList> {
+    const list = manifestList ?? checkedList!;
     const listed = new Set(list.tables.map(({ number }) => number));
-    for (const table of own?.tables ?? []) {
+    for (const table of checkedList?.tables ?? []) {
       const name = tableName(table);
       if (this.#names.has(name) || !(await this.#files.link(tableName(table, 'kept'), name))) continue;
       this.#names.add(name);
-      if (theirs !== null && listed.has(table.number))
-        this.#note(new StoreDamage(name, 'it is missing'), 'put back from its second name');
+      if (manifestList !== null && listed.has(table.number))
+        this.#recordRepair(new StoreDamage(name, 'it is missing'), 'put back from its second name');
     }
     await this.#check(list.tables);
-    if (own === null || own.manifest !== list.manifest) return list;
-    const compacted = own.tables.filter(({ number }) => !listed.has(number));
-    const { met } = own;
+    if (checkedList === null || checkedList.manifest !== list.manifest) return list;
+    const compacted = checkedList.tables.filter(({ number }) => !listed.has(number));
+    const { met } = checkedList;
     if (met === undefined && !compacted.every((table) => this.#names.has(tableName(table)))) return list;
     await this.#check(compacted);
-    if (met !== undefined && this.#damaged.size + this.#mended.length === 0)
-      this.#note(
+    if (met !== undefined && this.#damaged.size + this.#repairs.length === 0)
+      this.#recordRepair(
         new StoreDamage(met.file, met.problem),
         'went back to the tables that were checked before, which are whole',
       );
-    return met !== undefined || this.#damaged.size > 0 ? own : list;
+    return met !== undefined || this.#damaged.size > 0 ? checkedList : list;
   }
 
   async #check(tables: readonly TableEntry[]): Promise<void> {
     const queue = tables.values();
     const reader = async (): Promise<void> => {
       for (const table of queue) {
-        const found = await orDamage(checkNamed(this.#files, table));
+        const found = await catchDamage(openAndCheckTable(this.#files, table));
         if (found instanceof StoreDamage) this.#damaged.set(table.number, found);
-        else this.#parts.set(table.number, found);
+        else this.#layouts.set(table.number, found);
       }
     };
-    await Promise.all(Array.from({ length: READERS }, reader));
+    await Promise.all(Array.from({ length: READ_CONCURRENCY }, reader));
   }
 
   /** What the disk gives of a file; zeroes for the pages that it does not. */
-  async #remainsOf(name: string): Promise<Buffer> {
-    const whole = await orDamage(this.#files.read(name));
-    if (!(whole instanceof StoreDamage)) return whole;
+  async #readSurvivingBytes(name: string): Promise<Buffer> {
+    const contents = await catchDamage(this.#files.read(name));
+    if (!(contents instanceof StoreDamage)) return contents;
     if (!this.#names.has(name)) return Buffer.alloc(0);
     const file = this.#files.open(name);
     try {
       const bytes = Buffer.alloc(file.stat().size);
       for (let at = 0; at < bytes.length; at += PAGE_BYTES)
-        await orDamage(file.read(bytes.subarray(at, at + PAGE_BYTES), at));
+        await catchDamage(file.read(bytes.subarray(at, at + PAGE_BYTES), at));
       return bytes;
     } finally {
       file.close();
@@ -178,49 +181,53 @@ class Inspection {
   }
 
   /** Writes what is left of damaged tables under new numbers, then both lists. Until CHECKED is replaced, nothing has changed. */
-  async #mend(old: TableList, lostBefore: readonly RowRange[]): Promise<Pick<Inspected, 'list' | 'lost'>> {
-    let highest = Math.max(highestNumber(this.#names, old), ...this.#damaged.keys());
+  async #repair(
+    old: TableList,
+    lostBefore: readonly RowRange[],
+  ): Promise<Pick<InspectionResult, 'list' | 'lost'>> {
+    let highest = Math.max(highestFileNumber(this.#names, old), ...this.#damaged.keys());
     if (this.#damaged.size > 0)
       await this.#files.remove([...this.#names].filter((name) => name.endsWith('.damaged')));
     const tables: TableEntry[] = [];
     let isLevel0Renumbered = false;
     for (const table of old.tables.toSorted((a, b) => a.number - b.number)) {
       // In level 0 the higher number shadows the lower one, so those above a new table get new numbers as well.
-      const stays: boolean = !this.#damaged.has(table.number) && !(table.level === 0 && isLevel0Renumbered);
-      const entry = stays ? table : await this.#rewrite(table, ++highest);
-      if (entry !== null) tables.push({ ...entry, digest: this.#parts.get(entry.number)!.digest });
-      isLevel0Renumbered ||= !stays && table.level === 0;
+      const isUnchanged: boolean =
+        !this.#damaged.has(table.number) && !(table.level === 0 && isLevel0Renumbered);
+      const entry = isUnchanged ? table : await this.#rewrite(table, ++highest);
+      if (entry !== null) tables.push({ ...entry, digest: this.#layouts.get(entry.number)!.digest });
+      isLevel0Renumbered ||= !isUnchanged && table.level === 0;
     }
     for (const [number, damage] of this.#damaged)
       if (!old.tables.some((table) => table.number === number))
-        this.#note(damage, 'dropped: it was new, and its rows are in the WAL or in older tables');
+        this.#recordRepair(damage, 'dropped: it was new, and its rows are in the WAL or in older tables');
     const list = { ...emptyList(highest + 1), log: old.log, sequence: old.sequence, tables };
-    const lost = [...lostBefore, ...this.#mended.flatMap((mended) => mended.lost)];
+    const lost = [...lostBefore, ...this.#repairs.flatMap((repair) => repair.lost)];
     await this.#files.replace(CHECKED_NAME, encodeChecked({ ...list, lost }));
     await installManifest(this.#files, list);
     return { list, lost };
   }
 
   async #rewrite(old: TableEntry, number: number): Promise<TableEntry | null> {
-    const bytes = await this.#remainsOf(tableName(old));
+    const bytes = await this.#readSurvivingBytes(tableName(old));
     const damage = this.#damaged.get(old.number);
     const { table, lost } =
-      damage === undefined ? { table: { entry: old, bytes }, lost: [] } : mendTable(bytes, old);
+      damage === undefined ? { table: { entry: old, bytes }, lost: [] } : repairTable(bytes, old);
     if (damage !== undefined) {
-      const written =
+      const action =
         lost.length === 0 ? 'written anew with all its rows' : 'written anew without the bad blocks';
-      this.#note(damage, table === null ? 'dropped' : written, lost);
+      this.#recordRepair(damage, table === null ? 'dropped' : action, lost);
     }
     if (lost.length > 0) await this.#files.link(tableName(old), tableName(old, 'damaged'));
     if (table === null) return null;
     const entry = { ...table.entry, number };
     await this.#files.replace(tableName(entry), table.bytes);
-    this.#parts.set(number, await checkNamed(this.#files, entry));
+    this.#layouts.set(number, await openAndCheckTable(this.#files, entry));
     return entry;
   }
 }
 
 /** Checks a directory, and `mends` it. Rejects with StoreDamage: for any damage unless it mends, else if no list of tables is left. */
-export function inspect(files: StoreFiles, mends: boolean): Promise<Inspected> {
-  return new Inspection(files, mends).run();
+export function inspectStore(files: StoreFiles, repairsDamage: boolean): Promise<InspectionResult> {
+  return new Inspection(files, repairsDamage).run();
 }

@@ -17,9 +17,9 @@ import { type Callback, DiskError } from '../../common/disk/disk.ts';
 import {
   isCorruption,
   type LevelDatabase,
-  type LevelFigures,
+  type LevelStats,
   openLevel,
-  readFigures,
+  readStats,
   toDiskError,
 } from '../../common/disk/leveldb.ts';
 import { assert } from '../../common/errors.ts';
@@ -27,22 +27,22 @@ import { SLOW_BATCH_MS } from '../../common/limits.ts';
 import { manifestName, StoreDamage, StoreFiles } from '../../common/tables/index.ts';
 import {
   assertOutside,
-  contains,
   type Page,
   type PageRange,
   type RowRange,
+  rangeContains,
   revokedError,
   type Store,
   type StoreView,
   type StoreWrite,
   type ViewScope,
 } from './contract.ts';
-import { type Inspected, inspect } from './inspection.ts';
+import { type InspectionResult, inspectStore } from './inspection.ts';
 import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './options.ts';
 import { closedError, RangeRemoval } from './range-removal.ts';
 import { StoreReader } from './reader.ts';
 import { repairVersionOrder, type VersionRepair } from './version-order.ts';
-import type { View, ViewFigures } from './views.ts';
+import type { View, ViewStats } from './views.ts';
 
 /** The calls of LevelDB that take no snapshot. */
 type WriteOnlyLevel = Pick<LevelDatabase, 'batch' | 'close' | 'compactRange' | 'getProperty' | 'location'>;
@@ -52,7 +52,7 @@ type WriteOnlyLevel = Pick<LevelDatabase, 'batch' | 'close' | 'compactRange' | '
  * level 0, and as long as it takes at 12, or while both memtables are full. The time holds what else is in the way too: a
  * free thread of the pool, and the turn of the event loop that hears the answer.
  */
-export interface BatchFigures {
+export interface BatchStats {
   readonly batches: number;
   /** Bytes of keys and values in them, rows of our own included: about what LevelDB's log took. */
   readonly batchBytes: number;
@@ -64,22 +64,22 @@ export interface BatchFigures {
 
 /** Counts the batches of a store. */
 export class BatchTimes {
-  readonly figures = { batches: 0, batchBytes: 0, slowBatches: 0, slowBatchMs: 0, longestBatchMs: 0 };
+  readonly stats = { batches: 0, batchBytes: 0, slowBatches: 0, slowBatchMs: 0, longestBatchMs: 0 };
 
   /** Notes a batch of `bytes` that took `ms`. */
   add(bytes: number, ms: number): void {
-    const { figures } = this;
-    figures.batches += 1;
-    figures.batchBytes += bytes;
-    figures.longestBatchMs = Math.max(figures.longestBatchMs, ms);
+    const { stats } = this;
+    stats.batches += 1;
+    stats.batchBytes += bytes;
+    stats.longestBatchMs = Math.max(stats.longestBatchMs, ms);
     if (ms <= SLOW_BATCH_MS) return;
-    figures.slowBatches += 1;
-    figures.slowBatchMs += ms;
+    stats.slowBatches += 1;
+    stats.slowBatchMs += ms;
   }
 }
 
 /** How loaded the store is, for shedding load before LevelDB stalls every writer, and what its batches took. */
-export interface LevelStoreFigures extends LevelFigures, BatchFigures, ViewFigures {
+export interface LevelStoreStats extends LevelStats, BatchStats, ViewStats {
   /** Bytes of batches that wait or are being written. */
   readonly queuedBytes: number;
 }
@@ -93,7 +93,7 @@ interface WriteJob {
 /** Called once every earlier write has finished and before any later one starts. */
 type Barrier = () => void;
 
-interface Read {
+interface PendingGet {
   readonly key: Uint8Array;
   readonly done: Callback<Uint8Array | undefined>;
 }
@@ -101,7 +101,7 @@ interface Read {
 /**
  * Above every key that `layout.ts` makes. A key up here would only make `sync` compact its tables as well.
  */
-const BEYOND = new Uint8Array(64).fill(255);
+const KEY_ABOVE_ALL = new Uint8Array(64).fill(255);
 /** Done jobs at the head of the queue before they are cut off. */
 const QUEUE_TRIM = 4096;
 /** Read for one slice of `clear`, at most. */
@@ -129,16 +129,16 @@ export async function openLevelStore(
   try {
     const files = new StoreFiles(directory);
     const start = performance.now();
-    const found = await inspect(files, settings.mends === true);
-    const { list, mended, lost } = found;
+    const inspection = await inspectStore(files, settings.repairsDamage === true);
+    const { list, mended, lost } = inspection;
     const ms = performance.now() - start;
     for (const name of listLogs(settings).values()) settings.disk.removeSync(`${settings.path}/${name}`);
-    const { inspected, repair } = await repairVersionOrder(files, found, settings);
+    const { inspected, repair } = await repairVersionOrder(files, inspection, settings);
     const checked = { tables: list.tables.length, ms, mended, lost, repair };
     reader = new StoreReader(files, inspected, settings);
-    await reader.tables.keepAll();
+    await reader.tables.pinAll();
     database = await openLevel(directory, { ...settings, cacheBytes: 0 });
-    await reader.begin();
+    await reader.start();
     return new LevelStore(database, reader, settings, checked);
   } catch (error) {
     openDirectories.delete(directory);
@@ -163,7 +163,7 @@ function listLogs(options: Pick<LevelStoreOptions, 'disk' | 'path'>): Map<number
 }
 
 /** The tables that were checked at the start, how long that took, and what came of it. */
-export interface TableCheck extends Pick<Inspected, 'mended' | 'lost'> {
+export interface StartupCheck extends Pick<InspectionResult, 'mended' | 'lost'> {
   readonly tables: number;
   readonly ms: number;
   /** The result of the one-time check of a store that an earlier build wrote; null if none was needed. */
@@ -192,7 +192,7 @@ export class LevelStore implements Store {
   #failure: DiskError | null = null;
   #closing = false;
   #flushing = false;
-  #flushWaiting: Callback[] = [];
+  #flushWaiters: Callback[] = [];
   readonly #clearing = new Set<RowRange>();
   /**
    * Queues of range removals; each promise ends with the work queued so far. One removal of each size runs at a time, so
@@ -201,17 +201,17 @@ export class LevelStore implements Store {
    */
   readonly #removals = { small: Promise.resolve(), large: Promise.resolve(), step: Promise.resolve() };
   /** Asked for in this event. */
-  #reads: Read[] = [];
+  #pendingGets: PendingGet[] = [];
 
   /** What was read when it was opened. */
-  readonly checked: TableCheck;
+  readonly checked: StartupCheck;
 
   /** Takes over an open database; called by `openLevelStore`. */
   constructor(
     database: WriteOnlyLevel,
     reader: StoreReader,
     options: LevelStoreOptions,
-    checked: TableCheck,
+    checked: StartupCheck,
   ) {
     this.#database = database;
     this.#reader = reader;
@@ -225,16 +225,16 @@ export class LevelStore implements Store {
   }
 
   get(key: Uint8Array, done: Callback<Uint8Array | undefined>): void {
-    this.#reads.push({ key, done });
-    if (this.#reads.length > 1) return;
+    this.#pendingGets.push({ key, done });
+    if (this.#pendingGets.length > 1) return;
     queueMicrotask(() => {
-      const reads = this.#reads;
-      this.#reads = [];
-      for (const read of reads) this.#answer(read);
+      const reads = this.#pendingGets;
+      this.#pendingGets = [];
+      for (const read of reads) this.#serveGet(read);
     });
   }
 
-  #answer({ key, done }: Read): void {
+  #serveGet({ key, done }: PendingGet): void {
     let value: ReturnType<StoreReader['get']>;
     try {
       value = this.#reader.get(key, false);
@@ -282,7 +282,7 @@ export class LevelStore implements Store {
 
   #readView({ state, scope, isRevoked }: View, range: PageRange): Promise<Page> {
     if (state === null) return Promise.reject(isRevoked ? revokedError() : closedError());
-    assert(scope === undefined || contains(scope.range, range), 'a view is read within its scope');
+    assert(scope === undefined || rangeContains(scope.range, range), 'a view is read within its scope');
     return this.#reader.page(range, state);
   }
 
@@ -291,7 +291,7 @@ export class LevelStore implements Store {
     const deferredUntil = performance.now() + this.#options.clearDeferMs;
     this.#clearing.add(range);
     this.#enqueue(() => {
-      settle(this.#clearInTurn(range, deferredUntil), 'clear', (error) => {
+      settle(this.#scheduleClear(range, deferredUntil), 'clear', (error) => {
         this.#clearing.delete(range);
         done(error);
       });
@@ -299,7 +299,7 @@ export class LevelStore implements Store {
   }
 
   sync(done: Callback): void {
-    this.#flushWaiting.push(done);
+    this.#flushWaiters.push(done);
     queueMicrotask(() => this.#startFlush());
   }
 
@@ -316,22 +316,22 @@ export class LevelStore implements Store {
   }
 
   async #close(): Promise<void> {
-    let isFollowed = false;
+    let isCaughtUp = false;
     try {
       await this.#database.close();
-      await this.#reader.follow();
-      isFollowed = true;
+      await this.#reader.refresh();
+      isCaughtUp = true;
     } finally {
       openDirectories.delete(this.#database.location);
-      await this.#reader.close(isFollowed);
+      await this.#reader.close(isCaughtUp);
     }
   }
 
   /** Reads how loaded the store is. Cheap; not for every operation. */
-  stats(): LevelStoreFigures {
-    const { figures } = this.#batchTimes;
-    const views = this.#reader.views.figures();
-    return { ...readFigures(this.#database), ...figures, ...views, queuedBytes: this.#queuedBytes };
+  stats(): LevelStoreStats {
+    const { stats } = this.#batchTimes;
+    const views = this.#reader.views.stats();
+    return { ...readStats(this.#database), ...stats, ...views, queuedBytes: this.#queuedBytes };
   }
 
   /** Ranges that are being removed, or are to be. */
@@ -419,7 +419,7 @@ export class LevelStore implements Store {
    */
   async #writeGroup(group: readonly WriteJob[]): Promise<void> {
     const { recent } = this.#reader;
-    if (recent.bytes > UNCHECKED_BUFFERS_MAX * this.#options.writeBufferBytes) await this.#reader.follow();
+    if (recent.bytes > UNCHECKED_BUFFERS_MAX * this.#options.writeBufferBytes) await this.#reader.refresh();
     const chained = this.#database.batch();
     for (const { batch } of group) {
       for (const { key, value } of batch) {
@@ -432,16 +432,16 @@ export class LevelStore implements Store {
   }
 
   /** Small ranges are never deferred, nor queued behind large ones that are: there may be thousands, and every write is checked against each. */
-  async #clearInTurn(range: RowRange, deferredUntil: number): Promise<void> {
-    const isLarge = await this.#inTurn('small', async () => {
+  async #scheduleClear(range: RowRange, deferredUntil: number): Promise<void> {
+    const isLarge = await this.#runQueued('small', async () => {
       if ((await this.sizeOf(range.from, range.to)) >= this.#options.reclaimBytesMin) return true;
       await this.#clear(range, 0);
       return false;
     });
-    if (isLarge) await this.#inTurn('large', () => this.#clear(range, deferredUntil));
+    if (isLarge) await this.#runQueued('large', () => this.#clear(range, deferredUntil));
   }
 
-  #inTurn<T>(queue: 'small' | 'large' | 'step', work: () => Promise<T>): Promise<T> {
+  #runQueued<T>(queue: 'small' | 'large' | 'step', work: () => Promise<T>): Promise<T> {
     const done = this.#removals[queue].then(work);
     const ignore = (): void => {};
     this.#removals[queue] = done.then(ignore, ignore);
@@ -452,14 +452,14 @@ export class LevelStore implements Store {
     return new RangeRemoval(this.#options, {
       isClosing: () => this.#closing,
       isDeferred: () => performance.now() < deferredUntil && this.#options.isBusy?.() === true,
-      level0Files: () => readFigures(this.#database).level0Files,
+      level0Files: () => readStats(this.#database).level0Files,
       sizeOf: (from, to) => this.sizeOf(from, to),
       keys: async (from, to, rowsMax) =>
         (await this.page({ from, to, rowsMax, bytesMax: SLICE_BYTES })).rows.map(({ key }) => key),
-      remove: (keys) => this.#inTurn('step', () => this.#remove(keys)),
+      remove: (keys) => this.#runQueued('step', () => this.#remove(keys)),
       compact: async (from, to) => {
-        await this.#inTurn('step', () => this.#database.compactRange(from, to));
-        await this.#reader.follow();
+        await this.#runQueued('step', () => this.#database.compactRange(from, to));
+        await this.#reader.refresh();
       },
     }).run(range.from, range.to);
   }
@@ -476,10 +476,10 @@ export class LevelStore implements Store {
    * next.
    */
   #startFlush(): void {
-    if (this.#flushing || this.#flushWaiting.length === 0) return;
+    if (this.#flushing || this.#flushWaiters.length === 0) return;
     this.#flushing = true;
-    const waiting = this.#flushWaiting;
-    this.#flushWaiting = [];
+    const waiting = this.#flushWaiters;
+    this.#flushWaiters = [];
     settle(this.#flush(), 'sync', (error) => {
       this.#flushing = false;
       this.#startFlush();
@@ -506,14 +506,17 @@ export class LevelStore implements Store {
     const { sequence } = recent;
     recent.endSlab();
     const newest = Math.max(...listLogs(this.#options).keys());
-    let kept = await this.#compactLogs();
-    if (kept.length > 0) kept = await this.#alone(() => this.#compactLogs());
-    if (kept.length > 0) {
+    let remainingLogs = await this.#compactLogs();
+    if (remainingLogs.length > 0) remainingLogs = await this.#runExclusively(() => this.#compactLogs());
+    if (remainingLogs.length > 0) {
       // Only a write is told what a compaction has failed with, which may be damage.
-      if (!this.#closing) await this.#remove([BEYOND]);
-      throw new DiskError('EIO', `the memtable was not flushed (log ${kept.join(', ')} is still needed)`);
+      if (!this.#closing) await this.#remove([KEY_ABOVE_ALL]);
+      throw new DiskError(
+        'EIO',
+        `the memtable was not flushed (log ${remainingLogs.join(', ')} is still needed)`,
+      );
     }
-    await this.#reader.follow();
+    await this.#reader.refresh();
     const { log, manifest } = this.#reader.tables.set.list;
     if (log <= newest)
       this.#reader.fail(new StoreDamage(manifestName(manifest), 'it does not tell of a flush'));
@@ -523,14 +526,14 @@ export class LevelStore implements Store {
   /** Asks for a flush; returns the logs of before that are still there. */
   async #compactLogs(): Promise<number[]> {
     const before = listLogs(this.#options);
-    await this.#database.compactRange(BEYOND, BEYOND);
+    await this.#database.compactRange(KEY_ABOVE_ALL, KEY_ABOVE_ALL);
     const after = listLogs(this.#options);
     if (after.size === 0) throw new DiskError('EIO', 'the store has no log any more');
     return [...before.keys()].filter((number) => after.has(number));
   }
 
   /** Runs `task` behind all earlier writes and before any later one. */
-  #alone<T>(task: () => Promise<T>): Promise<T> {
+  #runExclusively<T>(task: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#enqueue(() => {
         this.#writing = true;
@@ -549,9 +552,9 @@ export class LevelStore implements Store {
  * Hands a promise's end to a callback. What the callback throws is a bug and ends the process as an unhandled
  * rejection.
  */
-function settle<T>(promise: Promise<T>, what: string, done: Callback<T>): void {
+function settle<T>(promise: Promise<T>, operation: string, done: Callback<T>): void {
   void promise.then(
     (result) => done(null, result),
-    (error: unknown) => done(toDiskError(error, what)),
+    (error: unknown) => done(toDiskError(error, operation)),
   );
 }

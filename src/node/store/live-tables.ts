@@ -7,8 +7,9 @@
 import { crc32c } from '../../common/crc32c.ts';
 import { DiskError } from '../../common/disk/disk.ts';
 import {
+  applyManifestRecords,
   CHECKED_NAME,
-  type Checked,
+  type CheckedList,
   CURRENT_NAME,
   checkTable,
   decodeCurrent,
@@ -16,7 +17,6 @@ import {
   encodeChecked,
   manifestName,
   type OpenFile,
-  readOn,
   StoreDamage,
   type StoreFiles,
   type TableEntry,
@@ -24,8 +24,8 @@ import {
   tableName,
 } from '../../common/tables/index.ts';
 import type { RowRange } from './contract.ts';
-import type { Inspected } from './inspection.ts';
-import { Table, type TableMemory } from './table.ts';
+import type { InspectionResult } from './inspection.ts';
+import { Table, type TableCaches } from './table.ts';
 import { openTableSet, TableSet } from './table-set.ts';
 
 /** See the head of this file. Everything rejects with a DiskError, StoreDamage included; nothing has changed then. */
@@ -35,44 +35,44 @@ export class LiveTables {
   /** What CHECKED tells besides. */
   lost: readonly RowRange[];
   readonly #files: StoreFiles;
-  readonly #memory: TableMemory;
+  readonly #caches: TableCaches;
   #manifest: OpenFile | null = null;
   /** What the MANIFEST says as far as it was read, and the checksum of those bytes. */
   #newest: TableList = emptyList(0);
   #manifestCrc = 0;
-  #met: Pick<Checked, 'met'> = {};
+  #damageRecord: Pick<CheckedList, 'met'> = {};
   #failure: DiskError | null = null;
   /** The bytes of CHECKED. */
   #saved: Buffer = Buffer.alloc(0);
   /** Ends with the steps so far: one at a time. */
-  #steps: Promise<unknown> = Promise.resolve();
+  #queue: Promise<unknown> = Promise.resolve();
 
   /** Before LevelDB is opened, which may begin to compact at once. */
-  constructor(files: StoreFiles, inspected: Inspected, memory: TableMemory) {
+  constructor(files: StoreFiles, inspected: InspectionResult, caches: TableCaches) {
     this.#files = files;
-    this.#memory = memory;
+    this.#caches = caches;
     this.lost = inspected.lost;
-    this.set = openTableSet(files, inspected, memory);
+    this.set = openTableSet(files, inspected, caches);
   }
 
   /** Before it, too. */
-  keepAll(): Promise<void> {
-    return this.#keep(this.set.list.tables);
+  pinAll(): Promise<void> {
+    return this.#pin(this.set.list.tables);
   }
 
   /** Once LevelDB is open: it has begun another MANIFEST. */
-  async begin(): Promise<void> {
+  async start(): Promise<void> {
     const number = decodeCurrent(await this.#files.read(CURRENT_NAME));
     this.#manifest = this.#files.open(manifestName(number));
     this.#newest = emptyList(number);
-    await this.follow();
+    await this.refresh();
   }
 
   /** Takes over what the MANIFEST says by now, durably. */
-  follow(): Promise<void> {
-    return this.#step(async () => {
+  refresh(): Promise<void> {
+    return this.#serialize(async () => {
       if (this.#failure !== null) throw this.#failure;
-      await this.#follow().catch((error: unknown) => {
+      await this.#refresh().catch((error: unknown) => {
         // For good: the next look might find only what was made of the damage, and a second fsync proves nothing.
         if (error instanceof DiskError && error.code === 'EIO') this.#failure = error;
         throw error;
@@ -81,29 +81,30 @@ export class LiveTables {
   }
 
   /** Notes a damaged table, durably: a compaction may remove it before the next opening sees it. */
-  distrust({ file, problem }: StoreDamage): Promise<void> {
-    this.#met = { met: { file, problem } };
-    return this.#step(() => this.#save(this.set.list, this.lost));
+  recordDamage({ file, problem }: StoreDamage): Promise<void> {
+    this.#damageRecord = { met: { file, problem } };
+    return this.#serialize(() => this.#save(this.set.list, this.lost));
   }
 
   /** The replicas know of `lost`, durably. */
   forgetLost(): Promise<void> {
-    return this.#step(async () => {
+    return this.#serialize(async () => {
       if (this.lost.length > 0) await this.#save(this.set.list, []);
     });
   }
 
   /** Checks that the files which the next start goes by are as they were written. */
   checkLists(): Promise<void> {
-    return this.#step(async () => {
+    return this.#serialize(async () => {
       const { manifest, end } = this.#newest;
-      const expect = async (name: string, isWhole: (bytes: Buffer) => boolean): Promise<void> => {
-        if (!isWhole(await this.#files.read(name))) throw new StoreDamage(name, 'it is not what was written');
+      const expect = async (name: string, isIntact: (bytes: Buffer) => boolean): Promise<void> => {
+        if (!isIntact(await this.#files.read(name)))
+          throw new StoreDamage(name, 'it is not what was written');
       };
       await expect(CHECKED_NAME, (bytes) => bytes.equals(this.#saved));
       await expect(CURRENT_NAME, (bytes) => decodeCurrent(bytes) === manifest);
       let crc = 0;
-      for await (const piece of this.#files.pieces(manifestName(manifest), end)) crc = crc32c(piece, crc);
+      for await (const chunk of this.#files.readChunks(manifestName(manifest), end)) crc = crc32c(chunk, crc);
       if (crc !== this.#manifestCrc)
         throw new StoreDamage(manifestName(manifest), 'it is not what was written');
     });
@@ -118,17 +119,17 @@ export class LiveTables {
   }
 
   /** After LevelDB is closed. The second names stay unless all that it has done `isFollowed`. */
-  close(isFollowed: boolean): Promise<void> {
-    return this.#step(async () => {
+  close(isCaughtUp: boolean): Promise<void> {
+    return this.#serialize(async () => {
       this.#manifest?.close();
       this.set.release();
-      if (isFollowed) await this.#letGo(this.set.list.tables);
+      if (isCaughtUp) await this.#unpin(this.set.list.tables);
     });
   }
 
-  #step(step: () => Promise<void>): Promise<void> {
-    const done = this.#steps.then(step);
-    this.#steps = done.catch(() => undefined);
+  #serialize(task: () => Promise<void>): Promise<void> {
+    const done = this.#queue.then(task);
+    this.#queue = done.catch(() => undefined);
     return done;
   }
 
@@ -137,7 +138,7 @@ export class LiveTables {
     const { size } = this.#manifest!.stat();
     if (size <= end) return this.#newest;
     const bytes = this.#manifest!.readSync(Buffer.allocUnsafe(size - end), end);
-    this.#newest = readOn(this.#newest, bytes);
+    this.#newest = applyManifestRecords(this.#newest, bytes);
     this.#manifestCrc = crc32c(bytes.subarray(0, this.#newest.end - end), this.#manifestCrc);
     return this.#newest;
   }
@@ -147,7 +148,7 @@ export class LiveTables {
     return this.#readManifest().tables.some((table) => table.number === number);
   }
 
-  async #follow(): Promise<void> {
+  async #refresh(): Promise<void> {
     const list = this.#readManifest();
     const old = this.set;
     if (list.manifest === old.list.manifest && list.end === old.list.end) return;
@@ -156,17 +157,17 @@ export class LiveTables {
     const tables = new Map(old.byNumber);
     try {
       for (const entry of added) files.push(this.#files.open(tableName(entry)));
-      await this.#keep(added);
+      await this.#pin(added);
       for (const [at, entry] of added.entries())
         tables.set(
           entry.number,
-          new Table(files[at]!, entry, await checkTable(files[at]!, entry), this.#memory),
+          new Table(files[at]!, entry, await checkTable(files[at]!, entry), this.#caches),
         );
     } catch (error) {
       for (const file of files) file.close();
       const unopened = added[files.length];
-      if (unopened !== undefined && !this.#isListed(unopened)) return this.#follow();
-      await this.#letGo(added);
+      if (unopened !== undefined && !this.#isListed(unopened)) return this.#refresh();
+      await this.#unpin(added);
       throw error;
     }
     await this.#switchTo(new TableSet(list, tables));
@@ -174,9 +175,9 @@ export class LiveTables {
 
   async #switchTo(next: TableSet): Promise<void> {
     const old = this.set;
-    const gone = old.list.tables.filter(({ number }) => !next.byNumber.has(number));
+    const removed = old.list.tables.filter(({ number }) => !next.byNumber.has(number));
     try {
-      for (const { number } of gone) await old.byNumber.get(number)!.check();
+      for (const { number } of removed) await old.byNumber.get(number)!.check();
       // Or a power cut could leave it the older list, which looks like damage.
       await this.#manifest!.sync();
       await this.#save(next.list, this.lost);
@@ -186,21 +187,21 @@ export class LiveTables {
     }
     this.set = next;
     old.release();
-    await this.#letGo(gone);
+    await this.#unpin(removed);
   }
 
   async #save(list: TableList, lost: readonly RowRange[]): Promise<void> {
-    const bytes = encodeChecked({ ...list, lost, ordered: true, ...this.#met });
+    const bytes = encodeChecked({ ...list, lost, ordered: true, ...this.#damageRecord });
     await this.#files.replace(CHECKED_NAME, bytes);
     this.#saved = bytes;
     this.lost = lost;
   }
 
-  async #keep(tables: readonly TableEntry[]): Promise<void> {
+  async #pin(tables: readonly TableEntry[]): Promise<void> {
     for (const table of tables) await this.#files.link(tableName(table), tableName(table, 'kept'));
   }
 
-  #letGo(tables: readonly TableEntry[]): Promise<void> {
+  #unpin(tables: readonly TableEntry[]): Promise<void> {
     return this.#files.remove(tables.map((table) => tableName(table, 'kept')));
   }
 }

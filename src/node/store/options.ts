@@ -9,7 +9,7 @@ export const LEVEL_STORE_DEFAULTS = {
   cacheBytes: 64 * 1024 * 1024,
   indexCacheBytes: 256 * 1024 * 1024,
   /** Between two looks for new tables. */
-  followMs: 100,
+  refreshMs: 100,
   /** The pause between two checks of all files, and how fast these read. */
   checkIntervalMs: 10_000,
   checkBytesPerSecond: 4 * 1024 * 1024,
@@ -44,7 +44,7 @@ export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> 
   /** Path of `directory` below the root of `disk`. */
   readonly path: string;
   /** Damage is mended or cut out instead of refused: for who takes care of `checked.lost`. */
-  readonly mends?: boolean;
+  readonly repairsDamage?: boolean;
   /** Whether there is work that comes before removals, which cost as much as writing the rows has. */
   readonly isBusy?: () => boolean;
   /** Returns the free disk space, and the reserve below which the node refuses writes. Both limit what views retain. */

@@ -43,18 +43,18 @@ function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-const DEFERRED_LOOK_MS = 100;
+const DEFERRED_POLL_MS = 100;
 
 /** Halvings after which a part may be longer: what its keys have in common takes eight for each byte. */
-const CUT_STEPS_MAX = 1_000;
+const BISECT_STEPS_MAX = 1_000;
 
 /** One range on its way out. */
 export class RangeRemoval {
   readonly #options: RemovalOptions;
   readonly #host: RemovalHost;
   /** Where what is removed and not given back yet begins, and how much of it there was, bytes. */
-  #owedFrom: Uint8Array = new Uint8Array(0);
-  #owedBytes = 0;
+  #unreclaimedFrom: Uint8Array = new Uint8Array(0);
+  #unreclaimedBytes = 0;
 
   constructor(options: RemovalOptions, host: RemovalHost) {
     this.#options = options;
@@ -63,17 +63,17 @@ export class RangeRemoval {
 
   /** Resolves when the range is empty and its space is free. Rejects with DiskError, also when the store is closed meanwhile. */
   async run(from: Uint8Array, to: Uint8Array): Promise<void> {
-    this.#owedFrom = from;
+    this.#unreclaimedFrom = from;
     for (let cursor = from; Buffer.compare(cursor, to) < 0; ) {
-      await this.#turn();
-      const began = performance.now();
+      await this.#waitForTurn();
+      const startedAt = performance.now();
       const end = await this.#endOfPart(cursor, to);
       // Asked for before its rows are gone.
       const bytes = await this.#host.sizeOf(cursor, end);
       await this.#removeRows(cursor, end);
       await this.#reclaim(end, bytes, end === to);
-      const due = (bytes * 1_000) / this.#options.clearBytesPerSecond;
-      await pause(Math.max(0, due - (performance.now() - began)));
+      const minimumMs = (bytes * 1_000) / this.#options.clearBytesPerSecond;
+      await pause(Math.max(0, minimumMs - (performance.now() - startedAt)));
       cursor = end;
     }
   }
@@ -84,8 +84,8 @@ export class RangeRemoval {
     if ((await this.#host.sizeOf(from, to)) <= reclaimBytes) return to;
     let low = from;
     let high = to;
-    for (let step = 0; step < CUT_STEPS_MAX; step++) {
-      const middle = middleOf(low, high);
+    for (let step = 0; step < BISECT_STEPS_MAX; step++) {
+      const middle = midpointKey(low, high);
       if (middle === null) break;
       const bytes = await this.#host.sizeOf(from, middle);
       if (bytes > reclaimBytes) high = middle;
@@ -98,8 +98,8 @@ export class RangeRemoval {
   async #removeRows(from: Uint8Array, to: Uint8Array): Promise<void> {
     let cursor = from;
     for (;;) {
-      await this.#turn();
-      const last = await this.#slice(cursor, to);
+      await this.#waitForTurn();
+      const last = await this.#removeSlice(cursor, to);
       if (last === null) return;
       // On from behind the last one, so that the tombstones are not walked over again.
       cursor = keyAfter(last);
@@ -108,16 +108,16 @@ export class RangeRemoval {
   }
 
   /** Waits while other work comes first, and while LevelDB has as much to do as it may. */
-  async #turn(): Promise<void> {
+  async #waitForTurn(): Promise<void> {
     const { clearLevel0FilesMax, clearPauseMs } = this.#options;
-    while (!this.#host.isClosing() && this.#host.isDeferred()) await pause(DEFERRED_LOOK_MS);
+    while (!this.#host.isClosing() && this.#host.isDeferred()) await pause(DEFERRED_POLL_MS);
     while (!this.#host.isClosing() && this.#host.level0Files() >= clearLevel0FilesMax)
       await pause(clearPauseMs);
     if (this.#host.isClosing()) throw closedError();
   }
 
   /** Removes some rows; returns the key of the last one, null: there are none. */
-  async #slice(from: Uint8Array, to: Uint8Array): Promise<Uint8Array | null> {
+  async #removeSlice(from: Uint8Array, to: Uint8Array): Promise<Uint8Array | null> {
     const keys = await this.#host.keys(from, to, this.#options.clearRowsMax);
     const last = keys.at(-1);
     if (last === undefined) return null;
@@ -128,28 +128,33 @@ export class RangeRemoval {
   /** Gives back what was removed up to `to`, once that is worth it. What is less, LevelDB gets to by itself. */
   async #reclaim(to: Uint8Array, bytes: number, isLast: boolean): Promise<void> {
     const { reclaimBytes, reclaimBytesMin } = this.#options;
-    this.#owedBytes += bytes;
-    if (this.#owedBytes < (isLast ? reclaimBytesMin : reclaimBytes / 4)) return;
-    await this.#turn();
-    const began = performance.now();
-    await this.#host.compact(this.#owedFrom, to);
-    this.#owedFrom = to;
-    this.#owedBytes = 0;
-    await pause(3 * (performance.now() - began));
+    this.#unreclaimedBytes += bytes;
+    if (this.#unreclaimedBytes < (isLast ? reclaimBytesMin : reclaimBytes / 4)) return;
+    await this.#waitForTurn();
+    const startedAt = performance.now();
+    await this.#host.compact(this.#unreclaimedFrom, to);
+    this.#unreclaimedFrom = to;
+    this.#unreclaimedBytes = 0;
+    await pause(3 * (performance.now() - startedAt));
   }
 }
 
 /** Returns a key between two, about in the middle of all there could be; null: there is none that is not much longer. */
-export function middleOf(from: Uint8Array, to: Uint8Array): Uint8Array | null {
+export function midpointKey(from: Uint8Array, to: Uint8Array): Uint8Array | null {
   let common = 0;
   while (common < from.length && common < to.length && from[common] === to[common]) common++;
   const longest = Math.max(from.length, to.length) - common;
   // One byte more where they are neighbours otherwise.
-  return between(from, to, common, longest) ?? between(from, to, common, longest + 1);
+  return midpointAtPrecision(from, to, common, longest) ?? midpointAtPrecision(from, to, common, longest + 1);
 }
 
 /** The same of keys that are equal up to `common`, at the precision of so many bytes behind that. */
-function between(from: Uint8Array, to: Uint8Array, common: number, length: number): Uint8Array | null {
+function midpointAtPrecision(
+  from: Uint8Array,
+  to: Uint8Array,
+  common: number,
+  length: number,
+): Uint8Array | null {
   if (length === 0) return null;
   const numberAt = (key: Uint8Array): bigint => {
     const bytes = Buffer.alloc(length);

@@ -10,17 +10,17 @@ import { DiskError } from '../../common/disk/disk.ts';
 import { StoreDamage, type StoreFiles } from '../../common/tables/index.ts';
 import { BlockCache, BlockLoader } from './block-cache.ts';
 import type { Page, PageRange, RowRange } from './contract.ts';
-import type { Inspected } from './inspection.ts';
+import type { InspectionResult } from './inspection.ts';
 import { LiveTables } from './live-tables.ts';
 import type { LevelStoreOptions } from './options.ts';
 import { closedError } from './range-removal.ts';
 import { RecentRows } from './recent-rows.ts';
-import { pageOf } from './runs.ts';
+import { readPage } from './runs.ts';
 import type { TableSet } from './table-set.ts';
 import { OpenViews, type StoreState } from './views.ts';
 
-const ROWS_TAKEN_EVERY = 16;
-const STILL_FOLLOWS = 10;
+const ROW_CACHE_ADMIT_EVERY = 16;
+const IDLE_REFRESH_FACTOR = 10;
 
 /** See the head of this file. Everything fails with a DiskError. */
 export class StoreReader {
@@ -31,25 +31,25 @@ export class StoreReader {
   readonly #closed = new AbortController();
   #damage: StoreDamage | null = null;
   /** How far writes and tables were at the last look. */
-  #followed = '';
+  #lastRefreshState = '';
 
-  constructor(files: StoreFiles, inspected: Inspected, options: LevelStoreOptions) {
+  constructor(files: StoreFiles, inspected: InspectionResult, options: LevelStoreOptions) {
     this.#options = options;
     this.recent = new RecentRows(inspected.list.sequence);
     this.tables = new LiveTables(files, inspected, {
       loader: new BlockLoader(),
-      rows: new BlockCache(options.cacheBytes, ROWS_TAKEN_EVERY),
+      rows: new BlockCache(options.cacheBytes, ROW_CACHE_ADMIT_EVERY),
       indexes: new BlockCache(options.indexCacheBytes),
     });
     this.views = new OpenViews(options, () => this.state());
   }
 
   /** Once LevelDB is open. */
-  async begin(): Promise<void> {
-    await this.tables.begin();
+  async start(): Promise<void> {
+    await this.tables.start();
     void this.#repeat(
-      () => this.#followPauseMs(),
-      () => this.follow(),
+      () => this.#refreshPauseMs(),
+      () => this.refresh(),
     );
     void this.#repeat(
       () => this.#options.checkIntervalMs,
@@ -66,7 +66,7 @@ export class StoreReader {
     try {
       const found = this.tables.set.find(key, hash, blocking);
       return found instanceof Promise
-        ? this.#reading(() => found).then((late) => late ?? undefined)
+        ? this.#withTables(() => found).then((value) => value ?? undefined)
         : (found ?? undefined);
     } catch (error) {
       return this.fail(error);
@@ -82,19 +82,19 @@ export class StoreReader {
   /** Reads a page of the current state, or of one that a view retains. */
   page(range: PageRange, { tables, slabs, sequence }: StoreState): Promise<Page> {
     const wanted = { from: range.from, to: range.to, reverse: range.reverse === true };
-    const recent = slabs.map((slab) => slab.run(wanted, sequence));
-    return this.#reading(() => pageOf([...recent, ...tables.runs(wanted)], range), tables);
+    const recent = slabs.map((slab) => slab.sortedRun(wanted, sequence));
+    return this.#withTables(() => readPage([...recent, ...tables.sortedRuns(wanted)], range), tables);
   }
 
   sizeOf(range: RowRange): Promise<number> {
-    return this.#reading((set) => set.sizeOf(range));
+    return this.#withTables((set) => set.sizeOf(range));
   }
 
   /** Takes over the tables that LevelDB has written by now, durably. */
-  async follow(): Promise<void> {
+  async refresh(): Promise<void> {
     if (this.#closed.signal.aborted) throw closedError();
     if (this.#damage !== null) throw this.#damage;
-    await this.tables.follow().catch((error: unknown) => {
+    await this.tables.refresh().catch((error: unknown) => {
       // Views may hold the space that is missing.
       if (error instanceof DiskError && error.code === 'ENOSPC') this.views.enforceCaps();
       this.fail(error);
@@ -113,22 +113,22 @@ export class StoreReader {
     if (error instanceof StoreDamage && this.#damage === null && !this.#closed.signal.aborted) {
       this.#damage = error;
       // Without room for the note, the next opening goes by the second names of the tables.
-      if (error.file.endsWith('.ldb')) this.tables.distrust(error).catch(() => {});
+      if (error.file.endsWith('.ldb')) this.tables.recordDamage(error).catch(() => {});
       this.#options.onDamage?.(error);
     }
     throw error;
   }
 
   /** After LevelDB is closed; `isFollowed`: `follow` has succeeded since. */
-  close(isFollowed: boolean): Promise<void> {
+  close(isCaughtUp: boolean): Promise<void> {
     this.#closed.abort();
     this.views.closeAll();
-    return this.tables.close(isFollowed);
+    return this.tables.close(isCaughtUp);
   }
 
-  #reading<T>(read: (set: TableSet) => Promise<T>, set = this.tables.set): Promise<T> {
+  #withTables<T>(read: (set: TableSet) => Promise<T>, set = this.tables.set): Promise<T> {
     if (this.#closed.signal.aborted) return Promise.reject(closedError());
-    return set.heldFor(read(set)).catch((error: unknown) => this.fail(error));
+    return set.retainDuring(read(set)).catch((error: unknown) => this.fail(error));
   }
 
   /** Resolves with whether there is still a reason to look. */
@@ -138,28 +138,28 @@ export class StoreReader {
   }
 
   /** LevelDB makes tables when it is written to, and compacts for a while after: without either, looks are rare. */
-  #followPauseMs(): number {
+  #refreshPauseMs(): number {
     const state = `${this.recent.sequence} ${this.tables.set.list.end}`;
-    const isStill = state === this.#followed;
-    this.#followed = state;
-    return this.#options.followMs * (isStill ? STILL_FOLLOWS : 1);
+    const isIdle = state === this.#lastRefreshState;
+    this.#lastRefreshState = state;
+    return this.#options.refreshMs * (isIdle ? IDLE_REFRESH_FACTOR : 1);
   }
 
-  async #repeat(pauseMs: () => number, look: () => Promise<void>): Promise<void> {
+  async #repeat(pauseMs: () => number, task: () => Promise<void>): Promise<void> {
     while (await this.#pause(pauseMs())) {
       // Damage has been told. A lack of space or descriptors may pass; if it does not, `sync` or a write fails for it.
-      await look().catch((error: unknown) => {
+      await task().catch((error: unknown) => {
         if (!(error instanceof DiskError)) throw error;
       });
     }
   }
 
   async #checkAll(): Promise<void> {
-    await this.#reading(() => this.tables.checkLists());
+    await this.#withTables(() => this.tables.checkLists());
     for (const { number, bytes } of this.tables.set.list.tables) {
       const table = this.tables.set.byNumber.get(number);
       if (table === undefined) continue;
-      await this.#reading(() => this.tables.checkTable(table));
+      await this.#withTables(() => this.tables.checkTable(table));
       if (!(await this.#pause((1_000 * bytes) / this.#options.checkBytesPerSecond))) return;
     }
   }

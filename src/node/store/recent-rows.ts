@@ -7,19 +7,19 @@
  */
 
 import { compareAt, hashOfKey } from '../../common/bytes.ts';
-import { firstNotBefore } from '../../common/tables/index.ts';
+import { lowerBound } from '../../common/tables/index.ts';
 import type { RowRange, StoreWrite } from './contract.ts';
 import { DELETED, type RunRange, Versions } from './runs.ts';
-import type { Found } from './table.ts';
+import type { LookupResult } from './table.ts';
 
 const SLAB_BYTES = 2 * 1024 * 1024;
 /** So many are put in order within some milliseconds. */
 const SLAB_ROWS = 16_384;
 /** Twice as many places as rows. */
-const PLACE_BITS = 15;
+const SLOT_BITS = 15;
 const RUN_ROWS = 32;
 /** The arrays beside a slab's bytes: two offsets, a flag and a sorted position for each row, and the hash table. */
-const SLAB_INDEX_BYTES = (8 + 1 + 2) * SLAB_ROWS + 4 * (1 << PLACE_BITS);
+const SLAB_INDEX_BYTES = (8 + 1 + 2) * SLAB_ROWS + 4 * (1 << SLOT_BITS);
 
 /** An append-only buffer of consecutive writes. */
 export class Slab {
@@ -29,7 +29,7 @@ export class Slab {
   readonly #starts = new Uint32Array(2 * SLAB_ROWS + 1);
   readonly #isDeletion = new Uint8Array(SLAB_ROWS);
   /** By hash, with linear probing: half of the hash, and 1 + the newest row of a key; 0: free. */
-  readonly #places = new Int32Array(1 << PLACE_BITS);
+  readonly #slots = new Int32Array(1 << SLOT_BITS);
   /** The first rows by key, the newest of a key first. Replaced, never changed: runs go on with theirs. */
   #order = new Uint16Array(0);
   #rows = 0;
@@ -52,7 +52,7 @@ export class Slab {
     return this.#firstSequence + this.#rows - 1;
   }
 
-  hasRoom(bytes: number): boolean {
+  hasCapacity(bytes: number): boolean {
     return this.#rows < SLAB_ROWS && this.usedBytes + bytes <= this.#bytes.length;
   }
 
@@ -65,16 +65,16 @@ export class Slab {
     this.#starts[2 * row + 1] = at + key.length;
     this.#starts[2 * row + 2] = at + key.length + (value?.length ?? 0);
     const hash = hashOfKey(key);
-    this.#places[this.#placeOf(key, hash)] = (hash << 16) | (row + 1);
+    this.#slots[this.#findSlot(key, hash)] = (hash << 16) | (row + 1);
   }
 
-  find(key: Uint8Array, hash: number): Found {
-    const row = (this.#places[this.#placeOf(key, hash)]! & 0xffff) - 1;
+  find(key: Uint8Array, hash: number): LookupResult {
+    const row = (this.#slots[this.#findSlot(key, hash)]! & 0xffff) - 1;
     return row < 0 ? undefined : this.#value(row);
   }
 
   /** Yields the versions in a range whose sequence numbers are at most `newest`. */
-  *run(range: RunRange, newest: number): Generator<Versions> {
+  *sortedRun(range: RunRange, newest: number): Generator<Versions> {
     const { reverse } = range;
     if (this.#firstSequence > newest) return;
     for (let rest = this.#rowsIn(range); rest.length > 0; ) {
@@ -94,9 +94,8 @@ export class Slab {
 
   /** Returns the rows in a range, by key. */
   #rowsIn({ from, to }: RowRange): Uint16Array {
-    const order = this.#ordered();
-    const bound = (key: Uint8Array) =>
-      firstNotBefore(order.length, (at) => this.#compare(order[at]!, key) < 0);
+    const order = this.#sortRows();
+    const bound = (key: Uint8Array) => lowerBound(order.length, (at) => this.#compare(order[at]!, key) < 0);
     return order.subarray(bound(from), bound(to));
   }
 
@@ -113,12 +112,12 @@ export class Slab {
     return versions;
   }
 
-  #placeOf(key: Uint8Array, hash: number): number {
-    const places = this.#places;
-    for (let at = Math.imul(hash, 0x9e3779b1) >>> (32 - PLACE_BITS); ; at = (at + 1) & (places.length - 1)) {
-      const held = places[at]!;
-      if (held === 0) return at;
-      if (held >>> 16 === (hash & 0xffff) && this.#compare((held & 0xffff) - 1, key) === 0) return at;
+  #findSlot(key: Uint8Array, hash: number): number {
+    const slots = this.#slots;
+    for (let at = Math.imul(hash, 0x9e3779b1) >>> (32 - SLOT_BITS); ; at = (at + 1) & (slots.length - 1)) {
+      const slot = slots[at]!;
+      if (slot === 0) return at;
+      if (slot >>> 16 === (hash & 0xffff) && this.#compare((slot & 0xffff) - 1, key) === 0) return at;
     }
   }
 
@@ -144,19 +143,19 @@ export class Slab {
   }
 
   /** Sorts the rows that have come since the last time in among the others. */
-  #ordered(): Uint16Array {
+  #sortRows(): Uint16Array {
     const old = this.#order;
     if (old.length === this.#rows) return old;
     const added = Array.from({ length: this.#rows - old.length }, (_, at) => old.length + at);
     const order = new Uint16Array(this.#rows);
-    let taken = 0;
+    let copied = 0;
     for (const [before, row] of added.sort((a, b) => this.#compareRows(a, b)).entries()) {
-      const upTo = firstNotBefore(old.length, (at) => this.#compareRows(old[at]!, row) < 0);
-      if (upTo > taken) order.set(old.subarray(taken, upTo), taken + before);
-      taken = upTo;
-      order[taken + before] = row;
+      const upTo = lowerBound(old.length, (at) => this.#compareRows(old[at]!, row) < 0);
+      if (upTo > copied) order.set(old.subarray(copied, upTo), copied + before);
+      copied = upTo;
+      order[copied + before] = row;
     }
-    order.set(old.subarray(taken), taken + added.length);
+    order.set(old.subarray(copied), copied + added.length);
     this.#order = order;
     return order;
   }
@@ -183,7 +182,7 @@ export class RecentRows {
     for (const write of batch) {
       const bytes = write.key.length + (write.value?.length ?? 0);
       this.sequence++;
-      if (this.#open === null || !this.#open.hasRoom(bytes)) {
+      if (this.#open === null || !this.#open.hasCapacity(bytes)) {
         this.#open = new Slab(this.sequence, Math.max(SLAB_BYTES, bytes));
         this.slabs = [this.#open, ...this.slabs];
       }
@@ -192,7 +191,7 @@ export class RecentRows {
   }
 
   /** Finds the newest version of a row. `hash` is the key's. */
-  find(key: Uint8Array, hash: number): Found {
+  find(key: Uint8Array, hash: number): LookupResult {
     for (const slab of this.slabs) {
       const found = slab.find(key, hash);
       if (found !== undefined) return found && Buffer.from(found);

@@ -9,7 +9,7 @@ import { compareAt } from '../../common/bytes.ts';
 import type { Page, PageRange, RowRange, StoreRow } from './contract.ts';
 
 /** Numbers of one version in `Versions.places`. */
-const WIDTH = 5;
+const FIELDS_PER_VERSION = 5;
 /** Stands for the place of the value of a deletion. */
 export const DELETED = -1;
 
@@ -18,7 +18,7 @@ export class Versions {
   keys: Buffer;
   readonly values: Buffer;
   /** Of each: where its key begins and ends, the same of its value, and its sequence. */
-  readonly places: number[] = [];
+  readonly fields: number[] = [];
 
   constructor(keys: Buffer, values: Buffer) {
     this.keys = keys;
@@ -26,7 +26,7 @@ export class Versions {
   }
 
   add(keyFrom: number, keyTo: number, valueFrom: number, valueTo: number, sequence: number): void {
-    this.places.push(keyFrom, keyTo, valueFrom, valueTo, sequence);
+    this.fields.push(keyFrom, keyTo, valueFrom, valueTo, sequence);
   }
 }
 
@@ -40,37 +40,37 @@ export class Version {
   sequence = 0;
 
   get isDeletion(): boolean {
-    return this.versions.places[this.at + 2] === DELETED;
+    return this.versions.fields[this.at + 2] === DELETED;
   }
 
   /** The length of the key and the value. Not for a deletion. */
   get bytes(): number {
     const { at, versions } = this;
-    const { places } = versions;
-    return places[at + 1]! - places[at]! + places[at + 3]! - places[at + 2]!;
+    const { fields } = versions;
+    return fields[at + 1]! - fields[at]! + fields[at + 3]! - fields[at + 2]!;
   }
 
   hasKey(key: Uint8Array): boolean {
-    const { keys, places } = this.versions;
-    return compareAt(keys, places[this.at]!, places[this.at + 1]! - places[this.at]!, key) === 0;
+    const { keys, fields } = this.versions;
+    return compareAt(keys, fields[this.at]!, fields[this.at + 1]! - fields[this.at]!, key) === 0;
   }
 
   key(): Buffer {
-    const { keys, places } = this.versions;
-    return part(keys, places[this.at]!, places[this.at + 1]!);
+    const { keys, fields } = this.versions;
+    return sliceOrCopy(keys, fields[this.at]!, fields[this.at + 1]!);
   }
 
   /** Not for a deletion. */
   value(): Buffer {
-    const { values, places } = this.versions;
-    return part(values, places[this.at + 2]!, places[this.at + 3]!);
+    const { values, fields } = this.versions;
+    return sliceOrCopy(values, fields[this.at + 2]!, fields[this.at + 3]!);
   }
 
   set({ versions, at, layer }: Pick<Version, 'versions' | 'at' | 'layer'>): void {
     this.versions = versions;
     this.at = at;
     this.layer = layer;
-    this.sequence = versions.places[at + 4]!;
+    this.sequence = versions.fields[at + 4]!;
   }
 }
 
@@ -80,36 +80,40 @@ export interface RunRange extends RowRange {
 }
 
 /** Versions, some at a time, or none; with `reverse`, those with the last keys come first. A key may come more than once. */
-export type Run = AsyncIterator<Versions> | Iterator<Versions>;
+export type SortedRun = AsyncIterator<Versions> | Iterator<Versions>;
 
 /** Work without a turn of the event loop, ms. */
-const TURN_MS = 2;
+const YIELD_INTERVAL_MS = 2;
 /** Bytes up to this length are shared with the rows in them. Whoever keeps a row must not keep much that lies around it. */
 const SHARED_BYTES_MAX = 16 * 1024;
 
 /** A run at its next version. */
-interface Head {
-  readonly run: Run;
+interface RunCursor {
+  readonly run: SortedRun;
   readonly layer: number;
   readonly versions: Versions;
   at: number;
 }
 
-function order({ keys: a, places: ofA }: Versions, atA: number, { versions, at: atB }: Head): number {
-  const { keys: b, places: ofB } = versions;
-  const endA = ofA[atA + 1]! | 0;
-  const endB = ofB[atB + 1]! | 0;
-  let i = ofA[atA]! | 0;
-  let k = ofB[atB]! | 0;
+function compareKeys(
+  { keys: a, fields: fieldsA }: Versions,
+  atA: number,
+  { versions, at: atB }: RunCursor,
+): number {
+  const { keys: b, fields: fieldsB } = versions;
+  const endA = fieldsA[atA + 1]! | 0;
+  const endB = fieldsB[atB + 1]! | 0;
+  let i = fieldsA[atA]! | 0;
+  let k = fieldsB[atB]! | 0;
   for (; i < endA && k < endB; i++, k++) if (a[i] !== b[k]) return a[i]! - b[k]!;
   return endA - i - (endB - k);
 }
 
 class Merge {
   /** Runs that have more, the one with the next key last. */
-  readonly heads: Head[] = [];
+  readonly cursors: RunCursor[] = [];
   readonly #direction: number;
-  #turnAt = performance.now() + TURN_MS;
+  #yieldAt = performance.now() + YIELD_INTERVAL_MS;
 
   constructor(reverse: boolean) {
     this.#direction = reverse ? -1 : 1;
@@ -117,42 +121,47 @@ class Merge {
 
   /** Whether the next version is one of the same key as this one. */
   isAt(versions: Versions, at: number): boolean {
-    const { heads } = this;
-    return heads.length > 0 && order(versions, at, heads[heads.length - 1]!) === 0;
+    const { cursors } = this;
+    return cursors.length > 0 && compareKeys(versions, at, cursors[cursors.length - 1]!) === 0;
   }
 
   /** Moves a head that was taken to its next version; false: it has to be filled. */
-  advance(head: Head): boolean {
-    head.at += WIDTH * this.#direction;
-    if (head.at < 0 || head.at >= head.versions.places.length) return false;
-    this.#place(head);
+  advance(cursor: RunCursor): boolean {
+    cursor.at += FIELDS_PER_VERSION * this.#direction;
+    if (cursor.at < 0 || cursor.at >= cursor.versions.fields.length) return false;
+    this.#insert(cursor);
     return true;
   }
 
-  #place(head: Head): void {
-    const { heads } = this;
-    let at = heads.length;
-    for (; at > 0 && order(head.versions, head.at, heads[at - 1]!) * this.#direction > 0; at--)
-      heads[at] = heads[at - 1]!;
-    heads[at] = head;
+  #insert(cursor: RunCursor): void {
+    const { cursors } = this;
+    let at = cursors.length;
+    for (; at > 0 && compareKeys(cursor.versions, cursor.at, cursors[at - 1]!) * this.#direction > 0; at--)
+      cursors[at] = cursors[at - 1]!;
+    cursors[at] = cursor;
   }
 
-  async fill(run: Run, layer: number): Promise<void> {
+  async fill(run: SortedRun, layer: number): Promise<void> {
     for (;;) {
-      if (performance.now() > this.#turnAt) {
+      if (performance.now() > this.#yieldAt) {
         await nextTurn();
-        this.#turnAt = performance.now() + TURN_MS;
+        this.#yieldAt = performance.now() + YIELD_INTERVAL_MS;
       }
       const { done, value: versions } = await run.next();
       if (done === true) return;
-      const { length } = versions.places;
+      const { length } = versions.fields;
       if (length > 0)
-        return this.#place({ run, layer, versions, at: this.#direction > 0 ? 0 : length - WIDTH });
+        return this.#insert({
+          run,
+          layer,
+          versions,
+          at: this.#direction > 0 ? 0 : length - FIELDS_PER_VERSION,
+        });
     }
   }
 }
 
-function part(bytes: Buffer, from: number, to: number): Buffer {
+function sliceOrCopy(bytes: Buffer, from: number, to: number): Buffer {
   const view = bytes.subarray(from, to);
   return bytes.length <= SHARED_BYTES_MAX ? view : Buffer.from(view);
 }
@@ -162,7 +171,7 @@ function part(bytes: Buffer, from: number, to: number): Buffer {
  * `visible` is the version that reads return. `newest` has the highest sequence number; in a sound store it is the same.
  */
 export async function visitKeys(
-  runs: readonly Run[],
+  runs: readonly SortedRun[],
   reverse: boolean,
   visit: (visible: Version, newest: Version) => boolean,
 ): Promise<void> {
@@ -171,13 +180,13 @@ export async function visitKeys(
   const visible = new Version();
   const newest = new Version();
   let isFirst = true;
-  for (let head = merge.heads.pop(); head !== undefined; head = merge.heads.pop()) {
-    const { versions, at, layer } = head;
-    const sequence = versions.places[at + 4]!;
-    if (isFirst || sequence > newest.sequence) newest.set(head);
+  for (let cursor = merge.cursors.pop(); cursor !== undefined; cursor = merge.cursors.pop()) {
+    const { versions, at, layer } = cursor;
+    const sequence = versions.fields[at + 4]!;
+    if (isFirst || sequence > newest.sequence) newest.set(cursor);
     if (isFirst || layer < visible.layer || (layer === visible.layer && sequence > visible.sequence))
-      visible.set(head);
-    if (!merge.advance(head)) await merge.fill(head.run, layer);
+      visible.set(cursor);
+    if (!merge.advance(cursor)) await merge.fill(cursor.run, layer);
     isFirst = !merge.isAt(versions, at);
     if (isFirst && !visit(visible, newest)) return;
   }
@@ -188,7 +197,7 @@ function rowOf(version: Version): StoreRow {
 }
 
 /** Merges runs into a page of the visible versions that are not deletions. */
-export async function pageOf(runs: readonly Run[], range: PageRange): Promise<Page> {
+export async function readPage(runs: readonly SortedRun[], range: PageRange): Promise<Page> {
   const { bytesMax, rowsMax, reverse = false, lastOnly = false } = range;
   const rows: StoreRow[] = [];
   const last = new Version();

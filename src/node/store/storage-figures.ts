@@ -4,15 +4,15 @@
  * reads no disk. All counters begin with the process.
  */
 
-import type { LevelFigures } from '../../common/disk/leveldb.ts';
-import type { BatchFigures } from './level-store.ts';
-import type { ViewFigures } from './views.ts';
+import type { LevelStats } from '../../common/disk/leveldb.ts';
+import type { BatchStats } from './level-store.ts';
+import type { ViewStats } from './views.ts';
 
 /** Below that much of clients' writes the WAL, whose file grows ahead, says nothing about their amplification. */
-const AMPLIFIED_BYTES_MIN = 1024 * 1024;
+const AMPLIFICATION_BYTES_MIN = 1024 * 1024;
 
 /** Bytes, files and ms of one node; a field of the figures that its Status call returns as JSON. */
-export interface StorageFigures extends BatchFigures, ViewFigures {
+export interface StorageStats extends BatchStats, ViewStats {
   /** Keys and values of all writes of clients that took effect in the replicas of this node. */
   readonly clientBytes: number;
   /** Written to the WAL. */
@@ -36,11 +36,11 @@ export interface StorageFigures extends BatchFigures, ViewFigures {
 }
 
 /** Returns the figures that follow from the counters. */
-export function storageFigures(
+export function computeStorageStats(
   clientBytes: number,
   walBytesWritten: number,
-  store: LevelFigures & BatchFigures & ViewFigures,
-): StorageFigures {
+  store: LevelStats & BatchStats & ViewStats,
+): StorageStats {
   const { tableBytesWritten, tableBytes, deepestBytes, level0Files } = store;
   const { batches, batchBytes, slowBatches, slowBatchMs, longestBatchMs } = store;
   const { views, oldestViewMs, viewMemoryBytes, viewDiskBytes, revokedViews } = store;
@@ -49,7 +49,7 @@ export function storageFigures(
     ...{ batches, batchBytes, slowBatches, slowBatchMs, longestBatchMs },
     ...{ views, oldestViewMs, viewMemoryBytes, viewDiskBytes, revokedViews },
     writeAmplification:
-      clientBytes < AMPLIFIED_BYTES_MIN ? null : (walBytesWritten + tableBytesWritten) / clientBytes,
+      clientBytes < AMPLIFICATION_BYTES_MIN ? null : (walBytesWritten + tableBytesWritten) / clientBytes,
     spaceAmplification: deepestBytes > 0 ? tableBytes / deepestBytes : null,
   };
 }

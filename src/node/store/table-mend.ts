@@ -7,18 +7,18 @@
 import { keyAfter } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import {
+  type BlockHandle,
   BlockReader,
-  checksumOf,
   decodeFooter,
+  decompressBlock,
   digestOf,
   encodeTable,
   FOOTER_BYTES,
-  type Handle,
-  masked,
+  maskCrc,
   TAG_BYTES,
   type TableEntry,
   TRAILER_BYTES,
-  unpack,
+  verifyBlockChecksum,
 } from '../../common/tables/index.ts';
 import type { RowRange } from './contract.ts';
 
@@ -26,28 +26,28 @@ import type { RowRange } from './contract.ts';
 export const PAGE_BYTES = 4096;
 
 /** A block of rows that matches its checksum, with its first and last key. */
-interface Block extends Handle {
+interface Block extends BlockHandle {
   readonly stored: Buffer;
   readonly first: Buffer;
   readonly last: Buffer;
 }
 
 /** What has come of a table. */
-export interface MendedTable {
+export interface RepairedTable {
   /** Null: nothing is left of it. */
   readonly table: { readonly entry: TableEntry; readonly bytes: Buffer } | null;
   readonly lost: RowRange[];
 }
 
-function storedAt(file: Buffer, { offset, bytes }: Handle): Buffer | null {
+function readVerifiedBytes(file: Buffer, { offset, bytes }: BlockHandle): Buffer | null {
   const stored = file.subarray(offset, offset + bytes);
-  return stored.length === bytes && checksumOf(stored) !== null ? stored : null;
+  return stored.length === bytes && verifyBlockChecksum(stored) !== null ? stored : null;
 }
 
 /** Null also for what has a right checksum and no rows, as a filter has. */
-function blockAt(file: Buffer, handle: Handle): Block | null {
-  const stored = storedAt(file, handle);
-  const contents = stored && unpack(stored);
+function readDataBlock(file: Buffer, handle: BlockHandle): Block | null {
+  const stored = readVerifiedBytes(file, handle);
+  const contents = stored && decompressBlock(stored);
   if (stored === null || contents === null || contents.length < 8) return null;
   const entries = new BlockReader(contents);
   if (!entries.next()) return null;
@@ -56,23 +56,23 @@ function blockAt(file: Buffer, handle: Handle): Block | null {
   return { ...handle, stored, first, last: entries.key(TAG_BYTES) };
 }
 
-function blocksByIndex(file: Buffer): Block[] {
+function findBlocksByIndex(file: Buffer): Block[] {
   const footer = decodeFooter(file.subarray(-FOOTER_BYTES));
-  const index = footer && storedAt(file, footer.index);
-  const handles = index === null ? [] : new BlockReader(unpack(index)).handles();
-  return handles.flatMap((handle) => blockAt(file, handle) ?? []);
+  const index = footer && readVerifiedBytes(file, footer.index);
+  const handles = index === null ? [] : new BlockReader(decompressBlock(index)).handles();
+  return handles.flatMap((handle) => readDataBlock(file, handle) ?? []);
 }
 
 /** Without an index: a block ends where four bytes are the checksum of all since its start. Nothing is found behind a bad one. */
-function blocksByChecksums(file: Buffer, largest: Buffer): Block[] {
+function findBlocksByChecksums(file: Buffer, largest: Buffer): Block[] {
   const blocks: Block[] = [];
   let [offset, summed, crc] = [0, 0, 0];
   for (let at = 0; at + TRAILER_BYTES <= file.length; at++) {
     if (file[at]! > 1 || at < offset) continue;
     crc = crc32c(file.subarray(summed, at + 1), crc);
     summed = at + 1;
-    if (masked(crc) !== file.readUInt32LE(summed)) continue;
-    const block = blockAt(file, { offset, bytes: at + TRAILER_BYTES - offset });
+    if (maskCrc(crc) !== file.readUInt32LE(summed)) continue;
+    const block = readDataBlock(file, { offset, bytes: at + TRAILER_BYTES - offset });
     if (block === null) break;
     blocks.push(block);
     if (block.last.equals(largest)) break;
@@ -85,7 +85,7 @@ function blocksByChecksums(file: Buffer, largest: Buffer): Block[] {
  * Leaves out what may be another table's: an old page can hold whole blocks. A page is this table's if a block that reaches over
  * one of its ends matches its checksum.
  */
-function ownBlocks(blocks: readonly Block[], entry: TableEntry): readonly Block[] {
+function dropForeignBlocks(blocks: readonly Block[], entry: TableEntry): readonly Block[] {
   const checksums = Uint32Array.from(blocks, ({ stored }) => stored.readUInt32LE(stored.length - 4));
   if (digestOf(checksums) === entry.digest) return blocks;
   const pageOf = (offset: number): number => Math.floor(offset / PAGE_BYTES);
@@ -93,12 +93,14 @@ function ownBlocks(blocks: readonly Block[], entry: TableEntry): readonly Block[
   const pages = new Set(ends.filter(([first, last]) => first !== last).flat());
   const own = blocks.filter(({ offset }) => pages.has(pageOf(offset)));
   // The whole file is another one, if it begins with another row, or lacks nothing and has another digest.
-  const beginsOtherwise = own[0]?.offset === 0 && !own[0].first.equals(entry.smallest);
-  return beginsOtherwise || (entry.digest !== undefined && gapsOf(own, entry).length === 0) ? [] : own;
+  const hasOtherFirstKey = own[0]?.offset === 0 && !own[0].first.equals(entry.smallest);
+  return hasOtherFirstKey || (entry.digest !== undefined && findLostRanges(own, entry).length === 0)
+    ? []
+    : own;
 }
 
 /** A row's versions come newest first: the key before a gap has lost only older ones, the key behind it perhaps its newest. */
-function gapsOf(blocks: readonly Block[], { smallest, largest }: TableEntry): RowRange[] {
+function findLostRanges(blocks: readonly Block[], { smallest, largest }: TableEntry): RowRange[] {
   const after = (tagged: Buffer): Uint8Array => keyAfter(tagged.subarray(0, -TAG_BYTES));
   const gaps: RowRange[] = [];
   let from: Uint8Array = smallest.subarray(0, -TAG_BYTES);
@@ -113,10 +115,13 @@ function gapsOf(blocks: readonly Block[], { smallest, largest }: TableEntry): Ro
 }
 
 /** Mends a table of which `file` is left. */
-export function mendTable(file: Buffer, entry: TableEntry): MendedTable {
-  const indexed = blocksByIndex(file);
-  const blocks = ownBlocks(indexed.length > 0 ? indexed : blocksByChecksums(file, entry.largest), entry);
-  const lost = gapsOf(blocks, entry).filter(({ from, to }) => Buffer.compare(from, to) < 0);
+export function repairTable(file: Buffer, entry: TableEntry): RepairedTable {
+  const indexed = findBlocksByIndex(file);
+  const blocks = dropForeignBlocks(
+    indexed.length > 0 ? indexed : findBlocksByChecksums(file, entry.largest),
+    entry,
+  );
+  const lost = findLostRanges(blocks, entry).filter(({ from, to }) => Buffer.compare(from, to) < 0);
   if (blocks.length === 0) return { table: null, lost };
   const bytes = encodeTable(blocks);
   const bounds = { smallest: blocks[0]!.first, largest: blocks.at(-1)!.last };

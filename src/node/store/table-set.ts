@@ -5,7 +5,7 @@
 
 import {
   compareTagged,
-  firstNotBefore,
+  lowerBound,
   type StoreFiles,
   TAG_BYTES,
   type TableEntry,
@@ -13,9 +13,9 @@ import {
   tableName,
 } from '../../common/tables/index.ts';
 import type { RowRange } from './contract.ts';
-import type { Inspected } from './inspection.ts';
-import type { Run, RunRange, Versions } from './runs.ts';
-import { type Found, Table, type TableMemory } from './table.ts';
+import type { InspectionResult } from './inspection.ts';
+import type { RunRange, SortedRun, Versions } from './runs.ts';
+import { type LookupResult, Table, type TableCaches } from './table.ts';
 
 /** Versions of one row may lie in two neighbours: the one with the newer ones comes first. */
 function byFirstKey({ entry: { smallest: a } }: Table, { entry: { smallest: b } }: Table): number {
@@ -23,17 +23,17 @@ function byFirstKey({ entry: { smallest: a } }: Table, { entry: { smallest: b } 
   return compareTagged(a, b.subarray(0, -TAG_BYTES)) || Number(tagOf(b) - tagOf(a));
 }
 
-function firstReaching(layer: readonly Table[], key: Uint8Array): number {
-  return firstNotBefore(layer.length, (at) => compareTagged(layer[at]!.entry.largest, key) < 0);
+function findTableIndex(layer: readonly Table[], key: Uint8Array): number {
+  return lowerBound(layer.length, (at) => compareTagged(layer[at]!.entry.largest, key) < 0);
 }
 
-function overlapping(layer: readonly Table[], { from, to }: RowRange): Table[] {
-  const end = firstNotBefore(layer.length, (at) => compareTagged(layer[at]!.entry.smallest, to) < 0);
-  return layer.slice(firstReaching(layer, from), end);
+function overlappingTables(layer: readonly Table[], { from, to }: RowRange): Table[] {
+  const end = lowerBound(layer.length, (at) => compareTagged(layer[at]!.entry.smallest, to) < 0);
+  return layer.slice(findTableIndex(layer, from), end);
 }
 
-async function* runOf(tables: Table[], range: RunRange): AsyncGenerator<Versions> {
-  for (const table of range.reverse ? tables.reverse() : tables) yield* table.run(range);
+async function* concatTables(tables: Table[], range: RunRange): AsyncGenerator<Versions> {
+  for (const table of range.reverse ? tables.reverse() : tables) yield* table.sortedRun(range);
 }
 
 /** See the head of this file. Held once by whoever makes it. */
@@ -43,7 +43,7 @@ export class TableSet {
   readonly byNumber = new Map<number, Table>();
   /** Each of tables that do not overlap, in order. */
   readonly #layers: Table[][] = [];
-  #users = 1;
+  #refCount = 1;
 
   /** `tables` has those of the list, by number. */
   constructor(list: TableList, tables: ReadonlyMap<number, Table>) {
@@ -52,7 +52,7 @@ export class TableSet {
     this.list = { ...list, tables: entries };
     for (const [at, { number, level }] of entries.entries()) {
       const table = tables.get(number)!;
-      table.hold();
+      table.retain();
       this.byNumber.set(number, table);
       if (level === 0 || level !== entries[at - 1]?.level) this.#layers.push([]);
       this.#layers.at(-1)!.push(table);
@@ -67,49 +67,49 @@ export class TableSet {
 
   /** Returns a new set of the tables that overlap a range. The caller releases it. */
   within(range: RowRange): TableSet {
-    const numbers = new Set(this.#overlapping(range).map(({ entry }) => entry.number));
+    const numbers = new Set(this.#tablesIn(range).map(({ entry }) => entry.number));
     const tables = this.list.tables.filter(({ number }) => numbers.has(number));
     return new TableSet({ ...this.list, tables }, this.byNumber);
   }
 
   /** Keeps the tables open until the matching `release`. */
-  hold(): this {
-    this.#users++;
+  retain(): this {
+    this.#refCount++;
     return this;
   }
 
   /** Keeps the tables open until a read has ended. */
-  heldFor<T>(read: Promise<T>): Promise<T> {
-    this.hold();
+  retainDuring<T>(read: Promise<T>): Promise<T> {
+    this.retain();
     return read.finally(() => this.release());
   }
 
   release(): void {
-    if (--this.#users === 0) for (const table of this.byNumber.values()) table.release();
+    if (--this.#refCount === 0) for (const table of this.byNumber.values()) table.release();
   }
 
   /** Finds the newest version of a row in the layers from `first` on. `hash` is the key's. */
-  find(key: Uint8Array, hash: number, blocking: boolean, first = 0): Found | Promise<Found> {
+  find(key: Uint8Array, hash: number, blocking: boolean, first = 0): LookupResult | Promise<LookupResult> {
     for (let at = first; at < this.#layers.length; at++) {
       const layer = this.#layers[at]!;
-      const table = layer[firstReaching(layer, key)];
+      const table = layer[findTableIndex(layer, key)];
       if (table === undefined || compareTagged(table.entry.smallest, key) > 0) continue;
       const found = table.find(key, hash, blocking);
       if (found instanceof Promise)
-        return found.then((late) => (late === undefined ? this.find(key, hash, blocking, at + 1) : late));
+        return found.then((value) => (value === undefined ? this.find(key, hash, blocking, at + 1) : value));
       if (found !== undefined) return found;
     }
     return undefined;
   }
 
-  runs(range: RunRange): Run[] {
-    return this.#layers.map((layer) => runOf(overlapping(layer, range), range));
+  sortedRuns(range: RunRange): SortedRun[] {
+    return this.#layers.map((layer) => concatTables(overlappingTables(layer, range), range));
   }
 
   /** What the files hold of a range, about, bytes. */
   async sizeOf(range: RowRange): Promise<number> {
     let bytes = 0;
-    for (const table of this.#overlapping(range))
+    for (const table of this.#tablesIn(range))
       bytes += (await table.bytesBefore(range.to)) - (await table.bytesBefore(range.from));
     return bytes;
   }
@@ -124,14 +124,18 @@ export class TableSet {
     );
   }
 
-  #overlapping(range: RowRange): Table[] {
-    return this.#layers.flatMap((layer) => overlapping(layer, range));
+  #tablesIn(range: RowRange): Table[] {
+    return this.#layers.flatMap((layer) => overlappingTables(layer, range));
   }
 }
 
 /** Opens the tables of an inspected directory. The caller releases the set. */
-export function openTableSet(files: StoreFiles, { list, parts }: Inspected, memory: TableMemory): TableSet {
+export function openTableSet(
+  files: StoreFiles,
+  { list, parts }: InspectionResult,
+  caches: TableCaches,
+): TableSet {
   const open = (entry: TableEntry): Table =>
-    new Table(files.open(tableName(entry)), entry, parts.get(entry.number)!, memory);
+    new Table(files.open(tableName(entry)), entry, parts.get(entry.number)!, caches);
   return new TableSet(list, new Map(list.tables.map((entry) => [entry.number, open(entry)])));
 }

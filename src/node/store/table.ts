@@ -7,19 +7,19 @@ import {
   type CheckedBlock,
   checkTable,
   compareTagged,
-  mayHave,
+  mayContain,
   type OpenFile,
   type TableEntry,
-  type TableParts,
+  type TableLayout,
 } from '../../common/tables/index.ts';
-import type { BlockCache, BlockLoader, Cached } from './block-cache.ts';
+import type { BlockCache, BlockLoader, CachedBlock } from './block-cache.ts';
 import { DELETED, type RunRange, Versions } from './runs.ts';
 
 /** Room for the keys of a block, at first. */
 const KEYS_BYTES = 1024;
 
 /** What all tables of a store share. */
-export interface TableMemory {
+export interface TableCaches {
   readonly loader: BlockLoader;
   readonly rows: BlockCache;
   /** Indexes and filters, apart: one of them takes as long to read as a hundred blocks of rows. */
@@ -27,10 +27,10 @@ export interface TableMemory {
 }
 
 /** What is found of a key: a copy of its value, null for a deletion, undefined for nothing. */
-export type Found = Buffer | null | undefined;
+export type LookupResult = Buffer | null | undefined;
 
 /** Goes on with a result: at once if it is there, else when it has come. */
-export function whenThere<A, B>(result: A | Promise<A>, next: (result: A) => B | Promise<B>): B | Promise<B> {
+export function andThen<A, B>(result: A | Promise<A>, next: (result: A) => B | Promise<B>): B | Promise<B> {
   return result instanceof Promise ? result.then(next) : next(result);
 }
 
@@ -39,46 +39,46 @@ export class Table {
   readonly file: OpenFile;
   /** Its level is the one that it had when it was opened. */
   readonly entry: Required<TableEntry>;
-  readonly #parts: TableParts;
-  readonly #memory: TableMemory;
-  readonly #cached = new Map<number, Cached>();
-  #users = 0;
+  readonly #layout: TableLayout;
+  readonly #caches: TableCaches;
+  readonly #cached = new Map<number, CachedBlock>();
+  #refCount = 0;
 
-  constructor(file: OpenFile, entry: TableEntry, parts: TableParts, memory: TableMemory) {
+  constructor(file: OpenFile, entry: TableEntry, layout: TableLayout, caches: TableCaches) {
     this.file = file;
-    this.entry = { ...entry, digest: parts.digest };
-    this.#parts = parts;
-    this.#memory = memory;
+    this.entry = { ...entry, digest: layout.digest };
+    this.#layout = layout;
+    this.#caches = caches;
   }
 
-  hold(): void {
-    this.#users++;
+  retain(): void {
+    this.#refCount++;
   }
 
   /** The last one closes it. */
   release(): void {
-    if (--this.#users > 0) return;
-    this.#memory.rows.forget(this.#cached);
-    this.#memory.indexes.forget(this.#cached);
+    if (--this.#refCount > 0) return;
+    this.#caches.rows.evictTable(this.#cached);
+    this.#caches.indexes.evictTable(this.#cached);
     this.file.close();
   }
 
   /** Reads the whole file again. */
   async check(): Promise<void> {
-    this.hold();
+    this.retain();
     await checkTable(this.file, this.entry).finally(() => this.release());
   }
 
   /** Finds the newest version of a row. `hash` is the key's. */
-  find(key: Uint8Array, hash: number, blocking: boolean): Found | Promise<Found> {
-    const { index, filter } = this.#parts;
-    const { rows, indexes } = this.#memory;
-    return whenThere(this.#block(index, indexes, blocking), (contents) => {
+  find(key: Uint8Array, hash: number, blocking: boolean): LookupResult | Promise<LookupResult> {
+    const { index, filter } = this.#layout;
+    const { rows, indexes } = this.#caches;
+    return andThen(this.#loadBlock(index, indexes, blocking), (contents) => {
       const reader = new BlockReader(contents);
-      const block = this.#blockAt(reader, reader.restartOf(key));
-      return whenThere(filter && this.#block(filter, indexes, blocking), (filters) => {
-        if (filters !== null && !mayHave(filters, block.offset, hash)) return undefined;
-        return whenThere(this.#block(block, rows, blocking), (bytes) => {
+      const block = this.#blockAt(reader, reader.findRestart(key));
+      return andThen(filter && this.#loadBlock(filter, indexes, blocking), (filters) => {
+        if (filters !== null && !mayContain(filters, block.offset, hash)) return undefined;
+        return andThen(this.#loadBlock(block, rows, blocking), (bytes) => {
           const entries = new BlockReader(bytes);
           const value = entries.seek(key) && entries.compare(key) === 0 ? entries.value() : undefined;
           return value && Buffer.from(value);
@@ -88,14 +88,14 @@ export class Table {
   }
 
   /** The rows of a range, block by block. They push nothing out of the cache. */
-  async *run(range: RunRange): AsyncGenerator<Versions> {
-    const index = await this.#index();
-    const first = index.restartOf(range.from);
-    const last = Math.min(index.restartOf(range.to), index.restarts - 1);
+  async *sortedRun(range: RunRange): AsyncGenerator<Versions> {
+    const index = await this.#loadIndex();
+    const first = index.findRestart(range.from);
+    const last = Math.min(index.findRestart(range.to), index.restarts - 1);
     for (let step = 0; step <= last - first; step++) {
       const block = this.#blockAt(index, range.reverse ? last - step : first + step);
       const isInner = step > 0 && step < last - first;
-      yield whenThere(this.#block(block, null, false), (contents) => versionsIn(contents, range, isInner));
+      yield andThen(this.#loadBlock(block, null, false), (contents) => versionsIn(contents, range, isInner));
     }
   }
 
@@ -103,30 +103,30 @@ export class Table {
   async bytesBefore(key: Uint8Array): Promise<number> {
     if (compareTagged(this.entry.smallest, key) >= 0) return 0;
     if (compareTagged(this.entry.largest, key) < 0) return this.entry.bytes;
-    const index = await this.#index();
-    return index.handleAt(index.restartOf(key)).offset;
+    const index = await this.#loadIndex();
+    return index.handleAt(index.findRestart(key)).offset;
   }
 
-  async #index(): Promise<BlockReader> {
-    return new BlockReader(await this.#block(this.#parts.index, this.#memory.indexes, false));
+  async #loadIndex(): Promise<BlockReader> {
+    return new BlockReader(await this.#loadBlock(this.#layout.index, this.#caches.indexes, false));
   }
 
   #blockAt(index: BlockReader, at: number): CheckedBlock {
     const { offset, bytes } = index.handleAt(at);
-    return { offset, bytes, checksum: this.#parts.checksums[at]! };
+    return { offset, bytes, checksum: this.#layout.checksums[at]! };
   }
 
-  #block(block: CheckedBlock, cache: BlockCache | null, blocking: boolean): Buffer | Promise<Buffer> {
+  #loadBlock(block: CheckedBlock, cache: BlockCache | null, blocking: boolean): Buffer | Promise<Buffer> {
     const cached = this.#cached.get(block.offset);
     if (cached !== undefined) {
       cached.used = true;
       return cached.contents;
     }
-    const fleeting = cache?.takesNext() === false;
-    const loaded = this.#memory.loader.load(this.file, block, blocking, fleeting);
-    return cache === null || fleeting
+    const isTransient = cache?.admitsNext() === false;
+    const loaded = this.#caches.loader.load(this.file, block, blocking, isTransient);
+    return cache === null || isTransient
       ? loaded
-      : whenThere(loaded, (contents) => cache.add(this.#cached, block.offset, contents));
+      : andThen(loaded, (contents) => cache.add(this.#cached, block.offset, contents));
   }
 }
 

@@ -11,21 +11,21 @@
  */
 import { keyAfter, NO_BYTES } from '../../common/bytes.ts';
 import {
-  checkNamed,
   emptyList,
   encodeBlock,
   encodeTable,
-  highestNumber,
+  highestFileNumber,
   installManifest,
+  openAndCheckTable,
   type StoreFiles,
   TAG_BYTES,
   type TableEntry,
-  type TableParts,
+  type TableLayout,
   tableName,
   taggedKey,
 } from '../../common/tables/index.ts';
 import { BlockCache, BlockLoader } from './block-cache.ts';
-import type { Inspected } from './inspection.ts';
+import type { InspectionResult } from './inspection.ts';
 import type { LevelStoreOptions } from './options.ts';
 import { type Version, visitKeys } from './runs.ts';
 import { openTableSet, type TableSet } from './table-set.ts';
@@ -44,13 +44,13 @@ export interface VersionRepair {
 type RepairOptions = Pick<LevelStoreOptions, 'onVersionCheck' | 'tableBytesMax'>;
 
 /** Finds the stale and split keys of a set of tables, and writes their newest versions into new tables. */
-class Repair {
+class VersionRepairer {
   readonly counts = { keys: 0, staleKeys: 0, splitKeys: 0 };
   readonly added: TableEntry[] = [];
-  readonly parts: Map<number, TableParts>;
+  readonly parts: Map<number, TableLayout>;
   /** The last sequence number and the last file number that are in use. */
   sequence: number;
-  number: number;
+  fileNumber: number;
   readonly #files: StoreFiles;
   readonly #tables: TableSet;
   /** The split keys that the scan has not passed yet, the next one last. */
@@ -59,13 +59,13 @@ class Repair {
   #rows: [Buffer, Buffer][] = [];
   #rowBytes = 0;
 
-  constructor(files: StoreFiles, tables: TableSet, { list, parts }: Inspected) {
+  constructor(files: StoreFiles, tables: TableSet, { list, parts }: InspectionResult) {
     this.#files = files;
     this.#tables = tables;
     this.#split = tables.splitKeys().sort((a, b) => Buffer.compare(b.key, a.key));
     this.parts = new Map(parts);
     this.sequence = list.sequence;
-    this.number = highestNumber(files.list(), list);
+    this.fileNumber = highestFileNumber(files.list(), list);
   }
 
   /** Scans all keys, and pauses to write a table whenever the copies reach `tableBytesMax`. */
@@ -73,7 +73,7 @@ class Repair {
     const ends = this.#tables.list.tables.map(({ largest }) => keyAfter(largest.subarray(0, -TAG_BYTES)));
     const to = ends.reduce((a, b) => (Buffer.compare(a, b) > 0 ? a : b));
     for (let from: Uint8Array | null = NO_BYTES; from !== null; ) {
-      const runs = this.#tables.runs({ from, to, reverse: false });
+      const runs = this.#tables.sortedRuns({ from, to, reverse: false });
       from = null;
       await visitKeys(runs, false, (visible, newest) => {
         this.#examine(visible, newest);
@@ -111,9 +111,9 @@ class Repair {
     this.#rowBytes = 0;
     const bytes = encodeTable(rows.map((row) => ({ stored: encodeBlock([row]), last: row[0] })));
     const bounds = { smallest: rows[0]![0], largest: rows.at(-1)![0] };
-    const entry = { number: ++this.number, level: 0, bytes: bytes.length, ...bounds };
+    const entry = { number: ++this.fileNumber, level: 0, bytes: bytes.length, ...bounds };
     await this.#files.replace(tableName(entry), bytes);
-    this.parts.set(entry.number, await checkNamed(this.#files, entry));
+    this.parts.set(entry.number, await openAndCheckTable(this.#files, entry));
     this.added.push(entry);
   }
 }
@@ -124,33 +124,34 @@ class Repair {
  */
 export async function repairVersionOrder(
   files: StoreFiles,
-  found: Inspected,
+  inspection: InspectionResult,
   options: RepairOptions,
-): Promise<{ inspected: Inspected; repair: VersionRepair | null }> {
-  if (found.isOrdered || found.list.tables.length === 0) return { inspected: found, repair: null };
+): Promise<{ inspected: InspectionResult; repair: VersionRepair | null }> {
+  if (inspection.isOrdered || inspection.list.tables.length === 0)
+    return { inspected: inspection, repair: null };
   const start = performance.now();
   // A scan reads each block once, so nothing is cached.
-  const memory = { loader: new BlockLoader(), rows: new BlockCache(0), indexes: new BlockCache(0) };
-  const set = openTableSet(files, found, memory);
+  const caches = { loader: new BlockLoader(), rows: new BlockCache(0), indexes: new BlockCache(0) };
+  const set = openTableSet(files, inspection, caches);
   options.onVersionCheck?.(set.bytes);
-  const work = new Repair(files, set, found);
+  const repairer = new VersionRepairer(files, set, inspection);
   try {
-    await work.run(options.tableBytesMax);
+    await repairer.run(options.tableBytesMax);
   } catch (error) {
     // On a full disk, each attempt would otherwise leave more tables behind.
-    await files.remove(work.added.map((table) => tableName(table)));
+    await files.remove(repairer.added.map((table) => tableName(table)));
     throw error;
   } finally {
     set.release();
   }
-  let { list } = found;
-  if (work.added.length > 0) {
-    const tables = [...list.tables, ...work.added];
-    list = { ...emptyList(work.number + 1), log: list.log, sequence: work.sequence, tables };
+  let { list } = inspection;
+  if (repairer.added.length > 0) {
+    const tables = [...list.tables, ...repairer.added];
+    list = { ...emptyList(repairer.fileNumber + 1), log: list.log, sequence: repairer.sequence, tables };
     await installManifest(files, list);
   }
   return {
-    inspected: { ...found, list, parts: work.parts, isOrdered: true },
-    repair: { ...work.counts, ms: performance.now() - start },
+    inspected: { ...inspection, list, parts: repairer.parts, isOrdered: true },
+    repair: { ...repairer.counts, ms: performance.now() - start },
   };
 }

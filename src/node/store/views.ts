@@ -31,7 +31,7 @@ export interface View {
 }
 
 /** Statistics of the views that have a scope. */
-export interface ViewFigures {
+export interface ViewStats {
   readonly views: number;
   /** The age of the oldest view; 0 without views. */
   readonly oldestViewMs: number;
@@ -42,7 +42,7 @@ export interface ViewFigures {
   readonly revokedViews: number;
 }
 
-export const NO_VIEWS: ViewFigures = {
+export const EMPTY_VIEW_STATS: ViewStats = {
   views: 0,
   oldestViewMs: 0,
   viewMemoryBytes: 0,
@@ -78,7 +78,7 @@ function replacedTableBytes(views: readonly View[], current: StoreState): number
 }
 
 /** Returns a state that shows the same within a range, and whose slabs have no other rows. */
-function withOwnSlabs({ tables, slabs, sequence }: StoreState, range: RowRange): StoreState {
+function copySlabsInRange({ tables, slabs, sequence }: StoreState, range: RowRange): StoreState {
   const copy = new RecentRows(0);
   for (const slab of slabs.toReversed()) copy.add(slab.writesTo(range, sequence));
   return { tables, slabs: copy.slabs, sequence: copy.sequence };
@@ -106,7 +106,7 @@ export class OpenViews {
   open(scope: ViewScope | undefined): View {
     const { tables, slabs, sequence } = this.#current();
     const state = {
-      tables: scope === undefined ? tables.hold() : tables.within(scope.range),
+      tables: scope === undefined ? tables.retain() : tables.within(scope.range),
       slabs,
       sequence,
     };
@@ -133,7 +133,7 @@ export class OpenViews {
    */
   enforceCaps(): void {
     const scoped = [...this.#views].filter(({ scope }) => scope !== undefined);
-    const of = (purpose: ViewScope['purpose']): View[] =>
+    const viewsFor = (purpose: ViewScope['purpose']): View[] =>
       scoped.filter(({ scope }) => scope!.purpose === purpose);
     if (scoped.length === 0) {
       [this.#memoryBytes, this.#diskBytes] = [0, 0];
@@ -142,16 +142,16 @@ export class OpenViews {
     const current = this.#current();
     const isUnchanged = this.#countedAt?.tables === current.tables && this.#countedAt.slabs === current.slabs;
     const retainedBytes = isUnchanged ? this.#diskBytes : replacedTableBytes(scoped, current);
-    const caps = this.#diskCaps(current, retainedBytes, of('snapshot')[0]);
+    const caps = this.#diskCaps(current, retainedBytes, viewsFor('snapshot')[0]);
     if (isUnchanged && retainedBytes <= caps.others) return;
     [this.#memoryBytes, this.#diskBytes] = [0, 0];
     const counted = new Set(retainedBy(current, new Set()).parts);
-    for (const view of [...of('snapshot'), ...of('scrub')]) {
+    for (const view of [...viewsFor('snapshot'), ...viewsFor('scrub')]) {
       this.#dropOtherRows(view, counted);
       this.#admit(view, counted, view.scope!.purpose === 'snapshot' ? caps.snapshots : caps.others);
     }
     let isFull = false;
-    for (const view of of('readView').reverse()) {
+    for (const view of viewsFor('readView').reverse()) {
       // Once one does not fit, all older ones end too, except those whose end would free nothing.
       if (!isFull) isFull = !this.#admit(view, counted, caps.others);
       else if (retainedBy(view.state!, counted).parts.length > 0) this.#revoke(view);
@@ -160,10 +160,10 @@ export class OpenViews {
   }
 
   /** Returns the statistics. The sizes are those of the last `enforceCaps`. */
-  figures(): ViewFigures {
+  stats(): ViewStats {
     const scoped = [...this.#views].filter(({ scope }) => scope !== undefined);
     const [oldest] = scoped;
-    if (oldest === undefined) return { ...NO_VIEWS, revokedViews: this.#revoked };
+    if (oldest === undefined) return { ...EMPTY_VIEW_STATS, revokedViews: this.#revoked };
     return {
       views: scoped.length,
       oldestViewMs: Math.round(performance.now() - oldest.openedAt),
@@ -202,7 +202,7 @@ export class OpenViews {
     const { memoryBytes } = retainedBy(view.state!, counted);
     const fits = memoryBytes === 0 || this.#memoryBytes + memoryBytes <= this.#options.viewMemoryBytesMax / 2;
     if (fits || view.hasOwnSlabs) return;
-    view.state = withOwnSlabs(view.state!, view.scope!.range);
+    view.state = copySlabsInRange(view.state!, view.scope!.range);
     view.hasOwnSlabs = true;
   }
 

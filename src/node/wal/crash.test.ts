@@ -5,7 +5,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Machine, meta, payload, seeded } from '../../../test/support/fixtures/wal-machine.ts';
+import { meta, payload, seededRandom, WalMachine } from '../../../test/support/fixtures/wal-machine.ts';
 import type { RecoveredReplica, ReplicaMeta, WalAppend } from './contract.ts';
 import type { OpenedWal } from './wal.ts';
 
@@ -60,7 +60,7 @@ function apply(model: Map<number, ModelLog>, record: WalAppend): void {
 
 /** One machine, its random driver and the list of appends that the model is made from. */
 class Walk {
-  readonly machine: Machine;
+  readonly machine: WalMachine;
   readonly random: () => number;
   /** What was appended and not lost at a crash, in order. */
   appended: WalAppend[] = [];
@@ -79,8 +79,8 @@ class Walk {
   firstSegment = 1;
 
   constructor(seed: number) {
-    this.random = seeded(seed);
-    this.machine = new Machine(seed ^ 0x5eed, { segmentBytes: 1500 + Math.floor(this.random() * 3000) });
+    this.random = seededRandom(seed);
+    this.machine = new WalMachine(seed ^ 0x5eed, { segmentBytes: 1500 + Math.floor(this.random() * 3000) });
   }
 
   below(bound: number): number {

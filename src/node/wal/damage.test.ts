@@ -5,15 +5,21 @@
  */
 import { describe, expect, test } from 'vitest';
 import { SimDisk } from '../../../test/support/doubles/sim-disk.ts';
-import { Clock, Machine, meta, payload, seeded } from '../../../test/support/fixtures/wal-machine.ts';
+import {
+  Clock,
+  meta,
+  payload,
+  seededRandom,
+  WalMachine,
+} from '../../../test/support/fixtures/wal-machine.ts';
 import { dumpWal } from './dump.ts';
 import { decodeManifest } from './manifest.ts';
 import {
   byteView,
   FLAG_REWRITE,
+  finishHeader,
   putRecord,
   recordLength,
-  sealHeader,
   segmentSeed,
   TYPE_ENTRY,
   TYPE_MARK,
@@ -30,7 +36,7 @@ const PAYLOAD_BYTES = 16;
 
 /** A log that ends with a mark: three partitions of five entries each, promises and a truncation, over two segments. */
 function build(): { files: Map<string, Uint8Array>; segments: string[] } {
-  const machine = new Machine(1, { segmentBytes: SEGMENT_BYTES, reserveBytes: 0, aheadBytes: 0 });
+  const machine = new WalMachine(1, { segmentBytes: SEGMENT_BYTES, reserveBytes: 0, aheadBytes: 0 });
   machine.open();
   for (const partition of PARTITIONS)
     machine.wal.append({ type: 'meta', partition, meta: meta(`r${partition}`) });
@@ -58,14 +64,14 @@ function build(): { files: Map<string, Uint8Array>; segments: string[] } {
 }
 
 /** What a closed or crashed machine's log consists of. */
-function filesOf(machine: Machine): { files: Map<string, Uint8Array>; segments: string[] } {
+function filesOf(machine: WalMachine): { files: Map<string, Uint8Array>; segments: string[] } {
   const files = new Map<string, Uint8Array>();
   for (const name of machine.disk.listSync('wal')) files.set(name, machine.disk.readSync(`wal/${name}`));
   return { files, segments: [...files.keys()].filter((name) => segmentNumber(name) !== null) };
 }
 
-function machineWith(files: ReadonlyMap<string, Uint8Array>): Machine {
-  const machine = new Machine(2, { segmentBytes: SEGMENT_BYTES, reserveBytes: 0 });
+function machineWith(files: ReadonlyMap<string, Uint8Array>): WalMachine {
+  const machine = new WalMachine(2, { segmentBytes: SEGMENT_BYTES, reserveBytes: 0 });
   machine.disk.makeDirectorySync('wal');
   for (const [name, bytes] of files) machine.disk.replaceSync(`wal/${name}`, bytes);
   return machine;
@@ -75,7 +81,7 @@ function machineWith(files: ReadonlyMap<string, Uint8Array>): Machine {
  * Opens, checks that nothing false is served, and returns the partitions that are whole and those that are
  * damaged.
  */
-function judge(machine: Machine): { whole: number[]; damaged: number[]; absent: number[] } {
+function classifyPartitions(machine: WalMachine): { whole: number[]; damaged: number[]; absent: number[] } {
   const { replicas, entries } = machine.open();
   const whole: number[] = [];
   const damaged: number[] = [];
@@ -118,7 +124,7 @@ function saltOf(files: ReadonlyMap<string, Uint8Array>): Uint8Array {
   return manifest.salt;
 }
 
-function flipped(bytes: Uint8Array, bit: number): Uint8Array {
+function flipBit(bytes: Uint8Array, bit: number): Uint8Array {
   const copy = bytes.slice();
   copy[bit >> 3] = (copy[bit >> 3] ?? 0) ^ (1 << (bit & 7));
   return copy;
@@ -131,20 +137,20 @@ describe('damage', { timeout: 240_000 }, () => {
     expect(segments.length).toBe(2);
     const total = segments.reduce((sum, name) => sum + (files.get(name)?.length ?? 0), 0);
     expect(total).toBeLessThanOrEqual(8192);
-    expect(judge(machineWith(files))).toEqual({ whole: PARTITIONS, damaged: [], absent: [] });
+    expect(classifyPartitions(machineWith(files))).toEqual({ whole: PARTITIONS, damaged: [], absent: [] });
   });
 
   test('a flipped bit in any byte behind a summary comes to the same verdict, one start later', () => {
     const name = segments[0]!;
     const bytes = files.get(name)!;
     for (let at = 0; at < bytes.length; at++) {
-      const harmed = new Map(files).set(name, flipped(bytes, 8 * at + (at % 8)));
-      const machine = machineWith(harmed);
+      const corrupted = new Map(files).set(name, flipBit(bytes, 8 * at + (at % 8)));
+      const machine = machineWith(corrupted);
       machine.checkpointOf = () => LAST;
-      expect(machine.open().summarized).toBe(1);
+      expect(machine.open().summarizedSegments).toBe(1);
       machine.clock.run(10_000);
       machine.crash('process');
-      expect(judge(machine), `byte ${at}`).toEqual(judge(machineWith(harmed)));
+      expect(classifyPartitions(machine), `byte ${at}`).toEqual(classifyPartitions(machineWith(corrupted)));
     }
   });
 
@@ -155,8 +161,8 @@ describe('damage', { timeout: 240_000 }, () => {
       const number = segmentNumber(name) ?? 0;
       const owner = owners(good, number, saltOf(files));
       for (let bit = 0; bit < good.length * 8; bit++) {
-        const machine = machineWith(new Map(files).set(name, flipped(good, bit)));
-        const { whole, damaged, absent } = judge(machine);
+        const machine = machineWith(new Map(files).set(name, flipBit(good, bit)));
+        const { whole, damaged, absent } = classifyPartitions(machine);
         const partition = owner[bit >> 3] ?? 0;
         const lost = [...damaged, ...absent];
         const expected = partition === 0 ? [] : [partition];
@@ -170,7 +176,7 @@ describe('damage', { timeout: 240_000 }, () => {
   test('flipped bits of the manifest are harmless', () => {
     const good = files.get('MANIFEST') ?? new Uint8Array(0);
     for (let bit = 0; bit < good.length * 8; bit++) {
-      const result = judge(machineWith(new Map(files).set('MANIFEST', flipped(good, bit))));
+      const result = classifyPartitions(machineWith(new Map(files).set('MANIFEST', flipBit(good, bit))));
       if (result.whole.length !== PARTITIONS.length) throw new Error(`bit ${bit}`);
     }
   });
@@ -183,7 +189,7 @@ describe('damage', { timeout: 240_000 }, () => {
       const cut = good.slice(0, length);
       const machine = machineWith(new Map(files).set(name, cut));
       if (at === 0) {
-        const { whole, damaged, absent } = judge(machine);
+        const { whole, damaged, absent } = classifyPartitions(machine);
         // Every lost record belongs to a partition that is reported; a cut that loses a mark alone loses
         // nothing.
         const lost = new Set<number>();
@@ -205,7 +211,7 @@ describe('damage', { timeout: 240_000 }, () => {
    * The end of the last segment proves itself only up to the durable lsn that a record before the cut
    * carries.
    */
-  function truncatedLast(machine: Machine, length: number): void {
+  function truncatedLast(machine: WalMachine, length: number): void {
     const name = segments[1] ?? '';
     const good = files.get(name) ?? new Uint8Array(0);
     const proven = new Map<number, number>();
@@ -243,7 +249,7 @@ describe('damage', { timeout: 240_000 }, () => {
     for (const [at, name] of segments.entries()) {
       const rest = new Map(files);
       rest.delete(name);
-      const { whole, damaged, absent } = judge(machineWith(rest));
+      const { whole, damaged, absent } = classifyPartitions(machineWith(rest));
       expect(whole).toEqual([]);
       expect([...damaged, ...absent].sort()).toEqual(PARTITIONS);
       if (at === 1) expect(damaged).toEqual(PARTITIONS);
@@ -265,21 +271,21 @@ describe('damage', { timeout: 240_000 }, () => {
     ] as const) {
       const changed = new Map(files);
       for (const [name, bytes] of changes) changed.set(name, bytes);
-      expect(judge(machineWith(changed)).whole).toEqual([]);
+      expect(classifyPartitions(machineWith(changed)).whole).toEqual([]);
     }
   });
 
   test('a lost manifest makes nothing trusted, and a lost directory is not taken for a new one', () => {
     const rest = new Map(files);
     rest.delete('MANIFEST');
-    expect(judge(machineWith(rest))).toEqual({ whole: [], damaged: PARTITIONS, absent: [] });
+    expect(classifyPartitions(machineWith(rest))).toEqual({ whole: [], damaged: PARTITIONS, absent: [] });
     const alone = machineWith(new Map([['MANIFEST', files.get('MANIFEST') ?? new Uint8Array(0)]]));
     expect(alone.open().replicas).toEqual([]);
     expect(alone.opened?.problems.join('\n')).toMatch(/is missing/);
   });
 
   test('records of another directory are not taken, whatever their file is called', () => {
-    const other = new Machine(3, { segmentBytes: SEGMENT_BYTES, reserveBytes: 0 });
+    const other = new WalMachine(3, { segmentBytes: SEGMENT_BYTES, reserveBytes: 0 });
     other.disk.makeDirectorySync('wal');
     const name = segments[1] ?? '';
     const good = files.get(name) ?? new Uint8Array(0);
@@ -297,15 +303,15 @@ describe('damage', { timeout: 240_000 }, () => {
     const victim = [...scanSegment(good, segmentSeed(salt, segmentNumber(name) ?? 0))].find(
       (piece) => piece.kind === 'record' && piece.header.partition === 2,
     );
-    const machine = machineWith(new Map(files).set(name, flipped(good, ((victim?.offset ?? 0) + 70) * 8)));
+    const machine = machineWith(new Map(files).set(name, flipBit(good, ((victim?.offset ?? 0) + 70) * 8)));
     const found: number[] = [];
     machine.found = (lastLsn) => found.push(lastLsn);
-    expect(judge(machine)).toEqual({ whole: [1, 3], damaged: [2], absent: [] });
+    expect(classifyPartitions(machine)).toEqual({ whole: [1, 3], damaged: [2], absent: [] });
     // What the log ended with is told without the META that recovery has added.
     expect(found).toEqual([(machine.opened?.lastLsn ?? 0) - 1]);
     for (const kind of ['power', 'process', 'power'] as const) {
       machine.crash(kind);
-      expect(judge(machine)).toEqual({ whole: [1, 3], damaged: [2], absent: [] });
+      expect(classifyPartitions(machine)).toEqual({ whole: [1, 3], damaged: [2], absent: [] });
       expect(machine.replica(2)?.meta.damaged).toBe(true);
     }
     // A new identity ends it.
@@ -336,13 +342,13 @@ describe('damage', { timeout: 240_000 }, () => {
   test('a dump names every record, the bad ones with place and reason', () => {
     const name = segments[0] ?? '';
     const good = files.get(name) ?? new Uint8Array(0);
-    const disk = new SimDisk(new Clock().schedule, seeded(1));
+    const disk = new SimDisk(new Clock().schedule, seededRandom(1));
     disk.makeDirectorySync('wal');
     for (const [file, bytes] of files) disk.replaceSync(`wal/${file}`, bytes);
     const clean = [...dumpWal(disk, 'wal')];
     expect(clean.filter((line) => line.kind === 'bad')).toEqual([]);
     expect(clean.filter((line) => line.kind === 'record' && line.type === 'entry').length).toBe(16);
-    disk.replaceSync(`wal/${name}`, flipped(flipped(good, 8 * 80), 8 * (good.length - 1)));
+    disk.replaceSync(`wal/${name}`, flipBit(flipBit(good, 8 * 80), 8 * (good.length - 1)));
     const lines = [...dumpWal(disk, 'wal')];
     const bad = lines.filter((line) => line.kind === 'bad');
     expect(bad.map(({ segment, offset, reason }) => [segment, offset, reason])).toEqual([
@@ -365,7 +371,7 @@ describe('damage of copies', { timeout: 240_000 }, () => {
    * after some more and a close.
    */
   function buildRewrites(state: 'beside' | 'alone' | 'closed'): ReturnType<typeof filesOf> {
-    const machine = new Machine(1, { segmentBytes: 600, reserveBytes: 0 });
+    const machine = new WalMachine(1, { segmentBytes: 600, reserveBytes: 0 });
     machine.open();
     for (const partition of PARTITIONS) {
       const promiseEpoch = PROMISES[partition] ?? 0;
@@ -415,13 +421,15 @@ describe('damage of copies', { timeout: 240_000 }, () => {
       const { files, segments } = buildRewrites(state);
       const salt = saltOf(files);
       const machine = machineWith(files);
-      expect(judge(machine)).toEqual({ whole: PARTITIONS, damaged: [], absent: [] });
+      expect(classifyPartitions(machine)).toEqual({ whole: PARTITIONS, damaged: [], absent: [] });
       expect(machine.copies().alone).toBe(LAST);
       for (const name of segments) {
         const good = files.get(name) ?? new Uint8Array(0);
         const owner = owners(good, segmentNumber(name) ?? 0, salt);
         for (let bit = 0; bit < good.length * 8; bit++) {
-          const { damaged, absent } = judge(machineWith(new Map(files).set(name, flipped(good, bit))));
+          const { damaged, absent } = classifyPartitions(
+            machineWith(new Map(files).set(name, flipBit(good, bit))),
+          );
           const partition = owner[bit >> 3] ?? 0;
           const lost = [...damaged, ...absent];
           // Without a mark at the end, a lost record may have been of any partition that has none behind it.
@@ -438,14 +446,14 @@ describe('damage of copies', { timeout: 240_000 }, () => {
   test('while the originals are listed, no flipped bit of the last segment loses an entry', () => {
     const { files, segments } = buildRewrites('beside');
     const machine = machineWith(files);
-    expect(judge(machine).whole).toEqual(PARTITIONS);
+    expect(classifyPartitions(machine).whole).toEqual(PARTITIONS);
     expect(machine.copies()).toMatchObject({ beside: LAST, alone: 0 });
     const name = segments.at(-1) ?? '';
     const good = files.get(name) ?? new Uint8Array(0);
     let harmless = 0;
     for (let bit = 0; bit < good.length * 8; bit++) {
       // `judge` throws for a partition that lacks an entry and does not say so.
-      const { whole } = judge(machineWith(new Map(files).set(name, flipped(good, bit))));
+      const { whole } = classifyPartitions(machineWith(new Map(files).set(name, flipBit(good, bit))));
       if (whole.length === PARTITIONS.length) harmless++;
     }
     expect(harmless).toBeGreaterThan(0);
@@ -456,7 +464,7 @@ describe('damage of copies', { timeout: 240_000 }, () => {
     const name = segments.at(-1) ?? '';
     const good = files.get(name) ?? new Uint8Array(0);
     for (let length = 0; length < good.length; length++) {
-      const { whole } = judge(machineWith(new Map(files).set(name, good.slice(0, length))));
+      const { whole } = classifyPartitions(machineWith(new Map(files).set(name, good.slice(0, length))));
       if (length < 64) expect(whole).toEqual([]);
     }
   });
@@ -481,8 +489,8 @@ describe('damage of copies', { timeout: 240_000 }, () => {
     const entry = Buffer.concat([Buffer.alloc(8), payload(3, index, epoch, PAYLOAD_BYTES)]);
     const record = byteView(new Uint8Array(recordLength(entry.length)));
     putRecord(record, 0, TYPE_ENTRY, flags, 3, index, epoch, lsn + 1, previousLsn, entry);
-    sealHeader(record, 0, lsn, seed, good.length);
+    finishHeader(record, 0, lsn, seed, good.length);
     const machine = machineWith(new Map(files).set(name, Buffer.concat([good, record.bytes])));
-    expect(judge(machine)).toEqual({ whole: [1, 2], damaged: [3], absent: [] });
+    expect(classifyPartitions(machine)).toEqual({ whole: [1, 2], damaged: [3], absent: [] });
   });
 });

@@ -86,13 +86,13 @@ export function* dumpWal(disk: Disk, directory: string): Generator<DumpLine> {
       continue;
     }
     yield { kind: 'segment', segment, baseLsn: listed.baseLsn, bytes: bytes.length };
-    for (const piece of scanSegment(bytes, segmentSeed(salt, segment))) {
-      const { offset } = piece;
-      if (piece.kind === 'bad') {
-        yield { kind: 'bad', segment, offset, length: piece.length, reason: 'no intact record header' };
+    for (const item of scanSegment(bytes, segmentSeed(salt, segment))) {
+      const { offset } = item;
+      if (item.kind === 'bad') {
+        yield { kind: 'bad', segment, offset, length: item.length, reason: 'no intact record header' };
         continue;
       }
-      const { header, intact, payload } = piece;
+      const { header, intact, payload } = item;
       const { type, lsn, partition, index, epoch, payloadLength } = header;
       const name = TYPES[type] ?? String(type);
       if (!intact || !isWellFormed(header, payload)) {

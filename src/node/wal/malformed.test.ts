@@ -1,6 +1,6 @@
 /** Files with right checksums over wrong contents are damage like any other: reported, never thrown. */
 import { expect, test } from 'vitest';
-import { Machine, meta, SALT } from '../../../test/support/fixtures/wal-machine.ts';
+import { meta, SALT, WalMachine } from '../../../test/support/fixtures/wal-machine.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { dumpWal } from './dump.ts';
 import { decodeManifest, encodeManifest } from './manifest.ts';
@@ -10,7 +10,7 @@ import { encodeSegmentHeader, segmentName } from './segment.ts';
 import { Tail } from './tail.ts';
 
 /** A log of two partitions, and last a record of the first that nothing proves durable. */
-function logEndingWith(fields: Partial<RecordHeader>, payload: Uint8Array): Machine {
+function logEndingWith(fields: Partial<RecordHeader>, payload: Uint8Array): WalMachine {
   const number = 1;
   const tail = new Tail(SALT, number, 0);
   tail.add(TYPE_META, 2, 0, 0, 1, 0, encodeMeta(meta('b')));
@@ -20,7 +20,7 @@ function logEndingWith(fields: Partial<RecordHeader>, payload: Uint8Array): Mach
   const header = { ...usual, durableLsn: 3, payloadLength: 0, payloadCrc: 0, ...fields };
   tail.copy({ kind: 'record', offset: 0, intact: true, header, payload });
   const segment = { number, baseLsn: 1 };
-  const machine = new Machine(1);
+  const machine = new WalMachine(1);
   machine.disk.makeDirectorySync('wal');
   machine.disk.replaceSync(
     `wal/${segmentName(number)}`,
@@ -34,7 +34,7 @@ function logEndingWith(fields: Partial<RecordHeader>, payload: Uint8Array): Mach
 }
 
 const metaWith = (fields: object): Uint8Array => encodeMeta(meta('a', fields));
-const damageOf = (machine: Machine) => machine.open().replicas.map(({ damage }) => damage);
+const damageOf = (machine: WalMachine) => machine.open().replicas.map(({ damage }) => damage);
 const MALFORMED = expect.stringContaining('malformed');
 
 test.each<[string, Partial<RecordHeader>, Uint8Array]>([

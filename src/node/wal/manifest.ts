@@ -32,7 +32,7 @@ export interface Manifest {
   readonly segments: readonly ListedSegment[];
 }
 
-function sum(json: string): string {
+function checksumHex(json: string): string {
   return crc32c(Buffer.from(json)).toString(16).padStart(8, '0');
 }
 
@@ -44,11 +44,11 @@ export function encodeManifest(manifest: Manifest): Uint8Array {
     durableLsn: manifest.durableLsn,
     segments: manifest.segments.map(({ number, baseLsn }) => [number, baseLsn]),
   });
-  const line = `${sum(json)} ${json}\n`;
+  const line = `${checksumHex(json)} ${json}\n`;
   return Buffer.from(line + line);
 }
 
-function manifestOf({ format, salt, durableLsn, segments: pairs }: Fields): Manifest | null {
+function parseManifest({ format, salt, durableLsn, segments: pairs }: Fields): Manifest | null {
   if (!isCount(format)) return null;
   if (format > MANIFEST_VERSION) {
     const known = `this build knows up to ${MANIFEST_VERSION}`;
@@ -57,8 +57,8 @@ function manifestOf({ format, salt, durableLsn, segments: pairs }: Fields): Mani
   if (typeof salt !== 'string' || !/^[0-9a-f]{16}$/.test(salt) || !isCount(durableLsn)) return null;
   if (!isListOf(pairs, (pair) => isListOf(pair, isCount) && pair.length >= 2)) return null;
   const segments = (pairs as [number, number][]).map(([number, baseLsn]) => ({ number, baseLsn }));
-  const ascend = segments.every(({ number }, at) => number > (segments[at - 1]?.number ?? -1));
-  return ascend ? { salt: Buffer.from(salt, 'hex'), durableLsn, segments } : null;
+  const isAscending = segments.every(({ number }, at) => number > (segments[at - 1]?.number ?? -1));
+  return isAscending ? { salt: Buffer.from(salt, 'hex'), durableLsn, segments } : null;
 }
 
 /** Decodes a manifest; null when both copies are damaged. Throws RingkeepError FORMAT_TOO_NEW. */
@@ -68,8 +68,8 @@ export function decodeManifest(bytes: Uint8Array): Manifest | null {
   for (const from of [0, half]) {
     const line = Buffer.from(bytes.subarray(from, from + half - 1)).toString('utf8');
     const json = line.slice(9);
-    if (line.slice(0, 9) !== `${sum(json)} `) continue;
-    const manifest = manifestOf(parseFields(json) ?? {});
+    if (line.slice(0, 9) !== `${checksumHex(json)} `) continue;
+    const manifest = parseManifest(parseFields(json) ?? {});
     if (manifest !== null) return manifest;
   }
   return null;

@@ -12,8 +12,8 @@ import type { ReplicaMeta } from './contract.ts';
 import {
   byteView,
   FLAG_REWRITE,
-  getSafe,
-  putSafe,
+  getUint64,
+  putUint64,
   type RecordHeader,
   recordLength,
   TYPE_ENTRY,
@@ -31,7 +31,7 @@ export interface MarkLine {
 
 const LINE_BYTES = 32;
 /** What a rewrite has before the payload of its entry. */
-export const REWRITE_HEAD_BYTES = 8;
+export const REWRITE_HEADER_BYTES = 8;
 
 /** Encodes the payload of a META record. */
 export function encodeMeta(meta: ReplicaMeta): Uint8Array {
@@ -50,9 +50,9 @@ export function encodeMark(lines: readonly MarkLine[]): Uint8Array {
   let at = 8;
   for (const line of lines) {
     view.setUint32(at, line.partition, true);
-    putSafe(view, at + 8, line.lastLsn);
-    putSafe(view, at + 16, line.lastIndex);
-    putSafe(view, at + 24, line.lastEpoch);
+    putUint64(view, at + 8, line.lastLsn);
+    putUint64(view, at + 16, line.lastIndex);
+    putUint64(view, at + 24, line.lastEpoch);
     at += LINE_BYTES;
   }
   return bytes;
@@ -65,9 +65,9 @@ export function decodeMark(payload: Uint8Array): MarkLine[] {
   for (let at = 8; at + LINE_BYTES <= payload.length; at += LINE_BYTES) {
     lines.push({
       partition: view.getUint32(at, true),
-      lastLsn: getSafe(view, at + 8),
-      lastIndex: getSafe(view, at + 16),
-      lastEpoch: getSafe(view, at + 24),
+      lastLsn: getUint64(view, at + 8),
+      lastIndex: getUint64(view, at + 16),
+      lastEpoch: getUint64(view, at + 24),
     });
   }
   return lines;
@@ -75,25 +75,25 @@ export function decodeMark(payload: Uint8Array): MarkLine[] {
 
 /** Bytes of the record of a rewrite whose entry has a payload of `length` bytes. */
 export function rewriteLength(length: number): number {
-  return recordLength(REWRITE_HEAD_BYTES + length);
+  return recordLength(REWRITE_HEADER_BYTES + length);
 }
 
 /** Encodes the payload of a rewrite. `epochBelow` is the epoch of the entry below, 0 if unknown. */
 export function encodeRewrite(epochBelow: number, payload: Uint8Array): Uint8Array {
-  const { bytes, view } = byteView(new Uint8Array(REWRITE_HEAD_BYTES + payload.length));
-  putSafe(view, 0, epochBelow);
-  bytes.set(payload, REWRITE_HEAD_BYTES);
+  const { bytes, view } = byteView(new Uint8Array(REWRITE_HEADER_BYTES + payload.length));
+  putUint64(view, 0, epochBelow);
+  bytes.set(payload, REWRITE_HEADER_BYTES);
   return bytes;
 }
 
 /** Epoch of the entry below a rewrite, from the rewrite's payload, which `isWellFormed`. */
 export function epochBelowRewrite(payload: Uint8Array): number {
-  return getSafe(byteView(payload).view, 0);
+  return getUint64(byteView(payload).view, 0);
 }
 
 /** The entry's own payload in the payload of a rewrite, as a view. */
 export function rewrittenPayload(payload: Uint8Array): Uint8Array {
-  return payload.subarray(REWRITE_HEAD_BYTES);
+  return payload.subarray(REWRITE_HEADER_BYTES);
 }
 
 const isText = (value: unknown): boolean => typeof value === 'string';
@@ -116,7 +116,7 @@ function isMeta(payload: Uint8Array): boolean {
 export function isWellFormed({ type, flags, index, epoch }: RecordHeader, payload: Uint8Array): boolean {
   if (!isCount(index) || !isCount(epoch)) return false;
   if (type === TYPE_ENTRY)
-    return index >= 1 && ((flags & FLAG_REWRITE) === 0 || payload.length >= REWRITE_HEAD_BYTES);
+    return index >= 1 && ((flags & FLAG_REWRITE) === 0 || payload.length >= REWRITE_HEADER_BYTES);
   if (type === TYPE_MARK)
     return decodeMark(payload).every(({ lastIndex, lastEpoch }) => isCount(lastIndex) && isCount(lastEpoch));
   return type !== TYPE_META || isMeta(payload);

@@ -14,8 +14,8 @@ import {
   FLAG_REWRITE,
   getHeader,
   HEADER_BYTES,
+  isPayloadIntact,
   payloadAt,
-  payloadIntact,
   recordLength,
   segmentSeed,
   TYPE_ENTRY,
@@ -30,11 +30,11 @@ const WINDOW_BYTES = 256 * 1024;
 /** What is read of the last record of a window before its length is known. */
 const GUESS_BYTES = 4 * 1024;
 /** Entries looked at in one call of `read`. */
-const PLAN_MAX = 1024;
+const ENTRIES_PER_READ_MAX = 1024;
 
-type Done = (error: DiskError | null, result?: { gone: boolean; entries: WalEntry[] }) => void;
+type ReadCallback = (error: DiskError | null, result?: { gone: boolean; entries: WalEntry[] }) => void;
 
-interface Place {
+interface EntryLocation {
   readonly index: number;
   readonly epoch: number;
   readonly segment: number;
@@ -45,24 +45,24 @@ interface Place {
  * Where the entry at `place` lies in a read's bytes: its payload, or the length that is needed, or null if it
  * is bad.
  */
-export function entryFrom(
+export function decodeEntryAt(
   bytes: Uint8Array,
   at: number,
   seed: number,
   partition: number,
-  place: Place,
+  location: EntryLocation,
 ): WalEntry | number | null {
   const source = byteView(bytes);
   if (at + HEADER_BYTES > bytes.length) return HEADER_BYTES;
-  const header = getHeader(source, at, seed, place.offset);
+  const header = getHeader(source, at, seed, location.offset);
   if (header === null || header.type !== TYPE_ENTRY || header.partition !== partition) return null;
-  if (header.index !== place.index || header.epoch !== place.epoch) return null;
+  if (header.index !== location.index || header.epoch !== location.epoch) return null;
   const length = recordLength(header.payloadLength);
   if (at + length > bytes.length) return length;
-  if (!payloadIntact(bytes, at, header)) return null;
+  if (!isPayloadIntact(bytes, at, header)) return null;
   const payload = payloadAt(bytes, at, header);
-  const own = (header.flags & FLAG_REWRITE) === 0 ? payload : rewrittenPayload(payload);
-  return { index: place.index, epoch: place.epoch, payload: own.slice() };
+  const entryPayload = (header.flags & FLAG_REWRITE) === 0 ? payload : rewrittenPayload(payload);
+  return { index: location.index, epoch: location.epoch, payload: entryPayload.slice() };
 }
 
 export class EntryReader {
@@ -75,26 +75,33 @@ export class EntryReader {
   }
 
   /** See `Wal.read`. Buffered entries are answered before the call returns. */
-  read(log: PartitionLog | undefined, from: number, countMax: number, bytesMax: number, done: Done): void {
+  read(
+    log: PartitionLog | undefined,
+    from: number,
+    countMax: number,
+    bytesMax: number,
+    done: ReadCallback,
+  ): void {
     if (log === undefined || from < log.firstIndex) done(null, { gone: true, entries: [] });
     else if (from > log.lastIndex) done(null, { gone: false, entries: [] });
-    else if (from > log.storedLast) {
-      done(null, { gone: false, entries: this.#buffered(log, from, countMax, bytesMax) });
+    else if (from > log.lastStoredIndex) {
+      done(null, { gone: false, entries: this.#readBuffered(log, from, countMax, bytesMax) });
     } else {
-      const places: Place[] = [];
-      const count = Math.max(1, Math.min(countMax, PLAN_MAX, log.storedLast - from + 1));
+      const locations: EntryLocation[] = [];
+      const count = Math.max(1, Math.min(countMax, ENTRIES_PER_READ_MAX, log.lastStoredIndex - from + 1));
       for (let index = from; index < from + count; index++) {
-        places.push({ index, epoch: log.epochAt(index), ...log.locate(index) });
+        locations.push({ index, epoch: log.epochAt(index), ...log.locate(index) });
       }
-      this.#fetch(log.partition, places, bytesMax, (error, result) => {
+      this.#fetch(log.partition, locations, bytesMax, (error, result) => {
         // The head went meanwhile; the entry may have a rewrite.
-        if (error?.code === 'ENOENT' && isMoved(log, places)) this.read(log, from, countMax, bytesMax, done);
+        if (error?.code === 'ENOENT' && isMoved(log, locations))
+          this.read(log, from, countMax, bytesMax, done);
         else done(error, result);
       });
     }
   }
 
-  #buffered(log: PartitionLog, from: number, countMax: number, bytesMax: number): WalEntry[] {
+  #readBuffered(log: PartitionLog, from: number, countMax: number, bytesMax: number): WalEntry[] {
     const entries: WalEntry[] = [];
     let bytes = 0;
     for (let index = from; index <= log.lastIndex; index++) {
@@ -107,7 +114,7 @@ export class EntryReader {
     return entries;
   }
 
-  #fetch(partition: number, places: readonly Place[], bytesMax: number, done: Done): void {
+  #fetch(partition: number, locations: readonly EntryLocation[], bytesMax: number, done: ReadCallback): void {
     const entries: WalEntry[] = [];
     let bytes = 0;
     const finish = (error: DiskError | null): void => {
@@ -116,12 +123,12 @@ export class EntryReader {
       else done(null, { gone: false, entries });
     };
     const step = (at: number, lengthMin: number): void => {
-      const first = places[at];
+      const first = locations[at];
       if (first === undefined || (entries.length > 0 && bytes >= bytesMax)) {
         finish(null);
         return;
       }
-      const { from, length: guessed } = windowFrom(places, at, bytesMax - bytes);
+      const { from, length: guessed } = planReadWindow(locations, at, bytesMax - bytes);
       const length = Math.max(first.offset - from + lengthMin, guessed);
       this.#files.read(first.segment, from, length, (error, window) => {
         if (error !== null || window === undefined) {
@@ -130,21 +137,21 @@ export class EntryReader {
         }
         const seed = segmentSeed(this.#salt, first.segment);
         let next = at;
-        for (; next < places.length && (entries.length === 0 || bytes < bytesMax); next++) {
-          const place = places[next];
-          if (place === undefined || place.segment !== first.segment) break;
-          const within = place.offset - from;
+        for (; next < locations.length && (entries.length === 0 || bytes < bytesMax); next++) {
+          const location = locations[next];
+          if (location === undefined || location.segment !== first.segment) break;
+          const within = location.offset - from;
           if (within < 0 || within >= length) break;
-          const entry = entryFrom(window, within, seed, partition, place);
-          const short = typeof entry === 'number' && next > at;
-          if (short) break;
+          const entry = decodeEntryAt(window, within, seed, partition, location);
+          const isCutOff = typeof entry === 'number' && next > at;
+          if (isCutOff) break;
           if (typeof entry === 'number' && within + entry > length) {
             step(at, entry);
             return;
           }
           if (entry === null || typeof entry === 'number') {
-            const where = `segment ${place.segment} at ${place.offset}`;
-            finish(new DiskError('EIO', `damaged: partition ${partition} entry ${place.index}, ${where}`));
+            const where = `segment ${location.segment} at ${location.offset}`;
+            finish(new DiskError('EIO', `damaged: partition ${partition} entry ${location.index}, ${where}`));
             return;
           }
           entries.push(entry);
@@ -158,8 +165,8 @@ export class EntryReader {
 }
 
 /** Whether the first of `places` is not where it was. */
-function isMoved(log: PartitionLog, [first]: readonly Place[]): boolean {
-  if (first === undefined || first.index < log.firstIndex || first.index > log.storedLast) return true;
+function isMoved(log: PartitionLog, [first]: readonly EntryLocation[]): boolean {
+  if (first === undefined || first.index < log.firstIndex || first.index > log.lastStoredIndex) return true;
   return log.locate(first.index).segment !== first.segment;
 }
 
@@ -167,23 +174,23 @@ function isMoved(log: PartitionLog, [first]: readonly Place[]): boolean {
  * The bytes to read for `places[at]` and its neighbours. Rewrites lie in descending order, so it may begin
  * before.
  */
-function windowFrom(
-  places: readonly Place[],
+function planReadWindow(
+  locations: readonly EntryLocation[],
   at: number,
   bytesMax: number,
 ): { from: number; length: number } {
-  let last = places[at];
+  let last = locations[at];
   let from = last?.offset ?? 0;
   let to = from;
   const limit = Math.min(WINDOW_BYTES, Math.max(bytesMax, 0) + GUESS_BYTES);
-  for (let next = at + 1; next < places.length; next++) {
-    const place = places[next];
-    if (last === undefined || place === undefined) break;
-    if (place.segment !== last.segment || Math.abs(place.offset - last.offset) > HOLE_BYTES) break;
-    if (Math.max(to, place.offset) - Math.min(from, place.offset) > limit) break;
-    from = Math.min(from, place.offset);
-    to = Math.max(to, place.offset);
-    last = place;
+  for (let next = at + 1; next < locations.length; next++) {
+    const location = locations[next];
+    if (last === undefined || location === undefined) break;
+    if (location.segment !== last.segment || Math.abs(location.offset - last.offset) > HOLE_BYTES) break;
+    if (Math.max(to, location.offset) - Math.min(from, location.offset) > limit) break;
+    from = Math.min(from, location.offset);
+    to = Math.max(to, location.offset);
+    last = location;
   }
   return { from, length: to - from + GUESS_BYTES };
 }

@@ -15,14 +15,14 @@ import {
 } from './payloads.ts';
 import {
   byteView,
+  finishHeader,
   getHeader,
-  getSafe,
+  getUint64,
+  isPayloadIntact,
   payloadAt,
-  payloadIntact,
   putRecord,
-  putSafe,
+  putUint64,
   recordLength,
-  sealHeader,
   segmentSeed,
 } from './record.ts';
 import {
@@ -54,7 +54,7 @@ function encode(fields: Fields, seed: number, offset: number): Uint8Array {
   const target = byteView(bytes);
   const length = putRecord(target, 0, type, flags, partition, index, epoch, lsn, previousLsn, payload);
   expect(length).toBe(bytes.length);
-  sealHeader(target, 0, durableLsn, seed, offset);
+  finishHeader(target, 0, durableLsn, seed, offset);
   return bytes;
 }
 
@@ -66,8 +66,8 @@ describe('record', () => {
     fc.assert(
       fc.property(safe, (value) => {
         const { view } = byteView(new Uint8Array(8));
-        putSafe(view, 0, value);
-        expect(getSafe(view, 0)).toBe(value);
+        putUint64(view, 0, value);
+        expect(getUint64(view, 0)).toBe(value);
       }),
     );
   });
@@ -80,7 +80,7 @@ describe('record', () => {
         if (header === null) throw new Error('the header is intact');
         const { payload, ...rest } = fields;
         expect(header).toMatchObject({ ...rest, payloadLength: payload.length });
-        expect(payloadIntact(bytes, 0, header)).toBe(true);
+        expect(isPayloadIntact(bytes, 0, header)).toBe(true);
         expect([...payloadAt(bytes, 0, header)]).toEqual([...payload]);
       }),
     );
@@ -94,7 +94,7 @@ describe('record', () => {
         bytes[bit >> 3] = (bytes[bit >> 3] ?? 0) ^ (1 << (bit & 7));
         const header = getHeader(byteView(bytes), 0, seed, 64);
         expect(header === null).toBe(bit < 64 * 8);
-        if (header !== null) expect(payloadIntact(bytes, 0, header)).toBe(false);
+        if (header !== null) expect(isPayloadIntact(bytes, 0, header)).toBe(false);
       }),
     );
   });

@@ -72,13 +72,13 @@ export function byteView(bytes: Uint8Array): ByteView {
 }
 
 /** Writes a safe integer as u64. */
-export function putSafe(view: DataView, at: number, value: number): void {
+export function putUint64(view: DataView, at: number, value: number): void {
   view.setUint32(at, value >>> 0, true);
   view.setUint32(at + 4, Math.floor(value / TWO_32), true);
 }
 
 /** Reads a u64; above the safe integers the result is inexact. */
-export function getSafe(view: DataView, at: number): number {
+export function getUint64(view: DataView, at: number): number {
   return view.getUint32(at, true) + view.getUint32(at + 4, true) * TWO_32;
 }
 
@@ -96,11 +96,11 @@ export function recordLength(length: number): number {
 export function segmentSeed(salt: Uint8Array, number: number): number {
   assert(salt.length === 8, 'a salt has 8 bytes');
   const { bytes, view } = byteView(new Uint8Array(8));
-  putSafe(view, 0, number);
+  putUint64(view, 0, number);
   return crc32c(bytes, crc32c(salt));
 }
 
-function headerSum(bytes: Uint8Array, at: number, seed: number, offset: number): number {
+function headerChecksum(bytes: Uint8Array, at: number, seed: number, offset: number): number {
   return crc32cBetween(bytes, at + 8, at + HEADER_BYTES, (seed ^ (offset / 8)) >>> 0);
 }
 
@@ -125,10 +125,10 @@ export function putRecord(
   view.setUint32(at, MAGIC, true);
   view.setUint32(at + 8, type | (flags << 8), true);
   view.setUint32(at + 12, partition, true);
-  putSafe(view, at + 16, index);
-  putSafe(view, at + 24, epoch);
-  putSafe(view, at + 32, lsn);
-  putSafe(view, at + 48, previousLsn);
+  putUint64(view, at + 16, index);
+  putUint64(view, at + 24, epoch);
+  putUint64(view, at + 32, lsn);
+  putUint64(view, at + 48, previousLsn);
   view.setUint32(at + 56, payload.length, true);
   bytes.set(payload, at + HEADER_BYTES);
   bytes.fill(0, at + HEADER_BYTES + payload.length, at + length);
@@ -137,15 +137,15 @@ export function putRecord(
 }
 
 /** Completes the header at `at` for a record that goes to `offset` of the segment with this `seed`. */
-export function sealHeader(
+export function finishHeader(
   target: ByteView,
   at: number,
   durableLsn: number,
   seed: number,
   offset: number,
 ): void {
-  putSafe(target.view, at + 40, durableLsn);
-  target.view.setUint32(at + 4, headerSum(target.bytes, at, seed, offset), true);
+  putUint64(target.view, at + 40, durableLsn);
+  target.view.setUint32(at + 4, headerChecksum(target.bytes, at, seed, offset), true);
 }
 
 /** Length, with header and padding, of the record at `at`, whose header must be intact. */
@@ -159,23 +159,23 @@ export function recordLengthAt(view: DataView, at: number): number {
 export function getHeader(source: ByteView, at: number, seed: number, offset: number): RecordHeader | null {
   const { bytes, view } = source;
   if (at + HEADER_BYTES > bytes.length || view.getUint32(at, true) !== MAGIC) return null;
-  if (view.getUint32(at + 4, true) !== headerSum(bytes, at, seed, offset)) return null;
+  if (view.getUint32(at + 4, true) !== headerChecksum(bytes, at, seed, offset)) return null;
   return {
     type: view.getUint8(at + 8),
     flags: view.getUint8(at + 9),
     partition: view.getUint32(at + 12, true),
-    index: getSafe(view, at + 16),
-    epoch: getSafe(view, at + 24),
-    lsn: getSafe(view, at + 32),
-    durableLsn: getSafe(view, at + 40),
-    previousLsn: getSafe(view, at + 48),
+    index: getUint64(view, at + 16),
+    epoch: getUint64(view, at + 24),
+    lsn: getUint64(view, at + 32),
+    durableLsn: getUint64(view, at + 40),
+    previousLsn: getUint64(view, at + 48),
     payloadLength: view.getUint32(at + 56, true),
     payloadCrc: view.getUint32(at + 60, true),
   };
 }
 
 /** Whether the payload behind the header at `at` is complete and matches its checksum. */
-export function payloadIntact(bytes: Uint8Array, at: number, header: RecordHeader): boolean {
+export function isPayloadIntact(bytes: Uint8Array, at: number, header: RecordHeader): boolean {
   const from = at + HEADER_BYTES;
   const to = from + paddedLength(header.payloadLength);
   return to <= bytes.length && crc32c(bytes.subarray(from, to)) === header.payloadCrc;

@@ -27,15 +27,15 @@ import { type Placement, Replay } from './replay.ts';
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,
-  type Piece,
+  type ScanItem,
   SEGMENT_HEADER_BYTES,
   scanSegment,
   segmentName,
   segmentNumber,
 } from './segment.ts';
-import { isSummaryOf, SUMMARY_SUFFIX, Summarizer, summarizedPieces, summaryName } from './summary.ts';
+import { isSummaryOf, SUMMARY_SUFFIX, Summarizer, scanSummary, summaryName } from './summary.ts';
 import { Tail } from './tail.ts';
-import { firstNeeded, type PartitionLog } from './wal-index.ts';
+import { firstNeededSegment, type PartitionLog } from './wal-index.ts';
 
 /** File name of the space held back for metas. */
 export const RESERVE_NAME = 'RESERVE';
@@ -49,7 +49,7 @@ export interface SegmentState extends ListedSegment {
 }
 
 /** A recovered WAL directory. */
-export interface Recovered extends Pick<Replay, 'broken' | 'ends' | 'rests'> {
+export interface RecoveredWal extends Pick<Replay, 'broken' | 'ends' | 'rests'> {
   readonly salt: Uint8Array;
   /** The last one is new, ends at `bytes` and takes the next records. */
   readonly segments: SegmentState[];
@@ -67,19 +67,19 @@ export interface Recovered extends Pick<Replay, 'broken' | 'ends' | 'rests'> {
 /** What a recovery tells and asks its caller. */
 export interface RecoveryHooks {
   /** Told the lsn of the last record that was found, before recovery or anybody else adds one. */
-  readonly found?: (lastLsn: number) => void;
+  readonly onLogEnd?: (lastLsn: number) => void;
   /** The index up to which a replica needs nothing of its log. Without it every segment is read, whatever summaries there are. */
   readonly checkpointOf?: (partition: number, meta: ReplicaMeta) => number;
 }
 
 /** A replayed log, with the copy of its last segment. */
-interface Replayed extends Pick<Recovered, 'unchecked' | 'loaded'> {
+interface ReplayResult extends Pick<RecoveredWal, 'unchecked' | 'loaded'> {
   readonly replay: Replay;
   readonly tail: Tail;
 }
 
 /** What the directory says of itself, before any record is read. */
-interface Directory {
+interface WalDirectory {
   readonly manifest: Manifest;
   /** All segment numbers there are, listed or not. */
   readonly numbers: readonly number[];
@@ -87,13 +87,13 @@ interface Directory {
 }
 
 /** A segment's bytes if they are there and are its own. */
-interface Loaded {
+interface LoadedSegment {
   readonly listed: ListedSegment;
   readonly bytes: Uint8Array | null;
 }
 
 /** Reads a file; null where it is missing, or the disk cannot read it. */
-export function readIfThere(disk: Disk, path: string): Uint8Array | null {
+export function tryReadFile(disk: Disk, path: string): Uint8Array | null {
   try {
     return disk.readSync(path);
   } catch (error) {
@@ -108,7 +108,7 @@ function manifestFromHeaders(disk: Disk, directory: string, numbers: readonly nu
   const segments: ListedSegment[] = [];
   let salt: Uint8Array | null = null;
   for (const number of numbers) {
-    const bytes = readIfThere(disk, `${directory}/${segmentName(number)}`);
+    const bytes = tryReadFile(disk, `${directory}/${segmentName(number)}`);
     const header = bytes === null ? null : decodeSegmentHeader(bytes);
     if (header?.number !== number || header.baseLsn < (segments.at(-1)?.baseLsn ?? 0)) continue;
     salt = header.salt;
@@ -118,13 +118,13 @@ function manifestFromHeaders(disk: Disk, directory: string, numbers: readonly nu
 }
 
 /** Reads the manifest, or what can stand for it. `newSalt` is used for a directory without one. */
-export function readDirectory(disk: Disk, directory: string, newSalt: () => Uint8Array): Directory {
+export function readDirectory(disk: Disk, directory: string, newSalt: () => Uint8Array): WalDirectory {
   const numbers: number[] = [];
   for (const name of disk.listSync(directory)) {
     const number = segmentNumber(name);
     if (number !== null) numbers.push(number);
   }
-  const bytes = readIfThere(disk, `${directory}/${MANIFEST_NAME}`);
+  const bytes = tryReadFile(disk, `${directory}/${MANIFEST_NAME}`);
   const manifest = bytes === null ? null : decodeManifest(bytes);
   if (manifest !== null) return { manifest, numbers, problem: null };
   const fallback = manifestFromHeaders(disk, directory, numbers);
@@ -137,8 +137,13 @@ export function readDirectory(disk: Disk, directory: string, newSalt: () => Uint
 }
 
 /** Reads a listed segment. */
-export function loadSegment(disk: Disk, directory: string, salt: Uint8Array, listed: ListedSegment): Loaded {
-  const bytes = readIfThere(disk, `${directory}/${segmentName(listed.number)}`);
+export function loadSegment(
+  disk: Disk,
+  directory: string,
+  salt: Uint8Array,
+  listed: ListedSegment,
+): LoadedSegment {
+  const bytes = tryReadFile(disk, `${directory}/${segmentName(listed.number)}`);
   if (bytes === null || bytes.length < SEGMENT_HEADER_BYTES) return { listed, bytes: null };
   const header = decodeSegmentHeader(bytes);
   if (header !== null && (header.number !== listed.number || Buffer.compare(header.salt, salt) !== 0)) {
@@ -148,8 +153,8 @@ export function loadSegment(disk: Disk, directory: string, salt: Uint8Array, lis
     // Header bytes that were durable are gone. If no record is left either, these are not this segment's
     // bytes at all.
     let records = 0;
-    for (const piece of scanSegment(bytes, segmentSeed(salt, listed.number))) {
-      if (piece.kind === 'record') records++;
+    for (const item of scanSegment(bytes, segmentSeed(salt, listed.number))) {
+      if (item.kind === 'record') records++;
     }
     if (records === 0) return { listed, bytes: null };
   }
@@ -157,11 +162,11 @@ export function loadSegment(disk: Disk, directory: string, salt: Uint8Array, lis
 }
 
 /** The highest lsn that something readable proves to have been durable. */
-function provenLsn(manifest: Manifest, last: Loaded | undefined): number {
+function provenLsn(manifest: Manifest, last: LoadedSegment | undefined): number {
   let proven = Math.max(manifest.durableLsn, (manifest.segments.at(-1)?.baseLsn ?? 1) - 1);
   if (last?.bytes == null) return proven;
-  for (const piece of scanSegment(last.bytes, segmentSeed(manifest.salt, last.listed.number))) {
-    if (piece.kind === 'record') proven = Math.max(proven, piece.header.durableLsn);
+  for (const item of scanSegment(last.bytes, segmentSeed(manifest.salt, last.listed.number))) {
+    if (item.kind === 'record') proven = Math.max(proven, item.header.durableLsn);
   }
   return proven;
 }
@@ -173,7 +178,7 @@ function replayAll(
   manifest: Manifest,
   number: number,
   summaries: ReadonlyMap<number, Uint8Array> = new Map(),
-): Replayed {
+): ReplayResult {
   const { salt, segments } = manifest;
   const lastListed = segments.at(-1);
   const last = lastListed && loadSegment(disk, directory, salt, lastListed);
@@ -186,17 +191,17 @@ function replayAll(
     const bytes = summary ?? (isLast && last ? last : loadSegment(disk, directory, salt, listed)).bytes;
     if (!isLast && at >= segments.length - LOADED_MAX && summary === undefined && bytes !== null)
       loaded.set(listed.number, bytes);
-    const piecesOf = summary === undefined ? scanSegment : summarizedPieces;
+    const scan = summary === undefined ? scanSegment : scanSummary;
     const placement: Placement = isLast
-      ? { segment: tail.number, place: (piece: Piece & { kind: 'record' }) => tail.copy(piece) }
-      : { segment: listed.number, place: (piece: Piece & { kind: 'record' }) => piece.offset };
+      ? { segment: tail.number, place: (item: ScanItem & { kind: 'record' }) => tail.copy(item) }
+      : { segment: listed.number, place: (item: ScanItem & { kind: 'record' }) => item.offset };
     replay.segment(
       {
         number: listed.number,
         baseLsn: listed.baseLsn,
         nextBaseLsn: segments[at + 1]?.baseLsn ?? null,
         length: bytes?.length ?? 0,
-        pieces: bytes === null ? null : piecesOf(bytes, segmentSeed(salt, listed.number)),
+        items: bytes === null ? null : scan(bytes, segmentSeed(salt, listed.number)),
       },
       placement,
     );
@@ -207,8 +212,11 @@ function replayAll(
 function readSummaries(disk: Disk, directory: string, { salt, segments }: Manifest): Map<number, Uint8Array> {
   const summaries = new Map<number, Uint8Array>();
   for (const { number } of segments.slice(0, -1)) {
-    const summary = readIfThere(disk, `${directory}/${summaryName(number)}`);
-    if (summary !== null && isSummaryOf(summary, segmentSeed(salt, number), sizeOf(disk, directory, number)))
+    const summary = tryReadFile(disk, `${directory}/${summaryName(number)}`);
+    if (
+      summary !== null &&
+      isSummaryOf(summary, segmentSeed(salt, number), segmentFileBytes(disk, directory, number))
+    )
       summaries.set(number, summary);
   }
   return summaries;
@@ -221,24 +229,24 @@ function replaySummaries(
   manifest: Manifest,
   number: number,
   checkpointOf: NonNullable<RecoveryHooks['checkpointOf']>,
-): Replayed | null {
+): ReplayResult | null {
   const summaries = readSummaries(disk, directory, manifest);
   if (summaries.size === 0) return null;
   const replayed = replayAll(disk, directory, manifest, number, summaries);
-  if (!replayed.replay.isWhole) return null;
-  const logs = new Map([...replayed.replay.tracks].map(([partition, { log }]) => [partition, log]));
+  if (!replayed.replay.isIntact) return null;
+  const logs = new Map([...replayed.replay.partitions].map(([partition, { log }]) => [partition, log]));
   const floors = new Map<number, number>();
   for (const [partition, { meta }] of logs)
     floors.set(partition, meta ? checkpointOf(partition, meta) + 1 : 0);
-  const first = firstNeeded(logs, floors, number);
+  const first = firstNeededSegment(logs, floors, number);
   for (const [at, listed] of manifest.segments.entries()) {
     const summary = summaries.get(listed.number);
     if (summary === undefined || listed.number < first) continue;
     const { bytes } = loadSegment(disk, directory, manifest.salt, listed);
     const summarizer = new Summarizer(segmentSeed(manifest.salt, listed.number), listed.baseLsn);
-    if (bytes !== null) summarizer.take(bytes.subarray(SEGMENT_HEADER_BYTES));
-    const again = summarizer.finish(manifest.segments[at + 1]!.baseLsn);
-    if (again === null || !bytesEqual(again, summary)) return null;
+    if (bytes !== null) summarizer.consume(bytes.subarray(SEGMENT_HEADER_BYTES));
+    const recomputed = summarizer.finish(manifest.segments[at + 1]!.baseLsn);
+    if (recomputed === null || !bytesEqual(recomputed, summary)) return null;
     summaries.delete(listed.number);
     if (at >= manifest.segments.length - LOADED_MAX) replayed.loaded.set(listed.number, bytes!);
   }
@@ -249,8 +257,8 @@ function replaySummaries(
  * Makes what was found durable in the tail: damage, lost identities, and a mark that proves everything before
  * it.
  */
-function concludeTail(replay: Replay, nameless: readonly number[], tail: Tail): void {
-  for (const { log, damage } of replay.tracks.values()) {
+function finishTail(replay: Replay, orphanedPartitions: readonly number[], tail: Tail): void {
+  for (const { log, damage } of replay.partitions.values()) {
     if (damage === null || log.meta === null || log.meta.damaged) continue;
     log.meta = { ...log.meta, damaged: true };
     if (log.meta.voters.length === 1) log.meta = { ...log.meta, broken: true };
@@ -261,33 +269,33 @@ function concludeTail(replay: Replay, nameless: readonly number[], tail: Tail): 
     log.lastLsn = replay.lastLsn;
     log.metaSegment = tail.number;
   }
-  for (const partition of nameless) {
+  for (const partition of orphanedPartitions) {
     replay.lastLsn++;
     tail.add(TYPE_DROP, partition, 0, 0, replay.lastLsn, 0, new Uint8Array(0));
   }
-  const lines = [...replay.tracks.values()].map(({ log }) => log.markLine());
+  const lines = [...replay.partitions.values()].map(({ log }) => log.markLine());
   tail.add(TYPE_MARK, NO_PARTITION, 0, 0, replay.lastLsn, 0, encodeMark(lines));
 }
 
 /** Runs `write`, and once more on the space of the reserve if the disk is full. */
-function onReservedSpace(disk: Disk, directory: string, write: () => void): void {
+function retryWithReserve(disk: Disk, directory: string, write: () => void): void {
   try {
     write();
   } catch (error) {
     if (!(error instanceof DiskError) || error.code !== 'ENOSPC') throw error;
     const reserve = `${directory}/${RESERVE_NAME}`;
-    if (!disk.existsSync(reserve)) throw diskFull(error);
+    if (!disk.existsSync(reserve)) throw diskFullError(error);
     disk.removeSync(reserve);
     try {
       write();
-    } catch (again) {
-      if (again instanceof DiskError && again.code === 'ENOSPC') throw diskFull(again);
-      throw again;
+    } catch (recomputed) {
+      if (recomputed instanceof DiskError && recomputed.code === 'ENOSPC') throw diskFullError(recomputed);
+      throw recomputed;
     }
   }
 }
 
-function diskFull(cause: DiskError): RingkeepError {
+function diskFullError(cause: DiskError): RingkeepError {
   const text = 'the WAL needs room for a copy of its last segment to start';
   return new RingkeepError('DISK_FULL', text, 'not_applied', { cause });
 }
@@ -312,8 +320,8 @@ export function recover(
   disk: Disk,
   directory: string,
   newSalt: () => Uint8Array,
-  { found, checkpointOf }: RecoveryHooks = {},
-): Recovered {
+  { onLogEnd, checkpointOf }: RecoveryHooks = {},
+): RecoveredWal {
   disk.makeDirectorySync(directory);
   const parent = dirname(directory);
   disk.syncDirectorySync(parent === '.' ? '' : parent);
@@ -321,21 +329,23 @@ export function recover(
   const manifestPath = `${directory}/${MANIFEST_NAME}`;
   const baseLsn = manifest.segments.at(-1)?.baseLsn ?? 1;
   const number = Math.max(0, ...numbers, ...manifest.segments.map((segment) => segment.number)) + 1;
-  const mayBeQuick = checkpointOf !== undefined && problem === null;
-  const quick = mayBeQuick ? replaySummaries(disk, directory, manifest, number, checkpointOf) : null;
-  const { replay, tail, unchecked, loaded } = quick ?? replayAll(disk, directory, manifest, number);
+  const canUseSummaries = checkpointOf !== undefined && problem === null;
+  const fromSummaries = canUseSummaries
+    ? replaySummaries(disk, directory, manifest, number, checkpointOf)
+    : null;
+  const { replay, tail, unchecked, loaded } = fromSummaries ?? replayAll(disk, directory, manifest, number);
   if (problem !== null) {
     replay.problems.unshift(problem);
     replay.damageAll(problem);
   }
-  found?.(replay.lastLsn);
-  concludeTail(replay, replay.finish(), tail);
+  onLogEnd?.(replay.lastLsn);
+  finishTail(replay, replay.finish(), tail);
   const header = encodeSegmentHeader({ number, baseLsn, salt: manifest.salt });
   const contents = tail.contents(header);
   const earlier = manifest.segments.slice(0, -1);
   const segments = [...earlier, { number, baseLsn }];
   const next: Manifest = { salt: manifest.salt, durableLsn: replay.lastLsn, segments };
-  onReservedSpace(disk, directory, () => {
+  retryWithReserve(disk, directory, () => {
     // A manifest without segments first: segments without a manifest then always mean that it was lost.
     if (manifest.segments.length === 0) disk.replaceSync(manifestPath, encodeManifest(manifest));
     disk.replaceSync(`${directory}/${segmentName(number)}`, contents);
@@ -344,15 +354,15 @@ export function recover(
   removeLeftovers(disk, directory, segments);
   const logs = new Map<number, PartitionLog>();
   const damage = new Map<number, string>();
-  for (const [partition, track] of replay.tracks) {
-    logs.set(partition, track.log);
-    if (track.damage !== null) damage.set(partition, track.damage);
+  for (const [partition, state] of replay.partitions) {
+    logs.set(partition, state.log);
+    if (state.damage !== null) damage.set(partition, state.damage);
   }
   return {
     salt: manifest.salt,
     segments: segments.map((segment) => ({
       ...segment,
-      bytes: segment.number === number ? contents.length : sizeOf(disk, directory, segment.number),
+      bytes: segment.number === number ? contents.length : segmentFileBytes(disk, directory, segment.number),
     })),
     logs,
     damage,
@@ -366,7 +376,7 @@ export function recover(
   };
 }
 
-function sizeOf(disk: Disk, directory: string, number: number): number {
+function segmentFileBytes(disk: Disk, directory: string, number: number): number {
   const path = `${directory}/${segmentName(number)}`;
   if (!disk.existsSync(path)) return 0;
   const file = disk.openSync(path, false);

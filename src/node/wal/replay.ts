@@ -19,45 +19,45 @@ import {
   TYPE_META,
   TYPE_TRUNCATE,
 } from './record.ts';
-import type { Piece } from './segment.ts';
+import type { ScanItem } from './segment.ts';
 import { PartitionLog } from './wal-index.ts';
 
 /** The flags that each type may have. */
 const FLAGS: Readonly<Record<number, number>> = { [TYPE_ENTRY]: FLAG_REWRITE, [TYPE_META]: FLAG_RESET };
 
 /** A partition during replay. */
-export interface Track {
+export interface PartitionState {
   readonly log: PartitionLog;
   damage: string | null;
   /** Gaps that are proven not to have held a record of this partition. */
   gapsCleared: number;
   /** Its log begins before the first segment and no record has told yet where it stands. */
-  unplaced: boolean;
+  isPositionUnknown: boolean;
   /**
    * Where its last record was a rewrite: the segment that has it, and the index that the next one of the run
    * has.
    */
-  run: { readonly segment: number; readonly next: number } | null;
+  rewriteRun: { readonly segment: number; readonly next: number } | null;
 }
 
 /** Where the good records of a segment go: returns the (segment, offset) at which the record will be read. */
 export interface Placement {
   readonly segment: number;
-  place(piece: Piece & { kind: 'record' }): number;
+  place(item: ScanItem & { kind: 'record' }): number;
 }
 
 /** One segment's pieces with what is known of it. `nextBaseLsn` is null for the last segment. */
-export interface SegmentPieces {
+export interface ScannedSegment {
   readonly number: number;
   readonly baseLsn: number;
   readonly nextBaseLsn: number | null;
   readonly length: number;
   /** Null when the segment is missing or is not the one it should be. */
-  readonly pieces: Iterable<Piece> | null;
+  readonly items: Iterable<ScanItem> | null;
 }
 
 export class Replay {
-  readonly tracks = new Map<number, Track>();
+  readonly partitions = new Map<number, PartitionState>();
   /** What was wrong, for the operator's log. */
   readonly problems: string[] = [];
   /** After `finish`: the partitions of which records cannot be read, with the reason; not those that are only marked damaged. */
@@ -68,7 +68,7 @@ export class Replay {
   readonly rests = new Map<number, PartitionLog>();
   lastLsn: number;
   /** Nothing was missing or damaged so far; a torn tail is neither. */
-  isWhole = true;
+  isIntact = true;
   readonly #firstLsn: number;
   readonly #provenLsn: number;
   readonly #gaps: string[] = [];
@@ -83,37 +83,37 @@ export class Replay {
   }
 
   /** Takes one segment in and returns the offset where its good part ends. */
-  segment(segment: SegmentPieces, placement: Placement): number {
+  segment(segment: ScannedSegment, placement: Placement): number {
     const where = `segment ${segment.number}`;
     if (this.lastLsn < segment.baseLsn - 1)
-      this.#gap(segment.baseLsn - 1, `the end of what precedes ${where}`);
-    if (segment.pieces === null) {
-      this.#gap((segment.nextBaseLsn ?? this.#provenLsn + 1) - 1, `${where} is missing`);
+      this.#recordGap(segment.baseLsn - 1, `the end of what precedes ${where}`);
+    if (segment.items === null) {
+      this.#recordGap((segment.nextBaseLsn ?? this.#provenLsn + 1) - 1, `${where} is missing`);
       return 0;
     }
     let badFrom: number | null = null;
-    for (const piece of segment.pieces) {
-      if (piece.kind === 'bad' || !this.#fits(piece)) {
-        badFrom ??= piece.offset;
+    for (const item of segment.items) {
+      if (item.kind === 'bad' || !this.#isInSequence(item)) {
+        badFrom ??= item.offset;
         continue;
       }
-      const { header, offset } = piece;
+      const { header, offset } = item;
       const from = badFrom ?? offset;
       const before = header.type === TYPE_MARK ? header.lsn : header.lsn - 1;
       if (this.lastLsn < before) {
-        if (this.#provenLsn <= this.lastLsn) return this.#torn(where, from);
-        this.#gap(before, `${where} at ${from}`);
+        if (this.#provenLsn <= this.lastLsn) return this.#recordTornTail(where, from);
+        this.#recordGap(before, `${where} at ${from}`);
       } else if (badFrom !== null) this.problems.push(`${where}: a mark at ${badFrom} is unreadable`);
       badFrom = null;
-      if (!piece.intact && this.#provenLsn < header.lsn) return this.#torn(where, from);
-      if (!piece.intact) this.#damagedPayload(header, `${where} at ${offset}: payload damaged`);
-      else if (!isWellFormed(header, piece.payload))
+      if (!item.intact && this.#provenLsn < header.lsn) return this.#recordTornTail(where, from);
+      if (!item.intact) this.#damagedPayload(header, `${where} at ${offset}: payload damaged`);
+      else if (!isWellFormed(header, item.payload))
         this.#damagedPayload(header, `${where} at ${offset}: record malformed`);
-      else this.#apply(piece, placement);
+      else this.#apply(item, placement);
     }
     const lastDurable = (segment.nextBaseLsn ?? this.#provenLsn + 1) - 1;
-    if (this.lastLsn < lastDurable) this.#gap(lastDurable, `${where} at ${badFrom ?? segment.length}`);
-    else if (badFrom !== null && segment.nextBaseLsn === null) return this.#torn(where, badFrom);
+    if (this.lastLsn < lastDurable) this.#recordGap(lastDurable, `${where} at ${badFrom ?? segment.length}`);
+    else if (badFrom !== null && segment.nextBaseLsn === null) return this.#recordTornTail(where, badFrom);
     return badFrom ?? segment.length;
   }
 
@@ -122,218 +122,246 @@ export class Replay {
    * returned.
    */
   finish(): number[] {
-    const nameless: number[] = [];
-    for (const [partition, track] of this.tracks) {
-      if (track.gapsCleared < this.#gaps.length) this.#damage(track, this.#gapReason(track));
-      if (track.damage === null) this.ends.set(partition, track.log.lastIndex);
-      else this.broken.set(partition, track.damage);
+    const orphaned: number[] = [];
+    for (const [partition, state] of this.partitions) {
+      if (state.gapsCleared < this.#gaps.length) this.#markDamaged(state, this.#gapReason(state));
+      if (state.damage === null) this.ends.set(partition, state.log.lastIndex);
+      else this.broken.set(partition, state.damage);
       // A recovery that has found it broken has gone on from where it could be read.
-      const { meta } = track.log;
+      const { meta } = state.log;
       if (meta?.damaged && (meta.broken || meta.voters.length !== 1)) this.ends.delete(partition);
-      if (track.log.meta?.damaged) track.damage ??= 'found damaged by an earlier recovery';
-      if (track.log.meta !== null) continue;
+      if (state.log.meta?.damaged) state.damage ??= 'found damaged by an earlier recovery';
+      if (state.log.meta !== null) continue;
       this.problems.push(
-        `partition ${partition}: its identity is lost (${track.damage ?? 'no META record'})`,
+        `partition ${partition}: its identity is lost (${state.damage ?? 'no META record'})`,
       );
-      this.tracks.delete(partition);
-      nameless.push(partition);
+      this.partitions.delete(partition);
+      orphaned.push(partition);
     }
-    return nameless;
+    return orphaned;
   }
 
   /** Declares every partition damaged. */
   damageAll(reason: string): void {
-    for (const track of this.tracks.values()) this.#damage(track, reason);
+    for (const state of this.partitions.values()) this.#markDamaged(state, reason);
   }
 
   /**
    * Whether a record can stand here: its lsn is not behind us, and a mark is readable or else worth nothing.
    */
-  #fits(piece: Piece & { kind: 'record' }): boolean {
-    const { header, intact, payload } = piece;
+  #isInSequence(item: ScanItem & { kind: 'record' }): boolean {
+    const { header, intact, payload } = item;
     if (header.type !== TYPE_MARK) return header.lsn > this.lastLsn;
     return intact && header.lsn >= this.lastLsn && isWellFormed(header, payload);
   }
 
-  #torn(where: string, offset: number): number {
+  #recordTornTail(where: string, offset: number): number {
     this.problems.push(`${where}: torn tail cut at ${offset}`);
     return offset;
   }
 
-  #gap(to: number, where: string): void {
+  #recordGap(to: number, where: string): void {
     const last = Math.max(to, this.lastLsn + 1);
     const reason = `lsn ${this.lastLsn + 1} to ${last} unreadable (${where})`;
     this.problems.push(reason);
     this.#gaps.push(reason);
-    this.isWhole = false;
+    this.isIntact = false;
     this.ends.clear();
     this.lastLsn = last;
   }
 
-  #gapReason(track: Track): string {
-    return this.#gaps[track.gapsCleared] ?? 'a record is missing';
+  #gapReason(state: PartitionState): string {
+    return this.#gaps[state.gapsCleared] ?? 'a record is missing';
   }
 
-  #damage(track: Track, reason: string): void {
-    if (track.damage === null) this.problems.push(`partition ${track.log.partition} is damaged: ${reason}`);
-    track.damage ??= reason;
-    this.isWhole = false;
-    this.#forgetRest(track);
-    track.gapsCleared = this.#gaps.length;
+  #markDamaged(state: PartitionState, reason: string): void {
+    if (state.damage === null) this.problems.push(`partition ${state.log.partition} is damaged: ${reason}`);
+    state.damage ??= reason;
+    this.isIntact = false;
+    this.#forgetSuffix(state);
+    state.gapsCleared = this.#gaps.length;
   }
 
   /**
    * The track of a record's partition, after checking that nothing between its last record and this one is
    * lost.
    */
-  #follow(header: RecordHeader): Track {
+  #checkChain(header: RecordHeader): PartitionState {
     const { partition, previousLsn, lsn } = header;
-    let track = this.tracks.get(partition);
-    if (track === undefined) {
-      track = this.#newTrack(partition);
+    let state = this.partitions.get(partition);
+    if (state === undefined) {
+      state = this.#addPartition(partition);
       // Its earlier records were dropped with the log's head; gaps lie above that.
       if (previousLsn >= this.#firstLsn)
-        this.#damage(track, 'records before its first readable one are missing');
-    } else if (previousLsn === track.log.lastLsn) track.gapsCleared = this.#gaps.length;
-    else this.#damage(track, this.#gapReason(track));
-    track.log.lastLsn = lsn;
-    return track;
+        this.#markDamaged(state, 'records before its first readable one are missing');
+    } else if (previousLsn === state.log.lastLsn) state.gapsCleared = this.#gaps.length;
+    else this.#markDamaged(state, this.#gapReason(state));
+    state.log.lastLsn = lsn;
+    return state;
   }
 
-  #newTrack(partition: number): Track {
+  #addPartition(partition: number): PartitionState {
     const log = new PartitionLog(partition);
-    const track = { log, damage: null, gapsCleared: this.#gaps.length, unplaced: true, run: null };
-    this.tracks.set(partition, track);
-    return track;
+    const state = {
+      log,
+      damage: null,
+      gapsCleared: this.#gaps.length,
+      isPositionUnknown: true,
+      rewriteRun: null,
+    };
+    this.partitions.set(partition, state);
+    return state;
   }
 
   #damagedPayload(header: RecordHeader, reason: string): void {
     this.lastLsn = header.lsn;
-    this.#damage(this.#follow(header), reason);
+    this.#markDamaged(this.#checkChain(header), reason);
   }
 
-  #apply(piece: Piece & { kind: 'record' }, placement: Placement): void {
-    const { header, payload } = piece;
-    const offset = placement.place(piece);
+  #apply(item: ScanItem & { kind: 'record' }, placement: Placement): void {
+    const { header, payload } = item;
+    const offset = placement.place(item);
     if (header.type === TYPE_MARK) {
-      this.#mark(decodeMark(payload));
+      this.#applyMark(decodeMark(payload));
       return;
     }
     this.lastLsn = header.lsn;
     if ((header.flags & ~(FLAGS[header.type] ?? 0)) !== 0) {
-      this.#damage(this.#follow(header), `a record with the unknown flags ${header.flags}`);
+      this.#markDamaged(this.#checkChain(header), `a record with the unknown flags ${header.flags}`);
       return;
     }
-    const track = header.type === TYPE_META && header.flags & FLAG_RESET ? null : this.#follow(header);
-    if (header.type === TYPE_META) this.#meta(track, header, payload, placement.segment);
-    else if (header.type === TYPE_DROP) this.tracks.delete(header.partition);
-    else if (track !== null) {
+    const state = header.type === TYPE_META && header.flags & FLAG_RESET ? null : this.#checkChain(header);
+    if (header.type === TYPE_META) this.#applyMeta(state, header, payload, placement.segment);
+    else if (header.type === TYPE_DROP) this.partitions.delete(header.partition);
+    else if (state !== null) {
       const isRewrite = header.type === TYPE_ENTRY && (header.flags & FLAG_REWRITE) !== 0;
-      if (track.unplaced) {
+      if (state.isPositionUnknown) {
         // A run begins at the last entry, so that a rewrite tells, too, where the log ends.
-        track.log.reset(header.type === TYPE_ENTRY && !isRewrite ? header.index - 1 : header.index, 0);
-        track.unplaced = false;
+        state.log.reset(header.type === TYPE_ENTRY && !isRewrite ? header.index - 1 : header.index, 0);
+        state.isPositionUnknown = false;
       }
-      if (!isRewrite) track.run = null;
-      if (isRewrite) this.#rewrite(track, piece, placement.segment, offset);
-      else if (header.type === TYPE_ENTRY) this.#entry(track, header, placement.segment, offset);
-      else if (header.type === TYPE_TRUNCATE) this.#truncate(track, header);
-      else this.#damage(track, `a record of the unknown type ${header.type}`);
+      if (!isRewrite) state.rewriteRun = null;
+      if (isRewrite) this.#applyRewrite(state, item, placement.segment, offset);
+      else if (header.type === TYPE_ENTRY) this.#applyEntry(state, header, placement.segment, offset);
+      else if (header.type === TYPE_TRUNCATE) this.#applyTruncate(state, header);
+      else this.#markDamaged(state, `a record of the unknown type ${header.type}`);
     }
   }
 
-  #entry(track: Track, header: RecordHeader, segment: number, offset: number): void {
-    const { log } = track;
-    if (track.damage !== null) return this.#restEntry(header, segment, offset);
+  #applyEntry(state: PartitionState, header: RecordHeader, segment: number, offset: number): void {
+    const { log } = state;
+    if (state.damage !== null) return this.#addSuffixEntry(header, segment, offset);
     if (header.index !== log.lastIndex + 1 || header.epoch < log.epochAt(log.lastIndex)) {
-      this.#damage(track, `entry ${header.index} of epoch ${header.epoch} cannot follow ${log.lastIndex}`);
+      this.#markDamaged(
+        state,
+        `entry ${header.index} of epoch ${header.epoch} cannot follow ${log.lastIndex}`,
+      );
       return;
     }
     log.extend(header.index, header.epoch);
     log.store(segment, offset);
   }
 
-  #restEntry({ partition, index, epoch }: RecordHeader, segment: number, offset: number): void {
-    const rest = this.rests.get(partition) ?? new PartitionLog(partition);
-    if (index !== rest.lastIndex + 1 || epoch < rest.epochAt(rest.lastIndex)) rest.reset(index - 1, 0);
-    rest.extend(index, epoch);
-    rest.store(segment, offset);
-    this.rests.set(partition, rest);
+  #addSuffixEntry({ partition, index, epoch }: RecordHeader, segment: number, offset: number): void {
+    const suffix = this.rests.get(partition) ?? new PartitionLog(partition);
+    if (index !== suffix.lastIndex + 1 || epoch < suffix.epochAt(suffix.lastIndex))
+      suffix.reset(index - 1, 0);
+    suffix.extend(index, epoch);
+    suffix.store(segment, offset);
+    this.rests.set(partition, suffix);
     this.ends.set(partition, index);
   }
 
-  #forgetRest({ log }: Track): void {
+  #forgetSuffix({ log }: PartitionState): void {
     this.rests.delete(log.partition);
     this.ends.delete(log.partition);
   }
 
-  #rewrite(track: Track, piece: Piece & { kind: 'record' }, segment: number, offset: number): void {
-    const { log, run } = track;
-    const { header, payload } = piece;
-    if (track.damage !== null) return;
+  #applyRewrite(
+    state: PartitionState,
+    item: ScanItem & { kind: 'record' },
+    segment: number,
+    offset: number,
+  ): void {
+    const { log, rewriteRun } = state;
+    const { header, payload } = item;
+    if (state.damage !== null) return;
     // Where a run begins, or goes on.
-    const isNext = header.index === log.lastIndex || (run?.segment === segment && header.index === run.next);
-    if (!isNext || !log.fits(header.index, header.epoch)) {
-      this.#damage(track, `entry ${header.index} of epoch ${header.epoch} is no copy of one in this log`);
+    const isNext =
+      header.index === log.lastIndex || (rewriteRun?.segment === segment && header.index === rewriteRun.next);
+    if (!isNext || !log.acceptsRewrite(header.index, header.epoch)) {
+      this.#markDamaged(
+        state,
+        `entry ${header.index} of epoch ${header.epoch} is no copy of one in this log`,
+      );
       return;
     }
     log.move(segment, header.index, header.epoch, offset);
-    track.run = { segment, next: header.index - 1 };
-    const below = epochBelowRewrite(payload);
-    if (below === 0) return;
-    if (log.fits(header.index - 1, below)) log.noteBefore(header.index - 1, below);
-    else this.#damage(track, `entry ${header.index - 1} is not of epoch ${below}, as a copy says`);
+    state.rewriteRun = { segment, next: header.index - 1 };
+    const epochBelow = epochBelowRewrite(payload);
+    if (epochBelow === 0) return;
+    if (log.acceptsRewrite(header.index - 1, epochBelow))
+      log.recordPreviousEpoch(header.index - 1, epochBelow);
+    else this.#markDamaged(state, `entry ${header.index - 1} is not of epoch ${epochBelow}, as a copy says`);
   }
 
-  #truncate(track: Track, header: RecordHeader): void {
-    if (track.damage === null && header.index > track.log.lastIndex) {
-      this.#damage(track, `the log ends at ${track.log.lastIndex}, below a truncation to ${header.index}`);
+  #applyTruncate(state: PartitionState, header: RecordHeader): void {
+    if (state.damage === null && header.index > state.log.lastIndex) {
+      this.#markDamaged(
+        state,
+        `the log ends at ${state.log.lastIndex}, below a truncation to ${header.index}`,
+      );
     }
-    this.#forgetRest(track);
-    track.log.truncate(header.index, header.epoch);
+    this.#forgetSuffix(state);
+    state.log.truncate(header.index, header.epoch);
   }
 
-  #meta(followed: Track | null, header: RecordHeader, payload: Uint8Array, segment: number): void {
+  #applyMeta(
+    chained: PartitionState | null,
+    header: RecordHeader,
+    payload: Uint8Array,
+    segment: number,
+  ): void {
     const meta = decodeMeta(payload);
-    const track = followed ?? this.tracks.get(header.partition) ?? this.#newTrack(header.partition);
-    const { log } = track;
-    track.run = null;
+    const state = chained ?? this.partitions.get(header.partition) ?? this.#addPartition(header.partition);
+    const { log } = state;
+    state.rewriteRun = null;
     log.lastLsn = header.lsn;
     log.meta = meta;
     log.metaSegment = segment;
-    if (followed === null) {
+    if (chained === null) {
       log.reset(meta.baseIndex, meta.baseEpoch);
-      this.#forgetRest(track);
-      track.damage = null;
-      track.gapsCleared = this.#gaps.length;
-    } else if (track.unplaced) log.reset(header.index, header.epoch);
-    else if (track.damage === null) log.raiseBase(meta.baseIndex, meta.baseEpoch);
-    track.unplaced = false;
-    if (track.damage === null && log.lastIndex !== header.index) {
-      this.#damage(track, `the log ends at ${log.lastIndex}, its META says ${header.index}`);
+      this.#forgetSuffix(state);
+      state.damage = null;
+      state.gapsCleared = this.#gaps.length;
+    } else if (state.isPositionUnknown) log.reset(header.index, header.epoch);
+    else if (state.damage === null) log.raiseBase(meta.baseIndex, meta.baseEpoch);
+    state.isPositionUnknown = false;
+    if (state.damage === null && log.lastIndex !== header.index) {
+      this.#markDamaged(state, `the log ends at ${log.lastIndex}, its META says ${header.index}`);
     }
   }
 
-  #mark(lines: readonly MarkLine[]): void {
+  #applyMark(lines: readonly MarkLine[]): void {
     const listed = new Set<number>();
     for (const line of lines) {
       listed.add(line.partition);
-      const track = this.tracks.get(line.partition) ?? this.#newTrack(line.partition);
-      const { log } = track;
+      const state = this.partitions.get(line.partition) ?? this.#addPartition(line.partition);
+      const { log } = state;
       if (log.lastLsn === 0 && line.lastLsn < this.#firstLsn) {
         log.reset(line.lastIndex, line.lastEpoch);
-        track.unplaced = false;
+        state.isPositionUnknown = false;
       } else if (log.lastLsn !== line.lastLsn) {
-        this.#damage(track, this.#gapReason(track));
-      } else if (track.damage === null && log.lastIndex !== line.lastIndex) {
-        this.#damage(track, `the log ends at ${log.lastIndex}, a mark says ${line.lastIndex}`);
+        this.#markDamaged(state, this.#gapReason(state));
+      } else if (state.damage === null && log.lastIndex !== line.lastIndex) {
+        this.#markDamaged(state, `the log ends at ${log.lastIndex}, a mark says ${line.lastIndex}`);
       }
       this.ends.set(line.partition, line.lastIndex);
       log.lastLsn = line.lastLsn;
-      track.gapsCleared = this.#gaps.length;
+      state.gapsCleared = this.#gaps.length;
     }
-    for (const track of this.tracks.values()) {
-      if (!listed.has(track.log.partition)) this.#damage(track, 'a mark does not know it any more');
+    for (const state of this.partitions.values()) {
+      if (!listed.has(state.log.partition)) this.#markDamaged(state, 'a mark does not know it any more');
     }
   }
 }

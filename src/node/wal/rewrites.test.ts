@@ -3,7 +3,7 @@
  * that change meanwhile, and a crash at every point between the first copy and the end of the cut.
  */
 import { describe, expect, test } from 'vitest';
-import { Machine, meta, payload } from '../../../test/support/fixtures/wal-machine.ts';
+import { meta, payload, WalMachine } from '../../../test/support/fixtures/wal-machine.ts';
 import type { WriterOptions } from './writer.ts';
 
 const BUSY = 1;
@@ -16,8 +16,8 @@ const LAST = 8;
  * A log whose first segment holds entries 1 to LAST of a stuck partition, with `busy` entries of another
  * behind.
  */
-function stuckLog(seed: number, busy: number, options: Partial<WriterOptions> = {}): Machine {
-  const machine = new Machine(seed, { segmentBytes: 1500, ...options });
+function stuckLog(seed: number, busy: number, options: Partial<WriterOptions> = {}): WalMachine {
+  const machine = new WalMachine(seed, { segmentBytes: 1500, ...options });
   machine.open();
   for (const partition of [BUSY, STUCK])
     machine.wal.append({ type: 'meta', partition, meta: meta(`r${partition}`) });
@@ -28,14 +28,14 @@ function stuckLog(seed: number, busy: number, options: Partial<WriterOptions> = 
   return machine;
 }
 
-function keepBusy(machine: Machine, from: number, to: number): void {
+function keepBusy(machine: WalMachine, from: number, to: number): void {
   for (let index = from; index <= to; index++) {
     machine.entries(BUSY, index, index);
     machine.settle(machine.durableLsn + 1);
   }
 }
 
-function expectEntries(machine: Machine, from: number, last: number): void {
+function expectEntries(machine: WalMachine, from: number, last: number): void {
   let next = from;
   while (next <= last) {
     const { gone, entries } = machine.read(STUCK, next, 4, 100);
@@ -50,7 +50,7 @@ function expectEntries(machine: Machine, from: number, last: number): void {
 }
 
 /** What a recovery must say of the stuck partition, and serve. */
-function expectRecovered(machine: Machine, last: number): void {
+function expectRecovered(machine: WalMachine, last: number): void {
   const replica = machine.replica(STUCK);
   if (replica === undefined) throw new Error('the stuck partition is lost');
   const { damage, firstIndex, lastIndex, epochs } = replica;
@@ -107,7 +107,7 @@ describe('a stuck partition', () => {
 
   test('can be read while its place goes', () => {
     for (let seed = 0; seed < 20; seed++) {
-      const machine = new Machine(seed, { segmentBytes: 1500 });
+      const machine = new WalMachine(seed, { segmentBytes: 1500 });
       machine.open();
       for (const partition of [BUSY, STUCK])
         machine.wal.append({ type: 'meta', partition, meta: meta(`r${partition}`) });
@@ -153,7 +153,7 @@ describe('a stuck partition', () => {
   });
 
   test('is copied in its turn, the rest by the next calls, and the head goes as far as that', () => {
-    const machine = new Machine(1, { segmentBytes: 4000, rewriteBytes: 700, rewriteRunBytes: 0 });
+    const machine = new WalMachine(1, { segmentBytes: 4000, rewriteBytes: 700, rewriteRunBytes: 0 });
     machine.open();
     const stuck = [11, 12, 13, 14, 15];
     for (const partition of [BUSY, ...stuck])
@@ -206,7 +206,7 @@ describe('a stuck partition', () => {
 
 describe('a log that changes while it is copied', () => {
   /** Changes the log after so many events and checks what is left, now and after a crash. */
-  function change(run: (machine: Machine) => number, check: (machine: Machine) => void): void {
+  function change(run: (machine: WalMachine) => number, check: (machine: WalMachine) => void): void {
     for (let events = 0; events < 12; events++) {
       const machine = stuckLog(events, 100);
       machine.wal.truncateHead(floors(101), 0);
@@ -302,7 +302,7 @@ describe('a crash', () => {
   /**
    * Crashes a machine whose head is about to go, and then once more until it has gone. Returns what it found.
    */
-  function crashAndGoOn(machine: Machine, kind: 'power' | 'process'): { beside: number; alone: number } {
+  function crashAndGoOn(machine: WalMachine, kind: 'power' | 'process'): { beside: number; alone: number } {
     machine.crash(kind);
     machine.open();
     const copies = machine.copies();

@@ -17,7 +17,7 @@ const READ_COUNT = 1024;
 const READ_BYTES = 1024 * 1024;
 
 /** What is to be rewritten, and how. */
-export interface HeadRewrites {
+export interface RewriteJob {
   readonly logs: ReadonlyMap<number, PartitionLog>;
   /** Per partition, the lowest index that is needed. */
   readonly floors: ReadonlyMap<number, number>;
@@ -34,32 +34,32 @@ export interface HeadRewrites {
 }
 
 /** A log whose entries hold the head back, from segment `segment` on. */
-interface Held {
+interface PinningLog {
   readonly log: PartitionLog;
   readonly floor: number;
   readonly segment: number;
 }
 
-interface Run {
+interface RewriteRun {
   readonly from: number;
   readonly stored: readonly WalEntry[];
   readonly bytes: number;
 }
 
-function heldBack({ logs, floors, segment }: HeadRewrites): Held[] {
-  const held: Held[] = [];
+function findPinningLogs({ logs, floors, segment }: RewriteJob): PinningLog[] {
+  const pinning: PinningLog[] = [];
   for (const [partition, floor] of floors) {
     const log = logs.get(partition);
     const first = log?.segmentFrom(floor);
     if (log !== undefined && first !== undefined && first < segment)
-      held.push({ log, floor, segment: first });
+      pinning.push({ log, floor, segment: first });
   }
-  return held.sort((a, b) => a.segment - b.segment);
+  return pinning.sort((a, b) => a.segment - b.segment);
 }
 
 function pendingBytes(log: PartitionLog): number {
   let bytes = 0;
-  for (let index = log.storedLast + 1; index <= log.lastIndex; index++) {
+  for (let index = log.lastStoredIndex + 1; index <= log.lastIndex; index++) {
     bytes += rewriteLength(log.pendingAt(index)?.payload.length ?? 0);
   }
   return bytes;
@@ -71,9 +71,9 @@ function pendingBytes(log: PartitionLog): number {
  */
 function readRun(
   reader: EntryReader,
-  { log, floor }: Held,
+  { log, floor }: PinningLog,
   bytesMax: number,
-  done: (run: Run | null) => void,
+  done: (run: RewriteRun | null) => void,
 ): void {
   const { removals } = log;
   const from = Math.max(log.firstIndex, floor);
@@ -83,9 +83,9 @@ function readRun(
     const next = from + stored.length;
     const left = log.lastIndex + 1 - next;
     if (bytes + left * rewriteLength(0) > bytesMax) done(null);
-    else if (next > log.storedLast) {
-      const all = bytes + pendingBytes(log);
-      done(all > bytesMax ? null : { from, stored, bytes: all });
+    else if (next > log.lastStoredIndex) {
+      const totalBytes = bytes + pendingBytes(log);
+      done(totalBytes > bytesMax ? null : { from, stored, bytes: totalBytes });
     } else {
       reader.read(log, next, READ_COUNT, READ_BYTES, (error, result) => {
         if (error !== null || result === undefined || log.removals !== removals) {
@@ -108,27 +108,31 @@ function readRun(
  * is told the segment before which nothing is needed any more once the runs are durable; at once if nothing
  * holds the head back.
  */
-export function rewriteHeld(job: HeadRewrites, reader: EntryReader, done: (reached: number) => void): void {
-  const held = heldBack(job);
+export function rewritePinningLogs(
+  job: RewriteJob,
+  reader: EntryReader,
+  done: (reached: number) => void,
+): void {
+  const pinning = findPinningLogs(job);
   let rewritten = 0;
   const step = (at: number): void => {
-    const one = held[at];
-    if (one === undefined || !job.mayAppend()) {
-      done(one?.segment ?? job.segment);
+    const pinningLog = pinning[at];
+    if (pinningLog === undefined || !job.mayAppend()) {
+      done(pinningLog?.segment ?? job.segment);
       return;
     }
-    if ((one.log.segmentFrom(one.floor) ?? job.segment) >= job.segment) {
+    if ((pinningLog.log.segmentFrom(pinningLog.floor) ?? job.segment) >= job.segment) {
       // It was truncated or replaced while the others were read.
       step(at + 1);
       return;
     }
     const limit = at === 0 ? Math.max(job.callBytesMax, job.runBytesMax) : job.callBytesMax;
-    readRun(reader, one, Math.min(limit, job.bytesMax) - rewritten, (run) => {
+    readRun(reader, pinningLog, Math.min(limit, job.bytesMax) - rewritten, (run) => {
       if (run === null || !job.mayAppend()) {
-        done(one.segment);
+        done(pinningLog.segment);
         return;
       }
-      job.append(one.log, run.from, run.stored);
+      job.append(pinningLog.log, run.from, run.stored);
       rewritten += run.bytes;
       step(at + 1);
     });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Machine, meta, payload } from '../../../test/support/fixtures/wal-machine.ts';
+import { meta, payload, WalMachine } from '../../../test/support/fixtures/wal-machine.ts';
 import { MANIFEST_NAME } from './manifest.ts';
 import { segmentSeed, TYPE_MARK } from './record.ts';
 import { RESERVE_NAME } from './recovery.ts';
@@ -8,7 +8,7 @@ import { SEGMENT_HEADER_BYTES, scanSegment, segmentName, segmentNumber } from '.
 const SALT = Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8);
 
 /** Counts the disk calls of a machine's handles from now on: how many syncs run at once, and how many ran. */
-function watchSyncs(machine: Machine): { running: number; most: number; syncs: number; writes: number } {
+function watchSyncs(machine: WalMachine): { running: number; most: number; syncs: number; writes: number } {
   const counts = { running: 0, most: 0, syncs: 0, writes: 0 };
   const { disk } = machine;
   const open = disk.openSync.bind(disk);
@@ -34,7 +34,7 @@ function watchSyncs(machine: Machine): { running: number; most: number; syncs: n
   return counts;
 }
 
-function withReplica(machine: Machine, partitions: readonly number[] = [1]): Machine {
+function withReplica(machine: WalMachine, partitions: readonly number[] = [1]): WalMachine {
   machine.open();
   for (const partition of partitions)
     machine.wal.append({ type: 'meta', partition, meta: meta(`r${partition}`) });
@@ -43,7 +43,7 @@ function withReplica(machine: Machine, partitions: readonly number[] = [1]): Mac
   return machine;
 }
 
-function records(machine: Machine, name: string): number[] {
+function records(machine: WalMachine, name: string): number[] {
   const bytes = machine.disk.readSync(`wal/${name}`);
   const types: number[] = [];
   for (const piece of scanSegment(bytes, segmentSeed(SALT, segmentNumber(name) ?? 0))) {
@@ -52,13 +52,13 @@ function records(machine: Machine, name: string): number[] {
   return types;
 }
 
-function segments(machine: Machine): string[] {
+function segments(machine: WalMachine): string[] {
   return machine.disk.listSync('wal').filter((name) => segmentNumber(name) !== null);
 }
 
 describe('group commit', () => {
   test('one fsync runs at a time and carries everything that was appended meanwhile', () => {
-    const machine = new Machine(1, { segmentBytes: 1 << 20 });
+    const machine = new WalMachine(1, { segmentBytes: 1 << 20 });
     const counts = watchSyncs(machine);
     withReplica(machine);
     const before = { ...counts };
@@ -72,7 +72,7 @@ describe('group commit', () => {
   });
 
   test('buffered entries can be read at once, and from the disk later', () => {
-    const machine = withReplica(new Machine(1, { segmentBytes: 1 << 20 }));
+    const machine = withReplica(new WalMachine(1, { segmentBytes: 1 << 20 }));
     machine.entries(1, 1, 30);
     const indexes = (from: number, count?: number) =>
       machine.read(1, from, count).entries.map(({ index }) => index);
@@ -90,7 +90,7 @@ describe('group commit', () => {
   });
 
   test('reads over segments, past other partitions and records longer than a window', () => {
-    const machine = withReplica(new Machine(1, { segmentBytes: 100_000 }), [1, 2]);
+    const machine = withReplica(new WalMachine(1, { segmentBytes: 100_000 }), [1, 2]);
     let lsn = 2;
     for (let index = 1; index <= 40; index++) {
       machine.entries(1, index, index, 1, index % 7 === 0 ? 20_000 : 50);
@@ -117,7 +117,7 @@ describe('group commit', () => {
 
 describe('marks', () => {
   test('an idle log ends with one durable mark, and a closed one too', () => {
-    const machine = withReplica(new Machine(1));
+    const machine = withReplica(new WalMachine(1));
     const name = segments(machine)[0] ?? '';
     machine.clock.run(100);
     expect(records(machine, name).at(-1)).toBe(TYPE_MARK);
@@ -134,7 +134,7 @@ describe('marks', () => {
 
 describe('a failed fsync', () => {
   test('is told once and never retried', () => {
-    const machine = withReplica(new Machine(1));
+    const machine = withReplica(new WalMachine(1));
     machine.disk.failSyncs(1);
     const counts = machine.durableLsn;
     machine.entries(1, 1, 3);
@@ -147,7 +147,7 @@ describe('a failed fsync', () => {
 
   test('what the page cache shows afterwards is made durable before it is trusted', () => {
     for (let seed = 0; seed < 40; seed++) {
-      const machine = withReplica(new Machine(seed));
+      const machine = withReplica(new WalMachine(seed));
       machine.disk.failSyncs(1);
       machine.entries(1, 1, 3);
       machine.clock.run(1000);
@@ -163,7 +163,7 @@ describe('a failed fsync', () => {
 });
 
 describe('a file that grows ahead', () => {
-  const fileBytes = (machine: Machine): number => {
+  const fileBytes = (machine: WalMachine): number => {
     const file = machine.disk.openSync(`wal/${segments(machine).at(-1)}`, false);
     const size = file.sizeSync();
     file.closeSync();
@@ -172,7 +172,7 @@ describe('a file that grows ahead', () => {
 
   test('has blanks behind its last group, which a crash leaves and a start takes no notice of', () => {
     for (const kind of ['power', 'process'] as const) {
-      const machine = withReplica(new Machine(1, { segmentBytes: 1 << 20, aheadBytes: 10_000 }));
+      const machine = withReplica(new WalMachine(1, { segmentBytes: 1 << 20, aheadBytes: 10_000 }));
       const before = fileBytes(machine);
       expect(before).toBeGreaterThan(10_000);
       machine.entries(1, 1, 5);
@@ -185,7 +185,7 @@ describe('a file that grows ahead', () => {
   });
 
   test('ends with its last record when it is left, and when it is closed', () => {
-    const machine = withReplica(new Machine(1, { segmentBytes: 800, aheadBytes: 300 }));
+    const machine = withReplica(new WalMachine(1, { segmentBytes: 800, aheadBytes: 300 }));
     for (let index = 1; index <= 40; index++) {
       machine.entries(1, index, index);
       machine.settle(index + 1);
@@ -199,7 +199,7 @@ describe('a file that grows ahead', () => {
   });
 
   test('grows by the group alone where there is no room for more', () => {
-    const machine = withReplica(new Machine(1, { segmentBytes: 1 << 20, aheadBytes: 0 }));
+    const machine = withReplica(new WalMachine(1, { segmentBytes: 1 << 20, aheadBytes: 0 }));
     machine.options.aheadBytes = 10_000;
     machine.crash();
     machine.open();
@@ -215,7 +215,7 @@ describe('a file that grows ahead', () => {
 
 describe('a full disk', () => {
   test('makes entries wait and takes them when there is space again', () => {
-    const machine = withReplica(new Machine(1, { segmentBytes: 1 << 20, aheadBytes: 0 }));
+    const machine = withReplica(new WalMachine(1, { segmentBytes: 1 << 20, aheadBytes: 0 }));
     machine.disk.limitFreeBytes(100);
     machine.entries(1, 1, 10);
     machine.clock.run(2000);
@@ -232,7 +232,7 @@ describe('a full disk', () => {
   });
 
   test('lets metas through on reserved space, with the entries before them', () => {
-    const machine = withReplica(new Machine(1, { segmentBytes: 1 << 20, aheadBytes: 0 }));
+    const machine = withReplica(new WalMachine(1, { segmentBytes: 1 << 20, aheadBytes: 0 }));
     machine.disk.limitFreeBytes(0);
     machine.entries(1, 1, 3);
     machine.clock.run(100);
@@ -257,7 +257,7 @@ describe('a full disk', () => {
   });
 
   test('does not keep a node from starting as long as the reserve holds its tail', () => {
-    const machine = withReplica(new Machine(1, { segmentBytes: 2048 }));
+    const machine = withReplica(new WalMachine(1, { segmentBytes: 2048 }));
     machine.entries(1, 1, 10);
     machine.settle(11);
     machine.crash();
@@ -272,7 +272,7 @@ describe('a full disk', () => {
   });
 
   test('without space for its tail a node says so', () => {
-    const machine = withReplica(new Machine(1, { reserveBytes: 0 }));
+    const machine = withReplica(new WalMachine(1, { reserveBytes: 0 }));
     machine.crash();
     machine.disk.limitFreeBytes(10);
     expect(() => machine.open()).toThrow(/DISK_FULL/);
@@ -284,7 +284,7 @@ describe('a full disk', () => {
 
 describe('truncateHead', () => {
   test("drops what no partition needs, keeps every identity and counts only the caller's records", () => {
-    const machine = withReplica(new Machine(1), [1, 2]);
+    const machine = withReplica(new WalMachine(1), [1, 2]);
     machine.entries(2, 1, 5);
     let lsn = 7;
     for (let index = 1; index <= 200; index++) {
@@ -324,7 +324,7 @@ describe('truncateHead', () => {
   });
 
   test('keeps the bytes that it is asked to keep', () => {
-    const machine = withReplica(new Machine(1));
+    const machine = withReplica(new WalMachine(1));
     let lsn = 1;
     for (let index = 1; index <= 300; index++) {
       machine.entries(1, index, index);
@@ -340,7 +340,7 @@ describe('truncateHead', () => {
   });
 
   test('leaves the manifest and the segments in step', () => {
-    const machine = withReplica(new Machine(1));
+    const machine = withReplica(new WalMachine(1));
     let lsn = 1;
     for (let index = 1; index <= 100; index++) {
       machine.entries(1, index, index);

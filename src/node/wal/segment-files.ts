@@ -26,20 +26,20 @@ export interface SegmentSizes {
 
 interface OpenFile {
   readonly file: DiskFile;
-  users: number;
+  readers: number;
   dropped: boolean;
 }
 
 /** Blanks to be written; never changed. */
 let zeroes = new Uint8Array(0);
 
-function blanks(length: number): Uint8Array {
+function zeroFill(length: number): Uint8Array {
   if (zeroes.length < length) zeroes = new Uint8Array(length);
   return zeroes.subarray(0, length);
 }
 
 /** Returns what a blocking call threw if it is the disk's; anything else is a bug and goes on its way. */
-export function diskError(error: unknown): DiskError {
+export function expectDiskError(error: unknown): DiskError {
   if (error instanceof DiskError) return error;
   throw error;
 }
@@ -60,7 +60,7 @@ export class SegmentFiles {
   /** Seed of the current segment's header checksums. */
   seed: number;
   /** Bytes given to the disk so far: groups, also those that met a full disk, blanks, and headers. */
-  written = 0;
+  writtenBytes = 0;
 
   constructor(
     disk: Disk,
@@ -115,7 +115,7 @@ export class SegmentFiles {
   }
 
   /** Number of the newest segment that, with those after it, holds `bytes`; the oldest when all do not. */
-  holding(bytes: number): number {
+  firstSegmentToKeep(bytes: number): number {
     let sum = 0;
     for (const segment of this.#segments.toReversed()) {
       sum += segment.bytes;
@@ -131,24 +131,24 @@ export class SegmentFiles {
   append(
     chunks: readonly Uint8Array[],
     length: number,
-    mayGrowAhead: boolean,
+    mayPreallocate: boolean,
     done: (error: DiskError | null, written: boolean) => void,
   ): void {
     const file = this.#file;
     const segment = this.#current;
     const end = segment.bytes + length;
     const aheadEnd = Math.min(end + this.#sizes.aheadBytes, this.#sizes.segmentBytes);
-    const ahead = mayGrowAhead && end > this.#fileEnd && aheadEnd > end ? [blanks(aheadEnd - end)] : [];
+    const ahead = mayPreallocate && end > this.#fileEnd && aheadEnd > end ? [zeroFill(aheadEnd - end)] : [];
     this.#fileEnd = Math.max(this.#fileEnd, ahead.length > 0 ? aheadEnd : end);
-    this.written += length + (ahead[0]?.length ?? 0);
+    this.writtenBytes += length + (ahead[0]?.length ?? 0);
     file.write(segment.bytes, [...chunks, ...ahead], (writeError) => {
       if (writeError?.code === 'ENOSPC' && ahead.length > 0) {
         // It may have room for the group.
         try {
-          this.cutBack();
+          this.truncateToLastGroup();
           this.append(chunks, length, false, done);
         } catch (error) {
-          done(diskError(error), false);
+          done(expectDiskError(error), false);
         }
         return;
       }
@@ -164,18 +164,18 @@ export class SegmentFiles {
   }
 
   /** Takes back what a failed write may have left behind the last group. Throws DiskError. */
-  cutBack(): void {
+  truncateToLastGroup(): void {
     this.#file.truncateSync(this.#current.bytes);
     this.#fileEnd = this.#current.bytes;
   }
 
   /** Takes back the blanks of a segment that is left. If the disk refuses, they stay: recovery takes no notice of them. */
-  #cutBlanks(): void {
+  #trimPreallocation(): void {
     if (this.#fileEnd === this.#current.bytes) return;
     try {
-      this.cutBack();
+      this.truncateToLastGroup();
     } catch (error) {
-      diskError(error);
+      expectDiskError(error);
     }
   }
 
@@ -189,19 +189,19 @@ export class SegmentFiles {
     try {
       file = this.#disk.openSync(path, true);
     } catch (error) {
-      done(diskError(error));
+      done(expectDiskError(error));
       return;
     }
-    const giveUp = (error: DiskError): void => {
+    const abort = (error: DiskError): void => {
       // The next recovery removes the file if this does not.
       file.closeSync();
       if (error.code === 'ENOSPC') this.#disk.removeSync(path);
       done(error);
     };
-    this.written += header.byteLength;
+    this.writtenBytes += header.byteLength;
     file.write(0, [header], (writeError) => {
       if (writeError !== null) {
-        giveUp(writeError);
+        abort(writeError);
         return;
       }
       file.sync((syncError) => {
@@ -214,10 +214,10 @@ export class SegmentFiles {
           this.#disk.syncDirectorySync(this.#directory);
           this.#writeManifest([...this.#segments, next], baseLsn - 1);
         } catch (error) {
-          giveUp(diskError(error));
+          abort(expectDiskError(error));
           return;
         }
-        this.#cutBlanks();
+        this.#trimPreallocation();
         this.#segments.push(next);
         this.#keepOpen(this.#current.number, this.#file);
         this.#current = next;
@@ -269,14 +269,14 @@ export class SegmentFiles {
     try {
       open = known ?? this.#keepOpen(number, this.#disk.openSync(this.#path(number), false));
     } catch (error) {
-      done(diskError(error));
+      done(expectDiskError(error));
       return;
     }
     this.#open.delete(number);
     this.#open.set(number, open);
-    open.users++;
+    open.readers++;
     open.file.read(offset, length, (error, bytes) => {
-      open.users--;
+      open.readers--;
       this.#closeUnused(open);
       done(error, bytes);
     });
@@ -284,7 +284,7 @@ export class SegmentFiles {
 
   /** Closes all files; nothing may be called afterwards. `clean`: nothing has failed, and no group is left half written. */
   close(clean: boolean): void {
-    if (clean) this.#cutBlanks();
+    if (clean) this.#trimPreallocation();
     this.#file.closeSync();
     for (const open of this.#open.values()) {
       open.dropped = true;
@@ -303,11 +303,11 @@ export class SegmentFiles {
   }
 
   #keepOpen(number: number, file: DiskFile): OpenFile {
-    const open = { file, users: 0, dropped: false };
+    const open = { file, readers: 0, dropped: false };
     this.#open.set(number, open);
     for (const [oldest, other] of this.#open) {
       if (this.#open.size <= OPEN_MAX) break;
-      if (other.users > 0 || other === open) continue;
+      if (other.readers > 0 || other === open) continue;
       this.#open.delete(oldest);
       other.file.closeSync();
     }
@@ -315,6 +315,6 @@ export class SegmentFiles {
   }
 
   #closeUnused(open: OpenFile): void {
-    if (open.dropped && open.users === 0) open.file.closeSync();
+    if (open.dropped && open.readers === 0) open.file.closeSync();
   }
 }

@@ -18,11 +18,11 @@ import {
   type ByteView,
   byteView,
   getHeader,
-  getSafe,
+  getUint64,
   HEADER_BYTES,
+  isPayloadIntact,
   payloadAt,
-  payloadIntact,
-  putSafe,
+  putUint64,
   type RecordHeader,
   recordLength,
 } from './record.ts';
@@ -58,8 +58,8 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   const { bytes, view } = byteView(new Uint8Array(SEGMENT_HEADER_BYTES));
   view.setUint32(0, MAGIC, true);
   view.setUint32(8, SEGMENT_VERSION, true);
-  putSafe(view, 16, header.number);
-  putSafe(view, 24, header.baseLsn);
+  putUint64(view, 16, header.number);
+  putUint64(view, 24, header.baseLsn);
   bytes.set(header.salt, 32);
   view.setUint32(4, crc32c(bytes.subarray(8)), true);
   return bytes;
@@ -75,14 +75,14 @@ export function decodeSegmentHeader(segment: Uint8Array): SegmentHeader | null {
     const known = `this build knows up to ${SEGMENT_VERSION}`;
     throw new RingkeepError('FORMAT_TOO_NEW', `WAL segment format ${version}, ${known}`);
   }
-  return { number: getSafe(view, 16), baseLsn: getSafe(view, 24), salt: bytes.slice(32, 40) };
+  return { number: getUint64(view, 16), baseLsn: getUint64(view, 24), salt: bytes.slice(32, 40) };
 }
 
 /**
  * A piece of a segment: a record with an intact header (`intact` tells of its payload), or bytes that are
  * none.
  */
-export type Piece =
+export type ScanItem =
   | {
       readonly kind: 'record';
       readonly offset: number;
@@ -98,30 +98,30 @@ function resynchronise(source: ByteView, from: number, seed: number): number {
   const { bytes } = source;
   for (let offset = from; offset + HEADER_BYTES <= bytes.length; offset += 8) {
     const header = getHeader(source, offset, seed, offset);
-    if (header !== null && payloadIntact(bytes, offset, header)) return offset;
+    if (header !== null && isPayloadIntact(bytes, offset, header)) return offset;
   }
   return bytes.length;
 }
 
 /** Whether nothing but zeroes is left: the writer lets a file grow ahead of what it writes. */
-function isBlank(bytes: Uint8Array, from: number): boolean {
+function isZeroFilled(bytes: Uint8Array, from: number): boolean {
   for (let at = from; at < bytes.length; at++) if (bytes[at] !== 0) return false;
   return true;
 }
 
 /** Yields the pieces of a whole segment's bytes in order, without a hole, up to the blanks at its end; never throws. */
-export function* scanSegment(segment: Uint8Array, seed: number): Generator<Piece> {
+export function* scanSegment(segment: Uint8Array, seed: number): Generator<ScanItem> {
   const source = byteView(segment);
   let offset = SEGMENT_HEADER_BYTES;
   while (offset < segment.length) {
     const header = getHeader(source, offset, seed, offset);
     if (header === null) {
-      if (isBlank(segment, offset)) return;
+      if (isZeroFilled(segment, offset)) return;
       const next = resynchronise(source, offset + 8, seed);
       yield { kind: 'bad', offset, length: next - offset };
       offset = next;
     } else {
-      const intact = payloadIntact(segment, offset, header);
+      const intact = isPayloadIntact(segment, offset, header);
       yield { kind: 'record', offset, header, intact, payload: payloadAt(segment, offset, header) };
       offset += recordLength(header.payloadLength);
     }

@@ -1,6 +1,6 @@
 import { deflateSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
-import { Machine, meta } from '../../../test/support/fixtures/wal-machine.ts';
+import { meta, WalMachine } from '../../../test/support/fixtures/wal-machine.ts';
 import { SpaceReserve } from './space.ts';
 import { WAL_DEFAULTS } from './wal.ts';
 
@@ -8,7 +8,7 @@ const MIB = 1024 * 1024;
 const PATH = 'wal/RESERVE';
 
 function setUp(bytes: number, zeroes = 0) {
-  const { disk, clock } = new Machine(1);
+  const { disk, clock } = new WalMachine(1);
   disk.makeDirectorySync('wal');
   if (zeroes > 0) disk.replaceSync(PATH, new Uint8Array(zeroes));
   return { disk, clock, reserve: new SpaceReserve(disk, 'wal', bytes, 0) };
@@ -19,7 +19,7 @@ describe('the reserve', () => {
     const { disk, clock, reserve } = setUp(2.5 * MIB, 3 * MIB);
     if (when === 'later') reserve.restore((error) => expect(error).toBeNull());
     else {
-      reserve.begin();
+      reserve.allocateInitial();
       reserve.restore((error) => expect(error).toBeNull());
     }
     clock.run(1000);
@@ -32,18 +32,18 @@ describe('the reserve', () => {
   test('replaces the zeroes of 0.1.0, once', () => {
     const { disk, clock, reserve } = setUp(WAL_DEFAULTS.reserveBytes, 40 * MIB);
     const head = () => [...disk.readSync(PATH).subarray(0, 64)];
-    reserve.begin();
+    reserve.allocateInitial();
     reserve.restore((error) => expect(error).toBeNull());
     clock.run(1000);
     const first = head();
     expect(first.some(Boolean)).toBe(true);
-    new SpaceReserve(disk, 'wal', WAL_DEFAULTS.reserveBytes, 0).begin();
+    new SpaceReserve(disk, 'wal', WAL_DEFAULTS.reserveBytes, 0).allocateInitial();
     expect(head()).toEqual(first);
   });
 
   test('keeps what it has if the disk gets full while it is filled', () => {
     const { disk, clock, reserve } = setUp(4 * MIB);
-    reserve.begin();
+    reserve.allocateInitial();
     disk.limitFreeBytes(1.5 * MIB);
     const ends: unknown[] = [];
     reserve.restore((error) => ends.push(error?.code));
@@ -55,16 +55,16 @@ describe('the reserve', () => {
 
   test('is not made whole behind the back of who has taken its space', () => {
     const { disk, clock, reserve } = setUp(4 * MIB);
-    reserve.begin();
+    reserve.allocateInitial();
     const ends: unknown[] = [];
     reserve.restore((error) => ends.push(error?.code));
     expect(reserve.free()).toBe(true);
     clock.run(1000);
-    expect([ends, reserve.present, disk.existsSync(PATH)]).toEqual([['ENOSPC'], false, false]);
+    expect([ends, reserve.isPresent, disk.existsSync(PATH)]).toEqual([['ENOSPC'], false, false]);
   });
 
   test('lets a node promise on a disk that is full right after its first start', () => {
-    const machine = new Machine(1, { reserveBytes: 4 * MIB });
+    const machine = new WalMachine(1, { reserveBytes: 4 * MIB });
     const { wal } = machine.open();
     expect(machine.disk.readSync(PATH).length).toBeLessThan(1.1 * MIB);
     machine.disk.limitFreeBytes(0);
@@ -78,7 +78,7 @@ describe('the reserve', () => {
   });
 
   test('keeps ahead of a log that grows at once, so that a start on a full disk can copy it', () => {
-    const machine = new Machine(1, { segmentBytes: 3 * MIB, reserveBytes: 4 * MIB });
+    const machine = new WalMachine(1, { segmentBytes: 3 * MIB, reserveBytes: 4 * MIB });
     machine.open().wal.append({ type: 'meta', partition: 0, meta: meta('a') });
     for (let index = 1; index <= 20; index++) {
       machine.entries(0, index, index, 1, 100_000);
@@ -92,7 +92,7 @@ describe('the reserve', () => {
   test('gives the space of an old one that a full disk does not let it replace', () => {
     const { disk, reserve } = setUp(8192, 4096);
     disk.limitFreeBytes(0);
-    expect(reserve.begin()).toBe(false);
+    expect(reserve.allocateInitial()).toBe(false);
     expect([reserve.free(), reserve.free()]).toEqual([true, false]);
     expect(disk.freeBytesSync()).toBe(4096);
   });

@@ -8,21 +8,21 @@
 import { randomBytes } from 'node:crypto';
 import { type Disk, DiskError, type DiskFile } from '../../common/disk/disk.ts';
 import { RESERVE_NAME } from './recovery.ts';
-import { diskError } from './segment-files.ts';
+import { expectDiskError } from './segment-files.ts';
 
 /** Random bytes that are made at a time while the node runs: its event loop waits for them. The first piece holds some thousand promises. */
-const PIECE_BYTES = 1024 * 1024;
+const CHUNK_BYTES = 1024 * 1024;
 
 export class SpaceReserve {
   readonly #disk: Disk;
   readonly #path: string;
   readonly #reserveBytes: number;
   readonly #spareBytes: number;
-  #present: boolean;
+  #isComplete: boolean;
   /** There is one of another length: until it is replaced, it gives what space it has. */
-  #outdated: boolean;
+  #hasWrongSize: boolean;
   /** What there is of one that `begin` has begun. */
-  #begunBytes = 0;
+  #partialBytes = 0;
   #filling: DiskFile | null = null;
 
   /** `spareBytes`: what must be free besides before the disk counts as not full. */
@@ -31,21 +31,21 @@ export class SpaceReserve {
     this.#path = `${directory}/${RESERVE_NAME}`;
     this.#reserveBytes = reserveBytes;
     this.#spareBytes = spareBytes;
-    this.#present = reserveBytes === 0 || this.#find();
-    this.#outdated = !this.#present && disk.existsSync(this.#path);
+    this.#isComplete = reserveBytes === 0 || this.#existsAtFullSize();
+    this.#hasWrongSize = !this.#isComplete && disk.existsSync(this.#path);
   }
 
   /** A reserve is held (a reserve of no bytes always is). */
-  get present(): boolean {
-    return this.#present || this.#outdated;
+  get isPresent(): boolean {
+    return this.#isComplete || this.#hasWrongSize;
   }
 
   /** Gives the reserve's space free; false if there is none to give. */
   free(): boolean {
-    if (!this.present || this.#reserveBytes === 0) return false;
-    this.#outdated = false;
-    this.#present = false;
-    this.#begunBytes = 0;
+    if (!this.isPresent || this.#reserveBytes === 0) return false;
+    this.#hasWrongSize = false;
+    this.#isComplete = false;
+    this.#partialBytes = 0;
     // The name's removal frees nothing of a file that is open.
     this.#filling?.truncateSync(0);
     this.#filling = null;
@@ -54,56 +54,56 @@ export class SpaceReserve {
   }
 
   /** Whether `bytes` can be written without touching what the reserve should hold. */
-  roomFor(bytes: number): boolean {
-    return this.#present || this.#disk.freeBytesSync() >= bytes + this.#reserveBytes;
+  hasSpaceFor(bytes: number): boolean {
+    return this.#isComplete || this.#disk.freeBytesSync() >= bytes + this.#reserveBytes;
   }
 
   /** Whether the disk has space to work with and to make the reserve again. */
-  enough(): boolean {
-    const wanted = this.#spareBytes + (this.#present ? 0 : this.#reserveBytes);
+  hasEnoughSpace(): boolean {
+    const wanted = this.#spareBytes + (this.#isComplete ? 0 : this.#reserveBytes);
     return this.#disk.freeBytesSync() >= wanted;
   }
 
   /** Makes the reserve whole, in the background. ENOSPC leaves as much as there is of one that `begin` has begun, else none. */
   restore(done: (error: DiskError | null) => void): void {
-    if (this.#present) return done(null);
+    if (this.#isComplete) return done(null);
     let file: DiskFile;
     try {
-      if (this.#begunBytes === 0) this.free();
+      if (this.#partialBytes === 0) this.free();
       file = this.#disk.openSync(this.#path, true);
     } catch (error) {
-      return done(diskError(error));
+      return done(expectDiskError(error));
     }
     this.#filling = file;
     const finish = (failure: DiskError | null): void => {
-      const isGivenUp = this.#filling !== file;
+      const isAborted = this.#filling !== file;
       this.#filling = null;
-      this.#present = failure === null && !isGivenUp;
-      let error = isGivenUp ? new DiskError('ENOSPC', 'the reserve was given up') : failure;
+      this.#isComplete = failure === null && !isAborted;
+      let error = isAborted ? new DiskError('ENOSPC', 'the reserve was given up') : failure;
       try {
-        if (failure !== null && !isGivenUp) this.#cutBack(file);
+        if (failure !== null && !isAborted) this.#undoRestore(file);
       } catch (cause) {
-        error = diskError(cause);
+        error = expectDiskError(cause);
       }
       file.closeSync();
       done(error);
     };
     const writeFrom = (offset: number): void => {
-      const end = Math.min(offset + PIECE_BYTES, this.#reserveBytes);
+      const end = Math.min(offset + CHUNK_BYTES, this.#reserveBytes);
       file.write(offset, [randomBytes(end - offset)], (error) => {
         if (error !== null || this.#filling !== file) finish(error);
         else if (end === this.#reserveBytes) file.sync(finish);
         else {
-          if (this.#begunBytes > 0) this.#begunBytes = end;
+          if (this.#partialBytes > 0) this.#partialBytes = end;
           writeFrom(end);
         }
       });
     };
-    writeFrom(this.#begunBytes);
+    writeFrom(this.#partialBytes);
   }
 
-  #cutBack(file: DiskFile): void {
-    if (this.#begunBytes > 0) file.truncateSync(this.#begunBytes);
+  #undoRestore(file: DiskFile): void {
+    if (this.#partialBytes > 0) file.truncateSync(this.#partialBytes);
     else this.#disk.removeSync(this.#path);
   }
 
@@ -111,25 +111,27 @@ export class SpaceReserve {
    * Before the WAL is used, makes as much of a missing reserve as promises need, and the copy of a last segment of `tailBytes`;
    * `restore` makes the rest. False if there is no space for all of it. Throws DiskError for anything else.
    */
-  begin(tailBytes = 0): boolean {
-    if (this.#present) return true;
-    if (!this.enough()) return false;
-    const bytes = Math.min(PIECE_BYTES + tailBytes, this.#reserveBytes);
+  allocateInitial(tailBytes = 0): boolean {
+    if (this.#isComplete) return true;
+    if (!this.hasEnoughSpace()) return false;
+    const bytes = Math.min(CHUNK_BYTES + tailBytes, this.#reserveBytes);
     try {
       this.#disk.replaceSync(this.#path, randomBytes(bytes));
     } catch (error) {
-      if (diskError(error).code === 'ENOSPC') return false;
+      if (expectDiskError(error).code === 'ENOSPC') return false;
       throw error;
     }
-    this.#present = bytes === this.#reserveBytes;
-    this.#outdated = !this.#present;
-    this.#begunBytes = bytes;
+    this.#isComplete = bytes === this.#reserveBytes;
+    this.#hasWrongSize = !this.#isComplete;
+    this.#partialBytes = bytes;
     return true;
   }
 
   /** Whether what `begin` has made is about to be too little for the copy of a last segment of this size. */
-  isShortFor(tailBytes: number): boolean {
-    return !this.#present && this.#begunBytes > 0 && tailBytes > this.#begunBytes - (PIECE_BYTES * 3) / 4;
+  isTooSmallFor(tailBytes: number): boolean {
+    return (
+      !this.#isComplete && this.#partialBytes > 0 && tailBytes > this.#partialBytes - (CHUNK_BYTES * 3) / 4
+    );
   }
 
   /** Ends a `restore` that is under way; the next start replaces what it leaves. */
@@ -137,7 +139,7 @@ export class SpaceReserve {
     this.#filling = null;
   }
 
-  #find(): boolean {
+  #existsAtFullSize(): boolean {
     if (!this.#disk.existsSync(this.#path)) return false;
     const file = this.#disk.openSync(this.#path, false);
     const size = file.sizeSync();

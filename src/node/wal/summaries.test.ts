@@ -1,6 +1,6 @@
 /** Starts from summaries: they find what reading every segment finds, and hide no damage for long. */
 import { describe, expect, test, vi } from 'vitest';
-import { Machine, meta, payload, seeded } from '../../../test/support/fixtures/wal-machine.ts';
+import { meta, payload, seededRandom, WalMachine } from '../../../test/support/fixtures/wal-machine.ts';
 import { segmentName, segmentNumber } from './segment.ts';
 import { SUMMARY_SUFFIX, summaryName } from './summary.ts';
 
@@ -8,9 +8,9 @@ const PARTITIONS = [0, 1, 2];
 const ALL = Number.MAX_SAFE_INTEGER - 1;
 
 /** A log of many segments with records of every kind, closed. */
-function written(seed: number, steps = 150): Machine {
-  const machine = new Machine(seed, { segmentBytes: 1_500, startMs: 50 });
-  const random = seeded(seed);
+function writeRandomLog(seed: number, steps = 150): WalMachine {
+  const machine = new WalMachine(seed, { segmentBytes: 1_500, startMs: 50 });
+  const random = seededRandom(seed);
   const { wal } = machine.open();
   const logs = PARTITIONS.map(() => ({ last: 0, epoch: 1, name: 0 }));
   const begin = (partition: number) =>
@@ -40,25 +40,25 @@ function written(seed: number, steps = 150): Machine {
   return machine;
 }
 
-function summariesOf({ disk }: Machine): string[] {
+function summariesOf({ disk }: WalMachine): string[] {
   return disk.listSync('wal').filter((name) => name.endsWith(SUMMARY_SUFFIX));
 }
 
 /** Starts on the files as they are, and puts them back. `checkpoint` null: every segment is read. */
-function started(machine: Machine, checkpoint: number | null) {
+function openAndRestore(machine: WalMachine, checkpoint: number | null) {
   const files = machine.disk.contents();
   machine.checkpointOf = checkpoint === null ? null : () => checkpoint;
-  const { replicas, lastLsn, problems, entries, summarized } = machine.open();
+  const { replicas, lastLsn, problems, entries, summarizedSegments: summarized } = machine.open();
   const logs = replicas.map(({ partition }) =>
     [...entries(partition, 0)].map((entry) => ({ ...entry, payload: [...entry.payload] })),
   );
   machine.crash('process');
-  machine.disk.putBack(files);
+  machine.disk.restore(files);
   return { found: { replicas, lastLsn, problems, logs }, summarized };
 }
 
 /** Flips a bit in the payload of an entry in a segment before the last one; returns the segment. */
-function harm(machine: Machine): number {
+function corruptEntry(machine: WalMachine): number {
   for (const name of machine.disk.listSync('wal')) {
     const bytes = Buffer.from(machine.disk.readSync(`wal/${name}`));
     const at = bytes.indexOf(payload(1, 5, 1));
@@ -70,8 +70,8 @@ function harm(machine: Machine): number {
 }
 
 /** Sixty entries of one partition, in several segments. */
-function plain(): Machine {
-  const machine = new Machine(1, { segmentBytes: 1_000, startMs: 50 });
+function writePlainLog(): WalMachine {
+  const machine = new WalMachine(1, { segmentBytes: 1_000, startMs: 50 });
   machine.open().wal.append({ type: 'meta', partition: 1, meta: meta('a') });
   for (let index = 1; index <= 60; index++) {
     machine.entries(1, index, index);
@@ -85,18 +85,18 @@ describe('a start from summaries', () => {
   test('finds what reading every segment finds', () => {
     let copies = 0;
     for (let seed = 1; seed <= 40; seed++) {
-      const machine = written(seed);
-      const quick = started(machine, ALL);
+      const machine = writeRandomLog(seed);
+      const quick = openAndRestore(machine, ALL);
       expect(quick.summarized, `seed ${seed}`).toBeGreaterThan(2);
       expect(quick.summarized, `seed ${seed}`).toBe(summariesOf(machine).length);
-      expect(quick.found, `seed ${seed}`).toEqual(started(machine, null).found);
+      expect(quick.found, `seed ${seed}`).toEqual(openAndRestore(machine, null).found);
       copies += machine.copies().alone;
     }
     expect(copies).toBeGreaterThan(0);
   });
 
   test('reads only the segment that a clean stop has begun, and all the others once it runs', () => {
-    const machine = plain();
+    const machine = writePlainLog();
     const { disk } = machine;
     const read = vi.spyOn(disk, 'readSync');
     const segments = disk.listSync('wal').filter((name) => segmentNumber(name) !== null);
@@ -114,15 +114,15 @@ describe('a start from summaries', () => {
   });
 
   test('goes by no summary with any bit flipped, cut short, or of another segment, and writes it anew', () => {
-    const machine = plain();
+    const machine = writePlainLog();
     const { disk } = machine;
-    const { found, summarized } = started(machine, ALL);
+    const { found, summarized } = openAndRestore(machine, ALL);
     const [first, second] = summariesOf(machine).map((name) => `wal/${name}`) as [string, string];
     const good = disk.readSync(first);
     const flipped = [...good.keys()].map((at) => good.with(at, good[at]! ^ (1 << (at % 8))));
     for (const bad of [...flipped, good.subarray(0, -8), new Uint8Array(0), disk.readSync(second)]) {
       disk.replaceSync(first, bad);
-      expect(started(machine, ALL)).toEqual({ found, summarized: summarized - 1 });
+      expect(openAndRestore(machine, ALL)).toEqual({ found, summarized: summarized - 1 });
     }
     machine.open();
     machine.clock.run(1_000);
@@ -130,16 +130,16 @@ describe('a start from summaries', () => {
   });
 
   test('finds damage above the checkpoint before the start has ended', () => {
-    const machine = plain();
-    harm(machine);
+    const machine = writePlainLog();
+    corruptEntry(machine);
     machine.checkpointOf = () => 4;
-    expect(machine.open().summarized).toBe(0);
+    expect(machine.open().summarizedSegments).toBe(0);
     expect(machine.replica(1)?.damage).toMatch(/payload damaged/);
   });
 
   test('finds damage below the checkpoint while it runs, once, and the next start knows whose it is', () => {
-    const machine = plain();
-    const segment = harm(machine);
+    const machine = writePlainLog();
+    const segment = corruptEntry(machine);
     machine.checkpointOf = () => 60;
     machine.open();
     expect(machine.replica(1)).toMatchObject({ damage: null, lastIndex: 60 });
@@ -155,11 +155,11 @@ describe('a start from summaries', () => {
   });
 
   test('tells of damage in a segment of this run when it reads it back, and not again after the next start', () => {
-    const machine = new Machine(1, { segmentBytes: 1_000, startMs: 50 });
+    const machine = new WalMachine(1, { segmentBytes: 1_000, startMs: 50 });
     machine.open().wal.append({ type: 'meta', partition: 1, meta: meta('a') });
     machine.entries(1, 1, 6);
     machine.clock.run(100);
-    const segment = harm(machine);
+    const segment = corruptEntry(machine);
     for (let index = 7; index <= 20; index++) {
       machine.entries(1, index, index);
       machine.clock.run(20);
@@ -172,10 +172,10 @@ describe('a start from summaries', () => {
 
   test('misses a segment that is gone, or cut short, though its summary is there', () => {
     for (const length of [null, 300]) {
-      const machine = plain();
+      const machine = writePlainLog();
       const path = `wal/${segmentName(machine.firstSegment + 1)}`;
       if (length === null) machine.disk.removeSync(path);
-      else machine.disk.cut(path, length);
+      else machine.disk.truncate(path, length);
       machine.checkpointOf = () => 60;
       machine.open();
       expect(machine.replica(1)?.damage).toMatch(/unreadable/);
@@ -185,7 +185,7 @@ describe('a start from summaries', () => {
 
 describe('summaries', () => {
   test('go with their segments, also with those that an earlier build has dropped', () => {
-    const machine = plain();
+    const machine = writePlainLog();
     machine.disk.replaceSync(`wal/${summaryName(999)}`, new Uint8Array(30));
     machine.open().wal.truncateHead(new Map([[1, 61]]), 0);
     machine.clock.run(1_000);
@@ -193,7 +193,7 @@ describe('summaries', () => {
   });
 
   test('are not written to a full disk, and a stop there ends all the same', () => {
-    const machine = plain();
+    const machine = writePlainLog();
     for (const name of summariesOf(machine)) machine.disk.removeSync(`wal/${name}`);
     machine.open();
     machine.disk.limitFreeBytes(0);

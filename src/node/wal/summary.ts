@@ -11,27 +11,27 @@
  * INVARIANT: a summary is made only of records that pass both their checksums.
  */
 import { crc32c } from '../../common/crc32c.ts';
-import { REWRITE_HEAD_BYTES } from './payloads.ts';
+import { REWRITE_HEADER_BYTES } from './payloads.ts';
 import {
   type ByteView,
   byteView,
   getHeader,
   HEADER_BYTES,
-  payloadIntact,
+  isPayloadIntact,
   type RecordHeader,
   recordLength,
   TYPE_ENTRY,
   TYPE_MARK,
 } from './record.ts';
-import { type Piece, SEGMENT_HEADER_BYTES, segmentName } from './segment.ts';
+import { type ScanItem, SEGMENT_HEADER_BYTES, segmentName } from './segment.ts';
 
 const MAGIC = 0x49_57_4b_52;
 const VERSION = 1;
-const HEAD_BYTES = 20;
+const SUMMARY_HEADER_BYTES = 20;
 const LINE_BYTES = 8;
-const WHOLE = 0xffff_ffff;
+const FULL_RECORD = 0xffff_ffff;
 const SKIP = 0xffff_fffe;
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
 /** What the names of summaries end with. */
 export const SUMMARY_SUFFIX = '.sum';
@@ -42,16 +42,16 @@ export function summaryName(number: number): string {
 }
 
 /** Returns the header of the plain entry that continues `before`, as far as a replay looks at it. */
-function following(before: RecordHeader, lsn: number, payloadLength: number): RecordHeader {
+function nextEntryHeader(previous: RecordHeader, lsn: number, payloadLength: number): RecordHeader {
   return {
     type: TYPE_ENTRY,
     flags: 0,
-    partition: before.partition,
-    index: before.index + 1,
-    epoch: before.epoch,
+    partition: previous.partition,
+    index: previous.index + 1,
+    epoch: previous.epoch,
     lsn,
     durableLsn: 0,
-    previousLsn: before.lsn,
+    previousLsn: previous.lsn,
     payloadLength,
     payloadCrc: 0,
   };
@@ -67,7 +67,7 @@ export class Summarizer {
   #lastLsn: number;
   #hasMark = false;
   #out: ByteView = byteView(new Uint8Array(4096));
-  #end = HEAD_BYTES;
+  #end = SUMMARY_HEADER_BYTES;
 
   constructor(seed: number, baseLsn: number) {
     this.#seed = seed;
@@ -75,7 +75,7 @@ export class Summarizer {
   }
 
   /** Takes the whole records at the beginning of `bytes`. Returns how many bytes the next one needs; 0: what comes is no good record. */
-  take(bytes: Uint8Array): number {
+  consume(bytes: Uint8Array): number {
     const source = byteView(bytes);
     for (let at = 0; ; ) {
       if (at + HEADER_BYTES > bytes.length) return HEADER_BYTES;
@@ -83,7 +83,7 @@ export class Summarizer {
       if (header === null) return 0;
       const length = recordLength(header.payloadLength);
       if (at + length > bytes.length) return length;
-      if (!payloadIntact(bytes, at, header)) return 0;
+      if (!isPayloadIntact(bytes, at, header)) return 0;
       this.#add(header, bytes, at);
       at += length;
       this.offset += length;
@@ -102,26 +102,26 @@ export class Summarizer {
 
   #add(header: RecordHeader, bytes: Uint8Array, at: number): void {
     const { type, flags, partition, payloadLength } = header;
-    if (type === TYPE_MARK && this.#hasMark) this.#line(SKIP, recordLength(payloadLength), NOTHING);
-    else if (this.#onlyContinues(header)) this.#line(partition, payloadLength, NOTHING);
+    if (type === TYPE_MARK && this.#hasMark) this.#appendLine(SKIP, recordLength(payloadLength), EMPTY);
+    else if (this.#isPlainContinuation(header)) this.#appendLine(partition, payloadLength, EMPTY);
     else {
-      const ofEntry = flags === 0 ? 0 : Math.min(payloadLength, REWRITE_HEAD_BYTES);
-      const kept = type === TYPE_ENTRY ? ofEntry : payloadLength;
-      this.#line(WHOLE, kept, bytes.subarray(at, at + HEADER_BYTES + kept));
+      const entryBytesKept = flags === 0 ? 0 : Math.min(payloadLength, REWRITE_HEADER_BYTES);
+      const kept = type === TYPE_ENTRY ? entryBytesKept : payloadLength;
+      this.#appendLine(FULL_RECORD, kept, bytes.subarray(at, at + HEADER_BYTES + kept));
     }
     this.#hasMark ||= type === TYPE_MARK;
     this.#lastLsn = header.lsn;
     this.#last.set(partition, header);
   }
 
-  #onlyContinues({ type, flags, partition, index, epoch, lsn, previousLsn }: RecordHeader): boolean {
-    const before = this.#last.get(partition);
-    if (before === undefined || type !== TYPE_ENTRY || flags !== 0 || partition >= SKIP) return false;
-    const isNext = lsn === this.#lastLsn + 1 && previousLsn === before.lsn;
-    return isNext && index === before.index + 1 && epoch === before.epoch;
+  #isPlainContinuation({ type, flags, partition, index, epoch, lsn, previousLsn }: RecordHeader): boolean {
+    const previous = this.#last.get(partition);
+    if (previous === undefined || type !== TYPE_ENTRY || flags !== 0 || partition >= SKIP) return false;
+    const isNext = lsn === this.#lastLsn + 1 && previousLsn === previous.lsn;
+    return isNext && index === previous.index + 1 && epoch === previous.epoch;
   }
 
-  #line(first: number, second: number, rest: Uint8Array): void {
+  #appendLine(first: number, second: number, rest: Uint8Array): void {
     const at = this.#end;
     this.#end += LINE_BYTES + rest.length;
     if (this.#end > this.#out.bytes.length) {
@@ -137,7 +137,7 @@ export class Summarizer {
 
 /** Whether bytes are a whole summary of this build, of the segment with this `seed`, whose file has `fileBytes`. */
 export function isSummaryOf(summary: Uint8Array, seed: number, fileBytes: number): boolean {
-  if (summary.length < HEAD_BYTES) return false;
+  if (summary.length < SUMMARY_HEADER_BYTES) return false;
   const { view } = byteView(summary);
   const expected = [MAGIC, crc32c(summary.subarray(8)), VERSION, seed];
   return (
@@ -147,12 +147,12 @@ export function isSummaryOf(summary: Uint8Array, seed: number, fileBytes: number
 }
 
 /** Yields the pieces that a summary stands for; of entries without their payloads. */
-export function* summarizedPieces(summary: Uint8Array, seed: number): Generator<Piece> {
+export function* scanSummary(summary: Uint8Array, seed: number): Generator<ScanItem> {
   const source = byteView(summary);
   const last = new Map<number, RecordHeader>();
   let lsn = 0;
   let offset = SEGMENT_HEADER_BYTES;
-  for (let at = HEAD_BYTES; at + LINE_BYTES <= summary.length; ) {
+  for (let at = SUMMARY_HEADER_BYTES; at + LINE_BYTES <= summary.length; ) {
     const first = source.view.getUint32(at, true);
     const second = source.view.getUint32(at + 4, true);
     at += LINE_BYTES;
@@ -160,14 +160,16 @@ export function* summarizedPieces(summary: Uint8Array, seed: number): Generator<
       offset += second;
       continue;
     }
-    const before = last.get(first);
+    const previous = last.get(first);
     const header =
-      first === WHOLE ? getHeader(source, at, seed, offset) : before && following(before, lsn + 1, second);
+      first === FULL_RECORD
+        ? getHeader(source, at, seed, offset)
+        : previous && nextEntryHeader(previous, lsn + 1, second);
     // The replay then misses the rest.
     if (!header) return;
     const payload =
-      first === WHOLE ? summary.subarray(at + HEADER_BYTES, at + HEADER_BYTES + second) : NOTHING;
-    if (first === WHOLE) at += HEADER_BYTES + second;
+      first === FULL_RECORD ? summary.subarray(at + HEADER_BYTES, at + HEADER_BYTES + second) : EMPTY;
+    if (first === FULL_RECORD) at += HEADER_BYTES + second;
     yield { kind: 'record', offset, header, intact: true, payload };
     last.set(header.partition, header);
     lsn = header.lsn;

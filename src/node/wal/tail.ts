@@ -3,11 +3,11 @@
  * place, and what recovery adds. In memory, since it is written with one blocking call. Pure.
  * INVARIANT: a copied record keeps its lsn, its chain and its durable lsn; only its place changes.
  */
-import { type ByteView, byteView, putRecord, recordLength, sealHeader, segmentSeed } from './record.ts';
-import { type Piece, SEGMENT_HEADER_BYTES } from './segment.ts';
+import { type ByteView, byteView, finishHeader, putRecord, recordLength, segmentSeed } from './record.ts';
+import { type ScanItem, SEGMENT_HEADER_BYTES } from './segment.ts';
 
 /** Room for what recovery adds, at first. */
-const OWN_BYTES = 64 * 1024;
+const EXTRA_BYTES = 64 * 1024;
 
 export class Tail {
   readonly number: number;
@@ -17,14 +17,14 @@ export class Tail {
 
   /** `bytes`: what it will have, about. */
   constructor(salt: Uint8Array, number: number, bytes: number) {
-    this.#target = byteView(new Uint8Array(bytes + OWN_BYTES));
+    this.#target = byteView(new Uint8Array(bytes + EXTRA_BYTES));
     this.number = number;
     this.#seed = segmentSeed(salt, number);
   }
 
   /** Takes a good record over and returns its new offset. */
-  copy(piece: Piece & { kind: 'record' }): number {
-    const { header, payload } = piece;
+  copy(item: ScanItem & { kind: 'record' }): number {
+    const { header, payload } = item;
     return this.#put(header.type, header.flags, header.partition, header.index, header.epoch, header.lsn, {
       durableLsn: header.durableLsn,
       previousLsn: header.previousLsn,
@@ -66,7 +66,7 @@ export class Tail {
     this.#end += recordLength(payload.length);
     this.#reserve(this.#end);
     putRecord(this.#target, offset, type, flags, partition, index, epoch, lsn, rest.previousLsn, payload);
-    sealHeader(this.#target, offset, rest.durableLsn, this.#seed, offset);
+    finishHeader(this.#target, offset, rest.durableLsn, this.#seed, offset);
     return offset;
   }
 

@@ -11,7 +11,7 @@ import { assert } from '../../common/errors.ts';
 import type { ReplicaMeta } from './contract.ts';
 import type { MarkLine } from './payloads.ts';
 
-const CHUNK = 512;
+const CHUNK_LENGTH = 512;
 
 /** A list of multiples of 8 that grows and shrinks at the end and shrinks at the front. */
 export class OffsetList {
@@ -21,16 +21,16 @@ export class OffsetList {
 
   push(offset: number): void {
     const at = this.#skip + this.length;
-    if (at === this.#chunks.length * CHUNK) this.#chunks.push(new Uint32Array(CHUNK));
-    const chunk = this.#chunks[Math.floor(at / CHUNK)];
+    if (at === this.#chunks.length * CHUNK_LENGTH) this.#chunks.push(new Uint32Array(CHUNK_LENGTH));
+    const chunk = this.#chunks[Math.floor(at / CHUNK_LENGTH)];
     assert(chunk !== undefined, 'the last chunk has room');
-    chunk[at % CHUNK] = offset / 8;
+    chunk[at % CHUNK_LENGTH] = offset / 8;
     this.length++;
   }
 
   get(position: number): number {
     const at = this.#skip + position;
-    const value = this.#chunks[Math.floor(at / CHUNK)]?.[at % CHUNK];
+    const value = this.#chunks[Math.floor(at / CHUNK_LENGTH)]?.[at % CHUNK_LENGTH];
     assert(position >= 0 && position < this.length && value !== undefined, 'position within the list');
     return value * 8;
   }
@@ -38,8 +38,8 @@ export class OffsetList {
   /** Puts a value before the first. */
   unshift(offset: number): void {
     if (this.#skip === 0) {
-      this.#chunks.unshift(new Uint32Array(CHUNK));
-      this.#skip = CHUNK;
+      this.#chunks.unshift(new Uint32Array(CHUNK_LENGTH));
+      this.#skip = CHUNK_LENGTH;
     }
     this.#skip--;
     this.length++;
@@ -48,16 +48,16 @@ export class OffsetList {
 
   set(position: number, offset: number): void {
     const at = this.#skip + position;
-    const chunk = this.#chunks[Math.floor(at / CHUNK)];
+    const chunk = this.#chunks[Math.floor(at / CHUNK_LENGTH)];
     assert(position >= 0 && position < this.length && chunk !== undefined, 'position within the list');
-    chunk[at % CHUNK] = offset / 8;
+    chunk[at % CHUNK_LENGTH] = offset / 8;
   }
 
   /** Keeps the first `length` values. */
   truncate(length: number): void {
     assert(length >= 0 && length <= this.length, 'truncate does not grow');
     this.length = length;
-    this.#chunks.length = Math.ceil((this.#skip + length) / CHUNK);
+    this.#chunks.length = Math.ceil((this.#skip + length) / CHUNK_LENGTH);
   }
 
   /** Drops the first `count` values. */
@@ -65,10 +65,10 @@ export class OffsetList {
     assert(count >= 0 && count <= this.length, 'no more than there are');
     this.#skip += count;
     this.length -= count;
-    const whole = Math.floor(this.#skip / CHUNK);
+    const whole = Math.floor(this.#skip / CHUNK_LENGTH);
     if (whole === 0) return;
     this.#chunks.splice(0, whole);
-    this.#skip -= whole * CHUNK;
+    this.#skip -= whole * CHUNK_LENGTH;
   }
 }
 
@@ -114,7 +114,7 @@ export class PartitionLog {
   }
 
   /** Index of the last entry that is fsynced and readable; firstIndex - 1 when none is. */
-  get storedLast(): number {
+  get lastStoredIndex(): number {
     return this.firstIndex + this.#offsets.length - 1;
   }
 
@@ -171,13 +171,13 @@ export class PartitionLog {
 
   /** Notes the place of the entry storedLast + 1. */
   store(segment: number, offset: number): void {
-    const index = this.storedLast + 1;
+    const index = this.lastStoredIndex + 1;
     if (this.#segments.at(-1)?.segment !== segment) this.#segments.push({ from: index, segment });
     this.#offsets.push(offset);
   }
 
   /** Whether a rewrite of an entry can be one of this log's, or of the one just below the first. */
-  fits(index: number, epoch: number): boolean {
+  acceptsRewrite(index: number, epoch: number): boolean {
     if (index < 1 || index < this.firstIndex - 1 || index > this.lastIndex) return false;
     const known = this.epochAt(index);
     return known === 0 ? epoch <= (this.#epochs[0]?.epoch ?? epoch) : epoch === known;
@@ -188,7 +188,10 @@ export class PartitionLog {
    * rewrites come from the last entry downwards.
    */
   move(segment: number, index: number, epoch: number, offset: number): void {
-    assert(this.fits(index, epoch) && index <= Math.max(this.storedLast, this.firstIndex - 1), 'a copy fits');
+    assert(
+      this.acceptsRewrite(index, epoch) && index <= Math.max(this.lastStoredIndex, this.firstIndex - 1),
+      'a copy fits',
+    );
     if (index >= this.firstIndex) this.#offsets.set(index - this.firstIndex, offset);
     else {
       this.#offsets.unshift(offset);
@@ -205,7 +208,7 @@ export class PartitionLog {
   }
 
   /** Notes the epoch of an entry that `fits`, if it is the one before the first. */
-  noteBefore(index: number, epoch: number): void {
+  recordPreviousEpoch(index: number, epoch: number): void {
     if (index < this.firstIndex) this.#learnEpoch(index, epoch);
   }
 
@@ -217,9 +220,9 @@ export class PartitionLog {
 
   /** The pending entry at `index`, or undefined when it is stored. */
   pendingAt(index: number): PendingEntry | undefined {
-    return index <= this.storedLast
+    return index <= this.lastStoredIndex
       ? undefined
-      : this.#pending[this.#pendingFrom + index - this.storedLast - 1];
+      : this.#pending[this.#pendingFrom + index - this.lastStoredIndex - 1];
   }
 
   /** The place of a stored entry. */
@@ -247,7 +250,7 @@ export class PartitionLog {
       entry.dead = true;
       this.#pending.pop();
     }
-    if (index < this.storedLast) this.#offsets.truncate(index - this.firstIndex + 1);
+    if (index < this.lastStoredIndex) this.#offsets.truncate(index - this.firstIndex + 1);
     while ((this.#segments.at(-1)?.from ?? 0) > index) this.#segments.pop();
     while ((this.#epochs.at(-1)?.index ?? 0) > index) this.#epochs.pop();
     if (known === 0 && epoch !== 0) this.#epochs.push({ index, epoch });
@@ -275,20 +278,20 @@ export class PartitionLog {
     if (index >= this.lastIndex) this.reset(index, epoch);
     else if (index >= this.firstIndex) {
       // Pending entries have no place yet and cannot be skipped: they stay readable, which does no harm.
-      this.#dropStored(Math.min(index, this.storedLast) + 1);
+      this.#dropStored(Math.min(index, this.lastStoredIndex) + 1);
     }
   }
 
   /** Removes the entries that lie in segments before `segment`. */
   dropSegmentsBefore(segment: number): void {
     const kept = this.#segments.find((run) => run.segment >= segment);
-    this.#dropStored(kept === undefined ? this.storedLast + 1 : kept.from);
+    this.#dropStored(kept === undefined ? this.lastStoredIndex + 1 : kept.from);
   }
 
   /** The first segment that holds a stored entry at or above `index`; undefined when none does. */
   segmentFrom(index: number): number | undefined {
     const first = Math.max(index, this.firstIndex);
-    return first > this.storedLast ? undefined : this.locate(first).segment;
+    return first > this.lastStoredIndex ? undefined : this.locate(first).segment;
   }
 
   #dropStored(firstIndex: number): void {
@@ -310,7 +313,7 @@ export class PartitionLog {
 }
 
 /** Returns the first segment that holds an entry at or above its floor, or `segment` if that is before it. */
-export function firstNeeded(
+export function firstNeededSegment(
   logs: ReadonlyMap<number, PartitionLog>,
   floors: ReadonlyMap<number, number>,
   segment: number,

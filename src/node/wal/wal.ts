@@ -6,15 +6,15 @@
 import { randomBytes } from 'node:crypto';
 import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import {
-  WAL_AHEAD_BYTES,
+  WAL_PREALLOCATE_BYTES,
   WAL_REWRITE_BYTES,
-  WAL_REWRITE_RUN_BYTES,
+  WAL_REWRITE_PARTITION_BYTES,
   WAL_SEGMENT_BYTES,
 } from '../../common/limits.ts';
 import type { RecoveredReplica, Wal, WalEntry, WalListener } from './contract.ts';
-import { entryFrom } from './reader.ts';
+import { decodeEntryAt } from './reader.ts';
 import { segmentSeed } from './record.ts';
-import { type Recovered, type RecoveryHooks, recover } from './recovery.ts';
+import { type RecoveredWal, type RecoveryHooks, recover } from './recovery.ts';
 import { segmentName } from './segment.ts';
 import { WalWriter, type WriterOptions } from './writer.ts';
 
@@ -29,13 +29,13 @@ export const WAL_DEFAULTS: WriterOptions = {
   markIdleMs: 20,
   fullRetryMs: 500,
   startMs: 3_000,
-  aheadBytes: WAL_AHEAD_BYTES,
+  aheadBytes: WAL_PREALLOCATE_BYTES,
   rewriteBytes: WAL_REWRITE_BYTES,
-  rewriteRunBytes: WAL_REWRITE_RUN_BYTES,
+  rewriteRunBytes: WAL_REWRITE_PARTITION_BYTES,
 };
 
 /** What `openWal` needs. */
-export interface OpenWal extends RecoveryHooks {
+export interface OpenWalOptions extends RecoveryHooks {
   readonly disk: Disk;
   /** Of the WAL alone; created when absent. */
   readonly directory: string;
@@ -50,7 +50,7 @@ export interface OpenWal extends RecoveryHooks {
 }
 
 /** An open WAL and what its recovery found. */
-export interface OpenedWal extends Pick<Recovered, 'broken' | 'ends' | 'rests'> {
+export interface OpenedWal extends Pick<RecoveredWal, 'broken' | 'ends' | 'rests'> {
   readonly wal: Wal;
   readonly replicas: readonly RecoveredReplica[];
   /** lsn of the last recovered record: the next append gets this plus 1. */
@@ -61,14 +61,14 @@ export interface OpenedWal extends Pick<Recovered, 'broken' | 'ends' | 'rests'> 
    */
   readonly entries: (partition: number, from: number) => Iterable<WalEntry>;
   /** The same of `rests`. */
-  readonly restEntries: OpenedWal['entries'];
+  readonly suffixEntries: OpenedWal['entries'];
   /** What was wrong with the files, in words, for the operator's log; empty after a clean stop. */
   readonly problems: readonly string[];
   /** Segments that were not read, since summaries stood for them. */
-  readonly summarized: number;
+  readonly summarizedSegments: number;
 }
 
-function replicasOf(recovered: Recovered): RecoveredReplica[] {
+function replicasOf(recovered: RecoveredWal): RecoveredReplica[] {
   const replicas: RecoveredReplica[] = [];
   for (const log of recovered.logs.values()) {
     const { partition, meta, firstIndex, lastIndex, epochs } = log;
@@ -87,11 +87,11 @@ function replicasOf(recovered: Recovered): RecoveredReplica[] {
 }
 
 /** Of the segments kept for replaying partition by partition: what lies behind a checkpoint is seldom more. */
-const REPLAY_BYTES = 128 * 1024 * 1024;
+const REPLAY_CACHE_BYTES = 128 * 1024 * 1024;
 
 /** Reads recovered entries; keeps the bytes of a few segments until the event that opened the WAL is over. */
-function entryReader(open: OpenWal, recovered: Recovered): OpenedWal['entries'] {
-  const { disk, directory, schedule } = open;
+function createEntryReader(config: OpenWalOptions, recovered: RecoveredWal): OpenedWal['entries'] {
+  const { disk, directory, schedule } = config;
   const cache = recovered.loaded;
   schedule(0, () => cache.clear());
   const load = (number: number): { bytes: Uint8Array; seed: number } => {
@@ -99,23 +99,23 @@ function entryReader(open: OpenWal, recovered: Recovered): OpenedWal['entries'] 
     cache.delete(number);
     cache.set(number, bytes);
     const [oldest] = cache.keys();
-    const held = [...cache.values()].reduce((sum, { length }) => sum + length, 0);
-    if (held > REPLAY_BYTES) cache.delete(oldest!);
+    const cachedBytes = [...cache.values()].reduce((sum, { length }) => sum + length, 0);
+    if (cachedBytes > REPLAY_CACHE_BYTES) cache.delete(oldest!);
     return { bytes, seed: segmentSeed(recovered.salt, number) };
   };
   return function* entries(partition: number, from: number): Generator<WalEntry> {
     const log = recovered.logs.get(partition);
     if (log === undefined) return;
-    const last = log.storedLast;
+    const last = log.lastStoredIndex;
     let number = 0;
     let segment: { bytes: Uint8Array; seed: number } = { bytes: new Uint8Array(0), seed: 0 };
     for (let index = Math.max(from, log.firstIndex); index <= last; index++) {
-      const place = { index, epoch: log.epochAt(index), ...log.locate(index) };
-      if (number !== place.segment) {
-        number = place.segment;
+      const location = { index, epoch: log.epochAt(index), ...log.locate(index) };
+      if (number !== location.segment) {
+        number = location.segment;
         segment = load(number);
       }
-      const entry = entryFrom(segment.bytes, place.offset, segment.seed, partition, place);
+      const entry = decodeEntryAt(segment.bytes, location.offset, segment.seed, partition, location);
       if (entry === null || typeof entry === 'number') {
         throw new DiskError('EIO', `damaged: partition ${partition} entry ${index}`);
       }
@@ -129,16 +129,16 @@ function entryReader(open: OpenWal, recovered: Recovered): OpenedWal['entries'] 
  * may have the directory open (`lockDirectory`). Damage is reported per replica, never thrown, and never
  * served. Throws RingkeepError FORMAT_TOO_NEW or DISK_FULL; DiskError when the disk fails.
  */
-export function openWal(open: OpenWal): OpenedWal {
-  const { disk, directory, schedule, listener } = open;
-  const recovered = recover(disk, directory, open.newSalt ?? (() => randomBytes(8)), open);
+export function openWal(config: OpenWalOptions): OpenedWal {
+  const { disk, directory, schedule, listener } = config;
+  const recovered = recover(disk, directory, config.newSalt ?? (() => randomBytes(8)), config);
   const replicas = replicasOf(recovered);
-  const options = { ...WAL_DEFAULTS, ...open.options };
+  const options = { ...WAL_DEFAULTS, ...config.options };
   const wal = new WalWriter(disk, directory, recovered, schedule, listener, options);
-  const entries = entryReader(open, recovered);
+  const entries = createEntryReader(config, recovered);
   const { lastLsn, problems, broken, ends, rests } = recovered;
-  const restEntries: OpenedWal['entries'] = (partition, from) =>
-    entryReader(open, { ...recovered, logs: rests })(partition, from);
+  const suffixEntries: OpenedWal['entries'] = (partition, from) =>
+    createEntryReader(config, { ...recovered, logs: rests })(partition, from);
   return {
     wal,
     replicas,
@@ -148,7 +148,7 @@ export function openWal(open: OpenWal): OpenedWal {
     broken,
     ends,
     rests,
-    restEntries,
-    summarized: recovered.unchecked.size,
+    suffixEntries,
+    summarizedSegments: recovered.unchecked.size,
   };
 }

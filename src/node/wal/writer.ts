@@ -15,25 +15,25 @@ import {
   byteView,
   FLAG_RESET,
   FLAG_REWRITE,
+  finishHeader,
   HEADER_BYTES,
   NO_PARTITION,
   putRecord,
   recordLength,
   recordLengthAt,
-  sealHeader,
   TYPE_DROP,
   TYPE_ENTRY,
   TYPE_MARK,
   TYPE_META,
   TYPE_TRUNCATE,
 } from './record.ts';
-import type { Recovered } from './recovery.ts';
-import { rewriteHeld } from './rewrites.ts';
+import type { RecoveredWal } from './recovery.ts';
+import { rewritePinningLogs } from './rewrites.ts';
 import { SEGMENT_HEADER_BYTES } from './segment.ts';
 import { SegmentFiles, type SegmentSizes } from './segment-files.ts';
 import { SpaceReserve } from './space.ts';
-import { Summaries } from './summaries.ts';
-import { firstNeeded, PartitionLog, type PendingEntry } from './wal-index.ts';
+import { SummaryWriter } from './summaries.ts';
+import { firstNeededSegment, PartitionLog, type PendingEntry } from './wal-index.ts';
 
 /** Sizes in bytes, times in ms. */
 export interface WriterOptions extends SegmentSizes {
@@ -48,7 +48,7 @@ export interface WriterOptions extends SegmentSizes {
 }
 
 /** A head that goes once `lsn` is durable. */
-interface HeadCut {
+interface HeadTruncation {
   readonly segment: number;
   readonly lsn: number;
   readonly floors: ReadonlyMap<number, number>;
@@ -56,9 +56,9 @@ interface HeadCut {
 
 type Phase = 'idle' | 'writing' | 'waiting' | 'failed' | 'closed';
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 /** From this part of a segment on, closing begins a new one: the next start copies the last segment, and has no summary of it. */
-const CLOSING_PART = 1 / 8;
+const CLOSE_ROLL_FRACTION = 1 / 8;
 
 export class WalWriter implements Wal {
   readonly #schedule: (delayMs: number, run: () => void) => void;
@@ -68,23 +68,23 @@ export class WalWriter implements Wal {
   readonly #files: SegmentFiles;
   readonly #reader: EntryReader;
   readonly #space: SpaceReserve;
-  readonly #summaries: Summaries;
+  readonly #summaries: SummaryWriter;
   readonly #pool = new SlabPool();
   #phase: Phase = 'idle';
   #building = new Group(this.#pool);
   #writing: Group | null = null;
   #lastLsn: number;
   /** Records written on the WAL's own account: a caller's lsn is that much smaller than the one in the file. */
-  #ownRecords = 0;
+  #internalRecords = 0;
   #durableLsn: number;
   #markedLsn: number;
-  #groups = 0;
+  #groupCount = 0;
   #markArmed = false;
   #full = false;
   #restoring = false;
   /** What holds the head back is being read and rewritten. */
   #rewriting = false;
-  #headCut: HeadCut | null = null;
+  #headTruncation: HeadTruncation | null = null;
   #closing: ((error: DiskError | null) => void) | null = null;
   #hasLastMark = false;
   #failure: DiskError | null = null;
@@ -93,7 +93,7 @@ export class WalWriter implements Wal {
   constructor(
     disk: Disk,
     directory: string,
-    recovered: Recovered,
+    recovered: RecoveredWal,
     schedule: (delayMs: number, run: () => void) => void,
     listener: WalListener,
     options: WriterOptions,
@@ -109,15 +109,15 @@ export class WalWriter implements Wal {
     this.#reader = new EntryReader(this.#files, recovered.salt);
     const spareBytes = Math.min(options.segmentBytes, Math.max(options.reserveBytes, 64 * 1024));
     this.#space = new SpaceReserve(disk, directory, options.reserveBytes, spareBytes);
-    const hasRoom = () => !this.#full;
+    const hasSpace = () => !this.#full;
     const damaged = (problem: string) => listener.damaged(problem);
-    this.#summaries = new Summaries(
-      { disk, directory, files: this.#files, schedule, hasRoom, damaged },
+    this.#summaries = new SummaryWriter(
+      { disk, directory, files: this.#files, schedule, hasSpace, damaged },
       recovered,
     );
-    if (!this.#space.begin(this.#files.current.bytes)) schedule(0, () => this.#enterFull());
+    if (!this.#space.allocateInitial(this.#files.current.bytes)) schedule(0, () => this.#enterFull());
     schedule(options.startMs, () => {
-      if (!this.#takesMore()) return;
+      if (!this.#acceptsAppends()) return;
       if (!this.#full) this.#restoreReserve();
       this.#summaries.wake();
     });
@@ -126,7 +126,7 @@ export class WalWriter implements Wal {
   // ------------------------------------------------------------ Wal
 
   append(record: WalAppend): number {
-    const lsn = this.#append(record) - this.#ownRecords;
+    const lsn = this.#append(record) - this.#internalRecords;
     this.#building.callerLsn = lsn;
     return lsn;
   }
@@ -155,11 +155,11 @@ export class WalWriter implements Wal {
       assert(index <= log.lastIndex, `partition ${partition}: truncation to ${index} above ${log.lastIndex}`);
       const epoch = log.epochAt(index);
       log.truncate(index, epoch);
-      this.#building.add(TYPE_TRUNCATE, 0, partition, index, epoch, lsn, lastLsn, NOTHING);
+      this.#building.add(TYPE_TRUNCATE, 0, partition, index, epoch, lsn, lastLsn, EMPTY);
     } else {
       log.reset(0, 0);
       this.#logs.delete(partition);
-      this.#building.add(TYPE_DROP, 0, partition, 0, 0, lsn, lastLsn, NOTHING);
+      this.#building.add(TYPE_DROP, 0, partition, 0, 0, lsn, lastLsn, EMPTY);
     }
     log.lastLsn = lsn;
     return lsn;
@@ -183,8 +183,8 @@ export class WalWriter implements Wal {
 
   truncateHead(floors: ReadonlyMap<number, number>, keepBytes: number): void {
     // The next checkpoint asks again.
-    if (this.#rewriting || this.#headCut !== null || !this.#takesMore()) return;
-    const segment = this.#files.holding(keepBytes);
+    if (this.#rewriting || this.#headTruncation !== null || !this.#acceptsAppends()) return;
+    const segment = this.#files.firstSegmentToKeep(keepBytes);
     if (segment <= this.#files.firstNumber) return;
     this.#rewriting = true;
     const job = {
@@ -194,13 +194,13 @@ export class WalWriter implements Wal {
       bytesMax: this.#files.bytesBefore(segment) / 4,
       callBytesMax: this.#options.rewriteBytes,
       runBytesMax: this.#options.rewriteRunBytes,
-      mayAppend: () => !this.#full && this.#takesMore(),
+      mayAppend: () => !this.#full && this.#acceptsAppends(),
       append: (log: PartitionLog, from: number, stored: readonly WalEntry[]) =>
-        this.#appendRun(log, from, stored),
+        this.#appendRewriteRun(log, from, stored),
     };
-    rewriteHeld(job, this.#reader, (reached) => {
+    rewritePinningLogs(job, this.#reader, (reached) => {
       this.#rewriting = false;
-      if (this.#takesMore()) this.#planCut(reached, floors);
+      if (this.#acceptsAppends()) this.#planHeadTruncation(reached, floors);
     });
   }
 
@@ -216,7 +216,7 @@ export class WalWriter implements Wal {
     return this.#files.bytes();
   }
   writtenBytes(): number {
-    return this.#files.written;
+    return this.#files.writtenBytes;
   }
 
   close(done: (error: DiskError | null) => void): void {
@@ -279,7 +279,7 @@ export class WalWriter implements Wal {
     this.#writing = group;
     this.#phase = 'writing';
     if (this.#full) group.roll = false;
-    if (this.#full && !this.#mayWrite(group)) this.#guarded(() => this.#wait(group));
+    if (this.#full && !this.#mayWrite(group)) this.#failOnDiskError(() => this.#wait(group));
     else if (!group.roll) this.#write(group);
     else {
       this.#files.roll(this.#durableLsn + 1, (error) => {
@@ -296,11 +296,11 @@ export class WalWriter implements Wal {
   #write(group: Group): void {
     this.#phase = 'writing';
     const { seed, current } = this.#files;
-    const chunks = group.seal(this.#durableLsn, seed, current.bytes);
+    const chunks = group.finalize(this.#durableLsn, seed, current.bytes);
     this.#files.append(chunks, group.bytes, !this.#full, (error, written) => {
       if (error === null) this.#finish(group);
       else if (written || error.code !== 'ENOSPC') this.#fail(error);
-      else this.#guarded(() => this.#noSpace(group));
+      else this.#failOnDiskError(() => this.#onNoSpace(group));
     });
   }
 
@@ -313,20 +313,20 @@ export class WalWriter implements Wal {
     group.recycle();
     this.#writing = null;
     this.#phase = 'idle';
-    this.#groups++;
+    this.#groupCount++;
     if (group.lastLsn === 0) this.#markedLsn = this.#durableLsn;
     else {
       this.#durableLsn = group.lastLsn;
       if (group.callerLsn !== 0) this.#listener.durable(group.callerLsn);
     }
-    this.#guarded(() => this.#next());
+    this.#failOnDiskError(() => this.#next());
   }
 
   /** What follows a group, or the end of a wait. */
   #next(): void {
-    this.#cutHead();
+    this.#finishHeadTruncation();
     if (this.#full) this.#leaveFull();
-    else if (this.#space.isShortFor(this.#files.current.bytes)) this.#restoreReserve();
+    else if (this.#space.isTooSmallFor(this.#files.current.bytes)) this.#restoreReserve();
     if (this.#phase !== 'idle') return;
     if (!this.#building.empty) this.#start();
     else if (this.#closing !== null) this.#continueClosing();
@@ -337,12 +337,12 @@ export class WalWriter implements Wal {
   #armMark(): void {
     if (this.#markArmed) return;
     this.#markArmed = true;
-    const groups = this.#groups;
+    const groups = this.#groupCount;
     this.#schedule(this.#options.markIdleMs, () => {
       this.#markArmed = false;
       if (this.#phase === 'failed' || this.#phase === 'closed') return;
       if (this.#markedLsn === this.#durableLsn) return;
-      if (this.#phase !== 'idle' || this.#groups !== groups || !this.#building.empty) this.#armMark();
+      if (this.#phase !== 'idle' || this.#groupCount !== groups || !this.#building.empty) this.#armMark();
       else this.#writeMark();
     });
   }
@@ -362,7 +362,7 @@ export class WalWriter implements Wal {
   }
 
   /** Turns a DiskError of a blocking call into the end. */
-  #guarded(run: () => void): void {
+  #failOnDiskError(run: () => void): void {
     try {
       run();
     } catch (error) {
@@ -373,8 +373,8 @@ export class WalWriter implements Wal {
 
   // ------------------------------------------------------------ full disk
 
-  #noSpace(group: Group): void {
-    this.#files.cutBack();
+  #onNoSpace(group: Group): void {
+    this.#files.truncateToLastGroup();
     this.#enterFull();
     if (group.metas.length > 0 && this.#space.free()) this.#write(group);
     else this.#wait(group);
@@ -382,7 +382,7 @@ export class WalWriter implements Wal {
 
   /** Whether a group may use the space there is: metas may, entries leave what the reserve needs. */
   #mayWrite(group: Group): boolean {
-    return group.metas.length > 0 || this.#space.roomFor(group.bytes);
+    return group.metas.length > 0 || this.#space.hasSpaceFor(group.bytes);
   }
 
   #wait(group: Group): void {
@@ -398,7 +398,7 @@ export class WalWriter implements Wal {
     } else {
       this.#phase = 'waiting';
       // Metas that were appended meanwhile do not wait.
-      if (this.#building.metas.length > 0 && this.#space.present) this.#retry();
+      if (this.#building.metas.length > 0 && this.#space.isPresent) this.#retry();
     }
   }
 
@@ -412,7 +412,7 @@ export class WalWriter implements Wal {
   #armFullRetry(): void {
     this.#schedule(this.#options.fullRetryMs, () => {
       if (!this.#full || this.#phase === 'failed' || this.#phase === 'closed') return;
-      this.#guarded(() => {
+      this.#failOnDiskError(() => {
         if (this.#phase === 'waiting') this.#retry();
         else if (this.#phase === 'idle') this.#leaveFull();
       });
@@ -430,7 +430,7 @@ export class WalWriter implements Wal {
   }
 
   #leaveFull(): void {
-    if (this.#space.enough()) this.#restoreReserve();
+    if (this.#space.hasEnoughSpace()) this.#restoreReserve();
   }
 
   #restoreReserve(): void {
@@ -453,14 +453,14 @@ export class WalWriter implements Wal {
   // ------------------------------------------------------------ head and end
 
   /** Whether records may still be appended. */
-  #takesMore(): boolean {
+  #acceptsAppends(): boolean {
     return this.#closing === null && this.#phase !== 'failed' && this.#phase !== 'closed';
   }
 
   /**
    * Rewrites the entries from the last one down to `from`; those on the disk are given, the rest is pending.
    */
-  #appendRun(log: PartitionLog, from: number, stored: readonly WalEntry[]): void {
+  #appendRewriteRun(log: PartitionLog, from: number, stored: readonly WalEntry[]): void {
     const { partition, removals: rewrittenAt } = log;
     for (let index = log.lastIndex; index >= from; index--) {
       const entry = stored[index - from] ?? log.pendingAt(index);
@@ -468,13 +468,13 @@ export class WalWriter implements Wal {
       if (this.#building.empty) this.#beginGroup();
       const { epoch } = entry;
       const payload = encodeRewrite(log.epochAt(index - 1), entry.payload);
-      const lsn = this.#ownLsn();
+      const lsn = this.#nextInternalLsn();
       this.#building.add(TYPE_ENTRY, FLAG_REWRITE, partition, index, epoch, lsn, log.lastLsn, payload);
       this.#building.entries.push({
         log,
         index,
         epoch,
-        payload: NOTHING,
+        payload: EMPTY,
         offset: 0,
         dead: false,
         rewrittenAt,
@@ -484,32 +484,32 @@ export class WalWriter implements Wal {
     this.flush();
   }
 
-  #planCut(segment: number, floors: ReadonlyMap<number, number>): void {
+  #planHeadTruncation(segment: number, floors: ReadonlyMap<number, number>): void {
     if (segment <= this.#files.firstNumber) return;
     for (const log of this.#logs.values()) {
       if (log.metaSegment >= segment || log.meta === null) continue;
       if (this.#building.empty) this.#beginGroup();
-      this.#appendMeta(log, log.meta, this.#ownLsn());
+      this.#appendMeta(log, log.meta, this.#nextInternalLsn());
     }
-    this.#headCut = { segment, lsn: this.#lastLsn, floors };
+    this.#headTruncation = { segment, lsn: this.#lastLsn, floors };
     this.flush();
-    this.#cutHead();
+    this.#finishHeadTruncation();
   }
 
   /** An lsn that is not one of the caller's: callers count on theirs being consecutive. */
-  #ownLsn(): number {
-    this.#ownRecords++;
+  #nextInternalLsn(): number {
+    this.#internalRecords++;
     this.#building.lastLsn = ++this.#lastLsn;
     return this.#lastLsn;
   }
 
-  #cutHead(): void {
-    const cut = this.#headCut;
-    if (cut === null || this.#durableLsn < cut.lsn) return;
-    this.#headCut = null;
+  #finishHeadTruncation(): void {
+    const truncation = this.#headTruncation;
+    if (truncation === null || this.#durableLsn < truncation.lsn) return;
+    this.#headTruncation = null;
     // A log that changed while it was rewritten may have kept its places.
-    const segment = firstNeeded(this.#logs, cut.floors, cut.segment);
-    this.#guarded(() => {
+    const segment = firstNeededSegment(this.#logs, truncation.floors, truncation.segment);
+    this.#failOnDiskError(() => {
       try {
         this.#files.dropBefore(segment, this.#durableLsn);
       } catch (error) {
@@ -524,7 +524,7 @@ export class WalWriter implements Wal {
   }
 
   #continueClosing(): void {
-    const isLong = this.#files.current.bytes >= this.#options.segmentBytes * CLOSING_PART;
+    const isLong = this.#files.current.bytes >= this.#options.segmentBytes * CLOSE_ROLL_FRACTION;
     if (!this.#building.empty) this.#start();
     else if (!this.#hasLastMark && (isLong || this.#markedLsn < this.#durableLsn)) {
       this.#hasLastMark = true;
@@ -566,7 +566,7 @@ class SlabPool {
     return { ...byteView(bytes), used: 0 };
   }
 
-  give(slab: Slab): void {
+  release(slab: Slab): void {
     if (slab.bytes.length !== SLAB_BYTES || this.#free.length >= POOLED_MAX) return;
     slab.used = 0;
     this.#free.push(slab);
@@ -640,12 +640,12 @@ class Group {
    * Completes the records for being written at `offset` of the segment with this `seed`; returns the chunks
    * to write.
    */
-  seal(durableLsn: number, seed: number, offset: number): Uint8Array[] {
+  finalize(durableLsn: number, seed: number, offset: number): Uint8Array[] {
     let to = offset;
     let entryAt = 0;
     for (const slab of this.#slabs) {
       for (let at = 0; at < slab.used; ) {
-        sealHeader(slab, at, durableLsn, seed, to);
+        finishHeader(slab, at, durableLsn, seed, to);
         if (slab.view.getUint8(at + 8) === TYPE_ENTRY) {
           const entry = this.entries[entryAt++];
           assert(entry !== undefined, 'every entry of the group is noted');
@@ -662,7 +662,7 @@ class Group {
 
   /** Gives the slabs back; payload views of its entries die. */
   recycle(): void {
-    for (const slab of this.#slabs) this.#pool.give(slab);
+    for (const slab of this.#slabs) this.#pool.release(slab);
     this.#slabs = [];
   }
 }

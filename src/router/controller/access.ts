@@ -4,7 +4,7 @@
  * INVARIANT: of two that were made from the same one, one is stored.
  */
 import { laterAccess, type StoredAccess } from '../../common/topology.ts';
-import type { Order } from './replicas/index.ts';
+import type { PendingReply } from './replicas/index.ts';
 import type { Context } from './state/index.ts';
 
 /** Takes a policy unless there is a later one than `basedOn`. The reply is that one, or null; it waits until either is stored. */
@@ -12,7 +12,7 @@ export function offerAccess(
   context: Context,
   access: StoredAccess,
   basedOn: number,
-): Order<StoredAccess | null> {
+): PendingReply<StoredAccess | null> {
   const { store, pending } = context;
   const latest = laterAccess(store.cluster()!.access, pending.access);
   const later = latest !== null && latest.revision > basedOn ? latest : null;
@@ -25,6 +25,6 @@ export function offerAccess(
 /** Writes what was offered, if the cluster's record is free and has nothing as late. */
 export function stepAccess({ store, pending: { access } }: Context): void {
   const cluster = store.cluster();
-  if (access === null || cluster === null || store.busy('cluster')) return;
+  if (access === null || cluster === null || store.isBusy('cluster')) return;
   if (access.revision > (cluster.access?.revision ?? 0)) store.writeCluster({ ...cluster, access });
 }

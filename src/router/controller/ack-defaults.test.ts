@@ -17,7 +17,7 @@ function settledCluster(): ScriptedCluster {
 }
 
 function setOrders(cluster: ScriptedCluster): void {
-  const { controller } = cluster.runs[0]!;
+  const { controller } = cluster.instances[0]!;
   controller.setAck('orders', 'ACK_ALL');
   controller.setAck('', 'ACK_LEADER');
   expect(controller.acks).toBeNull();
@@ -27,7 +27,7 @@ function setOrders(cluster: ScriptedCluster): void {
 describe('default acknowledgement levels', () => {
   it('are quorum until they are set, also in a record of a version that knew none', () => {
     const cluster = settledCluster();
-    expect(cluster.runs[0]!.controller.topology().acks).toEqual(ACK_DEFAULTS);
+    expect(cluster.instances[0]!.controller.topology().acks).toEqual(ACK_DEFAULTS);
     cluster.stopControllers();
     const old = cluster.store.all().map((entry) => {
       if (entry.key !== 'cluster') return entry;
@@ -73,15 +73,15 @@ describe('default acknowledgement levels', () => {
 
   it('survive a write whose outcome is unknown, and one that another controller has overtaken', () => {
     const cluster = settledCluster();
-    const { controller } = cluster.runs[0]!;
+    const { controller } = cluster.instances[0]!;
     for (const fate of ['lost', 'done'] as const) {
-      cluster.runs[0]!.paused = true;
+      cluster.instances[0]!.paused = true;
       controller.setAck('orders', fate === 'lost' ? 'ACK_ALL' : 'ACK_LEADER');
-      const [cas] = controller.take().cas;
+      const [cas] = controller.takeEffects().cas;
       if (fate === 'done') cluster.store.cas(cas!);
       controller.casResult(cluster.now, cas!.tag, fate === 'lost' ? 'conflict' : 'unknown');
       expect(controller.acks).toBeNull();
-      cluster.runs[0]!.paused = false;
+      cluster.instances[0]!.paused = false;
       cluster.until('the default to be stored', () => controller.acks !== null, 1_000);
       expect(controller.acks!.keyspaces).toEqual([
         { keyspace: 'orders', ack: fate === 'lost' ? 'ACK_ALL' : 'ACK_LEADER' },
@@ -102,7 +102,7 @@ describe('default acknowledgement levels', () => {
 
   it('are refused beyond their limits', () => {
     const cluster = settledCluster();
-    const { controller } = cluster.runs[0]!;
+    const { controller } = cluster.instances[0]!;
     for (let n = 0; n < ACK_KEYSPACES_MAX; n += 1) controller.setAck(`k${n}`, 'ACK_ALL');
     expect(() => controller.setAck('one more', 'ACK_ALL')).toThrow('at most 256 keyspaces');
     cluster.until('the defaults to be stored', () => controller.acks !== null, 1_000);

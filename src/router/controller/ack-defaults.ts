@@ -10,7 +10,7 @@ import { ACK_DEFAULTS, type AckDefaults } from '../../common/topology.ts';
 import type { AckName } from '../../wire/protocol/index.ts';
 import { type Context, emit } from './state/index.ts';
 
-const NAMES: ReadonlySet<AckName> = new Set(['ACK_QUORUM', 'ACK_LEADER', 'ACK_ALL', 'ACK_DEFAULT']);
+const ACK_NAMES: ReadonlySet<AckName> = new Set(['ACK_QUORUM', 'ACK_LEADER', 'ACK_ALL', 'ACK_DEFAULT']);
 
 /** Returns the defaults with one of them changed; the empty keyspace is the cluster, `ACK_DEFAULT` takes its own away. */
 export function withAck(acks: AckDefaults, keyspace: string, ack: AckName): AckDefaults {
@@ -21,7 +21,7 @@ export function withAck(acks: AckDefaults, keyspace: string, ack: AckName): AckD
   return { ...acks, keyspaces };
 }
 
-function orderedAcks(context: Context): AckDefaults {
+function requestedAcks(context: Context): AckDefaults {
   let acks = context.store.acks();
   for (const [keyspace, ack] of context.pending.acks) acks = withAck(acks, keyspace, ack);
   return acks;
@@ -35,10 +35,10 @@ export function requestAck(context: Context, keyspace: string, ack: AckName): vo
   const refuse = (text: string): never => {
     throw new RingkeepError('INVALID_ARGUMENT', text);
   };
-  if (!NAMES.has(ack)) refuse('unknown acknowledgement level');
+  if (!ACK_NAMES.has(ack)) refuse('unknown acknowledgement level');
   if (Buffer.byteLength(keyspace) > KEYSPACE_BYTES_MAX)
     refuse(`a keyspace name has at most ${KEYSPACE_BYTES_MAX} bytes`);
-  if (withAck(orderedAcks(context), keyspace, ack).keyspaces.length > ACK_KEYSPACES_MAX)
+  if (withAck(requestedAcks(context), keyspace, ack).keyspaces.length > ACK_KEYSPACES_MAX)
     refuse(`at most ${ACK_KEYSPACES_MAX} keyspaces have a default of their own`);
   context.pending.acks.set(keyspace, ack);
 }
@@ -47,8 +47,8 @@ export function requestAck(context: Context, keyspace: string, ack: AckName): vo
 export function stepAcks(context: Context): void {
   const { store, pending } = context;
   const cluster = store.cluster();
-  if (pending.acks.size === 0 || cluster === null || store.busy('cluster')) return;
-  const acks = orderedAcks(context);
+  if (pending.acks.size === 0 || cluster === null || store.isBusy('cluster')) return;
+  const acks = requestedAcks(context);
   if (JSON.stringify(acks) === JSON.stringify(context.store.acks())) {
     pending.acks.clear();
     return;

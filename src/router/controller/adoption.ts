@@ -8,44 +8,44 @@ import { contradicts } from './formation/index.ts';
 import { finishChange } from './leaders/index.ts';
 import {
   type Context,
-  countLeader,
   emit,
-  hearPromise,
   type NodeState,
   type PartitionState,
+  recordPromise,
   sameLeader,
   sameRecord,
+  updateLeaderCount,
 } from './state/index.ts';
 
 /** Collects promises, and records that the node was once pushed and that say more than ours. */
-export function hearNode(context: Context, node: NodeState): void {
+export function observeNode(context: Context, node: NodeState): void {
   for (const [partition, reports] of node.reports) {
     const state = context.partitions.get(partition);
     if (state === undefined) continue;
-    for (const report of reports.values()) hearPromise(state, report.promiseEpoch);
+    for (const report of reports.values()) recordPromise(state, report.promiseEpoch);
   }
-  hearTopology(context, node.knownTopology);
+  observeTopology(context, node.knownTopology);
 }
 
 /** Collects what a node or a router was once pushed, and says more than the store. */
-export function hearTopology(context: Context, known: Topology | null): void {
+export function observeTopology(context: Context, known: Topology | null): void {
   if (known?.clusterId !== context.store.cluster()!.clusterId) return;
   // A store that was put back must not bring revoked rights back with it.
   context.pending.access = laterAccess(context.pending.access, known.access);
   for (const record of known.records) {
     const state = context.partitions.get(record.partition);
-    if (state !== undefined) hearRecord(state, record);
+    if (state !== undefined) observeRecord(state, record);
   }
 }
 
-function hearRecord(state: PartitionState, record: PartitionRecord): void {
+function observeRecord(state: PartitionState, record: PartitionRecord): void {
   if (state.record !== null && !contradicts(record, state.record)) return;
-  state.hearsay.push(record);
+  state.unverifiedRecords.push(record);
   state.verifiedRevision = 0;
 }
 
 /** The store has confirmed a record, ours or another controller's: go on from it. */
-export function adopt(
+export function adoptRecord(
   context: Context,
   state: PartitionState,
   record: PartitionRecord | null,
@@ -57,20 +57,20 @@ export function adopt(
   context.dirtyRecords.add(state.partition);
   if (old !== null && (record === null || record.revision < old.revision)) {
     emit(context, 'error', 'store_went_back', { partition: state.partition, epoch: old.epoch });
-    state.hearsay.push(old);
+    state.unverifiedRecords.push(old);
     state.verifiedRevision = 0;
   }
   state.rebuilding = record === null;
-  state.foundLeaderless = false;
+  state.loadedLeaderless = false;
   // Whoever wrote over it has compared it.
-  state.found = false;
+  state.needsQuorumCheck = false;
   if (record === null) return;
-  state.hearsay = state.hearsay.filter((other) => contradicts(other, record));
+  state.unverifiedRecords = state.unverifiedRecords.filter((other) => contradicts(other, record));
   for (const replica of [...record.voters, ...record.previousVoters]) {
-    context.nodes.expect(now, replica.node);
+    context.nodes.watch(now, replica.node);
   }
   adoptEpoch(context, state, old, record, now);
-  countLeader(context, state, record.leader?.node ?? null);
+  updateLeaderCount(context, state, record.leader?.node ?? null);
 }
 
 function adoptEpoch(
@@ -82,13 +82,13 @@ function adoptEpoch(
 ): void {
   if (old === null || old.configuration !== record.configuration) {
     state.configurationSince = now;
-    context.moves.configurations += 1;
+    context.moves.configurationChanges += 1;
   }
   if (old === null || old.epoch !== record.epoch || old.reservationId !== record.reservationId) {
     if (old?.leader) state.lastLeader = old.leader;
     state.recordSince = now;
-    state.replies.clear();
-    state.sealed.clear();
+    state.sealReplies.clear();
+    state.sealsSent.clear();
     state.quorumAt = null;
     state.pausedSince = null;
     const { change } = state;
@@ -101,6 +101,6 @@ function adoptEpoch(
   }
   if (record.established) {
     state.failures = 0;
-    state.unavailable = '';
+    state.unavailableReason = '';
   }
 }

@@ -69,7 +69,7 @@ describe('a new cluster', () => {
       mode: 'fatal',
       waitingFor: 'nodes of different clusters: one, two',
     });
-    expect(cluster.named('clusters_mixed')).toHaveLength(1);
+    expect(cluster.eventsNamed('clusters_mixed')).toHaveLength(1);
     expect(cluster.store.all()).toEqual([]);
   });
 
@@ -91,7 +91,7 @@ describe('a new cluster', () => {
 
   it('refuses a node of another cluster', () => {
     const cluster = settledCluster();
-    const { controller } = cluster.runs[0]!;
+    const { controller } = cluster.instances[0]!;
     controller.nodeAttached(cluster.now, 'n9', {
       incarnation: 'x',
       boot: 1,
@@ -110,7 +110,7 @@ describe('a new cluster', () => {
       reports: [],
       knownTopology: null,
     });
-    expect(controller.take().rejections).toMatchObject([{ node: 'n9', code: 'WRONG_CLUSTER' }]);
+    expect(controller.takeEffects().rejections).toMatchObject([{ node: 'n9', code: 'WRONG_CLUSTER' }]);
   });
 
   it('replaces voters that restarted before they were ever led, without a quorum of them', () => {
@@ -139,7 +139,7 @@ describe('failover', () => {
     const moved = cluster.store.records().filter((record) => record.epoch === 2);
     expect(moved).toHaveLength(4);
     expect(cluster.store.records().filter((record) => record.epoch === 1)).toHaveLength(8);
-    expect(cluster.named('node_dead')[0]!.reason).toMatch(/control stream closed/);
+    expect(cluster.eventsNamed('node_dead')[0]!.reason).toMatch(/control stream closed/);
   });
 
   it('does not react to an event-loop stall of 500 ms with the stream up, but to one of seconds', () => {
@@ -152,7 +152,7 @@ describe('failover', () => {
     expect(cluster.store.records().every((record) => record.epoch === 1)).toBe(true);
     cluster.node('n1').stalled = true;
     cluster.until('failover', () => leadersOf(cluster).get('n1') === 0, 3_000);
-    expect(cluster.named('node_dead')[0]!.reason).toMatch(/no heartbeat for \d+ ms, phi/);
+    expect(cluster.eventsNamed('node_dead')[0]!.reason).toMatch(/no heartbeat for \d+ ms, phi/);
   });
 
   it('does not count its own stall against the nodes', () => {
@@ -160,7 +160,7 @@ describe('failover', () => {
     cluster.run(1_000);
     cluster.now += 5_000;
     cluster.run(1_000);
-    expect(cluster.named('node_dead')).toEqual([]);
+    expect(cluster.eventsNamed('node_dead')).toEqual([]);
   });
 
   it('waits a moment for a restarted leader, which wins with its longer log under its new boot', () => {
@@ -182,7 +182,7 @@ describe('failover', () => {
   it('goes on without a silent replica when the grace is over', () => {
     const cluster = settledCluster(1);
     const leader = cluster.store.record(0).leader!;
-    cluster.node(leader.node).deaf = true;
+    cluster.node(leader.node).dropsSealReplies = true;
     cluster.node(leader.node).restart();
     cluster.until('next leader', () => cluster.settled(), 1_000);
     expect(cluster.store.record(0).leader!.node).not.toBe(leader.node);
@@ -208,7 +208,7 @@ describe('failover', () => {
     cluster.node('n1').up = false;
     cluster.node('n2').up = false;
     cluster.run(10_000);
-    const { controller } = cluster.runs[0]!;
+    const { controller } = cluster.instances[0]!;
     expect(controller.status().partitions[0]!.unavailable).toMatch(/^1 of 2 voters answered; silent: /);
     const { epoch } = cluster.store.record(0);
     cluster.run(60_000);
@@ -221,7 +221,7 @@ describe('failover', () => {
 describe('a controller at rest', () => {
   function rested(afterMs: number): ScriptedCluster {
     const cluster = settledCluster();
-    cluster.until('rest', () => cluster.runs[0]!.controller.isAtRest);
+    cluster.until('rest', () => cluster.instances[0]!.controller.isQuiescent);
     cluster.run(afterMs);
     return cluster;
   }
@@ -232,22 +232,22 @@ describe('a controller at rest', () => {
       const cluster = rested(afterMs);
       cluster.node('n1').stalled = true;
       cluster.run(550);
-      expect(cluster.named('node_dead')).toEqual([]);
-      cluster.until('its death', () => cluster.named('node_dead').length > 0, 170);
+      expect(cluster.eventsNamed('node_dead')).toEqual([]);
+      cluster.until('its death', () => cluster.eventsNamed('node_dead').length > 0, 170);
     },
   );
 
   it('is woken by a stream that closes', () => {
     const cluster = rested(0);
     cluster.node('n1').up = false;
-    cluster.until('its death', () => cluster.named('node_dead').length > 0, 230);
+    cluster.until('its death', () => cluster.eventsNamed('node_dead').length > 0, 230);
   });
 
   it('holds its own stall against nobody', () => {
     const cluster = rested(0);
-    const { controller } = cluster.runs[0]!;
+    const { controller } = cluster.instances[0]!;
     controller.tick(cluster.now + 5_000);
-    expect(controller.take().events).toEqual([]);
+    expect(controller.takeEffects().events).toEqual([]);
   });
 });
 
@@ -306,8 +306,10 @@ describe('planned changes', () => {
     for (const { partition, leader } of cluster.store.records()) {
       expect(cluster.replica(leader!.node, partition).log.length).toBeGreaterThanOrEqual(3);
     }
-    expect(cluster.named('planned_change_finished').every(({ reached }) => reached === true)).toBe(true);
-    expect(cluster.named('failover_started')).toEqual([]);
+    expect(cluster.eventsNamed('planned_change_finished').every(({ reached }) => reached === true)).toBe(
+      true,
+    );
+    expect(cluster.eventsNamed('failover_started')).toEqual([]);
   });
 
   it('spreads leaders by what they take, without changing how many each node leads', () => {
@@ -331,12 +333,14 @@ describe('planned changes', () => {
     cluster.until('the load is spread', () => cluster.settled() && most() < before, 120_000);
     cluster.run(60_000);
     expect(spread(cluster)).toBeLessThanOrEqual(1);
-    const moves = cluster.named('planned_change_started').filter(({ reason }) => reason === 'balance').length;
+    const moves = cluster
+      .eventsNamed('planned_change_started')
+      .filter(({ reason }) => reason === 'balance').length;
     cluster.run(120_000);
     // It has come to rest.
-    expect(cluster.named('planned_change_started').filter(({ reason }) => reason === 'balance').length).toBe(
-      moves,
-    );
+    expect(
+      cluster.eventsNamed('planned_change_started').filter(({ reason }) => reason === 'balance').length,
+    ).toBe(moves);
   });
 
   it('balances leaders again after a node has come back', () => {
@@ -357,17 +361,17 @@ describe('planned changes', () => {
     cluster.linked = () => true;
     cluster.write(0);
     cluster.until('established', () => cluster.settled());
-    expect(cluster.named('planned_change_not_level')).not.toEqual([]);
-    expect(cluster.named('planned_change_finished')[0]).toMatchObject({ unplanned: false });
+    expect(cluster.eventsNamed('planned_change_not_level')).not.toEqual([]);
+    expect(cluster.eventsNamed('planned_change_finished')[0]).toMatchObject({ unplanned: false });
   });
 
   it('says so when the old leader does not answer the Seal of a planned change', () => {
     const cluster = settledCluster(1);
     const old = cluster.store.record(0).leader!;
     cluster.node(old.node).draining = true;
-    cluster.node(old.node).deaf = true;
+    cluster.node(old.node).dropsSealReplies = true;
     cluster.until('hand-over', () => cluster.settled() && cluster.store.record(0).epoch === 2, 8_000);
-    expect(cluster.named('planned_change_became_unplanned')).toHaveLength(1);
+    expect(cluster.eventsNamed('planned_change_became_unplanned')).toHaveLength(1);
     expect(cluster.store.record(0).leader!.node).not.toBe(old.node);
   });
 
@@ -421,7 +425,7 @@ describe('replacing a voter', () => {
     const before = learners();
     cluster.node('n3').stalled = true;
     cluster.run(2_000);
-    expect(cluster.named('node_dead').length).toBeGreaterThan(1);
+    expect(cluster.eventsNamed('node_dead').length).toBeGreaterThan(1);
     expect(learners()).toEqual(before);
     cluster.node('n3').stalled = false;
     cluster.linked = () => true;
@@ -438,7 +442,7 @@ describe('replacing a voter', () => {
     const cluster = settledCluster(1, ['n1', 'n2', 'n3', 'n4']);
     const { voters } = cluster.store.record(0);
     const spare = [...cluster.nodes.keys()].find((id) => !voters.some(({ node }) => node === id))!;
-    const { controller } = cluster.runs[0]!;
+    const { controller } = cluster.instances[0]!;
     expect(controller.moveVoter(0, voters[2]!.id, voters[0]!.node)).toBe(false);
     expect(controller.moveVoter(0, voters[2]!.id, spare)).toBe(true);
     cluster.until('move', () => cluster.settled() && cluster.store.record(0).configuration === 2, 5_000);
@@ -468,7 +472,7 @@ describe('a reconfiguration that is not established in time', () => {
       }
       return 'ok';
     };
-    expect(cluster.runs[0]!.controller.moveVoter(0, out!.id, spare)).toBe(true);
+    expect(cluster.instances[0]!.controller.moveVoter(0, out!.id, spare)).toBe(true);
     cluster.until('reconfiguration', () => cluster.store.record(0).configuration === 2, 5_000);
     return { cluster, before: voters.map(({ id }) => id) };
   }
@@ -481,7 +485,7 @@ describe('a reconfiguration that is not established in time', () => {
     expect(record.configuration).toBe(3);
     const reverted = cluster.store.history.find(({ configuration }) => configuration === 3)!;
     expect(reverted.previousVoters).toEqual([]);
-    expect(cluster.named('reconfiguration_reverted')[0]).toMatchObject({ led: false });
+    expect(cluster.eventsNamed('reconfiguration_reverted')[0]).toMatchObject({ led: false });
   });
 
   it('elects nobody without a quorum of the previous voters', () => {
@@ -489,21 +493,21 @@ describe('a reconfiguration that is not established in time', () => {
     const { voters, leader } = cluster.store.record(0);
     const spare = [...cluster.nodes.keys()].find((id) => !voters.some(({ node }) => node === id))!;
     const [out, down] = voters.filter(({ id }) => id !== leader!.replica);
-    expect(cluster.runs[0]!.controller.moveVoter(0, out!.id, spare)).toBe(true);
+    expect(cluster.instances[0]!.controller.moveVoter(0, out!.id, spare)).toBe(true);
     cluster.store.script = () => {
       const { learners } = cluster.store.record(0);
       if (learners.length > 0) {
         cluster.node(down!.node).up = false;
-        cluster.node(out!.node).deaf = true;
+        cluster.node(out!.node).dropsSealReplies = true;
       }
       return 'ok';
     };
     cluster.until('reconfiguration', () => cluster.store.record(0).configuration === 2, 5_000);
     cluster.run(5_000);
     expect(cluster.store.record(0)).toMatchObject({ configuration: 2, leader: null });
-    const status = cluster.runs[0]!.controller.status().partitions[0]!;
+    const status = cluster.instances[0]!.controller.status().partitions[0]!;
     expect(status.unavailable).toMatch(/^1 of 2 previous voters answered/);
-    cluster.node(out!.node).deaf = false;
+    cluster.node(out!.node).dropsSealReplies = false;
     cluster.until('both quorums', () => cluster.settled(), 30_000);
   });
 
@@ -514,6 +518,6 @@ describe('a reconfiguration that is not established in time', () => {
     expect(swapped.voters.map(({ id }) => id)).toEqual(before);
     expect(swapped).toMatchObject({ led: true, leader: null });
     expect(swapped.previousVoters).toHaveLength(3);
-    expect(cluster.named('reconfiguration_reverted')[0]).toMatchObject({ led: true });
+    expect(cluster.eventsNamed('reconfiguration_reverted')[0]).toMatchObject({ led: true });
   });
 });

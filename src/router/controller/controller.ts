@@ -12,34 +12,40 @@ import {
   type NodeRecord,
   type PartitionRecord,
   type StoredAccess,
+  stripAccess,
   type Topology,
-  withoutAccess,
 } from '../../common/topology.ts';
 import type { AckName, Heartbeat, ReplicaReport, SealReply } from '../../wire/protocol/index.ts';
 import { offerAccess, stepAccess } from './access.ts';
 import { requestAck, stepAcks } from './ack-defaults.ts';
-import { adopt, hearNode, hearTopology } from './adoption.ts';
+import { adoptRecord, observeNode, observeTopology } from './adoption.ts';
 import { type Formation, stepFormation } from './formation/index.ts';
-import { balanceLeaders, drainLeaders, takeSealReply } from './leaders/index.ts';
+import { balanceLeaders, drainLeaders, onSealReply } from './leaders/index.ts';
 import { stepPartition } from './partition-steps.ts';
-import { adoptMovePlan, MoveOrders, type Order, stepConfiguration, stepMovePlan } from './replicas/index.ts';
+import {
+  adoptMovePlan,
+  MoveCommands,
+  type PendingReply,
+  stepConfiguration,
+  stepMovePlan,
+} from './replicas/index.ts';
 import {
   type BootstrapOptions,
   type CasOutcome,
   CONTROLLER_DEFAULTS,
+  type ConfirmedKeys,
   Context,
   type ControllerOptions,
   type Effects,
   emit,
-  hearPromise,
   isGone,
   type NodeAttachment,
   Outbox,
   PartitionState,
   protocolGate,
+  recordPromise,
   refuseBelowGate,
-  refuseRun,
-  type Settled,
+  rejectStaleStart,
   type StoreEntry,
   type StoreKey,
   stepProtocolGate,
@@ -63,32 +69,32 @@ export interface NodeUpdate {
 }
 
 /** At rest, all partitions are looked at so often, ms; each also when a node tells of it. */
-const REST_STEP_MS = 900;
+const QUIESCENT_STEP_MS = 900;
 
 /** One controller run. `load` comes first. */
 export class Controller {
   /** For operators. */
-  readonly moves: MoveOrders;
+  readonly moves: MoveCommands;
   /**
    * A tick every PULSE_MS is enough for now: nothing was done for longer than the short time limits, and no node can be found
    * dead before the next one. Any input may end that.
    */
-  isAtRest = false;
+  isQuiescent = false;
   readonly #context: Context;
   readonly #newClusterId: string;
   #formation: Formation = { mode: 'starting', waitingFor: 'the topology store' };
   /** Kept while a store without a cluster is rebuilt. */
-  #ownRouterKnew: Topology | null = null;
+  #localRouterTopology: Topology | null = null;
   /** Time of the last tick, and of the last one before which there was anything to do or to tell. */
   #tickedAt = 0;
-  #stirredAt = 0;
+  #lastActiveAt = 0;
   #steppedAt = 0;
 
   constructor(input: ControllerInput) {
     const options = { ...CONTROLLER_DEFAULTS, ...input.options, bootstrap: input.bootstrap };
     this.#newClusterId = input.clusterId ?? input.random.id();
     this.#context = new Context(options, input.random);
-    this.moves = new MoveOrders(this.#context);
+    this.moves = new MoveCommands(this.#context);
   }
 
   /**
@@ -98,17 +104,17 @@ export class Controller {
   load(now: number, entries: readonly StoreEntry[], waitedMs: (node: string) => number = () => 0): void {
     assert(this.#formation.mode === 'starting', 'the controller is loaded once');
     this.#context.store.load(entries);
-    this.#context.quietSince = now;
+    this.#context.stableSince = now;
     this.#tickedAt = now;
-    this.#stirredAt = now;
+    this.#lastActiveAt = now;
     this.#formation = { mode: 'waiting', waitingFor: 'nodes' };
     if (this.#context.store.cluster() === null) return;
     for (const node of this.#context.store.nodes())
-      if (!isGone(node)) this.#context.nodes.expect(now - waitedMs(node.id), node.id);
+      if (!isGone(node)) this.#context.nodes.watch(now - waitedMs(node.id), node.id);
     this.#activate(now);
     for (const state of this.#context.partitions.values()) {
-      state.found = true;
-      state.foundLeaderless = state.record?.leader === null && state.record.epoch > 0;
+      state.needsQuorumCheck = true;
+      state.loadedLeaderless = state.record?.leader === null && state.record.epoch > 0;
     }
   }
 
@@ -116,30 +122,30 @@ export class Controller {
    * Takes what a router has been told before: its own right after `load`, others once it is `formed`. A reservation that no node has
    * heard of, and a restored store has lost, would else keep that router waiting for its leader for ever.
    */
-  routerKnows(topology: Topology | null): void {
-    if (this.formed) hearTopology(this.#context, topology);
-    else this.#ownRouterKnew = topology;
+  observeRouterTopology(topology: Topology | null): void {
+    if (this.formed) observeTopology(this.#context, topology);
+    else this.#localRouterTopology = topology;
   }
 
   /** A node's control stream is up and its first message has been read. Its reports are all that it holds. */
   nodeAttached(now: number, id: string, attachment: NodeAttachment): void {
     assert(this.#formation.mode !== 'starting', 'the controller is loaded before nodes attach');
     const cluster = this.#context.store.cluster();
-    if (cluster !== null && !this.#belongs(id, attachment, cluster.clusterId)) return;
+    if (cluster !== null && !this.#checkClusterId(id, attachment, cluster.clusterId)) return;
     if (refuseBelowGate(this.#context, id, attachment.protocol)) return;
     this.#context.nodes.attach(now, id, attachment, this.#context.store.node(id)?.run ?? '');
-    this.#context.quietSince = now;
+    this.#context.stableSince = now;
     const { incarnation, boot } = attachment;
     const replicas = attachment.reports.length;
     emit(this.#context, 'info', 'node_attached', { node: id, incarnation, boot, replicas });
-    if (this.formed) hearNode(this.#context, this.#context.nodes.get(id)!);
+    if (this.formed) observeNode(this.#context, this.#context.nodes.get(id)!);
     this.#step(now);
   }
 
   /** A node's control stream is closed. */
   nodeDetached(now: number, id: string): void {
     this.#context.nodes.detach(now, id);
-    this.stir();
+    this.wake();
     this.#step(now);
   }
 
@@ -148,22 +154,22 @@ export class Controller {
     if (this.#context.nodes.get(id)?.attached !== true) return;
     const touched = new Set<number>();
     if (update.heartbeat) {
-      const drained = this.#context.nodes.isDraining(id);
+      const wasDraining = this.#context.nodes.isDraining(id);
       this.#context.nodes.heartbeat(now, id, update.heartbeat);
-      if (drained !== update.heartbeat.draining) {
+      if (wasDraining !== update.heartbeat.draining) {
         emit(this.#context, 'info', 'node_draining', { node: id, draining: update.heartbeat.draining });
-        this.#handOver(now);
+        this.#stepHandovers(now);
       }
     }
     for (const report of update.reports ?? []) {
       this.#context.nodes.report(id, report);
       const state = this.#context.partitions.get(report.partition);
-      if (state !== undefined) hearPromise(state, report.promiseEpoch);
+      if (state !== undefined) recordPromise(state, report.promiseEpoch);
       touched.add(report.partition);
     }
     for (const reply of update.sealReplies ?? []) {
       const state = this.#context.partitions.get(reply.partition);
-      if (state !== undefined) takeSealReply(this.#context, state, id, reply);
+      if (state !== undefined) onSealReply(this.#context, state, id, reply);
       touched.add(reply.partition);
     }
     if (this.formed) this.#stepPartitions(now, touched);
@@ -171,18 +177,18 @@ export class Controller {
 
   /** Takes the answer to a compare-and-swap. */
   casResult(now: number, tag: number, outcome: CasOutcome): void {
-    this.#settle(now, this.#context.store.casResult(tag, outcome), false);
+    this.#applyConfirmed(now, this.#context.store.casResult(tag, outcome), false);
   }
 
   /** Takes the answer to a read: all of its keys that exist, or null when it failed. */
   readResult(now: number, tag: number, entries: readonly StoreEntry[] | null): void {
     const retryAt = now + this.#context.options.storeRetryMs;
-    this.#settle(now, this.#context.store.readResult(tag, entries, retryAt), true);
+    this.#applyConfirmed(now, this.#context.store.readResult(tag, entries, retryAt), true);
   }
 
   /** Takes a change by somebody else, where the store tells of them. */
   storeChanged(now: number, entry: StoreEntry): void {
-    this.#settle(now, this.#context.store.told(entry), false);
+    this.#applyConfirmed(now, this.#context.store.applyWatchEvent(entry), false);
   }
 
   /** Asks for a voter to be moved to a node without one. Replaces an earlier request; false if it is not possible now. */
@@ -212,7 +218,7 @@ export class Controller {
   }
 
   /** Asks for a policy to be stored, as `offerAccess` of access.ts. Only once the cluster is formed. */
-  storeAccess(access: StoredAccess, basedOn: number): Order<StoredAccess | null> {
+  storeAccess(access: StoredAccess, basedOn: number): PendingReply<StoredAccess | null> {
     return offerAccess(this.#context, access, basedOn);
   }
 
@@ -223,17 +229,18 @@ export class Controller {
     this.#context.store.tick(now);
     const verdicts = this.#context.nodes.tick(now);
     for (const { node, verdict } of verdicts) {
-      this.#context.quietSince = now;
+      this.#context.stableSince = now;
       const { alive, reason } = verdict;
       emit(this.#context, alive ? 'info' : 'warn', alive ? 'node_alive' : 'node_dead', { node, reason });
     }
-    if (!this.isAtRest || verdicts.length > 0 || now - this.#steppedAt >= REST_STEP_MS) {
+    if (!this.isQuiescent || verdicts.length > 0 || now - this.#steppedAt >= QUIESCENT_STEP_MS) {
       this.#steppedAt = now;
       this.#step(now);
     }
     const { nodes, options } = this.#context;
-    this.isAtRest = this.formed && now - this.#stirredAt >= options.restAfterMs && nodes.isCalm(now);
-    nodes.expectRareTicks(this.isAtRest);
+    this.isQuiescent =
+      this.formed && now - this.#lastActiveAt >= options.quiesceAfterMs && nodes.isStable(now);
+    nodes.expectSlowTicks(this.isQuiescent);
   }
 
   /** Returns the whole confirmed topology, for a node or router that has just come. */
@@ -252,22 +259,22 @@ export class Controller {
   }
 
   /** Drains the effects. A push must reach a node's stream before the Seals and Prepares beside it. */
-  take(): Effects {
+  takeEffects(): Effects {
     const { store, outbox } = this.#context;
     this.#context.outbox = new Outbox();
-    const effects = { ...store.take(), ...outbox, push: this.#takePush() };
+    const effects = { ...store.takeEffects(), ...outbox, push: this.#takePush() };
     const { cas, reads, seals, prepares, events } = effects;
-    if (cas.length + reads.length + seals.length + prepares.length + events.length > 0) this.stir();
+    if (cas.length + reads.length + seals.length + prepares.length + events.length > 0) this.wake();
     return effects;
   }
 
   /** Ends the rest: there is something to do. */
-  stir(): void {
-    this.#stirredAt = this.#tickedAt;
-    this.isAtRest = false;
+  wake(): void {
+    this.#lastActiveAt = this.#tickedAt;
+    this.isQuiescent = false;
   }
 
-  #belongs(id: string, node: { clusterId: string }, clusterId: string): boolean {
+  #checkClusterId(id: string, node: { clusterId: string }, clusterId: string): boolean {
     if (node.clusterId === '' || node.clusterId === clusterId) return true;
     const message = `this cluster is ${clusterId}, the node belongs to ${node.clusterId}`;
     this.#context.outbox.rejections.push({ node: id, code: 'WRONG_CLUSTER', message });
@@ -284,9 +291,9 @@ export class Controller {
     dirtyRecords.clear();
     dirtyNodes.clear();
     this.#context.dirtyCluster = false;
-    const present = <T>(value: T | null): value is T => value !== null;
-    const change = this.#topologyOf(false, nodes.filter(present), records.filter(present));
-    return dirtyCluster ? change : { ...withoutAccess(change), acks: null, moves: null };
+    const isPresent = <T>(value: T | null): value is T => value !== null;
+    const change = this.#topologyOf(false, nodes.filter(isPresent), records.filter(isPresent));
+    return dirtyCluster ? change : { ...stripAccess(change), acks: null, moves: null };
   }
 
   #topologyOf(full: boolean, nodes: readonly NodeRecord[], records: readonly PartitionRecord[]): Topology {
@@ -312,39 +319,39 @@ export class Controller {
     const cluster = store.cluster()!;
     this.#formation = { mode: 'active', waitingFor: '' };
     for (const node of nodes.attached()) {
-      if (!this.#belongs(node.id, node, cluster.clusterId)) nodes.detach(now, node.id);
+      if (!this.#checkClusterId(node.id, node, cluster.clusterId)) nodes.detach(now, node.id);
     }
     for (const node of store.nodes()) {
       if (isGone(node)) continue;
-      nodes.expect(now, node.id);
+      nodes.watch(now, node.id);
       this.#context.dirtyNodes.add(node.id);
     }
     for (let partition = 0; partition < cluster.partitions; partition += 1) {
       const state = new PartitionState(partition);
       partitions.set(partition, state);
       // A record that is missing beside the cluster record was lost, and is rebuilt.
-      adopt(this.#context, state, store.partition(partition), now);
+      adoptRecord(this.#context, state, store.partition(partition), now);
     }
     adoptMovePlan(this.#context);
-    for (const node of nodes.attached()) hearNode(this.#context, node);
-    hearTopology(this.#context, this.#ownRouterKnew);
-    this.#ownRouterKnew = null;
+    for (const node of nodes.attached()) observeNode(this.#context, node);
+    observeTopology(this.#context, this.#localRouterTopology);
+    this.#localRouterTopology = null;
   }
 
-  #settle(now: number, settled: Settled | null, read: boolean): void {
-    if (settled === null) return;
-    const touched = settled.keys.flatMap((key) => this.#settleKey(now, key, read) ?? []);
+  #applyConfirmed(now: number, confirmed: ConfirmedKeys | null, wasRead: boolean): void {
+    if (confirmed === null) return;
+    const touched = confirmed.keys.flatMap((key) => this.#applyConfirmedKey(now, key, wasRead) ?? []);
     if (this.formed) return this.#stepPartitions(now, touched);
     if (this.#context.store.cluster() !== null) this.#activate(now);
     this.#step(now);
   }
 
   /** Takes a confirmed key over; returns the partition it belongs to, if any. */
-  #settleKey(now: number, key: StoreKey, read: boolean): number | null {
+  #applyConfirmedKey(now: number, key: StoreKey, wasRead: boolean): number | null {
     if (key.startsWith('node/')) {
       const id = key.slice('node/'.length);
       this.#context.dirtyNodes.add(id);
-      refuseRun(this.#context, now, id);
+      rejectStaleStart(this.#context, now, id);
     }
     if (key === 'cluster') {
       this.#context.dirtyCluster = true;
@@ -357,8 +364,8 @@ export class Controller {
     const state = this.#context.partitions.get(Number(key.slice('partition/'.length)));
     if (state === undefined) return null;
     const record = this.#context.store.partition(state.partition);
-    adopt(this.#context, state, record, now);
-    if (read) state.verifiedRevision = record?.revision ?? 0;
+    adoptRecord(this.#context, state, record, now);
+    if (wasRead) state.verifiedRevision = record?.revision ?? 0;
     return state.partition;
   }
 
@@ -379,10 +386,10 @@ export class Controller {
     stepConfiguration(this.#context);
     stepMovePlan(this.#context, now);
     this.#stepPartitions(now, this.#context.partitions.keys());
-    this.#handOver(now);
+    this.#stepHandovers(now);
   }
 
-  #handOver(now: number): void {
+  #stepHandovers(now: number): void {
     if (!this.formed) return;
     drainLeaders(this.#context, now);
     balanceLeaders(this.#context, now);
@@ -391,7 +398,7 @@ export class Controller {
   #stepPartitions(now: number, partitions: Iterable<number>): void {
     for (const partition of partitions) {
       const state = this.#context.partitions.get(partition);
-      if (state !== undefined && !this.#context.store.busy(`partition/${partition}`))
+      if (state !== undefined && !this.#context.store.isBusy(`partition/${partition}`))
         stepPartition(this.#context, state, now);
     }
   }

@@ -52,7 +52,7 @@ describe('the version before moves', () => {
       }
       return cas(effect);
     };
-    const { moves } = cluster.runs[0]!.controller;
+    const { moves } = cluster.instances[0]!.controller;
     moves.configure({ perNode: 3, automatic: true });
     moves.setMembership(cluster.now, 'n4', 'NODE_LEAVING');
     cluster.join('n5');
@@ -63,7 +63,7 @@ describe('the version before moves', () => {
 
   it('leaves a plan that it finds to the one that comes after it, which goes on; who was leaving is a member again', () => {
     const cluster = grown();
-    const { moves } = cluster.runs[0]!.controller;
+    const { moves } = cluster.instances[0]!.controller;
     moves.setMembership(cluster.now, 'n4', 'NODE_LEAVING');
     cluster.until(
       'a plan',

@@ -3,7 +3,7 @@
  * or comes back (`formation/`). All work on `state/`; `controller.ts` takes the events, `partition-steps.ts` says what is next.
  */
 export { Controller } from './controller.ts';
-export type { Order, PlanStatus, TransferSizes } from './replicas/index.ts';
+export type { PendingReply, PlanStatus, TransferSizes } from './replicas/index.ts';
 export type {
   BootstrapOptions,
   CasEffect,

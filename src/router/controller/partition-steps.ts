@@ -2,18 +2,23 @@
  * The state machine of one partition: what is next follows from its confirmed record. A record that is lost or stale is rebuilt,
  * an epoch without a leader gets one, a leader that cannot go on is failed over; only then come planned changes.
  */
-import { compareFound, isContradicted, isContradictedByReplicas, stepRebuild } from './formation/index.ts';
+import {
+  checkLoadedRecord,
+  isContradicted,
+  isContradictedByReplicas,
+  stepRebuild,
+} from './formation/index.ts';
 import {
   bestTarget,
-  confirmHeld,
+  confirmIfQuorumHolds,
   confirmWhenEstablished,
   failOver,
   leaderProblem,
   leadsAlone,
-  prepare,
   reserveEpoch,
-  revoke,
   startChange,
+  stepPrepare,
+  stepSealing,
 } from './leaders/index.ts';
 import { stepReconfiguration } from './replicas/index.ts';
 import { type Context, emit, hasReplica, type PartitionState } from './state/index.ts';
@@ -32,30 +37,30 @@ export function stepPartition(context: Context, state: PartitionState, now: numb
   }
   const problem = record.leader === null ? '' : leaderProblem(context, state, now);
   // A leader that was only late is not written anew, so no record would end the complaint.
-  if (record.established && problem === '') state.unavailable = '';
-  const unheard = compareFound(context, state);
-  if (unheard !== '') {
-    if (record.leader === null || problem !== '') state.unavailable = unheard;
+  if (record.established && problem === '') state.unavailableReason = '';
+  const waitReason = checkLoadedRecord(context, state);
+  if (waitReason !== '') {
+    if (record.leader === null || problem !== '') state.unavailableReason = waitReason;
     return;
   }
-  if (record.leader === null) return revoke(context, state, now);
+  if (record.leader === null) return stepSealing(context, state, now);
   if (problem !== '') {
-    if (!confirmHeld(context, state)) failOver(context, state, now, problem);
+    if (!confirmIfQuorumHolds(context, state)) failOver(context, state, now, problem);
     return;
   }
   if (record.established) return stepPlanned(context, state, now);
   if (confirmWhenEstablished(context, state)) return;
   if (leadsAlone(context, record)) {
-    state.unavailable = `one of two voters is lost; ${record.leader.node} fills a new replica`;
+    state.unavailableReason = `one of two voters is lost; ${record.leader.node} fills a new replica`;
     stepPlanned(context, state, now);
   } else {
-    state.unavailable = `waiting for ${record.leader.node} to commit in epoch ${record.epoch}`;
+    state.unavailableReason = `waiting for ${record.leader.node} to commit in epoch ${record.epoch}`;
   }
 }
 
 /** One step of a partition that is established, or led by the survivor of two voters: go on with its change, or start a repair. */
 function stepPlanned(context: Context, state: PartitionState, now: number): void {
-  if (state.change !== null) return prepare(context, state, state.change, now);
+  if (state.change !== null) return stepPrepare(context, state, state.change, now);
   const record = state.record!;
   const report = context.nodes.reportOf(state.partition, record.leader!);
   if (report?.paused === true && report.ledEpoch === record.epoch) {

@@ -65,7 +65,7 @@ class Walk {
       () => this.restoreLinks(),
       () => this.cut(node.id),
       () => {
-        node.deaf = !node.deaf;
+        node.dropsSealReplies = !node.dropsSealReplies;
       },
       () => {
         node.stalled = !node.stalled;
@@ -131,11 +131,11 @@ class Walk {
 
   private changeControllers(): void {
     const { cluster, random } = this;
-    const run = cluster.runs[random.integer(cluster.runs.length)];
+    const run = cluster.instances[random.integer(cluster.instances.length)];
     if (run !== undefined && random.integer(2) === 0) run.paused = !run.paused;
-    else if (cluster.runs.length < 3) this.startController();
+    else if (cluster.instances.length < 3) this.startController();
     else cluster.stopControllers();
-    if (cluster.runs.length === 0) this.startController();
+    if (cluster.instances.length === 0) this.startController();
   }
 
   private move(): void {
@@ -144,19 +144,19 @@ class Walk {
     const record = cluster.store.records().find((one) => one.partition === partition);
     const voter = record?.voters[random.integer(record.voters.length)];
     const to = this.ids[random.integer(this.ids.length)]!;
-    if (voter !== undefined) cluster.runs[0]?.controller.moveVoter(partition, voter.id, to);
+    if (voter !== undefined) cluster.instances[0]?.controller.moveVoter(partition, voter.id, to);
   }
 
   private heal(): void {
     const { cluster } = this;
     this.restoreLinks();
     for (const node of cluster.nodes.values()) {
-      node.deaf = false;
+      node.dropsSealReplies = false;
       node.stalled = false;
       node.draining = false;
       if (!node.up) node.restart();
     }
-    for (const run of cluster.runs) run.paused = false;
+    for (const run of cluster.instances) run.paused = false;
   }
 }
 

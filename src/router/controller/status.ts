@@ -32,7 +32,7 @@ function phaseOf(state: PartitionState): PartitionStatus['phase'] {
   return state.change === null ? 'established' : 'preparing';
 }
 
-function shownIds({ nodes, store }: Context): string[] {
+function visibleNodeIds({ nodes, store }: Context): string[] {
   return nodes.watchedIds().filter((id) => !isGone(store.node(id)));
 }
 
@@ -43,9 +43,9 @@ export function statusOf(context: Context, formation: Formation): ControllerStat
     partitions: [...context.partitions.values()].map((state) => ({
       partition: state.partition,
       phase: phaseOf(state),
-      unavailable: state.unavailable,
+      unavailable: state.unavailableReason,
     })),
-    nodes: shownIds(context).map((id) => {
+    nodes: visibleNodeIds(context).map((id) => {
       const { alive, reason, phi } = context.nodes.verdict(id);
       const heartbeat = context.nodes.get(id)?.heartbeat;
       return {

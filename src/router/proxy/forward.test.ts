@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { putRequest } from '../../../test/support/fixtures/wire.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
-import { detach, FORWARDS_MAX, forwardAgain } from './forward.ts';
+import { copyBuffers, decideReforward, FORWARDS_MAX } from './forward.ts';
 import { createForward } from './proxy.ts';
 import type { Route } from './routing.ts';
 
@@ -10,30 +10,30 @@ const route = (node: string, epoch: number): Route => ({ node, address: '', epoc
 
 describe('forwardAgain', () => {
   it('goes to another leader at once, and waits for one when none is known', () => {
-    expect(forwardAgain(sent, 6, route('n2', 6), 0)).toBe('now');
-    expect(forwardAgain(sent, 5, null, 0)).toBe('now');
+    expect(decideReforward(sent, 6, route('n2', 6), 0)).toBe('now');
+    expect(decideReforward(sent, 5, null, 0)).toBe('now');
   });
 
   it('goes to the same node at once when it leads again in a newer epoch than it was sent for', () => {
-    expect(forwardAgain(sent, 5, route('n1', 6), 0)).toBe('now');
+    expect(decideReforward(sent, 5, route('n1', 6), 0)).toBe('now');
   });
 
   it('goes to the same node after a moment while that has not heard of its epoch', () => {
-    expect(forwardAgain(sent, 4, route('n1', 5), 0)).toBe('later');
+    expect(decideReforward(sent, 4, route('n1', 5), 0)).toBe('later');
   });
 
   it('ends with the refusal when the node knows everything that the router knows', () => {
-    expect(forwardAgain(sent, 5, route('n1', 5), 0)).toBe('no');
+    expect(decideReforward(sent, 5, route('n1', 5), 0)).toBe('no');
   });
 
   it('ends after FORWARDS_MAX attempts, or when the time is nearly over', () => {
-    expect(forwardAgain({ ...sent, attempts: FORWARDS_MAX }, 6, route('n2', 6), 0)).toBe('no');
-    expect(forwardAgain(sent, 6, route('n2', 6), 998)).toBe('no');
+    expect(decideReforward({ ...sent, attempts: FORWARDS_MAX }, 6, route('n2', 6), 0)).toBe('no');
+    expect(decideReforward(sent, 6, route('n2', 6), 998)).toBe('no');
   });
 });
 
 describe('createForward', () => {
-  const owner = { answer: () => {}, replaced: () => {} };
+  const owner = { answer: () => {}, onReplaced: () => {} };
 
   it('answers unsent requests a little before their deadline, and short ones at nine tenths', () => {
     const long = createForward(owner, { ...putRequest(1), timeLeftMs: 10_000 }, 0, 100);
@@ -56,7 +56,7 @@ describe('createForward', () => {
       put: { value: message.subarray(3), codec: 1, ttlMs: 0 },
     };
     const forward = createForward(owner, request, 0, 0);
-    detach(forward);
+    copyBuffers(forward);
     message.fill(0);
     expect(Buffer.from(forward.request.key).toString()).toBe('key');
     expect(Buffer.from(forward.request.put?.value ?? []).toString()).toBe('value');
@@ -78,7 +78,7 @@ describe('createForward', () => {
     };
     const forward = createForward(owner, request, 0, 0);
     expect(forward.bytes).toBeGreaterThan(200_000);
-    detach(forward);
+    copyBuffers(forward);
     message.fill(0);
     const [first] = forward.request.batch!.items;
     expect(Buffer.from(first!.key).toString()).toBe('key');

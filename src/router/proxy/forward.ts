@@ -25,17 +25,17 @@ export type ForwardState = 'joined' | 'held' | 'queued' | 'sent' | 'done';
 /** Whom a request's answer goes to. */
 export interface ForwardOwner {
   /** Takes a reply under the owner's own request id. */
-  answer(forward: Forward, reply: Reply): void;
+  answer(forward: ForwardedRequest, reply: Reply): void;
   /** `again` takes the place of one of its requests, under the same id. */
-  replaced(again: Forward): void;
+  onReplaced(replacement: ForwardedRequest): void;
 }
 
 /** A request in the router. Times are monotonic ms. */
-export interface Forward {
+export interface ForwardedRequest {
   /** Null once nobody waits for an answer any more. */
   owner: ForwardOwner | null;
   /** The request's id on the client's stream; `request.id` is the one on the node's. */
-  readonly ownId: number;
+  readonly clientRequestId: number;
   readonly request: Request;
   readonly partition: number;
   /** Estimated memory. */
@@ -54,22 +54,25 @@ export interface Forward {
   /** By what it is told apart from gets that it may go together with; null: it goes by itself. */
   sharedKey: string | null;
   /** It is under way for its key. */
-  active: boolean;
+  isInFlight: boolean;
   /** With whom a `joined` one goes; null: it waits. */
-  flight: { readonly forward: Forward } | null;
+  sharedGet: { readonly forward: ForwardedRequest } | null;
   /** It goes to another node than this, if it can; empty: to any. */
-  avoids: string;
+  avoidedNode: string;
   /** Its bytes are its own, not a view of a received message. */
-  detached: boolean;
+  ownsBuffers: boolean;
 }
 
 /** Whether it goes to a copy of its key. */
-export function isOfCopy({ request }: Pick<Forward, 'request'>): boolean {
+export function targetsKeyCopy({ request }: Pick<ForwardedRequest, 'request'>): boolean {
   return Boolean(request.get) && Boolean(request.saltIn);
 }
 
 /** Returns the partition whose leader is asked: that of the request, or the one that holds a copy of its key. */
-export function askedPartition({ request, partition }: Pick<Forward, 'request' | 'partition'>): number {
+export function targetPartition({
+  request,
+  partition,
+}: Pick<ForwardedRequest, 'request' | 'partition'>): number {
   return request.saltIn ? request.saltIn - 1 : partition;
 }
 
@@ -79,9 +82,9 @@ export function isWrite({ operation }: Request): boolean {
 }
 
 /** Transfers the request's bytes, so that keeping it does not keep the whole message that it came in. */
-export function detach(forward: Forward): void {
-  if (forward.detached) return;
-  forward.detached = true;
+export function copyBuffers(forward: ForwardedRequest): void {
+  if (forward.ownsBuffers) return;
+  forward.ownsBuffers = true;
   const { request } = forward;
   request.key = Buffer.from(request.key);
   if (request.put) request.put.value = Buffer.from(request.put.value);
@@ -99,18 +102,18 @@ export function detach(forward: Forward): void {
 }
 
 /** What to do with a request that a node refused: forward it at once, after a moment, or answer the refusal. */
-export type Again = 'now' | 'later' | 'no';
+export type ReforwardDecision = 'now' | 'later' | 'no';
 
 /**
  * Decides on a request that was refused with NOT_LEADER and certainly had no effect. `route` is what is known now, the
  * refusal's hint included; `refusalEpoch` is the newest epoch that the refusing node knows of, 0 if it did not say.
  */
-export function forwardAgain(
-  forward: Pick<Forward, 'attempts' | 'node' | 'epoch' | 'deadline'>,
+export function decideReforward(
+  forward: Pick<ForwardedRequest, 'attempts' | 'node' | 'epoch' | 'deadline'>,
   refusalEpoch: number,
   route: Route | null,
   now: number,
-): Again {
+): ReforwardDecision {
   if (forward.attempts >= FORWARDS_MAX || forward.deadline - now < FORWARD_TIME_MIN_MS) return 'no';
   // It will be held until a leader is known.
   if (route === null) return 'now';
@@ -146,16 +149,16 @@ export function isForAnyVoter({ get }: Request): boolean {
 }
 
 /** Counts the refusal of a request that does not fit, and returns it. */
-export function overloadedReply(counters: RequestCounters, bound: Bound, who: string): Reply {
+export function overloadedReply(counters: RequestCounters, bound: Bound, subject: string): Reply {
   counters.refused[bound] += 1;
   const details = { retryAfterMs: OVERLOADED_RETRY_AFTER_MS };
-  return failureReply('OVERLOADED', 'not_applied', `${who} holds as much as it takes`, details);
+  return failureReply('OVERLOADED', 'not_applied', `${subject} holds as much as it takes`, details);
 }
 
 /** Returns why a request was not sent in time. `unavailable`: reasons by partition; `lane`: the way to the node that it waits for. */
 export function unsentReply(
-  { partition, state, node }: Pick<Forward, 'partition' | 'state' | 'node'>,
-  lane: { readonly ready: boolean; readonly trouble: string } | undefined,
+  { partition, state, node }: Pick<ForwardedRequest, 'partition' | 'state' | 'node'>,
+  pipeline: { readonly ready: boolean; readonly lastError: string } | undefined,
   unavailable: ReadonlyMap<number, string>,
 ): Reply {
   const answer = (code: ErrorCode, text: string): Reply =>
@@ -168,7 +171,7 @@ export function unsentReply(
       ? answer('UNAVAILABLE', `partition ${partition} had no leader in time`)
       : answer('NO_QUORUM', `partition ${partition} has no leader: ${reason}`);
   }
-  return lane === undefined || lane.ready
+  return pipeline === undefined || pipeline.ready
     ? answer('DEADLINE_EXCEEDED', `the time ran out before node ${node} took the request`)
-    : answer('UNAVAILABLE', `node ${node} cannot be reached (${lane.trouble})`);
+    : answer('UNAVAILABLE', `node ${node} cannot be reached (${pipeline.lastError})`);
 }

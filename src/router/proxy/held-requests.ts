@@ -2,41 +2,41 @@
  * Requests whose partition has no known leader, or none that is reached, by partition. Whoever holds them bounds and ends them.
  * INVARIANT: `count` is that of the requests in the state `held` that were added here; those that are done stay until the next `compact`.
  */
-import { detach, type Forward } from './forward.ts';
+import { copyBuffers, type ForwardedRequest } from './forward.ts';
 
 /** The requests that wait for leaders. */
 export class HeldRequests {
-  readonly #lists = new Map<number, Forward[]>();
-  #held = 0;
+  readonly #lists = new Map<number, ForwardedRequest[]>();
+  #count = 0;
 
   get count(): number {
-    return this.#held;
+    return this.#count;
   }
 
   /** Keeps a request, and no message that it came in. */
-  add(forward: Forward): void {
-    detach(forward);
+  add(forward: ForwardedRequest): void {
+    copyBuffers(forward);
     forward.state = 'held';
-    this.#held += 1;
+    this.#count += 1;
     const list = this.#lists.get(forward.partition);
     if (list === undefined) this.#lists.set(forward.partition, [forward]);
     else list.push(forward);
   }
 
   /** Tells that one that was held is done. */
-  dropped(): void {
-    this.#held -= 1;
+  noteDropped(): void {
+    this.#count -= 1;
   }
 
   /** Takes out those of the partitions that are led. */
-  release(isLed: (partition: number) => boolean): Forward[] {
-    const released: Forward[] = [];
+  release(isLed: (partition: number) => boolean): ForwardedRequest[] {
+    const released: ForwardedRequest[] = [];
     for (const [partition, list] of this.#lists) {
       if (!isLed(partition)) continue;
       this.#lists.delete(partition);
       released.push(...list.filter(({ state }) => state === 'held'));
     }
-    this.#held -= released.length;
+    this.#count -= released.length;
     return released;
   }
 

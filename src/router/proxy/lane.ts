@@ -8,50 +8,50 @@
 
 import type { Clock } from '../../common/clock.ts';
 import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
-import { PROTOCOL_MAX, RUN_PROTOCOL } from '../../common/limits.ts';
+import { COALESCING_PROTOCOL, PROTOCOL_MAX } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
-import { type ConnectionSignals, type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
+import { type ConnectionSignals, keepConnected, type Reconnecting } from '../../wire/dial/index.ts';
 import {
   type Connector,
   type Hello,
   type Reply,
   type RequestStream,
-  sinceProtocol,
+  requiredProtocol,
   type Welcome,
 } from '../../wire/protocol/index.ts';
-import { type Forward, failureReply } from './forward.ts';
+import { type ForwardedRequest, failureReply } from './forward.ts';
 
 /** Told what becomes of requests. */
-export interface LaneEvents {
+export interface PipelineEvents {
   /** A reply to a sent request; after the one with `end` the lane knows the request no more. */
-  replied(forward: Forward, reply: Reply): void;
+  onReply(forward: ForwardedRequest, reply: Reply): void;
   /** All replies of one message have been told. */
-  repliesEnded(): void;
+  onRepliesEnd(): void;
   /** It was sent and its connection has ended. */
-  lost(forward: Forward): void;
+  onLost(forward: ForwardedRequest): void;
   /** It cannot be sent: its time is over, the transport refuses it, or the node would not know what it is. */
-  unsent(forward: Forward, reply: Reply): void;
+  onUnsent(forward: ForwardedRequest, reply: Reply): void;
   /** Its connection was welcomed, or has ended. */
-  changed(): void;
+  onConnectionChange(): void;
 }
 
-interface LaneOptions {
+interface PipelineOptions {
   readonly node: string;
   readonly address: string;
   readonly connector: Pick<Connector, 'openStream'>;
   readonly hello: Hello;
-  readonly events: LaneEvents;
+  readonly events: PipelineEvents;
   readonly log: Log;
   readonly clock: Clock;
 }
 
 /** The way to one node. Starts to connect at once. */
-export class Lane {
+export class RequestPipeline {
   readonly node: string;
   readonly address: string;
   /** When its node was last slow to answer a read that others may answer, or refused one. */
   slowAt = Number.NEGATIVE_INFINITY;
-  readonly #options: LaneOptions;
+  readonly #options: PipelineOptions;
   readonly #connection: Reconnecting<RequestStream>;
   /** The welcomed stream. */
   #stream: RequestStream | null = null;
@@ -60,24 +60,24 @@ export class Lane {
   #goneAway = false;
   #nextId = 1;
   #valueBytesMax = 0;
-  readonly #sent = new Map<number, Forward>();
-  #queue: Forward[] = [];
+  readonly #sent = new Map<number, ForwardedRequest>();
+  #queue: ForwardedRequest[] = [];
   #head = 0;
   #queued = 0;
   /** Why the node cannot be reached; empty while it can. */
-  #trouble = 'not connected yet';
+  #lastError = 'not connected yet';
   #stopped = false;
 
-  constructor(options: LaneOptions) {
+  constructor(options: PipelineOptions) {
     this.#options = options;
     this.node = options.node;
     this.address = options.address;
-    this.#connection = reconnecting((signals) => this.#open(signals), undefined, options.clock);
+    this.#connection = keepConnected((signals) => this.#open(signals), undefined, options.clock);
   }
 
   /** The node's record has changed, and says that it runs: it is dialed at once if it is not connected. */
-  hurry(): void {
-    this.#connection.hurry();
+  reconnectNow(): void {
+    this.#connection.retryNow();
   }
 
   /** Takes requests at present. */
@@ -109,12 +109,12 @@ export class Lane {
   }
 
   /** Why the node takes nothing; empty while `ready`. */
-  get trouble(): string {
-    return this.#goneAway ? 'it is stopping' : this.#trouble;
+  get lastError(): string {
+    return this.#goneAway ? 'it is stopping' : this.#lastError;
   }
 
   /** Appends a request to the queue. `pump` sends it. */
-  enqueue(forward: Forward): void {
+  enqueue(forward: ForwardedRequest): void {
     forward.state = 'queued';
     forward.node = this.node;
     this.#queue.push(forward);
@@ -137,13 +137,13 @@ export class Lane {
   }
 
   /** Takes the requests for which `moves` says so out of the queue. */
-  takeQueued(moves: (forward: Forward) => boolean): Forward[] {
-    const taken: Forward[] = [];
-    const kept: Forward[] = [];
+  takeQueued(predicate: (forward: ForwardedRequest) => boolean): ForwardedRequest[] {
+    const taken: ForwardedRequest[] = [];
+    const kept: ForwardedRequest[] = [];
     for (let at = this.#head; at < this.#queue.length; at += 1) {
       const forward = this.#queue[at]!;
       if (forward.state !== 'queued') continue;
-      if (moves(forward)) taken.push(forward);
+      if (predicate(forward)) taken.push(forward);
       else kept.push(forward);
     }
     this.#queue = kept;
@@ -153,7 +153,7 @@ export class Lane {
   }
 
   /** Tells that a queued request is done. Its place goes with the next `compact`. */
-  dropped(): void {
+  noteDropped(): void {
     this.#queued -= 1;
   }
 
@@ -163,36 +163,36 @@ export class Lane {
   }
 
   /** Tells the node that no answer to a sent request is wanted; its end mark still comes. */
-  cancel(forward: Forward): void {
+  cancel(forward: ForwardedRequest): void {
     this.#stream?.cancel(forward.request.id);
   }
 
   /** Allows more replies of a sent request. */
-  credit(forward: Forward, replies: number): void {
+  credit(forward: ForwardedRequest, replies: number): void {
     this.#stream?.credit(forward.request.id, replies);
   }
 
   /** Closes the connection for good. What was sent is lost; returns what was not. */
-  stop(): Forward[] {
+  stop(): ForwardedRequest[] {
     const unsent = this.takeQueued(() => true);
     this.#stopped = true;
     this.#connection.stop();
-    this.#lose('the connection was closed');
+    this.#failInFlight('the connection was closed');
     return unsent;
   }
 
   /** Returns whether the request has left the queue. */
-  #send(stream: RequestStream, forward: Forward, now: number): boolean {
+  #send(stream: RequestStream, forward: ForwardedRequest, now: number): boolean {
     const { request } = forward;
     if (forward.deadline - now < 1) {
       const text = `the time ran out before node ${this.node} took the request`;
       return this.#reject(forward, 'DEADLINE_EXCEEDED', text);
     }
-    if (this.#protocol < PROTOCOL_MAX && this.#protocol < sinceProtocol(request)) {
+    if (this.#protocol < PROTOCOL_MAX && this.#protocol < requiredProtocol(request)) {
       // A run is taken apart by its client. Anything else waits for another node to lead there.
-      const isRun = sinceProtocol(request) === RUN_PROTOCOL;
+      const isCoalesced = requiredProtocol(request) === COALESCING_PROTOCOL;
       const text = `node ${this.node} speaks an earlier protocol, which has no such ${request.operation}`;
-      const { code, message } = new RingkeepError(isRun ? 'VERSION_MISMATCH' : 'UNAVAILABLE', text);
+      const { code, message } = new RingkeepError(isCoalesced ? 'VERSION_MISMATCH' : 'UNAVAILABLE', text);
       return this.#reject(forward, code, message);
     }
     const id = this.#nextId;
@@ -213,9 +213,9 @@ export class Lane {
     return true;
   }
 
-  #reject(forward: Forward, code: ErrorCode, text: string): true {
+  #reject(forward: ForwardedRequest, code: ErrorCode, text: string): true {
     this.#queued -= 1;
-    this.#options.events.unsent(forward, failureReply(code, 'not_applied', text));
+    this.#options.events.onUnsent(forward, failureReply(code, 'not_applied', text));
     return true;
   }
 
@@ -224,71 +224,71 @@ export class Lane {
     const stream: RequestStream = connector.openStream(this.address, hello, {
       onWelcome: (welcome) => {
         signals.up();
-        this.#welcomed(stream, welcome);
+        this.#onWelcome(stream, welcome);
       },
-      onReplies: (replies) => this.#replied(replies),
+      onReplies: (replies) => this.#onReplies(replies),
       onGoaway: () => {
         this.#goneAway = true;
         log.info('node_going_away', { node: this.node });
         this.#closeWhenIdle();
       },
       onEnd: (error) => {
-        this.#ended(error);
+        this.#onEnd(error);
         signals.down();
       },
     });
     return stream;
   }
 
-  #welcomed(stream: RequestStream, welcome: Welcome): void {
+  #onWelcome(stream: RequestStream, welcome: Welcome): void {
     this.#stream = stream;
     this.#protocol = welcome.protocol;
     this.#credit = welcome.maxInFlight;
     this.#valueBytesMax = welcome.valueBytesMax;
     this.#goneAway = false;
-    this.#trouble = '';
+    this.#lastError = '';
     this.#options.log.info('node_connected', { node: this.node, address: this.address });
-    this.#options.events.changed();
+    this.#options.events.onConnectionChange();
     this.pump(this.#options.clock.now());
   }
 
-  #replied(replies: Reply[]): void {
+  #onReplies(replies: Reply[]): void {
     const { events } = this.#options;
     for (const reply of replies) {
       const forward = this.#sent.get(reply.id);
       if (forward === undefined) continue;
       if (reply.end) this.#sent.delete(reply.id);
-      events.replied(forward, reply);
+      events.onReply(forward, reply);
     }
     this.pump(this.#options.clock.now());
     this.#closeWhenIdle();
-    events.repliesEnded();
+    events.onRepliesEnd();
   }
 
   #closeWhenIdle(): void {
     if (this.#goneAway && this.#sent.size === 0) this.#stream?.close();
   }
 
-  #ended(error: RingkeepError): void {
+  #onEnd(error: RingkeepError): void {
     if (this.#stopped) return;
     // Every attempt ends while a node is down: one line per change of the reason.
-    if (this.#trouble !== error.code) {
+    if (this.#lastError !== error.code) {
       this.#options.log.warn('node_disconnected', { node: this.node, address: this.address, error });
     }
-    this.#lose(error.code);
-    this.#options.events.changed();
+    this.#failInFlight(error.code);
+    this.#options.events.onConnectionChange();
   }
 
-  #lose(trouble: string): void {
-    this.#trouble = trouble;
+  #failInFlight(reason: string): void {
+    this.#lastError = reason;
     this.#stream = null;
     this.#goneAway = false;
     const lost = [...this.#sent.values()];
     this.#sent.clear();
     for (const forward of lost) {
       assert(forward.state !== 'queued', 'a request is queued or sent, not both');
-      this.#options.events.lost(forward);
+      this.#options.events.onLost(forward);
     }
-    this.#options.events.repliesEnded();
+    this.#options.events.onRepliesEnd();
   }
 }

@@ -20,7 +20,7 @@ import {
 } from '../../wire/protocol/index.ts';
 import { Dispatcher } from './dispatcher.ts';
 import {
-  type Forward,
+  type ForwardedRequest,
   type ForwardOwner,
   failureReply,
   isWrite,
@@ -29,8 +29,8 @@ import {
 } from './forward.ts';
 import { PROXY_LIMITS, type ProxyOptions, type ProxySettings, type ProxyStats } from './options.ts';
 import { type Bound, type CallKind, RequestCounters } from './request-counters.ts';
-import { RouterNews } from './router-news.ts';
-import { Flight, SingleFlight, sharedKey, sharedRequest } from './single-flight.ts';
+import { RouterListPublisher } from './router-news.ts';
+import { SharedGet, SingleFlight, sharedKey, sharedRequest } from './single-flight.ts';
 
 /** Period of the sweep that expires and repeats, ms. No request has a timer of its own. */
 const SWEEP_MS = 20;
@@ -43,30 +43,30 @@ const REQUEST_BYTES = 256;
 /** A client's stream; a unary call is a stream of one request. */
 class ClientStream implements ForwardOwner {
   /** Exactly the requests that still need their reply with `end`, by the client's ids. */
-  readonly open = new Map<number, Forward>();
+  readonly open = new Map<number, ForwardedRequest>();
   readonly #connection: ReplyStream;
-  readonly #wantFlush: () => void;
+  readonly #scheduleFlush: () => void;
   /** Of the present event: they leave together. */
   #replies: Reply[] = [];
 
-  constructor(connection: ReplyStream, wantFlush: () => void) {
+  constructor(connection: ReplyStream, scheduleFlush: () => void) {
     this.#connection = connection;
-    this.#wantFlush = wantFlush;
+    this.#scheduleFlush = scheduleFlush;
   }
 
-  answer(forward: Forward, reply: Reply): void {
-    reply.id = forward.ownId;
-    if (reply.end) this.open.delete(forward.ownId);
+  answer(forward: ForwardedRequest, reply: Reply): void {
+    reply.id = forward.clientRequestId;
+    if (reply.end) this.open.delete(forward.clientRequestId);
     this.queue(reply);
   }
 
-  replaced(again: Forward): void {
-    this.open.set(again.ownId, again);
+  onReplaced(replacement: ForwardedRequest): void {
+    this.open.set(replacement.clientRequestId, replacement);
   }
 
   /** Adds a reply that already carries the client's id. */
   queue(reply: Reply): void {
-    if (this.#replies.length === 0) this.#wantFlush();
+    if (this.#replies.length === 0) this.#scheduleFlush();
     this.#replies.push(reply);
   }
 
@@ -82,30 +82,30 @@ export class RequestProxy implements KeyValueHandler {
   readonly counters = new RequestCounters();
   readonly #options: ProxySettings;
   readonly #dispatcher: Dispatcher;
-  readonly #news: RouterNews;
+  readonly #routerList: RouterListPublisher;
   readonly #streams = new Set<ClientStream>();
-  #answering: ClientStream[] = [];
+  #unflushed: ClientStream[] = [];
   readonly #singleFlight = new SingleFlight();
   /** Gets that go for several clients. */
-  readonly #flights = new Set<Forward>();
+  readonly #sharedGets = new Set<ForwardedRequest>();
   /** What counts against the bounds. */
   readonly #used = { requests: 0, requestBytes: 0 };
   #stopSweep: (() => void) | null = null;
   #stopped = false;
-  #takesWatches = true;
+  #acceptsWatches = true;
 
   constructor(options: ProxyOptions) {
     const { clock = systemClock } = options;
     this.#options = { ...options, clock, limits: { ...PROXY_LIMITS, ...options.limits } };
-    this.#news = new RouterNews(options.id ?? '');
+    this.#routerList = new RouterListPublisher(options.id ?? '');
     this.#dispatcher = new Dispatcher(this.#options, this.counters, {
-      list: () => [[...this.#flights], ...[...this.#streams].map(({ open }) => open.values())],
+      list: () => [[...this.#sharedGets], ...[...this.#streams].map(({ open }) => open.values())],
       finish: (forward, reply) => this.#finish(forward, reply),
       answer: (forward, reply) => this.#answer(forward, reply),
-      endFlight: (forward) => this.#endFlight(forward),
-      replace: (forward, again) => this.#replace(forward, again),
+      endSharedGet: (forward) => this.#endSharedGet(forward),
+      replace: (forward, replacement) => this.#replace(forward, replacement),
       flush: () => this.#flush(),
-      reaches: (connected, nodes) => this.#news.reaches(connected, nodes),
+      onConnectivity: (connected, nodes) => this.#routerList.setConnectivity(connected, nodes),
     });
   }
 
@@ -115,7 +115,7 @@ export class RequestProxy implements KeyValueHandler {
     if (this.#stopped) return;
     this.#stopSweep ??= every(clock, SWEEP_MS, () => {
       this.#dispatcher.sweep(clock.now());
-      if (this.#used.requests > 0 || this.#flights.size > 0) return;
+      if (this.#used.requests > 0 || this.#sharedGets.size > 0) return;
       this.#stopSweep?.();
       this.#stopSweep = null;
     });
@@ -131,16 +131,16 @@ export class RequestProxy implements KeyValueHandler {
 
   applyTopology(topology: Topology): void {
     this.#dispatcher.applyTopology(topology);
-    this.#news.applyTopology(topology);
+    this.#routerList.applyTopology(topology);
   }
 
   /** The router is about to stop: nobody waits for news here any more. */
   endWatches(): void {
-    this.#takesWatches = false;
+    this.#acceptsWatches = false;
     for (const forward of [...this.#streams].flatMap(({ open }) => [...open.values()])) {
       if (forward.request.operation !== 'watch') continue;
       if (forward.state === 'sent')
-        this.#dispatcher.giveUp(forward, 'SHUTTING_DOWN', 'the router is stopping');
+        this.#dispatcher.abandon(forward, 'SHUTTING_DOWN', 'the router is stopping');
       else this.#dispatcher.withdraw(forward, stoppingReply());
     }
     this.#flush();
@@ -165,9 +165,9 @@ export class RequestProxy implements KeyValueHandler {
       throw new RingkeepError('NOT_READY', text, 'not_applied', { retryAfterMs: NOT_READY_RETRY_MS });
     }
     const { clock } = this.#options;
-    const stream: ClientStream = new ClientStream(connection, () => this.#answering.push(stream));
+    const stream: ClientStream = new ClientStream(connection, () => this.#unflushed.push(stream));
     this.#streams.add(stream);
-    if (connection.tellRouters !== undefined) this.#news.add(connection);
+    if (connection.sendRouters !== undefined) this.#routerList.add(connection);
     return {
       onRequests: (requests) => {
         const now = clock.now();
@@ -192,7 +192,7 @@ export class RequestProxy implements KeyValueHandler {
       },
       onEnd: () => {
         this.#streams.delete(stream);
-        this.#news.remove(connection);
+        this.#routerList.remove(connection);
         for (const forward of stream.open.values()) {
           forward.owner = null;
           this.#dispatcher.cancel(forward, 'the caller has gone');
@@ -205,31 +205,32 @@ export class RequestProxy implements KeyValueHandler {
   #admit(stream: ClientStream, request: Request, now: number): void {
     // Of routers alone.
     request.sharedReads = 0;
-    if (!isOfSub(request)) request.saltIn = 0;
+    if (!isSubCounterIncrement(request)) request.saltIn = 0;
     const { partitions } = this.#dispatcher;
-    const invalid = checkForwarded(request, partitions);
-    if (invalid !== '')
-      return this.#refuse(stream, request, failureReply('INVALID_ARGUMENT', 'not_applied', invalid));
-    if (request.watch && !this.#takesWatches) return this.#refuse(stream, request, stoppingReply());
+    const problem = checkForwarded(request, partitions);
+    if (problem !== '')
+      return this.#refuse(stream, request, failureReply('INVALID_ARGUMENT', 'not_applied', problem));
+    if (request.watch && !this.#acceptsWatches) return this.#refuse(stream, request, stoppingReply());
     const forward = createForward(stream, request, partitionFor(request, partitions), now);
     const bound = this.#exceededBound(forward);
     if (bound !== null)
       return this.#refuse(stream, request, overloadedReply(this.counters, bound, 'the router'));
-    stream.open.set(forward.ownId, forward);
+    stream.open.set(forward.clientRequestId, forward);
     this.#charge(forward);
-    const { beside = 0 } = request;
+    const { beside: hedgedId = 0 } = request;
     request.beside = 0;
-    if (request.get && this.#joins(forward, beside === 0 ? undefined : stream.open.get(beside))) return;
+    if (request.get && this.#joinSharedGet(forward, hedgedId === 0 ? undefined : stream.open.get(hedgedId)))
+      return;
     this.#dispatcher.dispatch(forward);
   }
 
-  #exceededBound({ bytes }: Forward): Bound | null {
+  #exceededBound({ bytes }: ForwardedRequest): Bound | null {
     const { requestsMax, requestBytesMax } = this.#options.limits;
     if (this.#used.requests >= requestsMax) return 'requests';
     return this.#used.requestBytes + bytes > requestBytesMax ? 'bytes' : null;
   }
 
-  #charge({ bytes }: Forward): void {
+  #charge({ bytes }: ForwardedRequest): void {
     this.#startSweep();
     this.#used.requests += 1;
     this.#used.requestBytes += bytes;
@@ -241,19 +242,19 @@ export class RequestProxy implements KeyValueHandler {
     stream.queue(reply);
   }
 
-  #finish(forward: Forward, reply: Reply): void {
+  #finish(forward: ForwardedRequest, reply: Reply): void {
     this.#answer(forward, reply);
     forward.state = 'done';
     this.#used.requests -= 1;
     this.#used.requestBytes -= forward.bytes;
-    if (forward.sharedKey !== null) this.#endFlight(forward);
+    if (forward.sharedKey !== null) this.#endSharedGet(forward);
   }
 
-  #answer(forward: Forward, reply: Reply): void {
+  #answer(forward: ForwardedRequest, reply: Reply): void {
     const { owner } = forward;
     if (owner === null) return;
     forward.owner = null;
-    if (!this.#flights.has(forward)) this.#count(forward.request, reply);
+    if (!this.#sharedGets.has(forward)) this.#count(forward.request, reply);
     owner.answer(forward, reply);
   }
 
@@ -271,57 +272,57 @@ export class RequestProxy implements KeyValueHandler {
   }
 
   #flush(): void {
-    if (this.#answering.length === 0) return;
-    const streams = this.#answering;
-    this.#answering = [];
+    if (this.#unflushed.length === 0) return;
+    const streams = this.#unflushed;
+    this.#unflushed = [];
     for (const stream of streams) stream.flush();
   }
 
   // ------------------------------------------------------------ gets of one key, see single-flight.ts
 
   /** Returns whether a get waits for others of its key. `hedged`: the request of which it is a second attempt. */
-  #joins(forward: Forward, hedged: Forward | undefined): boolean {
+  #joinSharedGet(forward: ForwardedRequest, hedged: ForwardedRequest | undefined): boolean {
     forward.sharedKey = sharedKey(forward.request);
     if (hedged?.sharedKey !== forward.sharedKey)
       return forward.sharedKey !== null && this.#singleFlight.join(forward);
     // It goes by itself, elsewhere than the first attempt, and nobody waits for the end of that one any more.
-    const slow = hedged.flight?.forward ?? hedged;
-    forward.avoids = slow.node;
+    const slow = hedged.sharedGet?.forward ?? hedged;
+    forward.avoidedNode = slow.node;
     this.#dispatcher.noteSlow(slow.node);
     this.#sendWaiters(slow);
     return false;
   }
 
   /** A get has ended, or is given up. Whoever calls has the lanes pumped, or the next sweep has. */
-  #endFlight(forward: Forward): void {
-    this.#flights.delete(forward);
+  #endSharedGet(forward: ForwardedRequest): void {
+    this.#sharedGets.delete(forward);
     this.#sendWaiters(forward);
   }
 
   /** Sends the gets that wait for the end of one of the same key. */
-  #sendWaiters(forward: Forward): void {
-    const waiters = this.#stopped ? [] : this.#singleFlight.ended(forward);
+  #sendWaiters(forward: ForwardedRequest): void {
+    const waiters = this.#stopped ? [] : this.#singleFlight.complete(forward);
     const [first] = waiters;
     if (first === undefined) return;
     if (waiters.length === 1) {
-      first.active = true;
+      first.isInFlight = true;
       return this.#dispatcher.dispatch(first);
     }
     const now = this.#options.clock.now();
     const shared = createForward(null, sharedRequest(waiters, now), first.partition, now);
-    shared.owner = new Flight(shared, waiters, (waiter, reply) => this.#finish(waiter, reply));
+    shared.owner = new SharedGet(shared, waiters, (waiter, reply) => this.#finish(waiter, reply));
     this.counters.sharedReads += waiters.length - 1;
     this.#charge(shared);
-    this.#flights.add(shared);
+    this.#sharedGets.add(shared);
     this.#dispatcher.dispatch(shared);
   }
 
-  #replace(forward: Forward, again: Forward): void {
-    this.#charge(again);
-    forward.owner?.replaced(again);
-    if (this.#flights.delete(forward)) this.#flights.add(again);
+  #replace(forward: ForwardedRequest, replacement: ForwardedRequest): void {
+    this.#charge(replacement);
+    forward.owner?.onReplaced(replacement);
+    if (this.#sharedGets.delete(forward)) this.#sharedGets.add(replacement);
     forward.owner = null;
-    forward.active = false;
+    forward.isInFlight = false;
   }
 }
 
@@ -334,7 +335,8 @@ export function checkForwarded(request: Request, partitions: number): string {
       ? ''
       : `a ${request.operation} names a partition below ${partitions}`;
   }
-  if (isOfSub(request) && request.saltIn! > partitions) return `there is no partition ${request.saltIn! - 1}`;
+  if (isSubCounterIncrement(request) && request.saltIn! > partitions)
+    return `there is no partition ${request.saltIn! - 1}`;
   const anonymous = request.clientId.length !== CLIENT_ID_BYTES && isWrite(request);
   return anonymous ? `a write needs a client id of ${CLIENT_ID_BYTES} bytes` : '';
 }
@@ -345,12 +347,12 @@ export function createForward(
   request: Request,
   partition: number,
   now: number,
-): Forward {
-  const asked = request.timeLeftMs > 0 ? request.timeLeftMs : REQUEST_TIMEOUT_MS;
-  const timeMs = Math.min(asked, REQUEST_TIMEOUT_MS_MAX);
+): ForwardedRequest {
+  const requestedMs = request.timeLeftMs > 0 ? request.timeLeftMs : REQUEST_TIMEOUT_MS;
+  const timeMs = Math.min(requestedMs, REQUEST_TIMEOUT_MS_MAX);
   return {
     owner,
-    ownId: request.id,
+    clientRequestId: request.id,
     request,
     partition,
     bytes: REQUEST_BYTES + heldBytes(request),
@@ -362,15 +364,15 @@ export function createForward(
     attempts: 0,
     credits: 0,
     sharedKey: null,
-    active: false,
-    flight: null,
-    avoids: '',
-    detached: false,
+    isInFlight: false,
+    sharedGet: null,
+    avoidedNode: '',
+    ownsBuffers: false,
   };
 }
 
 /** Whether a request is an increment of a sub-counter, which its client has pinned there. */
-function isOfSub({ operation, saltSet, saltIn }: Request): boolean {
+function isSubCounterIncrement({ operation, saltSet, saltIn }: Request): boolean {
   return operation === 'increment' && Boolean(saltSet) && Boolean(saltIn);
 }
 
@@ -378,5 +380,5 @@ function isOfSub({ operation, saltSet, saltIn }: Request): boolean {
 function partitionFor(request: Request, partitions: number): number {
   const range = request.scan ?? request.watch;
   if (range) return range.partition;
-  return isOfSub(request) ? request.saltIn! - 1 : partitionOf(request.key, partitions);
+  return isSubCounterIncrement(request) ? request.saltIn! - 1 : partitionOf(request.key, partitions);
 }

@@ -14,7 +14,7 @@ export type CallKind = Exclude<Request['operation'], 'gets'>;
 
 type ByOperation = Record<CallKind, number>;
 
-function noRequests(): ByOperation {
+function zeroCounts(): ByOperation {
   return { get: 0, put: 0, delete: 0, increment: 0, scan: 0, touch: 0, batch: 0, salt: 0, watch: 0 };
 }
 
@@ -29,13 +29,13 @@ export class RequestCounters {
   saltedReadsHome = 0;
   /** Refusals with OVERLOADED. */
   readonly refused: Record<Bound, number> = { requests: 0, bytes: 0, node: 0, held: 0 };
-  readonly succeeded = noRequests();
+  readonly succeeded = zeroCounts();
   readonly #byCode = new Map<'OK' | ErrorCode, ByOperation>([['OK', this.succeeded]]);
 
   /** Counts a request that ended with a failure. */
   failed(operation: CallKind | undefined, code: string, calls = 1): void {
     const known = isErrorCode(code) ? code : 'INTERNAL';
-    if (!this.#byCode.has(known)) this.#byCode.set(known, noRequests());
+    if (!this.#byCode.has(known)) this.#byCode.set(known, zeroCounts());
     if (operation !== undefined) this.#byCode.get(known)![operation] += calls;
   }
 

@@ -14,7 +14,7 @@ async function start(): Promise<void> {
   await until(() => router.proxy.stats().nodes.every((node) => node.connected), 'the nodes are connected');
 }
 
-function tell(...ids: string[]): void {
+function publishRouters(...ids: string[]): void {
   router.proxy.applyTopology({
     ...topologyOf([], []),
     full: false,
@@ -35,13 +35,13 @@ describe('the routers', () => {
     const early = router.client();
     await roundTrip(early);
     expect(early.routers).toEqual([]);
-    tell('r1', 'r2');
+    publishRouters('r1', 'r2');
     const late = router.client();
     await roundTrip(late);
-    tell('r1', 'r2');
-    tell();
+    publishRouters('r1', 'r2');
+    publishRouters();
     await roundTrip(late);
-    tell('r1');
+    publishRouters('r1');
     for (const client of [early, late]) {
       await roundTrip(client);
       expect(client.routers).toEqual([['r1', 'r2'], ['r1']]);
@@ -52,14 +52,14 @@ describe('the routers', () => {
     await start();
     const client = router.client();
     await roundTrip(client);
-    for (let n = 2; n <= 5_000; n += 1) tell('r1', `r${n}`);
+    for (let n = 2; n <= 5_000; n += 1) publishRouters('r1', `r${n}`);
     await roundTrip(client);
     expect(client.routers).toEqual([['r1', 'r5000']]);
   });
 
   it('lack the one that tells them while it reaches fewer than half of the nodes', async () => {
     await start();
-    tell('r1', 'r2');
+    publishRouters('r1', 'r2');
     const client = router.client();
     await router.stopNode('n3');
     await roundTrip(client);
@@ -68,7 +68,7 @@ describe('the routers', () => {
     await until(() => client.routers.length === 2, 'it leaves itself out');
     await router.node('n2', found);
     router.apply(['n1', 'n1', 'n1', 'n1'], 2);
-    tell('r1', 'r2');
+    publishRouters('r1', 'r2');
     await until(() => client.routers.at(-1)!.includes('r1'), 'it is back');
     expect(client.routers[1]).toEqual(['r2']);
   });

@@ -8,12 +8,12 @@ import type { RouterRecord, Topology } from '../../common/topology.ts';
 import type { ReplyStream } from '../../wire/protocol/index.ts';
 
 /** What one router tells. */
-export class RouterNews {
+export class RouterListPublisher {
   readonly #self: string;
   readonly #clients = new Set<ReplyStream>();
   #all: readonly RouterRecord[] = [];
-  #told: readonly RouterRecord[] = [];
-  #isCutOff = false;
+  #published: readonly RouterRecord[] = [];
+  #isIsolated = false;
 
   /** `self` is the id of this router. */
   constructor(self: string) {
@@ -22,7 +22,7 @@ export class RouterNews {
 
   add(client: ReplyStream): void {
     this.#clients.add(client);
-    if (this.#told.length > 0) client.tellRouters?.(this.#told);
+    if (this.#published.length > 0) client.sendRouters?.(this.#published);
   }
 
   remove(client: ReplyStream): void {
@@ -33,20 +33,20 @@ export class RouterNews {
   applyTopology({ full, routers = [] }: Topology): void {
     if (!full && routers.length === 0) return;
     this.#all = routers;
-    this.#tell();
+    this.#publish();
   }
 
   /** Takes note of how many nodes this router is connected with. */
-  reaches(connected: number, nodes: number): void {
-    this.#isCutOff = 2 * connected < nodes;
-    this.#tell();
+  setConnectivity(connected: number, nodes: number): void {
+    this.#isIsolated = 2 * connected < nodes;
+    this.#publish();
   }
 
-  #tell(): void {
+  #publish(): void {
     const others = this.#all.filter(({ id }) => id !== this.#self);
-    const routers = this.#isCutOff && others.length > 0 ? others : this.#all;
-    if (isDeepStrictEqual(routers, this.#told)) return;
-    this.#told = routers;
-    if (routers.length > 0) for (const client of this.#clients) client.tellRouters?.(routers);
+    const routers = this.#isIsolated && others.length > 0 ? others : this.#all;
+    if (isDeepStrictEqual(routers, this.#published)) return;
+    this.#published = routers;
+    if (routers.length > 0) for (const client of this.#clients) client.sendRouters?.(routers);
   }
 }

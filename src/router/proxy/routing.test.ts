@@ -1,6 +1,11 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
-import { bootstrapRecord, confirmEstablished, establish, reserve } from '../controller/state/record-rules.ts';
+import {
+  bootstrapRecord,
+  confirmEstablished,
+  reserve,
+  withLeader,
+} from '../controller/state/record-rules.ts';
 import { Routing } from './routing.ts';
 
 const VOTERS = ['n1', 'n2', 'n3'].map((node) => ({ id: `${node}.i.1.r`, node }));
@@ -28,7 +33,7 @@ function topology(revision: number, records: PartitionRecord[], nodes: NodeRecor
 function ledBy(record: PartitionRecord, index: number): PartitionRecord {
   const reserved = reserve(record, { epoch: record.epoch + 1, reservationId: `r${record.epoch + 1}` });
   const voter = VOTERS[index]!;
-  return confirmEstablished(establish(reserved, { replica: voter.id, node: voter.node, boot: 1 }));
+  return confirmEstablished(withLeader(reserved, { replica: voter.id, node: voter.node, boot: 1 }));
 }
 
 const first = ledBy(bootstrapRecord(0, VOTERS), 0);

@@ -3,7 +3,12 @@
  * whatever order updates arrive in, and the hints that NOT_LEADER answers carry. Sends nothing, retries nothing.
  * INVARIANT: a record is replaced only by one that is newer by (epoch, revision); a hint never outlives a newer record, or its node.
  */
-import { type NodeRecord, noteNode, type PartitionRecord, type Topology } from '../../common/topology.ts';
+import {
+  applyNodeRecord,
+  type NodeRecord,
+  type PartitionRecord,
+  type Topology,
+} from '../../common/topology.ts';
 
 /** Where to send a request: a node and its address for nodes and routers. */
 export interface Route {
@@ -52,7 +57,7 @@ export class Routing {
     }
     for (const node of topology.nodes) {
       if (topology.revision < (this.#nodeRevisions.get(node.id) ?? 0)) continue;
-      noteNode(this.#nodes, node);
+      applyNodeRecord(this.#nodes, node);
       this.#nodeRevisions.set(node.id, topology.revision);
     }
     for (const [partition, { node }] of this.#hints)

@@ -12,7 +12,7 @@ afterEach(() => router.stop());
 type Answer = (request: Request) => Reply | undefined;
 
 /** What the leader of a salted key's home says. */
-function told(request: Request, partitions: readonly number[]): Reply {
+function saltedReply(request: Request, partitions: readonly number[]): Reply {
   const reply = found(request);
   reply.value!.salts = { partitions: [...partitions] };
   return reply;
@@ -41,7 +41,7 @@ class Salted {
     const own = this.answers[node];
     if (own !== undefined) return own(request);
     if (request.operation !== 'get') return receiptReply(request);
-    return request.saltIn ? found(request) : told(request, this.copies);
+    return request.saltIn ? found(request) : saltedReply(request, this.copies);
   }
 
   /** Sends a get; returns its id. */
@@ -225,7 +225,7 @@ it('sends a second attempt elsewhere than the one beside it, and those on that w
   // What is nobody's second attempt makes no difference.
   expect((await salted.reply(salted.send({ beside: 4_711 }))).result).toBe('value');
   // Where it goes there may be more to do.
-  salted.answers.n1 = (request) => (request.operation === 'put' ? undefined : told(request, [1]));
+  salted.answers.n1 = (request) => (request.operation === 'put' ? undefined : saltedReply(request, [1]));
   for (let other = 1_001; other <= 1_003; other += 1) salted.client.session.send(put(other, 0));
   await until(() => salted.seen.n1!.filter(({ put: open }) => open).length === 3, 'n1 has more to do');
   for (let n = 0; n < 10; n += 1) {

@@ -4,9 +4,9 @@
  * INVARIANT: `request.saltIn` of a get that goes to a node is what was chosen here, whatever a client has sent.
  */
 import type { Clock } from '../../common/clock.ts';
-import { isHomeward, type Reply, SaltHints, saltedWay } from '../../wire/protocol/index.ts';
-import { askedPartition, type Forward } from './forward.ts';
-import type { Lane } from './lane.ts';
+import { chooseSaltedTarget, type Reply, SaltHints, shouldRetryAtHome } from '../../wire/protocol/index.ts';
+import { type ForwardedRequest, targetPartition } from './forward.ts';
+import type { RequestPipeline } from './lane.ts';
 import type { RequestCounters } from './request-counters.ts';
 import type { Route, Routing } from './routing.ts';
 
@@ -15,8 +15,8 @@ export interface SaltedReadsOptions {
   readonly counters: RequestCounters;
   readonly routing: Routing;
   /** The way to a node; null while it takes nothing. */
-  readonly openLane: (node: string) => Lane | null;
-  readonly isNear: (lane: Lane) => boolean;
+  readonly availablePipeline: (node: string) => RequestPipeline | null;
+  readonly isNear: (pipeline: RequestPipeline) => boolean;
   readonly clock: Clock;
 }
 
@@ -30,54 +30,54 @@ export class SaltedReads {
   }
 
   /** Chooses among home and copies for a get that may be sent for the first time; null: it goes home, like any other request. */
-  choose(forward: Forward): Pick<Route, 'node' | 'epoch'> | null {
-    const { request, partition, attempts, sharedKey, avoids } = forward;
+  choose(forward: ForwardedRequest): Pick<Route, 'node' | 'epoch'> | null {
+    const { request, partition, attempts, sharedKey, avoidedNode } = forward;
     request.saltIn = 0;
     // What has failed once goes where the answer certainly is.
     if (this.#hints.size === 0 || attempts > 0 || request.attempt > 1 || !isLinearizableGet(forward))
       return null;
-    const { clock, routing, openLane, isNear, counters } = this.#options;
-    const copies = this.#hints.of(sharedKey!, clock.now());
+    const { clock, routing, availablePipeline, isNear, counters } = this.#options;
+    const copies = this.#hints.get(sharedKey!, clock.now());
     if (copies.length === 0) return null;
-    const laneOf = (at: number): Lane | null => {
+    const pipelineOf = (at: number): RequestPipeline | null => {
       const node = routing.leader(at)?.node ?? '';
-      return node === '' || node === avoids ? null : openLane(node);
+      return node === '' || node === avoidedNode ? null : availablePipeline(node);
     };
     const random = (): number => clock.random();
-    const way = saltedWay(partition, copies, laneOf, ({ load }) => load, random, isNear);
-    if (way === undefined) return null;
-    request.saltIn = way.saltIn;
-    if (way.saltIn > 0) counters.saltedReads += weightOf(forward);
-    return routing.leader(askedPartition(forward));
+    const choice = chooseSaltedTarget(partition, copies, pipelineOf, ({ load }) => load, random, isNear);
+    if (choice === undefined) return null;
+    request.saltIn = choice.saltIn;
+    if (choice.saltIn > 0) counters.saltedReads += weightOf(forward);
+    return routing.leader(targetPartition(forward));
   }
 
   /** Takes note of an answer, and has the client told where the key has copies. Returns false for the refusal of a copy: the get goes home. */
-  replied(forward: Forward, reply: Reply): boolean {
+  onReply(forward: ForwardedRequest, reply: Reply): boolean {
     const { request, sharedKey } = forward;
     if (!isLinearizableGet(forward)) return true;
     const { value } = reply;
     const now = this.#options.clock.now();
     if (request.saltIn) {
-      if (value) value.salts = { partitions: [...this.#hints.of(sharedKey!, now)] };
-      return !isHomeward(reply.failure?.code ?? '');
+      if (value) value.salts = { partitions: [...this.#hints.get(sharedKey!, now)] };
+      return !shouldRetryAtHome(reply.failure?.code ?? '');
     }
     if (value && (this.#hints.size > 0 || value.salts))
-      this.#hints.note(sharedKey!, value.salts?.partitions ?? [], now);
+      this.#hints.set(sharedKey!, value.salts?.partitions ?? [], now);
     return true;
   }
 
   /** The copy that a get was sent to does not answer it. */
-  missed(forward: Forward): void {
-    this.#hints.strike(forward.sharedKey!, askedPartition(forward));
+  onCopyMiss(forward: ForwardedRequest): void {
+    this.#hints.removeCopy(forward.sharedKey!, targetPartition(forward));
     this.#options.counters.saltedReadsHome += weightOf(forward);
   }
 }
 
-function isLinearizableGet({ request: { get } }: Forward): boolean {
+function isLinearizableGet({ request: { get } }: ForwardedRequest): boolean {
   return get?.level === 'READ_LINEARIZABLE';
 }
 
 /** Gets of clients that it answers. */
-function weightOf({ request }: Forward): number {
+function weightOf({ request }: ForwardedRequest): number {
   return 1 + (request.sharedReads ?? 0);
 }

@@ -7,60 +7,60 @@
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { goesToLeader } from '../../common/replica-choice.ts';
 import { LINEARIZABLE_GET, type Reply, type Request } from '../../wire/protocol/index.ts';
-import { detach, type Forward, type ForwardOwner } from './forward.ts';
+import { copyBuffers, type ForwardedRequest, type ForwardOwner } from './forward.ts';
 
 /** Of one key, so many are under way at a time. */
-export const FLIGHTS_MAX = 4;
+export const KEY_IN_FLIGHT_MAX = 4;
 
-interface Key {
-  active: number;
-  waiting: Forward[];
+interface KeyState {
+  inFlight: number;
+  waiting: ForwardedRequest[];
 }
 
 /** Returns by what gets are told apart that may be one; null: this request goes by itself. Both levels are linearizable, and go different ways. */
 export function sharedKey({ get, keyspace, key, attempt }: Request): string | null {
   if (get == null || (get.level !== 'READ_LINEARIZABLE' && get.level !== 'READ_QUORUM')) return null;
-  const way = get.level === 'READ_LINEARIZABLE' ? 'l' : goesToLeader(attempt) ? 'q' : 'v';
-  return `${way}${keyspace.length}:${keyspace}${toLatin1(key)}`;
+  const mode = get.level === 'READ_LINEARIZABLE' ? 'l' : goesToLeader(attempt) ? 'q' : 'v';
+  return `${mode}${keyspace.length}:${keyspace}${toLatin1(key)}`;
 }
 
 /** The gets that are under way and those that wait, by key. */
 export class SingleFlight {
-  readonly #keys = new Map<string, Key>();
+  readonly #keys = new Map<string, KeyState>();
 
   /** Returns whether a get with a `sharedKey` waits, in the state `joined`; otherwise it goes now. */
-  join(forward: Forward): boolean {
+  join(forward: ForwardedRequest): boolean {
     const key = this.#keys.get(forward.sharedKey!);
-    if (key === undefined) this.#keys.set(forward.sharedKey!, { active: 1, waiting: [] });
-    else if (key.active < FLIGHTS_MAX) key.active += 1;
+    if (key === undefined) this.#keys.set(forward.sharedKey!, { inFlight: 1, waiting: [] });
+    else if (key.inFlight < KEY_IN_FLIGHT_MAX) key.inFlight += 1;
     else {
       key.waiting.push(forward);
       forward.state = 'joined';
-      detach(forward);
+      copyBuffers(forward);
       return true;
     }
-    forward.active = true;
+    forward.isInFlight = true;
     return false;
   }
 
   /** One that went has ended. Returns those that go together now, as one that is under way; none: nobody waits any more. */
-  ended(forward: Forward): readonly Forward[] {
-    if (!forward.active) return [];
-    forward.active = false;
+  complete(forward: ForwardedRequest): readonly ForwardedRequest[] {
+    if (!forward.isInFlight) return [];
+    forward.isInFlight = false;
     const name = forward.sharedKey!;
     const key = this.#keys.get(name)!;
     const waiters = key.waiting.filter(({ state }) => state === 'joined');
     key.waiting = [];
     if (waiters.length === 0) {
-      key.active -= 1;
-      if (key.active === 0) this.#keys.delete(name);
+      key.inFlight -= 1;
+      if (key.inFlight === 0) this.#keys.delete(name);
     }
     return waiters;
   }
 }
 
 /** Returns the request that stands for several gets, with the time of the most patient one. */
-export function sharedRequest(waiters: readonly Forward[], now: number): Request {
+export function sharedRequest(waiters: readonly ForwardedRequest[], now: number): Request {
   const timeLeftMs = Math.max(...waiters.map(({ deadline }) => deadline)) - now;
   const { keyspace, key, get, attempt, traceParent } = waiters[0]!.request;
   return {
@@ -72,26 +72,30 @@ export function sharedRequest(waiters: readonly Forward[], now: number): Request
 }
 
 /** Several gets on their way as one, which is nobody's own: it ends for all who still wait. */
-export class Flight implements ForwardOwner {
-  forward: Forward;
-  readonly #waiters: readonly Forward[];
-  readonly #end: (waiter: Forward, reply: Reply) => void;
+export class SharedGet implements ForwardOwner {
+  forward: ForwardedRequest;
+  readonly #waiters: readonly ForwardedRequest[];
+  readonly #end: (waiter: ForwardedRequest, reply: Reply) => void;
 
   /** `waiters`: two or more, of one key and level. `end` answers one of them. */
-  constructor(forward: Forward, waiters: readonly Forward[], end: (waiter: Forward, reply: Reply) => void) {
+  constructor(
+    forward: ForwardedRequest,
+    waiters: readonly ForwardedRequest[],
+    end: (waiter: ForwardedRequest, reply: Reply) => void,
+  ) {
     this.forward = forward;
     this.#waiters = waiters;
     this.#end = end;
     forward.sharedKey = waiters[0]!.sharedKey;
-    forward.active = true;
-    for (const waiter of waiters) waiter.flight = this;
+    forward.isInFlight = true;
+    for (const waiter of waiters) waiter.sharedGet = this;
   }
 
-  replaced(again: Forward): void {
-    this.forward = again;
+  onReplaced(replacement: ForwardedRequest): void {
+    this.forward = replacement;
   }
 
-  answer(_forward: Forward, reply: Reply): void {
+  answer(_forward: ForwardedRequest, reply: Reply): void {
     for (const waiter of this.#waiters) if (waiter.state === 'joined') this.#end(waiter, { ...reply });
   }
 }

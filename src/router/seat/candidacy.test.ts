@@ -1,68 +1,75 @@
 /** When a router claims the seat, for how long it is sure of it, and when it gives it up. */
 import { describe, expect, it } from 'vitest';
-import { Candidacy, type SeatView, setbackOf } from './candidacy.ts';
+import { Candidacy, detectRollback, type ElectionView } from './candidacy.ts';
 
-const HELD: SeatView = { askedAt: 0, leaseMs: 2_000, holder: 7, isOpen: true, hears: 3, othersHear: 3 };
+const HELD: ElectionView = {
+  renewSentAt: 0,
+  leaseMs: 2_000,
+  holder: 7,
+  isOpen: true,
+  reachableNodes: 3,
+  reachableByOthers: 3,
+};
 
 /** Takes a look that is answered at once. */
-function look(candidacy: Candidacy, now: number, view: Partial<SeatView> = {}): string {
-  return candidacy.observe(now, { ...HELD, askedAt: now, ...view });
+function poll(candidacy: Candidacy, now: number, view: Partial<ElectionView> = {}): string {
+  return candidacy.observe(now, { ...HELD, renewSentAt: now, ...view });
 }
 
 describe('a candidacy', () => {
   it('claims a free seat, and has no term before a look has shown it', () => {
     const candidacy = new Candidacy();
-    expect(look(candidacy, 0, { holder: 'another' })).toBe('wait');
-    expect(look(candidacy, 10, { holder: 'nobody' })).toBe('claim');
+    expect(poll(candidacy, 0, { holder: 'another' })).toBe('wait');
+    expect(poll(candidacy, 10, { holder: 'nobody' })).toBe('claim');
     expect(candidacy.term(10)).toBe(0);
-    expect(look(candidacy, 20)).toBe('hold');
+    expect(poll(candidacy, 20)).toBe('hold');
     expect(candidacy.term(20)).toBe(7);
   });
 
   it('counts its lease from the question, however late the answer is', () => {
     const candidacy = new Candidacy();
-    look(candidacy, 1_500, { askedAt: 100 });
+    poll(candidacy, 1_500, { renewSentAt: 100 });
     expect([2_099, 2_100].map((now) => candidacy.term(now))).toEqual([7, 0]);
-    look(candidacy, 30_000, { askedAt: 2_000 });
+    poll(candidacy, 30_000, { renewSentAt: 2_000 });
     expect(candidacy.term(30_000)).toBe(0);
-    look(candidacy, 30_010);
+    poll(candidacy, 30_010);
     expect([32_009, 32_010].map((now) => candidacy.term(now))).toEqual([7, 0]);
   });
 
   it.each(['another', 'nobody'] as const)('gives its term up at once when %s has the seat', (holder) => {
     const candidacy = new Candidacy();
-    look(candidacy, 0);
-    look(candidacy, 10, { holder });
+    poll(candidacy, 0);
+    poll(candidacy, 10, { holder });
     expect(candidacy.term(10)).toBe(0);
   });
 
   it('has no term once it is told to forget it, and takes a lower one from a restored etcd', () => {
     const candidacy = new Candidacy();
-    look(candidacy, 0);
-    candidacy.forget();
+    poll(candidacy, 0);
+    candidacy.clearTerm();
     expect(candidacy.term(0)).toBe(0);
-    look(candidacy, 10, { holder: 3 });
+    poll(candidacy, 10, { holder: 3 });
     expect(candidacy.term(10)).toBe(3);
   });
 
   it('neither claims nor keeps the seat of a store that is being moved', () => {
     const candidacy = new Candidacy();
-    expect(look(candidacy, 0, { holder: 'nobody', isOpen: false })).toBe('wait');
-    look(candidacy, 10);
-    expect(look(candidacy, 20, { isOpen: false })).toBe('resign');
+    expect(poll(candidacy, 0, { holder: 'nobody', isOpen: false })).toBe('wait');
+    poll(candidacy, 10);
+    expect(poll(candidacy, 20, { isOpen: false })).toBe('resign');
     expect(candidacy.term(20)).toBe(0);
   });
 
   it('leaves the seat to others for a lease after three runs in a row have failed', () => {
     const candidacy = new Candidacy();
     const fail = (now: number): string => {
-      candidacy.failed(now, 2_000);
-      return look(candidacy, now);
+      candidacy.onStartFailed(now, 2_000);
+      return poll(candidacy, now);
     };
     expect([0, 10].map(fail)).toEqual(['hold', 'hold']);
-    candidacy.began();
+    candidacy.onStarted();
     expect([20, 30, 40].map(fail)).toEqual(['hold', 'hold', 'resign']);
-    expect([2_039, 2_040].map((now) => look(candidacy, now, { holder: 'nobody' }))).toEqual([
+    expect([2_039, 2_040].map((now) => poll(candidacy, now, { holder: 'nobody' }))).toEqual([
       'wait',
       'claim',
     ]);
@@ -74,7 +81,9 @@ describe('a candidacy', () => {
     [2, 4, 'wait'],
     [0, 1, 'wait'],
   ])('leaves a free seat to one that hears twice as many nodes: %i beside %i', (hears, othersHear, step) => {
-    expect(look(new Candidacy(), 0, { holder: 'nobody', hears, othersHear })).toBe(step);
+    expect(
+      poll(new Candidacy(), 0, { holder: 'nobody', reachableNodes: hears, reachableByOthers: othersHear }),
+    ).toBe(step);
   });
 
   it('resigns when it has been outdone for half a second without a break', () => {
@@ -85,7 +94,7 @@ describe('a candidacy', () => {
       [600, 1],
       [1_099, 1],
       [1_100, 1],
-    ].map(([now, hears]) => look(candidacy, now!, { hears: hears! }));
+    ].map(([now, hears]) => poll(candidacy, now!, { reachableNodes: hears! }));
     expect(steps).toEqual(['hold', 'hold', 'hold', 'hold', 'resign']);
     expect(candidacy.term(1_100)).toBe(0);
   });
@@ -101,5 +110,5 @@ it.each([
   [null, { from: 7, to: 0 }],
 ])('sees in the head %o the setback %o', (head, setback) => {
   const known = [{ storeId: 'a', revision: 5 }, null, { storeId: 'a', revision: 7 }];
-  expect(setbackOf(head, known)).toEqual(setback);
+  expect(detectRollback(head, known)).toEqual(setback);
 });

@@ -18,8 +18,8 @@ import {
 export const STORE_NAME = 'topology';
 
 /** Returns where it is now. */
-function setAside(directory: string, why: string): string {
-  const aside = `${STORE_NAME}.${why}-${Date.now()}`;
+function setAside(directory: string, label: string): string {
+  const aside = `${STORE_NAME}.${label}-${Date.now()}`;
   const disk = new NodeDisk(directory);
   disk.renameSync(STORE_NAME, aside);
   disk.syncDirectorySync('');
@@ -44,8 +44,9 @@ export async function openStore(
 
 /** @throws RingkeepError DAMAGED unless a copy has exactly the entries of its source */
 export function checkCopy(copy: StoreState, source: StoreState): void {
-  const plain = ({ entries }: StoreState): unknown => JSON.parse(JSON.stringify(Object.fromEntries(entries)));
-  if (!isDeepStrictEqual(plain(copy), plain(source)))
+  const toPlain = ({ entries }: StoreState): unknown =>
+    JSON.parse(JSON.stringify(Object.fromEntries(entries)));
+  if (!isDeepStrictEqual(toPlain(copy), toPlain(source)))
     throw new RingkeepError('DAMAGED', 'the copy of the topology differs from its source; nothing was moved');
 }
 

@@ -1,7 +1,7 @@
 /** What a router is told about getting into etcd, and the files that it reads for that. */
 import { type CertificateFiles, readPem } from '../../common/disk/certificate-files.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import type { EtcdAccess, EtcdTls } from '../../wire/etcd/index.ts';
+import type { EtcdCredentials, EtcdTls } from '../../wire/etcd/index.ts';
 
 /** How etcd lets a router in, and the lease that it takes there. */
 export interface EtcdOptions {
@@ -15,11 +15,11 @@ export interface EtcdOptions {
   readonly leaseSeconds?: number | undefined;
 }
 
-function invalid(text: string): RingkeepError {
+function invalidArgument(text: string): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', text);
 }
 
-function read(files: Partial<Record<keyof CertificateFiles, string | undefined>>): EtcdTls {
+function readTlsFiles(files: Partial<Record<keyof CertificateFiles, string | undefined>>): EtcdTls {
   const given = Object.entries(files).filter(([, file]) => file !== undefined);
   return Object.fromEntries(
     given.map(([option, file]) => [option, Buffer.from(readPem(`--etcd-${option}`, file!))]),
@@ -27,21 +27,27 @@ function read(files: Partial<Record<keyof CertificateFiles, string | undefined>>
 }
 
 /** What a secure router has for itself. */
-export interface OwnTls {
+export interface RouterTls {
   readonly files: CertificateFiles;
   /** The store has the hashes of passwords: only while a cluster is switched does `etcd://` mean plain text. */
-  readonly mayBePlain: boolean;
+  readonly allowsPlain: boolean;
 }
 
 /** Checks the options and their files. `own` counts where they name none. @throws RingkeepError INVALID_ARGUMENT */
-export function etcdAccess({ ca, cert, key, user, password }: EtcdOptions, own?: OwnTls): EtcdAccess {
-  if ((cert === undefined) !== (key === undefined)) throw invalid('--etcd-cert and --etcd-key go together');
+export function etcdAccess(
+  { ca, cert, key, user, password }: EtcdOptions,
+  routerTls?: RouterTls,
+): EtcdCredentials {
+  if ((cert === undefined) !== (key === undefined))
+    throw invalidArgument('--etcd-cert and --etcd-key go together');
   if (user !== undefined && !password)
-    throw invalid('--etcd-user needs a password in RINGKEEP_ETCD_PASSWORD');
-  read({ ca, cert, key });
+    throw invalidArgument('--etcd-user needs a password in RINGKEEP_ETCD_PASSWORD');
+  readTlsFiles({ ca, cert, key });
   const tls = (isSecureUrl: boolean): EtcdTls | null => {
-    if ((ca ?? cert) !== undefined) return read({ ca, cert, key });
-    return own !== undefined && (isSecureUrl || !own.mayBePlain) ? read(own.files) : null;
+    if ((ca ?? cert) !== undefined) return readTlsFiles({ ca, cert, key });
+    return routerTls !== undefined && (isSecureUrl || !routerTls.allowsPlain)
+      ? readTlsFiles(routerTls.files)
+      : null;
   };
   return { tls, ...(user !== undefined && { user: { name: user, password: password! } }) };
 }

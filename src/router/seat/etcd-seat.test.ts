@@ -4,9 +4,9 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { silentLog } from '../../common/log.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import type { EtcdClient, KeyValue, Transaction, TransactionResult } from '../../wire/etcd/index.ts';
-import type { ControlDesk } from '../shell/index.ts';
+import type { ControlService } from '../shell/index.ts';
 import { EtcdKeys, type EtcdTopologyStore, loadStore } from '../store/index.ts';
-import { EtcdSeat } from './etcd-seat.ts';
+import { EtcdElection } from './etcd-seat.ts';
 
 const KEYS = new EtcdKeys('/test');
 /** No look comes by itself during a test. */
@@ -17,7 +17,7 @@ class MemoryEtcd {
   readonly rows = new Map<string, KeyValue>();
   /** The next run that opens the store has its answer only after this. */
   opening: Promise<void> | null = null;
-  tellNews = (): void => {};
+  notifyWatch = (): void => {};
   #revision = 0;
 
   async txn({ compare = [], success, failure = [] }: Transaction): Promise<TransactionResult> {
@@ -50,8 +50,8 @@ class MemoryEtcd {
   keepAlive = async () => LEASE_SECONDS;
   close(): void {}
 
-  watch(_folder: string, onNews: () => void): () => void {
-    this.tellNews = onNews;
+  watch(_folder: string, onChange: () => void): () => void {
+    this.notifyWatch = onChange;
     return () => {};
   }
 }
@@ -60,19 +60,19 @@ class MemoryEtcd {
 async function start(etcd: MemoryEtcd) {
   const stores: EtcdTopologyStore[] = [];
   const open = ({ store }: { store: EtcdTopologyStore }) => stores.push(store);
-  const seat = new EtcdSeat({
+  const election = new EtcdElection({
     client: etcd as unknown as EtcdClient,
     leaseSeconds: LEASE_SECONDS,
-    desk: { shell: null, hears: () => 0, open, close: () => {} } as unknown as ControlDesk,
+    control: { shell: null, reachableNodes: () => 0, open, close: () => {} } as unknown as ControlService,
     log: silentLog,
     self: () => ({ id: 'r1' }) as RouterRecord,
     movedStoreId: () => undefined,
     onChange: () => {},
-    onLeft: () => {},
+    onMovedOut: () => {},
   });
-  onTestFinished(() => seat.stop(false));
-  await seat.start();
-  return { seat, stores };
+  onTestFinished(() => election.stop(false));
+  await election.start();
+  return { seat: election, stores };
 }
 
 it('leaves the present run its store when one that has ended gets a late answer', async () => {
@@ -84,7 +84,7 @@ it('leaves the present run its store when one that has ended gets a late answer'
   const { stores } = await start(etcd);
   await vi.waitFor(() => expect(etcd.opening).toBeNull(), 60_000);
   etcd.rows.delete(KEYS.controller);
-  etcd.tellNews();
+  etcd.notifyWatch();
   await vi.waitFor(() => expect(stores).toHaveLength(1), 60_000);
 
   answer();
@@ -95,10 +95,10 @@ it('leaves the present run its store when one that has ended gets a late answer'
 
 it('keeps out the late writes of an earlier run in the same term', async () => {
   const etcd = new MemoryEtcd();
-  const { seat, stores } = await start(etcd);
+  const { seat: election, stores } = await start(etcd);
   await vi.waitFor(() => expect(stores).toHaveLength(1), 60_000);
   const known = stores[0]!.head.text;
-  await seat.whileStill(async () => {});
+  await election.withControllerStopped(async () => {});
   await vi.waitFor(() => expect(stores).toHaveLength(2), 60_000);
 
   // What is on its way to etcd is conditional on that head.

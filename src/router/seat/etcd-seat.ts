@@ -9,16 +9,16 @@ import { RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import {
-  createdAt,
   type EtcdClient,
+  hasCreateRevision,
   hasValue,
   type KeyValue,
   put,
   range,
-  rangeBelow,
+  readPrefix,
 } from '../../wire/etcd/index.ts';
-import { describe } from '../../wire/protocol/index.ts';
-import type { ControlDesk } from '../shell/index.ts';
+import { messageWithoutCode } from '../../wire/protocol/index.ts';
+import type { ControlService } from '../shell/index.ts';
 import {
   EtcdKeys,
   type EtcdTopologyStore,
@@ -28,13 +28,13 @@ import {
   openEtcdTopologyStore,
   type StoreMove,
 } from '../store/index.ts';
-import { Candidacy, setbackOf, timesOf } from './candidacy.ts';
+import { Candidacy, detectRollback, electionTimings } from './candidacy.ts';
 
 /** What it needs of its router. */
-export interface EtcdSeatOptions {
+export interface EtcdElectionOptions {
   readonly client: EtcdClient;
   readonly leaseSeconds: number;
-  readonly desk: ControlDesk;
+  readonly control: ControlService;
   readonly log: Log;
   self(): RouterRecord;
   /** The store that a move by this router has made, if any. */
@@ -42,11 +42,11 @@ export interface EtcdSeatOptions {
   /** After every look, and when the controller's run begins or ends. */
   onChange(): void;
   /** The topology is not in etcd any more. Throws a RingkeepError to stay all the same. */
-  onLeft(move: Extract<StoreMove, { state: 'left' }>): void;
+  onMovedOut(move: Extract<StoreMove, { state: 'left' }>): void;
 }
 
 /** The value of a router's key. */
-interface Listing extends RouterRecord {
+interface RouterRegistration extends RouterRecord {
   readonly hears: number;
 }
 
@@ -56,14 +56,14 @@ const RETRY_MS = 100;
 const REVOKE_MS = 500;
 
 /** See the head of this file. */
-export class EtcdSeat {
+export class EtcdElection {
   /** All routers that etcd listed last, the one that came last at the end. */
   routers: readonly RouterRecord[] = [];
   /** What keeps this router from etcd, or from being the controller; null: nothing. */
-  trouble: RingkeepError | null = null;
+  lastError: RingkeepError | null = null;
   /** Of the last controller run. */
   #store: EtcdTopologyStore | null = null;
-  readonly #options: EtcdSeatOptions;
+  readonly #options: EtcdElectionOptions;
   readonly #keys: EtcdKeys;
   readonly #candidacy = new Candidacy();
   #lease = 0;
@@ -73,16 +73,16 @@ export class EtcdSeat {
   /** The term of the controller run, from when it is being opened; 0: there is none. */
   #term = 0;
   /** Of the last run that has begun. */
-  #last: { readonly term: number; readonly store: EtcdTopologyStore } | null = null;
-  #runs = 0;
+  #lastTenure: { readonly term: number; readonly store: EtcdTopologyStore } | null = null;
+  #tenureId = 0;
   #isMoving = false;
-  #isLooking = false;
-  #looksAgain = false;
+  #isPolling = false;
+  #pollAgain = false;
   #timer: NodeJS.Timeout | undefined;
   #stopWatch: (() => void) | undefined;
   #isStopped = false;
 
-  constructor(options: EtcdSeatOptions) {
+  constructor(options: EtcdElectionOptions) {
     this.#options = options;
     this.#keys = new EtcdKeys(options.client.url.prefix);
     this.#leaseMs = options.leaseSeconds * 1_000;
@@ -90,102 +90,109 @@ export class EtcdSeat {
 
   /** Resolves after the first look, whatever that has found. */
   start(): Promise<void> {
-    this.#stopWatch = this.#options.client.watch(this.#keys.seat, () => void this.#lookNow());
-    return this.#lookNow();
+    this.#stopWatch = this.#options.client.watch(this.#keys.election, () => void this.#pollNow());
+    return this.#pollNow();
   }
 
   /** Ends the controller's run and keeps the seat, while `move` works on the store. */
-  async whileStill<T>(move: (store: EtcdTopologyStore) => Promise<T>): Promise<T> {
+  async withControllerStopped<T>(move: (store: EtcdTopologyStore) => Promise<T>): Promise<T> {
     const store = this.#store;
     this.#isMoving = true;
-    this.#endRun('the topology is being moved');
+    this.#stopController('the topology is being moved');
     try {
       return await move(store!);
     } finally {
       this.#isMoving = false;
-      void this.#lookNow();
+      void this.#pollNow();
     }
   }
 
   /** `resigns`: another router takes over at once, and not when the lease has run out. */
-  async stop(resigns: boolean): Promise<void> {
+  async stop(shouldResign: boolean): Promise<void> {
     this.#isStopped = true;
     clearTimeout(this.#timer);
     this.#stopWatch?.();
-    this.#endRun('the router leaves etcd');
+    this.#stopController('the router leaves etcd');
     const { client } = this.#options;
-    if (resigns && this.#lease !== 0) await client.revoke(this.#lease, REVOKE_MS).catch(() => {});
+    if (shouldResign && this.#lease !== 0) await client.revoke(this.#lease, REVOKE_MS).catch(() => {});
     client.close();
   }
 
   get #timeoutMs(): number {
-    return timesOf(this.#leaseMs).callMs;
+    return electionTimings(this.#leaseMs).callMs;
   }
 
-  async #lookNow(): Promise<void> {
-    this.#looksAgain = this.#isLooking;
-    if (this.#isLooking || this.#isStopped) return;
-    this.#isLooking = true;
+  async #pollNow(): Promise<void> {
+    this.#pollAgain = this.#isPolling;
+    if (this.#isPolling || this.#isStopped) return;
+    this.#isPolling = true;
     clearTimeout(this.#timer);
-    let pauseMs = timesOf(this.#leaseMs).lookMs;
+    let pauseMs = electionTimings(this.#leaseMs).pollMs;
     try {
-      await this.#look();
+      await this.#poll();
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      this.#note(error);
+      this.#setLastError(error);
       if (error.code === 'UNAVAILABLE') pauseMs = RETRY_MS;
     }
-    this.#isLooking = false;
+    this.#isPolling = false;
     if (this.#isStopped) return;
     this.#options.onChange();
-    this.#timer = setTimeout(() => void this.#lookNow(), this.#looksAgain ? 0 : pauseMs);
+    this.#timer = setTimeout(() => void this.#pollNow(), this.#pollAgain ? 0 : pauseMs);
   }
 
-  #note(trouble: RingkeepError | null): void {
+  #setLastError(error: RingkeepError | null): void {
     const { log } = this.#options;
     if (this.#isStopped) return;
-    if (trouble === null && this.trouble !== null) log.info('etcd_reached');
-    else if (trouble?.code !== this.trouble?.code) log.error('etcd_failed', { reason: describe(trouble!) });
-    this.trouble = trouble;
+    if (error === null && this.lastError !== null) log.info('etcd_reached');
+    else if (error?.code !== this.lastError?.code)
+      log.error('etcd_failed', { reason: messageWithoutCode(error!) });
+    this.lastError = error;
   }
 
-  async #look(): Promise<void> {
-    const { client, desk } = this.#options;
+  async #poll(): Promise<void> {
+    const { client, control } = this.#options;
     const keys = this.#keys;
-    const askedAt = performance.now();
+    const renewSentAt = performance.now();
     await this.#renew();
     // From before the question: the controller goes on writing meanwhile.
     const known = [this.#head, this.#store?.head];
     const { found } = await client.txn(
-      { success: [rangeBelow(keys.seat), range(keys.head)] },
+      { success: [readPrefix(keys.election), range(keys.head)] },
       this.#timeoutMs,
     );
     if (this.#isStopped) return;
-    const head = keys.headIn(found);
+    const head = keys.parseHead(found);
     this.#checkHead(head, known);
-    if (head?.move?.state === 'left') return this.#options.onLeft(head.move);
-    const seat = found.find(({ key }) => key === keys.controller);
-    const others = this.#takeListings(found, seat);
+    if (head?.move?.state === 'left') return this.#options.onMovedOut(head.move);
+    const controllerKey = found.find(({ key }) => key === keys.controller);
+    const others = this.#readRegistrations(found, controllerKey);
     const step = this.#candidacy.observe(performance.now(), {
-      askedAt,
+      renewSentAt,
       leaseMs: this.#leaseMs,
-      holder: seat === undefined ? 'nobody' : seat.lease === this.#lease ? seat.createRevision : 'another',
+      holder:
+        controllerKey === undefined
+          ? 'nobody'
+          : controllerKey.lease === this.#lease
+            ? controllerKey.createRevision
+            : 'another',
       isOpen: head?.move === undefined,
-      hears: desk.hears(),
-      othersHear: Math.max(0, ...others.map(({ hears }) => hears)),
+      reachableNodes: control.reachableNodes(),
+      reachableByOthers: Math.max(0, ...others.map(({ hears }) => hears)),
     });
-    if (step !== 'hold') this.#endRun(step === 'resign' ? 'it resigns' : 'it has lost the seat');
+    if (step !== 'hold') this.#stopController(step === 'resign' ? 'it resigns' : 'it has lost the seat');
     else if (this.#mayAct() && this.#store !== null && head?.storeId !== this.#store.storeId)
-      this.#endRun('etcd holds another topology now');
-    else if (this.#term === 0 && !this.#isMoving) void this.#beginRun(seat!);
+      this.#stopController('etcd holds another topology now');
+    else if (this.#term === 0 && !this.#isMoving) void this.#startController(controllerKey!);
     if (head?.move !== undefined && head.storeId !== this.#options.movedStoreId())
-      this.#note(this.#arriving());
-    else if (desk.shell !== null || (step !== 'hold' && this.#candidacy.isFit(performance.now())))
-      this.#note(null);
+      this.#setLastError(this.#moveInProgressError());
+    else if (control.shell !== null || (step !== 'hold' && this.#candidacy.isEligible(performance.now())))
+      this.#setLastError(null);
     if (step === 'resign') return this.#resign();
-    await this.#list(found);
+    await this.#register(found);
     if (step === 'claim') await this.#claim();
-    if (head?.move !== undefined && head.storeId === this.#options.movedStoreId()) await this.#arrive(head);
+    if (head?.move !== undefined && head.storeId === this.#options.movedStoreId())
+      await this.#finishMove(head);
   }
 
   /** The lease is not used again: without an answer, etcd may still end it at any moment. */
@@ -199,8 +206,8 @@ export class EtcdSeat {
     const { client, leaseSeconds } = this.#options;
     let seconds = this.#lease === 0 ? 0 : await client.keepAlive(this.#lease, this.#timeoutMs);
     if (seconds === 0) {
-      this.#candidacy.forget();
-      this.#endRun('its lease has run out');
+      this.#candidacy.clearTerm();
+      this.#stopController('its lease has run out');
       // If the answer is lost, the next renewal finds out whether there is one.
       this.#lease = randomInt(1, 2 ** 47);
       seconds = await client.grant(this.#lease, leaseSeconds, this.#timeoutMs);
@@ -209,31 +216,31 @@ export class EtcdSeat {
   }
 
   #checkHead(head: Head | null, known: readonly (Head | null | undefined)[]): void {
-    const setback = setbackOf(head, known);
+    const rollback = detectRollback(head, known);
     this.#head = head;
-    if (setback === null) return;
+    if (rollback === null) return;
     const action = 'what has changed since is fenced until a quorum of its voters has been heard';
-    this.#options.log.error('etcd_went_back', { ...setback, action });
-    this.#endRun('etcd has gone back');
+    this.#options.log.error('etcd_went_back', { ...rollback, action });
+    this.#stopController('etcd has gone back');
     this.#store = null;
   }
 
   /** Returns those of the others. */
-  #takeListings(found: readonly KeyValue[], seat: KeyValue | undefined): Listing[] {
+  #readRegistrations(found: readonly KeyValue[], controllerKey: KeyValue | undefined): RouterRegistration[] {
     const rows = found.filter(({ key }) => key.startsWith(`${this.#keys.routers}/`));
     rows.sort((a, b) => a.createRevision - b.createRevision);
-    const listings = rows.map((row) => ({
-      ...this.#keys.parse<Listing>(row),
-      controller: row.lease === seat?.lease,
+    const registrations = rows.map((row) => ({
+      ...this.#keys.parse<RouterRegistration>(row),
+      controller: row.lease === controllerKey?.lease,
     }));
-    this.routers = listings.map(({ hears: _, ...router }) => router);
-    return listings.filter((_, at) => rows[at]!.lease !== this.#lease);
+    this.routers = registrations.map(({ hears: _, ...router }) => router);
+    return registrations.filter((_, at) => rows[at]!.lease !== this.#lease);
   }
 
-  async #list(found: readonly KeyValue[]): Promise<void> {
-    const { client, desk, self } = this.#options;
+  async #register(found: readonly KeyValue[]): Promise<void> {
+    const { client, control, self } = this.#options;
     const key = `${this.#keys.routers}/${this.#lease.toString(16)}`;
-    const value = JSON.stringify({ ...self(), controller: undefined, hears: desk.hears() });
+    const value = JSON.stringify({ ...self(), controller: undefined, hears: control.reachableNodes() });
     if (found.some((row) => row.key === key && row.value === value)) return;
     await client.txn({ success: [put(key, value, this.#lease)] }, this.#timeoutMs);
   }
@@ -242,74 +249,74 @@ export class EtcdSeat {
     const { client, self } = this.#options;
     const { controller } = this.#keys;
     const success = [put(controller, self().id, this.#lease)];
-    await client.txn({ compare: [createdAt(controller, 0)], success }, this.#timeoutMs);
-    this.#looksAgain = true;
+    await client.txn({ compare: [hasCreateRevision(controller, 0)], success }, this.#timeoutMs);
+    this.#pollAgain = true;
   }
 
-  #arriving(): RingkeepError {
+  #moveInProgressError(): RingkeepError {
     const text =
       'another router is moving the topology into etcd; if that one has stopped, start it and repeat the move';
     return new RingkeepError('NOT_READY', `${text}, or if it is lost, delete ${this.#keys.store}/`);
   }
 
   /** The last step of a move into etcd. */
-  async #arrive({ storeId, revision, text }: Head): Promise<void> {
+  async #finishMove({ storeId, revision, text }: Head): Promise<void> {
     const { head } = this.#keys;
     const success = [put(head, makeHead({ storeId, revision }).text)];
     await this.#options.client.txn({ compare: [hasValue(head, text)], success }, this.#timeoutMs);
-    this.#looksAgain = true;
+    this.#pollAgain = true;
   }
 
   /** Ends the run if its term is not certain any more. */
   #mayAct(): boolean {
     if (this.#term !== 0 && this.#candidacy.term(performance.now()) === this.#term) return true;
-    this.#endRun('its lease was not renewed in time');
+    this.#stopController('its lease was not renewed in time');
     return false;
   }
 
-  async #beginRun(controllerKey: KeyValue): Promise<void> {
-    const { client, desk, log } = this.#options;
+  async #startController(controllerKey: KeyValue): Promise<void> {
+    const { client, control, log } = this.#options;
     const term = controllerKey.createRevision;
-    const run = ++this.#runs;
-    const isPresent = (): boolean => run === this.#runs;
+    const tenureId = ++this.#tenureId;
+    const isCurrent = (): boolean => tenureId === this.#tenureId;
     this.#term = term;
     this.#store = null;
     try {
-      const onLost = (error: RingkeepError) => isPresent() && this.#endRun(describe(error));
-      const timeoutMs = timesOf(this.#leaseMs).storeCallMs;
+      const onLost = (error: RingkeepError) => isCurrent() && this.#stopController(messageWithoutCode(error));
+      const timeoutMs = electionTimings(this.#leaseMs).storeCallMs;
       const store = await openEtcdTopologyStore(client, { fence: controllerKey, timeoutMs, onLost });
-      if (!isPresent()) return;
+      if (!isCurrent()) return;
       // The term keeps out the late writes of other terms, but not those of an earlier run in this one.
-      this.#last?.store.abandon();
-      const state = await (term === this.#last?.term ? store.mark() : loadStore(store));
-      if (!isPresent() || !this.#mayAct()) return;
+      this.#lastTenure?.store.abandon();
+      const state = await (term === this.#lastTenure?.term ? store.rewriteHead() : loadStore(store));
+      if (!isCurrent() || !this.#mayAct()) return;
       this.#store = store;
-      this.#last = { term, store };
-      this.#candidacy.began();
-      this.#note(null);
+      this.#lastTenure = { term, store };
+      this.#candidacy.onStarted();
+      this.#setLastError(null);
       log.info('controller_started', { term, storeId: state.storeId });
-      desk.open({ store, state, term, mayAct: () => isPresent() && this.#mayAct() });
+      control.open({ store, state, term, mayAct: () => isCurrent() && this.#mayAct() });
       this.#options.onChange();
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      if (!isPresent()) return;
+      if (!isCurrent()) return;
       this.#term = 0;
-      this.#candidacy.failed(performance.now(), this.#leaseMs);
-      this.#note(error);
+      this.#candidacy.onStartFailed(performance.now(), this.#leaseMs);
+      this.#setLastError(error);
     }
   }
 
-  #endRun(reason: string): void {
+  #stopController(reason: string): void {
     if (this.#term === 0) return;
-    const { desk, log, onChange } = this.#options;
+    const { control, log, onChange } = this.#options;
     if (this.#store !== null)
       log[this.#isStopped || this.#isMoving ? 'info' : 'warn']('controller_stopped', {
         term: this.#term,
         reason,
       });
     this.#term = 0;
-    this.#runs += 1;
-    desk.close();
+    this.#tenureId += 1;
+    control.close();
     // Not from within whatever has asked whether it may act.
     queueMicrotask(onChange);
   }

@@ -2,10 +2,10 @@
 import { RingkeepError } from '../../common/errors.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import type { ControllerShell } from '../shell/index.ts';
-import type { Place } from './place.ts';
+import type { TopologyLocation } from './place.ts';
 
 /** Whether two places are one: an etcd may be named by some of its members. */
-export function samePlace(one: Place, other: Place): boolean {
+export function sameLocation(one: TopologyLocation, other: TopologyLocation): boolean {
   if (one.kind !== 'etcd' || other.kind !== 'etcd') return one.kind === other.kind;
   return (
     one.url.prefix === other.url.prefix &&
@@ -14,7 +14,12 @@ export function samePlace(one: Place, other: Place): boolean {
 }
 
 /** @throws RingkeepError INVALID_ARGUMENT where this router cannot make this move at all */
-export function checkMove(from: Place, to: Place, self: RouterRecord, directory: string | null): void {
+export function checkMove(
+  from: TopologyLocation,
+  to: TopologyLocation,
+  self: RouterRecord,
+  directory: string | null,
+): void {
   const refuse = (text: string): never => {
     throw new RingkeepError('INVALID_ARGUMENT', text);
   };
@@ -26,18 +31,18 @@ export function checkMove(from: Place, to: Place, self: RouterRecord, directory:
 }
 
 /** Returns why the controller must not stop now, and whether that passes within seconds as a rule; null: it may. */
-export function obstacleToMove(shell: ControllerShell | null): { text: string; passes: boolean } | null {
-  if (shell === null) return { text: 'this router is not the controller any more', passes: false };
+export function obstacleToMove(shell: ControllerShell | null): { text: string; isTransient: boolean } | null {
+  if (shell === null) return { text: 'this router is not the controller any more', isTransient: false };
   const plan = shell.moveStatus()?.state;
   if (plan === 'running' || plan === 'aborting')
     return {
       text: 'replicas are being moved: wait for that, or run `ringkeep rebalance --abort`',
-      passes: false,
+      isTransient: false,
     };
   const busy = shell.status().partitions.find(({ phase }) => phase !== 'established');
   if (busy === undefined) return null;
   return {
     text: `partition ${busy.partition} is ${busy.phase}${busy.unavailable && `: ${busy.unavailable}`}`,
-    passes: true,
+    isTransient: true,
   };
 }

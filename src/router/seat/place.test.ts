@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { formatPlace, parsePlace, placeToStart } from './place.ts';
+import { formatLocation, initialLocation, parseLocation } from './place.ts';
 
 const [E1, E2, R] = ['etcd://a:1,b:1', 'etcds://a:1/other', 'ringkeep://r:1'];
 
@@ -15,7 +15,9 @@ it.each([
 ])(
   'moved to $at under "$before" and started with $now, a router goes to $starts',
   ({ at, before, now, starts }) => {
-    const pointer = { at: parsePlace(at), storeId: 'store', option: before };
-    expect(formatPlace(placeToStart(now === undefined ? now : parsePlace(now), pointer))).toBe(starts);
+    const pointer = { at: parseLocation(at), storeId: 'store', option: before };
+    expect(formatLocation(initialLocation(now === undefined ? now : parseLocation(now), pointer))).toBe(
+      starts,
+    );
   },
 );

@@ -9,17 +9,17 @@ import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
 import { type EtcdUrl, formatEtcdUrl, isEtcdUrl, parseEtcdUrl } from '../../wire/etcd/index.ts';
 
 /** `router`: from the router that has the embedded store, or from any that follows it. */
-export type Place =
+export type TopologyLocation =
   | { readonly kind: 'embedded' }
   | { readonly kind: 'etcd'; readonly url: EtcdUrl }
   | { readonly kind: 'router'; readonly addresses: readonly string[] };
 
 /** The store in the router's own directory. */
-export const EMBEDDED: Place = { kind: 'embedded' };
-const FILE = 'TOPOLOGY-AT';
+export const EMBEDDED: TopologyLocation = { kind: 'embedded' };
+const LOCATION_FILE = 'TOPOLOGY-AT';
 
 /** @throws RingkeepError INVALID_ARGUMENT */
-export function parsePlace(text: string): Place {
+export function parseLocation(text: string): TopologyLocation {
   if (text.toLowerCase() === 'embedded') return EMBEDDED;
   if (isEtcdUrl(text)) return { kind: 'etcd', url: parseEtcdUrl(text) };
   if (/^ringkeeps?:\/\//.test(text))
@@ -29,14 +29,14 @@ export function parsePlace(text: string): Place {
 }
 
 /** Writes a place so that `parsePlace` reads it back. */
-export function formatPlace(place: Place): string {
-  if (place.kind === 'etcd') return formatEtcdUrl(place.url);
-  return place.kind === 'router' ? `ringkeep://${place.addresses.join(',')}` : 'embedded';
+export function formatLocation(location: TopologyLocation): string {
+  if (location.kind === 'etcd') return formatEtcdUrl(location.url);
+  return location.kind === 'router' ? `ringkeep://${location.addresses.join(',')}` : 'embedded';
 }
 
 /** What the file says. */
-export interface Pointer {
-  readonly at: Place;
+export interface LocationFile {
+  readonly at: TopologyLocation;
   /** The store that the last move has made: by it this router knows that move in etcd's head for its own. */
   readonly storeId: string;
   /** What `--topology` said when it was written; empty: nothing. */
@@ -44,29 +44,32 @@ export interface Pointer {
 }
 
 /** Returns what the file in a directory says; null: there is none. @throws RingkeepError DAMAGED */
-export function readPointer(directory: string): Pointer | null {
+export function readLocationFile(directory: string): LocationFile | null {
   const disk = new NodeDisk(directory);
-  if (!disk.existsSync(FILE)) return null;
+  if (!disk.existsSync(LOCATION_FILE)) return null;
   try {
-    const { at, storeId, option } = JSON.parse(new TextDecoder().decode(disk.readSync(FILE)));
-    return { at: parsePlace(at), storeId: String(storeId), option: String(option) };
+    const { at, storeId, option } = JSON.parse(new TextDecoder().decode(disk.readSync(LOCATION_FILE)));
+    return { at: parseLocation(at), storeId: String(storeId), option: String(option) };
   } catch (cause) {
-    const text = `${FILE} in ${directory} cannot be read: delete it, and say with --topology where the topology is`;
+    const text = `${LOCATION_FILE} in ${directory} cannot be read: delete it, and say with --topology where the topology is`;
     throw new RingkeepError('DAMAGED', text, 'not_applied', { cause });
   }
 }
 
 /** Durable when it returns. @throws DiskError */
-export function writePointer(directory: string, { at, ...rest }: Pointer): void {
-  const text = `${JSON.stringify({ at: formatPlace(at), ...rest })}\n`;
+export function writeLocationFile(directory: string, { at, ...rest }: LocationFile): void {
+  const text = `${JSON.stringify({ at: formatLocation(at), ...rest })}\n`;
   makeDataDirectory(directory);
-  new NodeDisk(directory).replaceSync(FILE, Buffer.from(text));
+  new NodeDisk(directory).replaceSync(LOCATION_FILE, Buffer.from(text));
 }
 
 /** Returns where a router begins. One that holds the topology itself stays with it, whatever it is told. */
-export function placeToStart(option: Place | undefined, pointer: Pointer | null): Place {
-  if (pointer === null) return option ?? EMBEDDED;
+export function initialLocation(
+  option: TopologyLocation | undefined,
+  locationFile: LocationFile | null,
+): TopologyLocation {
+  if (locationFile === null) return option ?? EMBEDDED;
   const isChanged =
-    option !== undefined && option.kind !== 'embedded' && formatPlace(option) !== pointer.option;
-  return isChanged && pointer.at.kind !== 'embedded' ? option : pointer.at;
+    option !== undefined && option.kind !== 'embedded' && formatLocation(option) !== locationFile.option;
+  return isChanged && locationFile.at.kind !== 'embedded' ? option : locationFile.at;
 }

@@ -11,40 +11,40 @@ import { FailStop, RingkeepError } from '../../common/errors.ts';
 import { CONTROLLER_LEASE_SECONDS, FOLLOW_MS } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import { type RouterRecord, usesEtcd } from '../../common/topology.ts';
-import { type EtcdAccess, EtcdClient, type EtcdUrl } from '../../wire/etcd/index.ts';
+import { EtcdClient, type EtcdCredentials, type EtcdUrl } from '../../wire/etcd/index.ts';
 import type { MoveTopologyReply, TopologyMove } from '../../wire/protocol/index.ts';
-import type { ControlDesk } from '../shell/index.ts';
+import type { ControlService } from '../shell/index.ts';
 import {
   closeStore,
+  createInMemoryTopologyStore,
   type EmbeddedTopologyStore,
   loadStore,
   type StoreMove,
-  volatileTopologyStore,
 } from '../store/index.ts';
 import { copyToEmbedded, openStore, STORE_NAME } from './embedded-copy.ts';
 import { checkEtcd, copyToEtcd } from './etcd-copy.ts';
-import { EtcdSeat } from './etcd-seat.ts';
-import { checkMove, obstacleToMove, samePlace } from './move-checks.ts';
+import { EtcdElection } from './etcd-seat.ts';
+import { checkMove, obstacleToMove, sameLocation } from './move-checks.ts';
 import {
   EMBEDDED,
-  formatPlace,
-  type Place,
-  type Pointer,
-  parsePlace,
-  placeToStart,
-  readPointer,
-  writePointer,
+  formatLocation,
+  initialLocation,
+  type LocationFile,
+  parseLocation,
+  readLocationFile,
+  type TopologyLocation,
+  writeLocationFile,
 } from './place.ts';
 
 /** What it needs of its router. */
-export interface SeatOptions {
+export interface TopologySourceOptions {
   /** What `--topology` says. */
-  readonly place: Place | undefined;
+  readonly location: TopologyLocation | undefined;
   /** Null: nothing is written to a disk. */
   readonly directory: string | null;
-  readonly access: EtcdAccess;
+  readonly access: EtcdCredentials;
   readonly leaseSeconds: number | undefined;
-  readonly desk: ControlDesk;
+  readonly control: ControlService;
   readonly log: Log;
   self(): RouterRecord;
   /** Something has changed, or may have: the place, who the controller is, which routers there are. */
@@ -58,69 +58,69 @@ const STORE_CLOSE_MS = 2_000;
 const SETTLE_MS = 10_000;
 const POLL_MS = 20;
 /** Nodes have let go of the source by then. */
-const LET_GO_MS = FOLLOW_MS + 300;
+const NODE_RELEASE_MS = FOLLOW_MS + 300;
 
 /** See the head of this file. */
-export class Seat {
-  place: Place;
-  readonly #options: SeatOptions;
-  #pointer: Pointer | null;
+export class TopologySource {
+  location: TopologyLocation;
+  readonly #options: TopologySourceOptions;
+  #locationFile: LocationFile | null;
   #embedded: EmbeddedTopologyStore | null = null;
-  #etcd: EtcdSeat | null = null;
-  #move: { readonly to: Place; readonly done: Promise<MoveTopologyReply> } | null = null;
+  #election: EtcdElection | null = null;
+  #move: { readonly to: TopologyLocation; readonly done: Promise<MoveTopologyReply> } | null = null;
   #isStopped = false;
 
   /** @throws RingkeepError DAMAGED */
-  constructor(options: SeatOptions) {
+  constructor(options: TopologySourceOptions) {
     this.#options = options;
-    this.#pointer = options.directory === null ? null : readPointer(options.directory);
-    this.place = placeToStart(options.place, this.#pointer);
-    if (options.place !== undefined && formatPlace(options.place) !== formatPlace(this.place))
-      options.log.warn('option_ignored', { option: 'topology', movedTo: formatPlace(this.place) });
+    this.#locationFile = options.directory === null ? null : readLocationFile(options.directory);
+    this.location = initialLocation(options.location, this.#locationFile);
+    if (options.location !== undefined && formatLocation(options.location) !== formatLocation(this.location))
+      options.log.warn('option_ignored', { option: 'topology', movedTo: formatLocation(this.location) });
   }
 
   /** The routers that etcd lists. */
-  get listed(): readonly RouterRecord[] {
-    return this.#etcd?.routers ?? [];
+  get registeredRouters(): readonly RouterRecord[] {
+    return this.#election?.routers ?? [];
   }
 
   /** What keeps this router from etcd. */
-  get trouble(): RingkeepError | null {
-    return this.#etcd?.trouble ?? null;
+  get lastError(): RingkeepError | null {
+    return this.#election?.lastError ?? null;
   }
 
   /** Before the router listens: reads the embedded store, if that is its place. Rejects as `openEmbeddedTopologyStore` does. */
   async open(): Promise<void> {
-    if (this.place.kind === 'embedded') await this.#openEmbedded();
+    if (this.location.kind === 'embedded') await this.#openEmbedded();
   }
 
   /** Once it listens. An etcd that is away is waited for; rejects with RingkeepError where it refuses, or holds a later format. */
   async start(): Promise<void> {
-    if (this.place.kind !== 'etcd') return;
-    await this.#enterEtcd(this.place.url);
-    if (this.trouble?.code === 'INVALID_ARGUMENT' || this.trouble?.code === 'FORMAT_TOO_NEW')
-      throw this.trouble;
+    if (this.location.kind !== 'etcd') return;
+    await this.#joinElection(this.location.url);
+    if (this.lastError?.code === 'INVALID_ARGUMENT' || this.lastError?.code === 'FORMAT_TOO_NEW')
+      throw this.lastError;
   }
 
   /** Takes the routers as a router that is followed tells them: where the controller is in etcd, this one goes there too. */
-  hear(routers: readonly RouterRecord[]): void {
+  observeRouters(routers: readonly RouterRecord[]): void {
     const controller = routers.find((router) => router.controller && usesEtcd(router));
-    if (this.place.kind !== 'router' || controller === undefined || this.#isStopped) return;
-    const place = parsePlace(controller.store);
-    if (place.kind !== 'etcd') return;
-    this.#changePlace(place);
-    void this.#enterEtcd(place.url);
+    if (this.location.kind !== 'router' || controller === undefined || this.#isStopped) return;
+    const location = parseLocation(controller.store);
+    if (location.kind !== 'etcd') return;
+    this.#changeLocation(location);
+    void this.#joinElection(location.url);
   }
 
   /** Gives the seat in etcd up, so that another router takes over while this one still serves. */
-  async leave(resigns: boolean): Promise<void> {
+  async leave(shouldResign: boolean): Promise<void> {
     this.#isStopped = true;
-    await this.#etcd?.stop(resigns);
+    await this.#election?.stop(shouldResign);
   }
 
   /** After `leave`. */
   async close(): Promise<void> {
-    this.#options.desk.close();
+    this.#options.control.close();
     await this.#closeEmbedded();
   }
 
@@ -128,16 +128,16 @@ export class Seat {
     const { directory, log, onFatal } = this.#options;
     const onFailed = (cause: Error) => onFatal(new FailStop('the topology store cannot be written', cause));
     this.#embedded =
-      directory === null ? volatileTopologyStore() : await openStore(directory, log, { onFailed });
-    await this.#controlEmbedded();
+      directory === null ? createInMemoryTopologyStore() : await openStore(directory, log, { onFailed });
+    await this.#startEmbeddedController();
   }
 
-  async #controlEmbedded(): Promise<void> {
+  async #startEmbeddedController(): Promise<void> {
     const store = this.#embedded;
     if (store === null) return;
     const state = await loadStore(store);
     if (this.#isStopped) return this.#closeEmbedded();
-    this.#options.desk.open({ store, state, term: 0, mayAct: () => true });
+    this.#options.control.open({ store, state, term: 0, mayAct: () => true });
     this.#options.onChange();
   }
 
@@ -147,57 +147,60 @@ export class Seat {
     if (store === null) return;
     const closed = closeStore(store).catch((error) => this.#options.log.warn('store_not_closed', { error }));
     await new Promise<void>((resolve) => {
-      const late = setTimeout(resolve, STORE_CLOSE_MS);
-      void closed.then(() => resolve(clearTimeout(late)));
+      const timer = setTimeout(resolve, STORE_CLOSE_MS);
+      void closed.then(() => resolve(clearTimeout(timer)));
     });
   }
 
-  #enterEtcd(url: EtcdUrl): Promise<void> {
-    const { access, leaseSeconds = CONTROLLER_LEASE_SECONDS, desk, log, self, onChange } = this.#options;
-    this.#etcd = new EtcdSeat({
-      ...{ client: new EtcdClient(url, access), leaseSeconds, desk, log, self, onChange },
-      movedStoreId: () => this.#pointer?.storeId,
-      onLeft: (move) => {
-        if (move.address === self().address && move.storeId !== this.#pointer?.storeId) {
+  #joinElection(url: EtcdUrl): Promise<void> {
+    const { access, leaseSeconds = CONTROLLER_LEASE_SECONDS, control, log, self, onChange } = this.#options;
+    this.#election = new EtcdElection({
+      ...{ client: new EtcdClient(url, access), leaseSeconds, control, log, self, onChange },
+      movedStoreId: () => this.#locationFile?.storeId,
+      onMovedOut: (move) => {
+        if (move.address === self().address && move.storeId !== this.#locationFile?.storeId) {
           const text = `etcd says that the topology was moved to this router, which does not have it`;
           const action = `name its place with --topology, or delete ${url.prefix}/store/ to have it rebuilt`;
           throw new RingkeepError('NOT_READY', `${text}: ${action}`);
         }
-        this.#leaveEtcd(move).catch(this.#options.onFatal);
+        this.#leaveElection(move).catch(this.#options.onFatal);
       },
     });
-    return this.#etcd.start();
+    return this.#election.start();
   }
 
-  async #leaveEtcd({ storeId, address }: Extract<StoreMove, { state: 'left' }>): Promise<void> {
-    void this.#etcd?.stop(true);
-    this.#etcd = null;
-    if (storeId !== this.#pointer?.storeId)
-      return this.#changePlace({ kind: 'router', addresses: [address] });
-    this.#changePlace(EMBEDDED);
+  async #leaveElection({ storeId, address }: Extract<StoreMove, { state: 'left' }>): Promise<void> {
+    void this.#election?.stop(true);
+    this.#election = null;
+    if (storeId !== this.#locationFile?.storeId)
+      return this.#changeLocation({ kind: 'router', addresses: [address] });
+    this.#changeLocation(EMBEDDED);
     await this.#openEmbedded();
   }
 
-  #changePlace(place: Place, storeId = this.#pointer?.storeId ?? ''): void {
-    if (formatPlace(place) === formatPlace(this.place)) return;
-    if (this.#options.directory !== null) this.#point(place, storeId);
-    this.#options.log.info('topology_moved', { from: formatPlace(this.place), to: formatPlace(place) });
-    this.place = place;
+  #changeLocation(location: TopologyLocation, storeId = this.#locationFile?.storeId ?? ''): void {
+    if (formatLocation(location) === formatLocation(this.location)) return;
+    if (this.#options.directory !== null) this.#saveLocation(location, storeId);
+    this.#options.log.info('topology_moved', {
+      from: formatLocation(this.location),
+      to: formatLocation(location),
+    });
+    this.location = location;
     this.#options.onChange();
   }
 
   /** Nobody knows what a write that fails has left on the disk; a new start reads it. */
-  #point(at: Place, storeId: string): void {
-    const { place } = this.#options;
-    const pointer = { at, storeId, option: place === undefined ? '' : formatPlace(place) };
+  #saveLocation(at: TopologyLocation, storeId: string): void {
+    const { location } = this.#options;
+    const locationFile = { at, storeId, option: location === undefined ? '' : formatLocation(location) };
     try {
-      writePointer(this.#options.directory!, pointer);
+      writeLocationFile(this.#options.directory!, locationFile);
     } catch (cause) {
       const error = new FailStop('where the topology is cannot be written down', cause);
       this.#options.onFatal(error);
       throw error;
     }
-    this.#pointer = pointer;
+    this.#locationFile = locationFile;
   }
 
   // ------------------------------------------------------------ moves
@@ -209,12 +212,15 @@ export class Seat {
 
   /** Only at the controller, or while `isMoving`. Rejects with RingkeepError; then the topology is where it was, unless that says so. */
   async move({ to: text, onlyCheck }: TopologyMove): Promise<MoveTopologyReply> {
-    const to = parsePlace(text);
+    const to = parseLocation(text);
     if (this.#move !== null) {
-      if (samePlace(to, this.#move.to)) return this.#move.done;
-      throw new RingkeepError('UNAVAILABLE', `the topology is being moved to ${formatPlace(this.#move.to)}`);
+      if (sameLocation(to, this.#move.to)) return this.#move.done;
+      throw new RingkeepError(
+        'UNAVAILABLE',
+        `the topology is being moved to ${formatLocation(this.#move.to)}`,
+      );
     }
-    const done = this.#carryOut(to, onlyCheck);
+    const done = this.#executeMove(to, onlyCheck);
     if (onlyCheck) return done;
     this.#move = { to, done };
     return done.finally(() => {
@@ -222,83 +228,84 @@ export class Seat {
     });
   }
 
-  async #carryOut(to: Place, onlyCheck: boolean): Promise<MoveTopologyReply> {
-    const { desk, directory, access, self } = this.#options;
-    const from = this.place;
-    const topology = desk.shell?.topology();
+  async #executeMove(to: TopologyLocation, onlyCheck: boolean): Promise<MoveTopologyReply> {
+    const { control, directory, access, self } = this.#options;
+    const from = this.location;
+    const topology = control.shell?.topology();
     if (!topology) throw new RingkeepError('NOT_READY', 'the cluster is not formed yet');
     const records = 1 + topology.nodes.length + topology.records.length;
-    const told = { from: formatPlace(from), to: formatPlace(to), router: self().id, records };
-    if (samePlace(from, to)) return { ...told, state: 'there', copy: '' };
+    const reply = { from: formatLocation(from), to: formatLocation(to), router: self().id, records };
+    if (sameLocation(from, to)) return { ...reply, state: 'there', copy: '' };
     checkMove(from, to, self(), directory);
     const copy = from.kind === 'etcd' ? `${from.url.prefix}/store/ in etcd` : join(directory!, STORE_NAME);
     const client = to.kind === 'etcd' ? new EtcdClient(to.url, access) : null;
     try {
       if (client !== null) await checkEtcd(client, topology.clusterId);
       const move = () =>
-        client ? this.#moveIn(client, topology.clusterId) : this.#moveOut(topology.clusterId);
-      await this.#whenCalm(onlyCheck ? async () => {} : move);
+        client ? this.#moveToEtcd(client, topology.clusterId) : this.#moveToEmbedded(topology.clusterId);
+      await this.#whenIdle(onlyCheck ? async () => {} : move);
     } finally {
       client?.close();
     }
-    if (onlyCheck) return { ...told, state: 'possible', copy };
+    if (onlyCheck) return { ...reply, state: 'possible', copy };
     const until = performance.now() + SETTLE_MS;
     while (
-      !samePlace(this.place, to) ||
-      (desk.shell === null && !this.listed.some(({ controller }) => controller))
+      !sameLocation(this.location, to) ||
+      (control.shell === null && !this.registeredRouters.some(({ controller }) => controller))
     ) {
       if (performance.now() > until)
         throw new RingkeepError(
           'DEADLINE_EXCEEDED',
-          `the topology is moved, and goes on at ${told.to} once etcd answers`,
+          `the topology is moved, and goes on at ${reply.to} once etcd answers`,
           'applied',
         );
       await delay(POLL_MS);
     }
-    return { ...told, state: 'moved', copy };
+    return { ...reply, state: 'moved', copy };
   }
 
   /** Calls `then` in the very event in which nothing is under way: a leader that is paused would wait for the whole move. */
-  async #whenCalm(then: () => Promise<void>): Promise<void> {
+  async #whenIdle(action: () => Promise<void>): Promise<void> {
     const until = performance.now() + SETTLE_MS;
     for (;;) {
-      const obstacle = obstacleToMove(this.#options.desk.shell);
-      if (obstacle === null) return then();
-      if (!obstacle.passes || performance.now() > until) throw new RingkeepError('NOT_READY', obstacle.text);
+      const obstacle = obstacleToMove(this.#options.control.shell);
+      if (obstacle === null) return action();
+      if (!obstacle.isTransient || performance.now() > until)
+        throw new RingkeepError('NOT_READY', obstacle.text);
       await delay(POLL_MS);
     }
   }
 
-  async #moveIn(client: EtcdClient, clusterId: string): Promise<void> {
-    const { desk, onChange, onFatal } = this.#options;
-    desk.close();
+  async #moveToEtcd(client: EtcdClient, clusterId: string): Promise<void> {
+    const { control, onChange, onFatal } = this.#options;
+    control.close();
     onChange();
-    const letGo = delay(LET_GO_MS);
+    const released = delay(NODE_RELEASE_MS);
     let storeId: string;
     try {
       storeId = await copyToEtcd(client, clusterId, await loadStore(this.#embedded!));
-      await letGo;
+      await released;
       if (this.#isStopped)
         throw new RingkeepError('SHUTTING_DOWN', 'the router is stopping; nothing was moved');
     } catch (error) {
-      await this.#controlEmbedded().catch(onFatal);
+      await this.#startEmbeddedController().catch(onFatal);
       throw error;
     }
-    this.#changePlace({ kind: 'etcd', url: client.url }, storeId);
-    void this.#enterEtcd(client.url);
+    this.#changeLocation({ kind: 'etcd', url: client.url }, storeId);
+    void this.#joinElection(client.url);
     await this.#closeEmbedded();
   }
 
-  #moveOut(clusterId: string): Promise<void> {
+  #moveToEmbedded(clusterId: string): Promise<void> {
     const { directory, self } = this.#options;
-    const at = this.place;
-    const letGo = delay(LET_GO_MS);
-    return this.#etcd!.whileStill(async (store) => {
-      const state = await store.mark();
+    const at = this.location;
+    const released = delay(NODE_RELEASE_MS);
+    return this.#election!.withControllerStopped(async (store) => {
+      const state = await store.rewriteHead();
       const storeId = await copyToEmbedded(directory!, state);
-      this.#point(at, storeId);
-      await letGo;
-      await store.mark({ state: 'left', clusterId, storeId, address: self().address });
+      this.#saveLocation(at, storeId);
+      await released;
+      await store.rewriteHead({ state: 'left', clusterId, storeId, address: self().address });
     });
   }
 }

@@ -15,7 +15,7 @@ interface Attempt {
 let attempts: Attempt[];
 let timers: { delayMs: number; run: () => void }[];
 let lines: { level: string; event: string; fields: LogFields }[];
-let told: AddressCheck[];
+let notified: AddressCheck[];
 let checks: AddressChecks;
 
 const log: Log = {
@@ -36,7 +36,7 @@ beforeEach(() => {
   attempts = [];
   timers = [];
   lines = [];
-  told = [];
+  notified = [];
   checks = new AddressChecks({
     connector: { openStream },
     addressOf: ({ id, address }) => (id === 'behind-proxy' ? 'proxy:1' : address),
@@ -60,7 +60,7 @@ beforeEach(() => {
 function attach(node: string): void {
   const hello = makeHello({ role: 'node', nodeId: node, boot: 7, clusterId: 'c' });
   const peer: Peer = { hello, protocol: 1, remote: '10.0.0.1:55' };
-  checks.attached(peer, `${node}:7401`, (check) => told.push(check));
+  checks.attached(peer, `${node}:7401`, (check) => notified.push(check));
 }
 
 /** Ends the newest attempt, and lets the pause after it pass. */
@@ -83,19 +83,19 @@ describe('the check of an advertised address', () => {
       hello: { expectedNode: 'n1', clusterId: 'c', protocolMax: 1 },
     });
     welcome(7);
-    expect([lines, told, timers, checks.troubles()]).toEqual([[], [], [], []]);
+    expect([lines, notified, timers, checks.problems()]).toEqual([[], [], [], []]);
   });
 
   it('tells the log, the node and the status, with both addresses, where nobody answers twice', () => {
     attach('n1');
     fail(refused);
-    expect(told).toEqual([]);
+    expect(notified).toEqual([]);
     fail(refused);
     const trouble = 'UNAVAILABLE: connect ECONNREFUSED';
     const fields = { node: 'n1', address: 'n1:7401', from: '10.0.0.1:55', trouble };
     expect(lines).toEqual([{ level: 'error', event: 'node_address_unreachable', fields }]);
-    expect(told).toEqual([{ address: 'n1:7401', trouble }]);
-    expect(checks.troubles()).toEqual([{ node: 'n1', address: 'n1:7401', trouble }]);
+    expect(notified).toEqual([{ address: 'n1:7401', trouble }]);
+    expect(checks.problems()).toEqual([{ node: 'n1', address: 'n1:7401', trouble }]);
     fail(refused);
     expect(lines).toHaveLength(1);
   });
@@ -106,17 +106,17 @@ describe('the check of an advertised address', () => {
     fail(refused);
     welcome(7);
     expect(lines.map(({ event }) => event)).toEqual(['node_address_unreachable', 'node_address_reached']);
-    expect(told.at(-1)).toEqual({ address: 'n1:7401', trouble: '' });
-    expect([timers, checks.troubles()]).toEqual([[], []]);
+    expect(notified.at(-1)).toEqual({ address: 'n1:7401', trouble: '' });
+    expect([timers, checks.problems()]).toEqual([[], []]);
   });
 
   it('names another node that answers there, and another process of the same name', () => {
     attach('n1');
     fail(new RingkeepError('WRONG_NODE', 'this is node "n2"'));
     fail(new RingkeepError('WRONG_NODE', 'this is node "n2"'));
-    expect(checks.troubles()[0]?.trouble).toBe('this is node "n2"');
+    expect(checks.problems()[0]?.trouble).toBe('this is node "n2"');
     welcome(6);
-    expect(checks.troubles()[0]?.trouble).toBe('another process answers there as n1');
+    expect(checks.problems()[0]?.trouble).toBe('another process answers there as n1');
   });
 
   it('goes where the router itself would go', () => {
@@ -132,10 +132,10 @@ describe('the check of an advertised address', () => {
     fail(refused);
     fail(refused);
     attach('n1');
-    expect(checks.troubles()).toEqual([]);
+    expect(checks.problems()).toEqual([]);
     checks.detached('n1');
     const before = attempts.length;
     for (const { run } of timers) run();
-    expect([attempts.length, checks.troubles()]).toEqual([before, []]);
+    expect([attempts.length, checks.problems()]).toEqual([before, []]);
   });
 });

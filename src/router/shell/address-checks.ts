@@ -18,7 +18,7 @@ import {
 } from '../../wire/protocol/index.ts';
 
 /** A node that cannot be reached where it says. */
-export interface AddressTrouble {
+export interface AddressProblem {
   readonly node: string;
   readonly address: string;
   /** What happened instead. */
@@ -35,35 +35,35 @@ interface AddressCheckOptions {
   readonly protocolMax?: number;
 }
 
-const FAILURES_TOLD = 2;
+const FAILURES_TO_REPORT = 2;
 /** Between two attempts: before something is told, and from then on. */
 const RETRY_MS = 500;
-const RETRY_TOLD_MS = 5_000;
+const RETRY_REPORTED_MS = 5_000;
 
 /** One node, from its registration to the answer, or to its end. */
-class Check {
+class AddressProbe {
   readonly address: string;
   readonly #options: AddressCheckOptions;
   readonly #peer: Peer;
   readonly #advertised: string;
-  readonly #tell: (check: AddressCheck) => void;
+  readonly #notify: (check: AddressCheck) => void;
   #stream: RequestStream | undefined;
   #cancel = (): void => {};
   #failures = 0;
   #stopped = false;
   /** Empty: none is known. */
-  trouble = '';
+  problem = '';
 
   constructor(
     options: AddressCheckOptions,
     peer: Peer,
     advertised: string,
-    tell: (check: AddressCheck) => void,
+    notify: (check: AddressCheck) => void,
   ) {
     this.#options = options;
     this.#peer = peer;
     this.#advertised = advertised;
-    this.#tell = tell;
+    this.#notify = notify;
     this.address = options.addressOf({ id: peer.hello.nodeId, address: advertised });
     this.#attempt();
   }
@@ -78,45 +78,47 @@ class Check {
     const { nodeId, clusterId, boot } = this.#peer.hello;
     const { protocolMax = PROTOCOL_MAX } = this.#options;
     const hello = makeHello({ role: 'router', clusterId, expectedNode: nodeId, protocolMax });
-    let verdict: string | null = null;
+    let result: string | null = null;
     const stream = this.#options.connector.openStream(this.address, hello, {
       onWelcome: (welcome) => {
-        verdict = welcome.boot === boot ? '' : `another process answers there as ${nodeId}`;
+        result = welcome.boot === boot ? '' : `another process answers there as ${nodeId}`;
         stream.close();
       },
       onReplies: () => {},
       onGoaway: () => {},
-      onEnd: (error) => this.#found(verdict ?? describe(error)),
+      onEnd: (error) => this.#onResult(result ?? describeProblem(error)),
     });
     this.#stream = stream;
   }
 
-  #found(trouble: string): void {
+  #onResult(problem: string): void {
     this.#stream = undefined;
     if (this.#stopped) return;
-    if (trouble === '') {
-      if (this.trouble !== '') this.#announce('');
+    if (problem === '') {
+      if (this.problem !== '') this.#report('');
       return;
     }
     this.#failures += 1;
-    const told = this.#failures >= FAILURES_TOLD;
-    if (told && trouble !== this.trouble) this.#announce(trouble);
-    this.#cancel = this.#options.clock.after(told ? RETRY_TOLD_MS : RETRY_MS, () => this.#attempt());
+    const isReported = this.#failures >= FAILURES_TO_REPORT;
+    if (isReported && problem !== this.problem) this.#report(problem);
+    this.#cancel = this.#options.clock.after(isReported ? RETRY_REPORTED_MS : RETRY_MS, () =>
+      this.#attempt(),
+    );
   }
 
-  #announce(trouble: string): void {
-    this.trouble = trouble;
+  #report(problem: string): void {
+    this.problem = problem;
     const { hello, remote } = this.#peer;
     // Both addresses: where it says it is, and where its own connection comes from.
     const fields = { node: hello.nodeId, address: this.#advertised, from: remote };
     const dialled = this.address === this.#advertised ? {} : { dialled: this.address };
-    if (trouble === '') this.#options.log.info('node_address_reached', fields);
-    else this.#options.log.error('node_address_unreachable', { ...fields, ...dialled, trouble });
-    this.#tell({ address: this.address, trouble });
+    if (problem === '') this.#options.log.info('node_address_reached', fields);
+    else this.#options.log.error('node_address_unreachable', { ...fields, ...dialled, trouble: problem });
+    this.#notify({ address: this.address, trouble: problem });
   }
 }
 
-function describe(error: RingkeepError): string {
+function describeProblem(error: RingkeepError): string {
   // Somebody is there: the message says who.
   return error.code === 'WRONG_NODE' ? error.message.replace('WRONG_NODE: ', '') : error.message;
 }
@@ -124,17 +126,17 @@ function describe(error: RingkeepError): string {
 /** The checks of all attached nodes. */
 export class AddressChecks {
   readonly #options: AddressCheckOptions;
-  readonly #checks = new Map<string, Check>();
+  readonly #checks = new Map<string, AddressProbe>();
 
   constructor(options: AddressCheckOptions) {
     this.#options = options;
   }
 
   /** A node has registered with an address; `tell` takes news to it. An earlier check of the same node ends. */
-  attached(peer: Peer, advertised: string, tell: (check: AddressCheck) => void): void {
+  attached(peer: Peer, advertised: string, notify: (check: AddressCheck) => void): void {
     const { nodeId } = peer.hello;
     this.detached(nodeId);
-    this.#checks.set(nodeId, new Check(this.#options, peer, advertised, tell));
+    this.#checks.set(nodeId, new AddressProbe(this.#options, peer, advertised, notify));
   }
 
   /** It is gone; what was found is forgotten. */
@@ -149,9 +151,9 @@ export class AddressChecks {
   }
 
   /** Returns what is wrong at present. */
-  troubles(): AddressTrouble[] {
+  problems(): AddressProblem[] {
     return [...this.#checks]
-      .filter(([, { trouble }]) => trouble !== '')
-      .map(([node, { address, trouble }]) => ({ node, address, trouble }));
+      .filter(([, { problem }]) => problem !== '')
+      .map(([node, { address, problem }]) => ({ node, address, trouble: problem }));
   }
 }

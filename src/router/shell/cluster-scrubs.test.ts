@@ -2,7 +2,7 @@ import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { until as untilIn } from '../../../test/support/fixtures/wire.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
-import type { ScrubOrder } from '../../wire/protocol/admin-calls.ts';
+import type { ScrubCall } from '../../wire/protocol/admin-calls.ts';
 import type { PartitionScrub, ScrubReply } from '../../wire/protocol/messages.ts';
 import { blankScrub } from '../../wire/protocol/scrub.ts';
 import { ClusterScrubs, type ClusterScrubsOptions } from './cluster-scrubs.ts';
@@ -36,7 +36,7 @@ function recordOf(partition: number, leader: string | null): PartitionRecord {
 /** Nodes that answer what a test tells them to. */
 class FakeCluster {
   records: PartitionRecord[];
-  readonly asked: { node: string; order: ScrubOrder }[] = [];
+  readonly asked: { node: string; order: ScrubCall }[] = [];
   /** By node, then partition; a function may throw. */
   answers = new Map<string, (partition: number) => Partial<PartitionScrub>>();
   readonly scrubs: ClusterScrubs;
@@ -47,7 +47,7 @@ class FakeCluster {
     this.scrubs = new ClusterScrubs({
       topology: () => this.topology(),
       unavailable: () => new Map([[9, 'its voters are dead']]),
-      ask: (node, order) => this.#ask(node.id, order),
+      requestScrub: (node, order) => this.#ask(node.id, order),
       ...{ pollMs: 1, ...more },
     });
     opened.push(this.scrubs);
@@ -60,7 +60,7 @@ class FakeCluster {
     return { clusterId: 'c', revision: 1, partitions, replicationFactor: 3, full: true, nodes, records };
   }
 
-  async #ask(node: string, order: ScrubOrder): Promise<ScrubReply> {
+  async #ask(node: string, order: ScrubCall): Promise<ScrubReply> {
     this.asked.push({ node, order });
     const run = order.run === 0 ? this.asked.length : order.run;
     if (order.run === 0) this.#runs.set(run, order.partitions);
@@ -80,8 +80,8 @@ class FakeCluster {
 
   /** Begins a run; returns how its partitions stand, now and later. */
   begin(partitions: readonly number[] = []): () => readonly PartitionScrub[] {
-    const { run } = this.scrubs.answer({ run: 0, partitions });
-    return () => this.scrubs.answer({ run, partitions: [] }).partitions;
+    const { run } = this.scrubs.handle({ run: 0, partitions });
+    return () => this.scrubs.handle({ run, partitions: [] }).partitions;
   }
 }
 
@@ -198,17 +198,17 @@ describe('a scrub of the cluster', () => {
   it('tells of damage that was met while it was under way, whoever leads at the end', async () => {
     const cluster = new FakeCluster(['n1', 'n2', null], { leaderlessMs: 2_000 });
     const [of0, of1, of2] = [0, 1, 2].map((partition) => ({ id: `n3-${partition}`, node: 'n3' }));
-    cluster.scrubs.meetDamage(0, { id: 'before', node: 'n3' });
+    cluster.scrubs.recordDamage(0, { id: 'before', node: 'n3' });
     let state: PartitionScrub['state'] = 'SCRUB_UNDECIDED';
     cluster.answers.set('n1', () => ({ state }));
     cluster.answers.set('n2', () => ({ state: 'SCRUB_DAMAGED', damaged: [of1!], voters: 3 }));
     const told = cluster.begin();
     await until(() => cluster.asked.some(({ node }) => node === 'n1'));
     for (const [partition, replica] of [of0, of1, of2].entries())
-      cluster.scrubs.meetDamage(partition, replica!);
+      cluster.scrubs.recordDamage(partition, replica!);
     state = 'SCRUB_AGREED';
     await until(() => ended(told()));
-    cluster.scrubs.meetDamage(0, { id: 'afterwards', node: 'n3' });
+    cluster.scrubs.recordDamage(0, { id: 'afterwards', node: 'n3' });
     expect(told()).toMatchObject([
       { state: 'SCRUB_DAMAGED', damaged: [of0] },
       { state: 'SCRUB_DAMAGED', damaged: [of1] },
@@ -219,7 +219,7 @@ describe('a scrub of the cluster', () => {
   it('refuses partitions and runs that there are not, and too many runs', () => {
     const cluster = new FakeCluster([null]);
     expect(() => cluster.begin([1])).toThrow('there is no partition 1');
-    expect(() => cluster.scrubs.answer({ run: 7, partitions: [] })).toThrow('knows of no scrub 7');
+    expect(() => cluster.scrubs.handle({ run: 7, partitions: [] })).toThrow('knows of no scrub 7');
     for (let run = 0; run < 16; run += 1) cluster.begin();
     expect(() => cluster.begin()).toThrow('16 scrubs are under way');
   });

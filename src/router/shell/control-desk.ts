@@ -6,14 +6,20 @@
 import { isDeepStrictEqual } from 'node:util';
 import { RingkeepError } from '../../common/errors.ts';
 import type { RouterRecord } from '../../common/topology.ts';
-import type { AttachSink, ControlHandler, ControlPush, Opening, Peer } from '../../wire/protocol/index.ts';
+import type {
+  AttachOpening,
+  AttachSink,
+  ControlHandler,
+  ControlPush,
+  Peer,
+} from '../../wire/protocol/index.ts';
 import type { Controller } from '../controller/index.ts';
 import type { StoreState, TopologyStore } from '../store/index.ts';
 import { ControllerCounts, ControllerShell, type ControllerShellOptions } from './controller-shell.ts';
-import { Hearing } from './hearing.ts';
+import { NodeLiveness } from './hearing.ts';
 
 /** What all its controller runs share. */
-export interface ControlDeskOptions
+export interface ControlServiceOptions
   extends Pick<
     ControllerShellOptions,
     'routers' | 'known' | 'onTopology' | 'onDamage' | 'addresses' | 'onFatal' | 'log'
@@ -22,7 +28,7 @@ export interface ControlDeskOptions
 }
 
 /** By what right a router is the controller. */
-export interface Mandate {
+export interface ControllerTerm {
   readonly store: TopologyStore;
   /** All of the store, as it is now. */
   readonly state: StoreState;
@@ -33,53 +39,53 @@ export interface Mandate {
 }
 
 /** The service Control of a router. */
-export class ControlDesk implements ControlHandler {
+export class ControlService implements ControlHandler {
   /** Of all its runs. */
   readonly counts = new ControllerCounts();
-  readonly #options: ControlDeskOptions;
+  readonly #options: ControlServiceOptions;
   /** The streams that are kept, each with the address of its node. */
-  readonly #kept = new Map<ControlPush, { readonly id: string; readonly address: string }>();
-  readonly #hearing = new Hearing(performance.now());
+  readonly #standbyStreams = new Map<ControlPush, { readonly id: string; readonly address: string }>();
+  readonly #liveness = new NodeLiveness(performance.now());
   #routers: readonly RouterRecord[] = [];
-  #run: { readonly shell: ControllerShell; readonly mandate: Mandate } | null = null;
+  #active: { readonly shell: ControllerShell; readonly controllerTerm: ControllerTerm } | null = null;
 
-  constructor(options: ControlDeskOptions) {
+  constructor(options: ControlServiceOptions) {
     this.#options = options;
   }
 
   /** The controller; null while this router stands by. */
   get shell(): ControllerShell | null {
-    return this.#run?.mandate.mayAct() ? this.#run.shell : null;
+    return this.#active?.controllerTerm.mayAct() ? this.#active.shell : null;
   }
 
   /** What nodes are welcomed with. */
   identity(): { storeId: string; term: number; standby: boolean } {
     if (this.shell === null) return { storeId: '', term: 0, standby: true };
-    const { state, term } = this.#run!.mandate;
+    const { state, term } = this.#active!.controllerTerm;
     return { storeId: state.storeId, term, standby: false };
   }
 
   /** Returns how many nodes this router hears. */
-  hears(): number {
-    return this.#hearing.count(performance.now());
+  reachableNodes(): number {
+    return this.#liveness.countReachable(performance.now());
   }
 
   /** Returns the nodes whose streams are kept. */
-  kept(): { readonly id: string; readonly address: string }[] {
-    return [...this.#kept.values()];
+  standbyNodes(): { readonly id: string; readonly address: string }[] {
+    return [...this.#standbyStreams.values()];
   }
 
   /** Says which routers the nodes are told of whose streams are kept: one that knows only this router has to find the controller. */
-  refer(routers: readonly RouterRecord[]): void {
+  advertiseRouters(routers: readonly RouterRecord[]): void {
     if (isDeepStrictEqual(routers, this.#routers)) return;
     this.#routers = routers;
-    for (const push of this.#kept.keys()) push.send({ routers });
+    for (const push of this.#standbyStreams.keys()) push.send({ routers });
   }
 
   /** Becomes the controller. */
-  open(mandate: Mandate): void {
+  open(controllerTerm: ControllerTerm): void {
     const { makeController, ...shared } = this.#options;
-    const { store, state, mayAct } = mandate;
+    const { store, state, mayAct } = controllerTerm;
     const shell = new ControllerShell({
       ...shared,
       controller: makeController(),
@@ -88,36 +94,37 @@ export class ControlDesk implements ControlHandler {
       mayAct,
       counts: this.counts,
     });
-    this.#run = { shell, mandate };
-    const kept = [...this.#kept.keys()];
-    this.#kept.clear();
-    for (const push of kept) push.fail(new RingkeepError('UNAVAILABLE', 'this router is the controller now'));
-    shell.start(state, this.#hearing.waited(performance.now()));
+    this.#active = { shell, controllerTerm };
+    const streams = [...this.#standbyStreams.keys()];
+    this.#standbyStreams.clear();
+    for (const push of streams)
+      push.fail(new RingkeepError('UNAVAILABLE', 'this router is the controller now'));
+    shell.start(state, this.#liveness.waitedMsByNode(performance.now()));
   }
 
   /** Stands by again. Idempotent. */
   close(): void {
-    const run = this.#run;
-    this.#run = null;
-    run?.shell.stop();
+    const active = this.#active;
+    this.#active = null;
+    active?.shell.stop();
   }
 
   /** @throws RingkeepError as `ControllerShell.onAttach` */
-  onAttach(peer: Peer, opening: Opening, push: ControlPush): AttachSink {
+  onAttach(peer: Peer, opening: AttachOpening, push: ControlPush): AttachSink {
     const id = peer.hello.nodeId;
     const sink = this.shell?.onAttach(peer, opening, push);
     if (sink === undefined) {
-      this.#kept.set(push, { id, address: opening.register.address });
+      this.#standbyStreams.set(push, { id, address: opening.register.address });
       push.send({ routers: this.#routers });
     }
-    this.#hearing.hear(id, performance.now());
+    this.#liveness.markSeen(id, performance.now());
     return {
       onMessage: (message) => {
-        this.#hearing.hear(id, performance.now());
+        this.#liveness.markSeen(id, performance.now());
         sink?.onMessage(message);
       },
       onEnd: () => {
-        this.#kept.delete(push);
+        this.#standbyStreams.delete(push);
         sink?.onEnd();
       },
     };

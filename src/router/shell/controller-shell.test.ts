@@ -11,7 +11,7 @@ import { Controller } from '../controller/controller.ts';
 import type { StoreChange, StoreKey } from '../controller/state/store-entries.ts';
 import { loadStore } from '../store/index.ts';
 import {
-  type CasAnswer,
+  type CasResult,
   type TopologyCallback,
   type TopologyStore,
   TopologyTable,
@@ -34,7 +34,7 @@ class MemoryStore implements TopologyStore {
     queueMicrotask(() => done(null, this.table.read(keys)));
   }
 
-  compareAndSwap(changes: readonly StoreChange[], done: (answer: CasAnswer) => void): void {
+  compareAndSwap(changes: readonly StoreChange[], done: (answer: CasResult) => void): void {
     const { answer } = this.table.compareAndSwap(changes);
     const lost = this.unknown > 0;
     this.unknown -= lost ? 1 : 0;

@@ -12,7 +12,7 @@ import type { Log, LogFields } from '../../common/log.ts';
 import { Ticker } from '../../common/pulse.ts';
 import {
   type AckDefaults,
-  changeOf,
+  makeTopologyChange,
   type NodeRecord,
   type Replica,
   type RouterRecord,
@@ -21,6 +21,7 @@ import {
 } from '../../common/topology.ts';
 import type {
   AckChange,
+  AttachOpening,
   AttachSink,
   ControlHandler,
   ControlPush,
@@ -28,7 +29,6 @@ import type {
   MovesRequest,
   NodeMessage,
   NodeStatus,
-  Opening,
   Peer,
   Prepare,
   ReplicaReport,
@@ -41,7 +41,7 @@ import type {
   ControllerEvent,
   ControllerStatus,
   Effects,
-  Order,
+  PendingReply,
   PlanStatus,
   ReadEffect,
   TransferSizes,
@@ -89,7 +89,7 @@ export interface NodeProtocol {
 
 const TICK_MS = 30;
 /** A node id is taken while its process was heard of within this. */
-const HEARD_MS = 1_000;
+const NODE_ID_HELD_MS = 1_000;
 
 /** Nodes that follow another router say so at least this often; after so long a time of it this one gives up. */
 const RIVAL_GAP_MS = 2_500;
@@ -105,13 +105,13 @@ export class ControllerShell implements ControlHandler {
   readonly #streams = new Map<string, NodeStream>();
   #ticker: Ticker | undefined;
   /** Operators who wait until what they have set is stored. */
-  readonly #waiters = new Set<Order<void> & { reject(error: unknown): void }>();
+  readonly #waiters = new Set<PendingReply<void> & { reject(error: unknown): void }>();
   readonly #sizes: TransferSizes = {
-    bytesOf: (partition, node) => this.#streams.get(node)?.figures.get(partition)?.bytes ?? 0,
-    copiedOf: (partition, node) => this.#streams.get(node)?.figures.get(partition)?.copied ?? 0,
+    bytesOf: (partition, node) => this.#streams.get(node)?.replicaStats.get(partition)?.bytes ?? 0,
+    copiedOf: (partition, node) => this.#streams.get(node)?.replicaStats.get(partition)?.copied ?? 0,
   };
-  #announced = false;
-  #draining = false;
+  #hasSentFullTopology = false;
+  #isDrainScheduled = false;
   #stopped = false;
 
   constructor(options: ControllerShellOptions) {
@@ -122,15 +122,15 @@ export class ControllerShell implements ControlHandler {
   /** Loads all of the store into the core, and starts its clock. `waitedMs`: see `Controller.load`. */
   start({ entries }: StoreState, waitedMs?: (node: string) => number): void {
     this.#controller.load(performance.now(), [...entries.values()], waitedMs);
-    this.#controller.routerKnows(this.#options.known?.() ?? null);
+    this.#controller.observeRouterTopology(this.#options.known?.() ?? null);
     this.#ticker = new Ticker(TICK_MS, () => this.#tick());
     this.#drain();
   }
 
   /** Takes the topology that another router has. */
-  routerKnows(topology: Topology): void {
-    this.#controller.routerKnows(topology);
-    this.#controller.stir();
+  observeRouterTopology(topology: Topology): void {
+    this.#controller.observeRouterTopology(topology);
+    this.#controller.wake();
     this.#schedule();
   }
 
@@ -154,19 +154,22 @@ export class ControllerShell implements ControlHandler {
 
   /** Returns the whole confirmed topology, or null before the cluster is formed. */
   topology(): Topology | null {
-    return this.#controller.formed ? this.#full() : null;
+    return this.#controller.formed ? this.#fullTopology() : null;
   }
 
-  readonly #full = (): Topology => ({ ...this.#controller.topology(), routers: this.#options.routers() });
+  readonly #fullTopology = (): Topology => ({
+    ...this.#controller.topology(),
+    routers: this.#options.routers(),
+  });
 
   status(): ControllerStatus {
     return this.#controller.status();
   }
 
   /** Tells everybody which routers there are now. */
-  tellRouters(): void {
+  broadcastRouters(): void {
     const topology = this.topology();
-    if (topology !== null) this.#broadcast(changeOf(topology, { routers: topology.routers ?? [] }));
+    if (topology !== null) this.#broadcast(makeTopologyChange(topology, { routers: topology.routers ?? [] }));
   }
 
   /**
@@ -176,7 +179,7 @@ export class ControllerShell implements ControlHandler {
   async setAck({ keyspace, ack }: AckChange): Promise<AckDefaults> {
     this.#checkReady();
     this.#controller.setAck(keyspace, ack);
-    return this.#answer({
+    return this.#replyWhenStored({
       isStored: () => this.#controller.acks !== null,
       reply: () => this.#controller.acks!,
     });
@@ -185,13 +188,13 @@ export class ControllerShell implements ControlHandler {
   /** Takes an order about moves; resolves with how they stand once it is stored. Rejects as `setAck` does. */
   async moves(request: MovesRequest): Promise<MovesReply> {
     this.#checkReady();
-    return this.#answer(this.#controller.moves.take(performance.now(), request, this.#sizes));
+    return this.#replyWhenStored(this.#controller.moves.handle(performance.now(), request, this.#sizes));
   }
 
   /** Stores a policy; resolves with null once it is durable, or with one later than `basedOn`. Rejects as `setAck` does. */
   async storeAccess(access: StoredAccess, basedOn: number): Promise<StoredAccess | null> {
     this.#checkReady();
-    return this.#answer(this.#controller.storeAccess(access, basedOn));
+    return this.#replyWhenStored(this.#controller.storeAccess(access, basedOn));
   }
 
   #checkReady(): void {
@@ -199,9 +202,9 @@ export class ControllerShell implements ControlHandler {
     if (!this.formed) throw new RingkeepError('NOT_READY', 'the cluster is not formed yet');
   }
 
-  #answer<Reply>({ isStored, reply }: Order<Reply>): Reply | Promise<Reply> {
+  #replyWhenStored<Reply>({ isStored, reply }: PendingReply<Reply>): Reply | Promise<Reply> {
     if (isStored === undefined) return reply();
-    this.#controller.stir();
+    this.#controller.wake();
     this.#schedule();
     return new Promise((resolve, reject) =>
       this.#waiters.add({ isStored, reply: () => resolve(reply()), reject }),
@@ -254,35 +257,35 @@ export class ControllerShell implements ControlHandler {
   // ------------------------------------------------------------ nodes
 
   /** @throws RingkeepError UNAVAILABLE while another process holds the node's id, SECOND_ROUTER, SHUTTING_DOWN */
-  onAttach(peer: Peer, opening: Opening, push: ControlPush): AttachSink {
+  onAttach(peer: Peer, opening: AttachOpening, push: ControlPush): AttachSink {
     if (this.#stopped) throw new RingkeepError('SHUTTING_DOWN', 'the router is stopping');
     const now = performance.now();
     const { storeId } = peer.hello;
-    if (storeId !== '' && storeId !== this.#options.storeId) throw this.#rival(peer, now);
+    if (storeId !== '' && storeId !== this.#options.storeId) throw this.#secondRouterError(peer, now);
     const stream = new NodeStream(peer, opening, push, now);
-    const present = this.#streams.get(stream.id);
-    if (present !== undefined) this.#replace(present, stream, now);
+    const current = this.#streams.get(stream.id);
+    if (current !== undefined) this.#replace(current, stream, now);
     this.#streams.set(stream.id, stream);
-    this.#tellDamage(stream.id, opening.reports);
+    this.#reportDamage(stream.id, opening.reports);
     this.#controller.nodeAttached(now, stream.id, stream.attachment());
-    if (this.#controller.formed) stream.sync(this.#full);
+    if (this.#controller.formed) stream.sync(this.#fullTopology);
     this.#options.addresses?.attached(peer, opening.register.address, (addressCheck) => {
       push.send({ addressCheck });
     });
     this.#schedule();
     return {
-      onMessage: (message) => this.#hear(stream, message),
-      onEnd: () => this.#detached(stream),
+      onMessage: (message) => this.#onMessage(stream, message),
+      onEnd: () => this.#onDetached(stream),
     };
   }
 
-  #tellDamage(node: string, reports: readonly ReplicaReport[]): void {
+  #reportDamage(node: string, reports: readonly ReplicaReport[]): void {
     for (const { state, partition, replica } of reports)
       if (state === 'damaged') this.#options.onDamage(partition, { id: replica, node });
   }
 
   /** A node follows another router, which leads it at present. If that goes on and no node comes, there is no place here. */
-  #rival(peer: Peer, now: number): RingkeepError {
+  #secondRouterError(peer: Peer, now: number): RingkeepError {
     const { nodeId, storeId } = peer.hello;
     const text = `node ${nodeId} follows another router, with topology store ${storeId}`;
     const error = new RingkeepError('SECOND_ROUTER', text, 'not_applied', { retryAfterMs: RIVAL_GAP_MS });
@@ -295,28 +298,28 @@ export class ControllerShell implements ControlHandler {
     return error;
   }
 
-  #replace(present: NodeStream, next: NodeStream, now: number): void {
+  #replace(current: NodeStream, next: NodeStream, now: number): void {
     const { incarnation, boot } = next.hello;
-    const another = present.hello.incarnation !== incarnation || present.hello.boot > boot;
-    if (another && now - present.heardAt < HEARD_MS) {
+    const isOtherProcess = current.hello.incarnation !== incarnation || current.hello.boot > boot;
+    if (isOtherProcess && now - current.lastSeenAt < NODE_ID_HELD_MS) {
       this.#options.log.error('node_id_in_use', { node: next.id, incarnation });
       throw new RingkeepError('UNAVAILABLE', `another process is attached as node "${next.id}"`);
     }
-    this.#streams.delete(present.id);
-    present.fail(new RingkeepError('UNAVAILABLE', 'replaced by a newer stream of this node', 'unknown'));
-    this.#controller.nodeDetached(now, present.id);
+    this.#streams.delete(current.id);
+    current.fail(new RingkeepError('UNAVAILABLE', 'replaced by a newer stream of this node', 'unknown'));
+    this.#controller.nodeDetached(now, current.id);
   }
 
-  #hear(stream: NodeStream, message: NodeMessage): void {
+  #onMessage(stream: NodeStream, message: NodeMessage): void {
     if (this.#stopped || this.#streams.get(stream.id) !== stream) return;
     const now = performance.now();
-    stream.hear(message, now);
-    this.#tellDamage(stream.id, message.reports);
+    stream.onMessage(message, now);
+    this.#reportDamage(stream.id, message.reports);
     this.#controller.nodeMessage(now, stream.id, message);
     this.#schedule();
   }
 
-  #detached(stream: NodeStream): void {
+  #onDetached(stream: NodeStream): void {
     if (this.#stopped || this.#streams.get(stream.id) !== stream) return;
     this.#streams.delete(stream.id);
     this.#options.log.info('node_detached', { node: stream.id });
@@ -329,34 +332,34 @@ export class ControllerShell implements ControlHandler {
     this.#controller.tick(performance.now());
     this.#drain();
     if (!this.#controller.formed || this.#stopped) return;
-    for (const stream of this.#streams.values()) stream.sync(this.#full);
+    for (const stream of this.#streams.values()) stream.sync(this.#fullTopology);
   }
 
   // ------------------------------------------------------------ effects
 
   /** Drains once per event, however many inputs it brought (a group of store answers is one). */
   #schedule(): void {
-    if (this.#draining) return;
-    this.#draining = true;
+    if (this.#isDrainScheduled) return;
+    this.#isDrainScheduled = true;
     queueMicrotask(() => {
-      this.#draining = false;
+      this.#isDrainScheduled = false;
       if (!this.#stopped) this.#drain();
     });
   }
 
   #drain(): void {
     if (this.#options.mayAct?.() === false) return;
-    const effects = this.#controller.take();
-    for (const event of effects.events) this.#note(event);
+    const effects = this.#controller.takeEffects();
+    for (const event of effects.events) this.#logEvent(event);
     for (const cas of effects.cas) this.#write(cas);
     for (const read of effects.reads) this.#read(read);
     for (const { node, code, message } of effects.rejections) {
       this.#streams.get(node)?.fail(new RingkeepError(code, message));
     }
     if (effects.push !== null) this.#broadcast(effects.push);
-    this.#sendOrders(effects);
-    this.#ticker?.rest(this.#controller.isAtRest);
-    if (this.formed) this.#controller.moves.measure(performance.now(), this.#sizes);
+    this.#sendCommands(effects);
+    this.#ticker?.setQuiescent(this.#controller.isQuiescent);
+    if (this.formed) this.#controller.moves.sampleTransfers(performance.now(), this.#sizes);
     for (const waiter of this.#waiters) {
       if (!waiter.isStored?.()) continue;
       this.#waiters.delete(waiter);
@@ -369,22 +372,23 @@ export class ControllerShell implements ControlHandler {
   }
 
   #broadcast(change: Topology): void {
-    for (const stream of this.#streams.values()) stream.sendTopology(change, this.#full);
-    this.#options.onTopology(this.#announced ? change : this.#full());
-    this.#announced = true;
+    for (const stream of this.#streams.values()) stream.sendTopology(change, this.#fullTopology);
+    this.#options.onTopology(this.#hasSentFullTopology ? change : this.#fullTopology());
+    this.#hasSentFullTopology = true;
   }
 
-  #sendOrders(effects: Effects): void {
+  #sendCommands(effects: Effects): void {
     if (effects.seals.length + effects.prepares.length === 0) return;
-    const orders = new Map<string, { seals: Seal[]; prepares: Prepare[] }>();
-    const of = (node: string): { seals: Seal[]; prepares: Prepare[] } => {
-      const known = orders.get(node) ?? { seals: [], prepares: [] };
-      orders.set(node, known);
+    const commands = new Map<string, { seals: Seal[]; prepares: Prepare[] }>();
+    const commandsFor = (node: string): { seals: Seal[]; prepares: Prepare[] } => {
+      const known = commands.get(node) ?? { seals: [], prepares: [] };
+      commands.set(node, known);
       return known;
     };
-    for (const { node, seal } of effects.seals) of(node).seals.push(seal);
-    for (const { node, prepare } of effects.prepares) of(node).prepares.push(prepare);
-    for (const [node, { seals, prepares }] of orders) this.#streams.get(node)?.sendOrders(seals, prepares);
+    for (const { node, seal } of effects.seals) commandsFor(node).seals.push(seal);
+    for (const { node, prepare } of effects.prepares) commandsFor(node).prepares.push(prepare);
+    for (const [node, { seals, prepares }] of commands)
+      this.#streams.get(node)?.sendCommands(seals, prepares);
   }
 
   #write(cas: CasEffect): void {
@@ -404,7 +408,7 @@ export class ControllerShell implements ControlHandler {
     });
   }
 
-  #note(event: ControllerEvent): void {
+  #logEvent(event: ControllerEvent): void {
     const { event: name, level, ...fields } = event;
     const { events } = this.#options.counts;
     events.set(name, (events.get(name) ?? 0) + 1);

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { RingkeepError } from '../../common/errors.ts';
 import type { RouterRecord, Topology } from '../../common/topology.ts';
 import { type Connector, type Hello, makeHello } from '../../wire/protocol/index.ts';
-import { Inquiries } from './inquiries.ts';
+import { RouterPoller } from './inquiries.ts';
 
 const R2 = { id: 'r2', address: 'there:1' } as RouterRecord;
 const KNOWN = { clusterId: 'c' } as Topology;
@@ -12,8 +12,8 @@ afterEach(() => void vi.useRealTimers());
 
 function harness() {
   const calls: ({ address: string; hello: Hello } & Parameters<Connector['watchTopology']>[2])[] = [];
-  const [warn, asker] = [vi.fn(), { routerKnows: vi.fn() }];
-  const inquiries = new Inquiries({
+  const [warn, observer] = [vi.fn(), { observeRouterTopology: vi.fn() }];
+  const poller = new RouterPoller({
     connector: {
       watchTopology: (address, hello, handlers) => {
         calls.push({ address, hello, ...handlers });
@@ -33,24 +33,24 @@ function harness() {
       vi.advanceTimersByTime(5_000);
     }
   };
-  inquiries.follow(asker, [R2]);
-  return { inquiries, calls, warn, asker, fail };
+  poller.follow(observer, [R2]);
+  return { inquiries: poller, calls, warn, asker: observer, fail };
 }
 
 it('asks a router by its name until it has answered, and then no more', () => {
-  const { inquiries, calls, warn, asker, fail } = harness();
+  const { inquiries: poller, calls, warn, asker: observer, fail } = harness();
   fail(6);
   calls.at(-1)!.onTopology(KNOWN);
-  inquiries.follow(asker, [R2]);
+  poller.follow(observer, [R2]);
   vi.advanceTimersByTime(60_000);
   expect(calls).toMatchObject(Array(7).fill({ address: 'there:1', hello: { expectedNode: 'r2' } }));
-  expect([asker.routerKnows.mock.calls, warn.mock.calls]).toEqual([[[KNOWN]], []]);
+  expect([observer.observeRouterTopology.mock.calls, warn.mock.calls]).toEqual([[[KNOWN]], []]);
 });
 
 it('says once that it does not reach a router, and gives up when that has gone', () => {
-  const { inquiries, calls, warn, asker, fail } = harness();
+  const { inquiries: poller, calls, warn, asker: observer, fail } = harness();
   fail(20);
-  inquiries.follow(asker, []);
+  poller.follow(observer, []);
   vi.advanceTimersByTime(60_000);
   expect(calls).toHaveLength(21);
   expect(warn.mock.calls).toEqual([
@@ -62,11 +62,11 @@ it('says once that it does not reach a router, and gives up when that has gone',
 });
 
 it('asks again for another controller, and a router that has come again', () => {
-  const { inquiries, calls } = harness();
-  const next = { routerKnows: vi.fn() };
+  const { inquiries: poller, calls } = harness();
+  const next = { observeRouterTopology: vi.fn() };
   for (const router of [R2, { ...R2 }]) {
     calls.at(-1)!.onTopology(KNOWN);
-    inquiries.follow(next, [router]);
+    poller.follow(next, [router]);
   }
-  expect([calls.length, next.routerKnows.mock.calls.length]).toEqual([3, 1]);
+  expect([calls.length, next.observeRouterTopology.mock.calls.length]).toEqual([3, 1]);
 });

@@ -4,11 +4,16 @@
  */
 import type { Log } from '../../common/log.ts';
 import type { RouterRecord, Topology } from '../../common/topology.ts';
-import { type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
-import { type Connector, describe, type Hello, type Subscription } from '../../wire/protocol/index.ts';
+import { keepConnected, type Reconnecting } from '../../wire/dial/index.ts';
+import {
+  type Connector,
+  type Hello,
+  messageWithoutCode,
+  type Subscription,
+} from '../../wire/protocol/index.ts';
 
 /** What it needs of its router. */
-export interface InquiryOptions {
+export interface RouterPollerOptions {
   readonly connector: Pick<Connector, 'watchTopology'>;
   addressOf(router: RouterRecord): string;
   /** Without the asker's record: it does not follow. */
@@ -17,8 +22,8 @@ export interface InquiryOptions {
 }
 
 /** One run of a controller. */
-export interface Asker {
-  routerKnows(topology: Topology): void;
+export interface TopologyObserver {
+  observeRouterTopology(topology: Topology): void;
 }
 
 const BACKOFF = { minMs: 100, maxMs: 5_000 };
@@ -26,48 +31,52 @@ const BACKOFF = { minMs: 100, maxMs: 5_000 };
 const WARN_AT_FAILURE = 7;
 
 /** The questions of one router. */
-export class Inquiries {
-  readonly #options: InquiryOptions;
-  #asker: Asker | null = null;
+export class RouterPoller {
+  readonly #options: RouterPollerOptions;
+  #observer: TopologyObserver | null = null;
   /** Those that were answered too. Every watch has a record of its own, so a router that comes again is asked again. */
-  readonly #asked = new Map<RouterRecord, Reconnecting<Subscription>>();
+  readonly #polls = new Map<RouterRecord, Reconnecting<Subscription>>();
 
-  constructor(options: InquiryOptions) {
+  constructor(options: RouterPollerOptions) {
     this.#options = options;
   }
 
   /** Asks each of `routers` until it has answered `asker` once; null: nobody asks. To be called when either may have changed. */
-  follow(asker: Asker | null, routers: readonly RouterRecord[]): void {
-    for (const [router, inquiry] of this.#asked) {
-      if (asker === this.#asker && routers.includes(router)) continue;
-      inquiry.stop();
-      this.#asked.delete(router);
+  follow(observer: TopologyObserver | null, routers: readonly RouterRecord[]): void {
+    for (const [router, poll] of this.#polls) {
+      if (observer === this.#observer && routers.includes(router)) continue;
+      poll.stop();
+      this.#polls.delete(router);
     }
-    this.#asker = asker;
-    if (asker === null) return;
+    this.#observer = observer;
+    if (observer === null) return;
     for (const router of routers)
-      if (!this.#asked.has(router)) this.#asked.set(router, this.#ask(asker, router));
+      if (!this.#polls.has(router)) this.#polls.set(router, this.#startPoll(observer, router));
   }
 
-  #ask(asker: Asker, router: RouterRecord): Reconnecting<Subscription> {
+  #startPoll(observer: TopologyObserver, router: RouterRecord): Reconnecting<Subscription> {
     const { connector, addressOf, helloTo, log } = this.#options;
     const address = addressOf(router);
     let failures = 0;
-    const inquiry: Reconnecting<Subscription> = reconnecting(
+    const poll: Reconnecting<Subscription> = keepConnected(
       ({ down }) =>
         connector.watchTopology(address, helloTo(router.id), {
           onTopology: (topology) => {
-            inquiry.stop();
-            asker.routerKnows(topology);
+            poll.stop();
+            observer.observeRouterTopology(topology);
           },
           onEnd: (error) => {
             if (error.code !== 'CLOSED' && ++failures === WARN_AT_FAILURE)
-              log.warn('router_address_unreachable', { router: router.id, address, reason: describe(error) });
+              log.warn('router_address_unreachable', {
+                router: router.id,
+                address,
+                reason: messageWithoutCode(error),
+              });
             down();
           },
         }),
       BACKOFF,
     );
-    return inquiry;
+    return poll;
   }
 }

@@ -6,32 +6,32 @@ import type { NodeRecord } from '../../common/topology.ts';
 import type { Connector, Hello, RequestStream } from '../../wire/protocol/index.ts';
 
 /** What it needs of its router. */
-export interface KnockOptions {
+export interface ControllerAnnouncerOptions {
   readonly connector: Pick<Connector, 'openStream'>;
   addressOf(node: NodeRecord): string;
   /** With the router's record. */
   helloTo(node: string): Hello;
-  absent(): readonly NodeRecord[];
+  absentNodes(): readonly NodeRecord[];
 }
 
-const EVERY_MS = 1_000;
+const ANNOUNCE_INTERVAL_MS = 1_000;
 
 /** The calls of one router. */
-export class Knocks {
-  readonly #options: KnockOptions;
+export class ControllerAnnouncer {
+  readonly #options: ControllerAnnouncerOptions;
   readonly #open = new Map<string, RequestStream>();
-  #at = Number.NEGATIVE_INFINITY;
+  #announcedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(options: KnockOptions) {
+  constructor(options: ControllerAnnouncerOptions) {
     this.#options = options;
   }
 
   /** To be called now and then. */
   tick(): void {
-    if (performance.now() - this.#at < EVERY_MS) return;
-    this.#at = performance.now();
-    const { connector, addressOf, helloTo, absent } = this.#options;
-    for (const node of absent().filter(({ id }) => !this.#open.has(id))) {
+    if (performance.now() - this.#announcedAt < ANNOUNCE_INTERVAL_MS) return;
+    this.#announcedAt = performance.now();
+    const { connector, addressOf, helloTo, absentNodes } = this.#options;
+    for (const node of absentNodes().filter(({ id }) => !this.#open.has(id))) {
       const stream = connector.openStream(addressOf(node), helloTo(node.id), {
         onWelcome: () => stream.close(),
         onReplies: () => {},

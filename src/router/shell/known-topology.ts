@@ -31,15 +31,15 @@ export class KnownTopology {
   }
 
   /** Takes a whole topology or a change. Returns it as it is to be passed on: with a revision that never falls. */
-  take(topology: Topology): Topology {
+  apply(topology: Topology): Topology {
     this.clusterId = topology.clusterId;
-    const gone = topology.full ? this.#goneFrom(topology) : [];
+    const gone = topology.full ? this.#removedNodes(topology) : [];
     this.#cache.merge({ ...topology, nodes: [...topology.nodes, ...gone] });
     return { ...topology, nodes: [...topology.nodes, ...gone], revision: this.#cache.revision };
   }
 
   /** Nodes that were forgotten while this router did not listen. A store that is being rebuilt lacks others too, which records name. */
-  #goneFrom({ nodes }: Topology): Topology['nodes'] {
+  #removedNodes({ nodes }: Topology): Topology['nodes'] {
     const { nodes: known = [], records = [] } = this.snapshot() ?? {};
     const named = new Set([
       ...nodes.map(({ id }) => id),

@@ -6,11 +6,11 @@
 import type { RingkeepError } from '../../common/errors.ts';
 import type { Topology } from '../../common/topology.ts';
 import type {
+  AttachOpening,
   ControlPush,
   Heartbeat,
   Hello,
   NodeMessage,
-  Opening,
   Peer,
   Prepare,
   ReplicaFigures,
@@ -25,22 +25,22 @@ export class NodeStream {
   readonly hello: Hello;
   heartbeat: Heartbeat | null = null;
   /** Of its replicas, by partition, as it has told them last. */
-  figures: ReadonlyMap<number, ReplicaFigures> = new Map();
+  replicaStats: ReadonlyMap<number, ReplicaFigures> = new Map();
   /** Monotonic ms of the last message. */
-  heardAt: number;
-  readonly #opening: Opening;
+  lastSeenAt: number;
+  readonly #opening: AttachOpening;
   readonly #push: ControlPush;
   readonly #reports = new Map<string, ReplicaReport>();
   /** Has been sent a full topology and every change since. */
   #synced = false;
 
-  constructor(peer: Peer, opening: Opening, push: ControlPush, now: number) {
+  constructor(peer: Peer, opening: AttachOpening, push: ControlPush, now: number) {
     this.id = peer.hello.nodeId;
     this.hello = peer.hello;
-    this.heardAt = now;
+    this.lastSeenAt = now;
     this.#opening = opening;
     this.#push = push;
-    for (const report of opening.reports) this.#keep(report);
+    for (const report of opening.reports) this.#storeReport(report);
   }
 
   /** What the controller core is told when the node comes. */
@@ -57,15 +57,15 @@ export class NodeStream {
   }
 
   /** Remembers what the node says. */
-  hear(message: NodeMessage, now: number): void {
-    this.heardAt = now;
+  onMessage(message: NodeMessage, now: number): void {
+    this.lastSeenAt = now;
     const { heartbeat } = message;
     if (heartbeat !== null) {
       this.heartbeat = heartbeat;
       if (heartbeat.figures.length > 0)
-        this.figures = new Map(heartbeat.figures.map((figures) => [figures.partition, figures]));
+        this.replicaStats = new Map(heartbeat.figures.map((stats) => [stats.partition, stats]));
     }
-    for (const report of message.reports) this.#keep(report);
+    for (const report of message.reports) this.#storeReport(report);
   }
 
   /** Sends a change; the full topology instead while the node is behind. */
@@ -78,7 +78,7 @@ export class NodeStream {
     if (!this.#synced) this.#synced = this.#push.send({ topology: full() });
   }
 
-  sendOrders(seals: Seal[], prepares: Prepare[]): void {
+  sendCommands(seals: Seal[], prepares: Prepare[]): void {
     if (this.#synced) this.#push.send({ seals, prepares });
   }
 
@@ -86,7 +86,7 @@ export class NodeStream {
     this.#push.fail(error);
   }
 
-  #keep(report: ReplicaReport): void {
+  #storeReport(report: ReplicaReport): void {
     this.#reports.set(`${report.partition}/${report.replica}`, report);
   }
 }

@@ -4,7 +4,7 @@
  */
 import type { RingkeepError } from '../../common/errors.ts';
 import type { Topology } from '../../common/topology.ts';
-import { type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
+import { keepConnected, type Reconnecting } from '../../wire/dial/index.ts';
 import type { Connector, Hello, Subscription } from '../../wire/protocol/index.ts';
 
 /** What it needs of its router. */
@@ -22,12 +22,12 @@ const BACKOFF = { minMs: 50, maxMs: 500 };
 /** Watches one router out of some, or else one node. */
 export class TopologyFeed {
   /** Why no router is watched; null while one is. */
-  trouble: RingkeepError | null = null;
+  lastError: RingkeepError | null = null;
   readonly #options: TopologyFeedOptions;
   #addresses: readonly string[] | null = null;
-  #atRouter: Reconnecting<Subscription> | null = null;
-  #atNode: Reconnecting<Subscription> | null = null;
-  #tries = { router: 0, node: 0 };
+  #routerWatch: Reconnecting<Subscription> | null = null;
+  #nodeWatch: Reconnecting<Subscription> | null = null;
+  #attempts = { router: 0, node: 0 };
 
   constructor(options: TopologyFeedOptions) {
     this.#options = options;
@@ -35,7 +35,7 @@ export class TopologyFeed {
 
   /** The router that is watched, or tried. */
   get address(): string | undefined {
-    return this.#addresses?.[this.#tries.router % this.#addresses.length];
+    return this.#addresses?.[this.#attempts.router % this.#addresses.length];
   }
 
   /** Watches these routers from now on, the first that answers; null: nobody. To be called now and then: nodes may have come. */
@@ -45,51 +45,51 @@ export class TopologyFeed {
       this.#addresses = addresses;
     }
     if (addresses === null) return;
-    if (addresses.length > 0) this.#atRouter ??= this.#watch('router', () => this.address!);
-    if (addresses.length === 0 || this.trouble !== null) this.#watchNode();
+    if (addresses.length > 0) this.#routerWatch ??= this.#watch('router', () => this.address!);
+    if (addresses.length === 0 || this.lastError !== null) this.#watchNode();
   }
 
   /** Ends all watches; the next `follow` says hello anew. */
   restart(): void {
-    this.#atRouter?.stop();
-    this.#atRouter = null;
-    this.#leaveNode();
-    this.#tries.router = 0;
-    this.trouble = null;
+    this.#routerWatch?.stop();
+    this.#routerWatch = null;
+    this.#stopNodeWatch();
+    this.#attempts.router = 0;
+    this.lastError = null;
   }
 
-  #leaveNode(): void {
-    this.#atNode?.stop();
-    this.#atNode = null;
+  #stopNodeWatch(): void {
+    this.#nodeWatch?.stop();
+    this.#nodeWatch = null;
   }
 
   #watchNode(): void {
     let nodes = this.#options.nodes();
     if (nodes.length === 0) return;
-    this.#atNode ??= this.#watch('node', () => {
+    this.#nodeWatch ??= this.#watch('node', () => {
       const present = this.#options.nodes();
       if (present.length > 0) nodes = present;
-      return nodes[this.#tries.node % nodes.length]!;
+      return nodes[this.#attempts.node % nodes.length]!;
     });
   }
 
   #watch(kind: 'router' | 'node', address: () => string): Reconnecting<Subscription> {
     const { connector, hello, onTopology } = this.#options;
-    const watch: Reconnecting<Subscription> = reconnecting(
+    const watch: Reconnecting<Subscription> = keepConnected(
       (signals) =>
         connector.watchTopology(address(), hello(), {
           onTopology: (topology) => {
             signals.up();
             if (kind === 'router') {
-              this.trouble = null;
-              this.#leaveNode();
+              this.lastError = null;
+              this.#stopNodeWatch();
             }
             onTopology(topology, kind === 'router');
           },
           onEnd: (error) => {
-            if (watch !== this.#atRouter && watch !== this.#atNode) return;
-            this.#tries[kind] += 1;
-            if (kind === 'router') this.trouble = error;
+            if (watch !== this.#routerWatch && watch !== this.#nodeWatch) return;
+            this.#attempts[kind] += 1;
+            if (kind === 'router') this.lastError = error;
             signals.down();
           },
         }),

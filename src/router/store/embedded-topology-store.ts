@@ -21,7 +21,7 @@ import { hashBytes } from '../../common/native-hash.ts';
 import { checkDatabase, StoreDamage } from '../../common/tables/index.ts';
 import type { StoreEntry, StoreKey } from '../controller/index.ts';
 import { decideAll, type Job, newestEntries, QueuedStore } from './queued-store.ts';
-import { isEntry, type StoreCommit, type StoreState, TopologyTable } from './topology-store.ts';
+import { isValidEntry, type StoreCommit, type StoreState, TopologyTable } from './topology-store.ts';
 
 const FORMAT = 1;
 const ROW_HEAD_BYTES = 16;
@@ -77,7 +77,7 @@ function rowChecksum(key: string, row: Buffer): number {
 
 function decodeRow(key: string, row: Buffer): { revision: number; value: unknown } {
   if (row.length < ROW_HEAD_BYTES || row.readUInt32LE(4) !== rowChecksum(key, row)) {
-    throw damaged(`the row "${key}" fails its checksum`);
+    throw damagedError(`the row "${key}" fails its checksum`);
   }
   const version = row.readUInt8(0);
   if (version !== FORMAT) {
@@ -94,8 +94,8 @@ function toHex(digest: bigint): string {
   return digest.toString(16).padStart(16, '0');
 }
 
-function damaged(what: string): RingkeepError {
-  return new RingkeepError('DAMAGED', `topology store: ${what}`);
+function damagedError(detail: string): RingkeepError {
+  return new RingkeepError('DAMAGED', `topology store: ${detail}`);
 }
 
 /** Tells whether a store was not opened for its bytes: LevelDB calls a lack of permission or of descriptors an I/O error too. */
@@ -116,8 +116,8 @@ function toOpenError(error: unknown): RingkeepError {
   return new RingkeepError(OPEN_CODES[disk.code] ?? 'INTERNAL', disk.message, 'not_applied', { cause: disk });
 }
 
-function toWriteError(error: unknown, what: string): RingkeepError {
-  const disk = toDiskError(error, `topology store: ${what}`);
+function toWriteError(error: unknown, operation: string): RingkeepError {
+  const disk = toDiskError(error, `topology store: ${operation}`);
   return new RingkeepError(disk.code === 'ENOSPC' ? 'DISK_FULL' : 'INTERNAL', disk.message, 'unknown', {
     cause: disk,
   });
@@ -132,7 +132,7 @@ export async function openEmbeddedTopologyStore(
   directory: string,
   options: EmbeddedTopologyStoreOptions = {},
 ): Promise<EmbeddedTopologyStore> {
-  let opened: Pick<Rows, 'close'> | null = null;
+  let opened: Pick<RowWriter, 'close'> | null = null;
   try {
     // LevelDB may end the process where it reads a damaged table, and drops a log that it cannot read.
     await checkDatabase(directory);
@@ -141,7 +141,7 @@ export async function openEmbeddedTopologyStore(
     // Its snapshot ends before the first write. One that is older than a write could bring old rows back
     // (docs/internals/leveldb.md).
     const rows = await level.iterator().all();
-    const database = await durableRows(level, directory);
+    const database = await openRowWriter(level, directory);
     opened = database;
     if (rows.length === 0) {
       const header = { storeId: randomBytes(8).toString('hex'), digest: toHex(0n) } satisfies Header;
@@ -158,7 +158,7 @@ export async function openEmbeddedTopologyStore(
 }
 
 /** The directory stays open, so that a write needs no descriptor when clients have taken them all. */
-async function durableRows(level: LevelDatabase, path: string): Promise<Rows> {
+async function openRowWriter(level: LevelDatabase, path: string): Promise<RowWriter> {
   const directory = await openDirectory(path);
   return {
     write: (rows) => level.batch(rows, { sync: true }).then(() => directory.sync()),
@@ -167,28 +167,28 @@ async function durableRows(level: LevelDatabase, path: string): Promise<Rows> {
 }
 
 /** Returns an empty store that ends with its router. */
-export function volatileTopologyStore(): EmbeddedTopologyStore {
+export function createInMemoryTopologyStore(): EmbeddedTopologyStore {
   const state = { storeId: randomBytes(8).toString('hex'), revision: 0, entries: new Map() };
-  const nothing = async (): Promise<void> => {};
-  return new EmbeddedTopologyStore({ write: nothing, close: nothing }, { state, hashes: new Map() }, {});
+  const noop = async (): Promise<void> => {};
+  return new EmbeddedTopologyStore({ write: noop, close: noop }, { state, hashes: new Map() }, {});
 }
 
 type Put = { type: 'put'; key: Uint8Array; value: Uint8Array };
 
 /** Where an open store writes; it reads from memory. */
-interface Rows {
+interface RowWriter {
   /** Resolves when they are durable. */
   write(rows: Put[]): Promise<void>;
   close(): Promise<void>;
 }
 
-interface Restored {
+interface LoadedRows {
   readonly state: StoreState;
   readonly hashes: Map<StoreKey, bigint>;
 }
 
 /** Checks every row and the digest over them. */
-function restore(rows: readonly (readonly [Uint8Array, Uint8Array])[]): Restored {
+function restore(rows: readonly (readonly [Uint8Array, Uint8Array])[]): LoadedRows {
   const entries = new Map<StoreKey, StoreEntry>();
   const hashes = new Map<StoreKey, bigint>();
   let header: { revision: number; value: Header } | null = null;
@@ -201,25 +201,25 @@ function restore(rows: readonly (readonly [Uint8Array, Uint8Array])[]): Restored
       header = { revision, value: value as Header };
       continue;
     }
-    if (!rowKey.startsWith(ENTRY_PREFIX)) throw damaged(`unknown row "${rowKey}"`);
+    if (!rowKey.startsWith(ENTRY_PREFIX)) throw damagedError(`unknown row "${rowKey}"`);
     const key = rowKey.slice(ENTRY_PREFIX.length) as StoreKey;
     // The checksum says that this is what `compareAndSwap` was given; `isEntry` that it was given that under
     // this key.
     const entry = { key, revision, value } as StoreEntry;
-    if (!isEntry(entry)) throw damaged(`the row "${rowKey}" holds something else`);
+    if (!isValidEntry(entry)) throw damagedError(`the row "${rowKey}" holds something else`);
     entries.set(key, entry);
     const hash = rowHash(rowKey, row);
     hashes.set(key, hash);
     digest = BigInt.asUintN(64, digest + hash);
   }
-  if (header === null) throw damaged('the header is missing');
-  if (header.value.digest !== toHex(digest)) throw damaged('rows are missing or out of date');
+  if (header === null) throw damagedError('the header is missing');
+  if (header.value.digest !== toHex(digest)) throw damagedError('rows are missing or out of date');
   return { state: { storeId: header.value.storeId, revision: header.revision, entries }, hashes };
 }
 
 /** See the head of this file; made by `openEmbeddedTopologyStore`. */
 export class EmbeddedTopologyStore extends QueuedStore {
-  readonly #database: Rows;
+  readonly #database: RowWriter;
   readonly #options: EmbeddedTopologyStoreOptions;
   /** Ahead of the disk by the group in flight; what a job reads from it is told after that group. */
   readonly #table: TopologyTable;
@@ -227,7 +227,7 @@ export class EmbeddedTopologyStore extends QueuedStore {
   #digest = 0n;
   #failure: RingkeepError | null = null;
 
-  constructor(database: Rows, restored: Restored, options: EmbeddedTopologyStoreOptions) {
+  constructor(database: RowWriter, restored: LoadedRows, options: EmbeddedTopologyStoreOptions) {
     super();
     this.#database = database;
     this.#options = options;
@@ -241,7 +241,7 @@ export class EmbeddedTopologyStore extends QueuedStore {
   }
 
   /** Writes the commits of a group as one synced batch. */
-  protected async carryOut(group: readonly Job[]): Promise<readonly StoreCommit[]> {
+  protected async commitGroup(group: readonly Job[]): Promise<readonly StoreCommit[]> {
     if (this.#failure !== null) throw this.#failure;
     const commits = decideAll(group, this.#table);
     if (commits.length === 0) return commits;

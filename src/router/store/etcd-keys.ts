@@ -13,7 +13,7 @@ import { randomBytes } from 'node:crypto';
 import { RingkeepError } from '../../common/errors.ts';
 import { type KeyValue, type Operation, put } from '../../wire/etcd/index.ts';
 import type { StoreEntry, StoreKey } from '../controller/index.ts';
-import { isEntry, type StoreState } from './topology-store.ts';
+import { isValidEntry, type StoreState } from './topology-store.ts';
 
 const FORMAT = 1;
 
@@ -53,7 +53,7 @@ export class EtcdKeys {
   readonly store: string;
   readonly head: string;
   readonly entries: string;
-  readonly seat: string;
+  readonly election: string;
   readonly controller: string;
   readonly routers: string;
 
@@ -61,9 +61,9 @@ export class EtcdKeys {
     this.store = `${prefix}/store`;
     this.head = `${this.store}/head`;
     this.entries = `${this.store}/entry`;
-    this.seat = `${prefix}/seat`;
-    this.controller = `${this.seat}/controller`;
-    this.routers = `${this.seat}/router`;
+    this.election = `${prefix}/seat`;
+    this.controller = `${this.election}/controller`;
+    this.routers = `${this.election}/router`;
   }
 
   putEntry({ key, revision, value }: StoreEntry): Operation {
@@ -71,7 +71,7 @@ export class EtcdKeys {
   }
 
   /** Returns the head among what was found; null: there is none. */
-  headIn(found: readonly KeyValue[]): Head | null {
+  parseHead(found: readonly KeyValue[]): Head | null {
     const row = found.find(({ key }) => key === this.head);
     if (row === undefined) return null;
     const { format, storeId, revision, move } = this.parse<HeadFields & { format: number }>(row);
@@ -81,17 +81,17 @@ export class EtcdKeys {
         `the topology in etcd has format ${format}, known is ${FORMAT}`,
       );
     if (format !== FORMAT || typeof storeId !== 'string' || !Number.isSafeInteger(revision))
-      throw this.#damaged(row.key);
+      throw this.#damagedError(row.key);
     return { storeId, revision, ...(move && { move }), text: row.value };
   }
 
   /** Returns the store of a head and of the entries that were found with it. */
-  stateIn({ storeId, revision }: Head, found: readonly KeyValue[]): StoreState {
+  parseState({ storeId, revision }: Head, found: readonly KeyValue[]): StoreState {
     const entries = new Map<StoreKey, StoreEntry>();
     for (const row of found.filter(({ key }) => key.startsWith(`${this.entries}/`))) {
       const entry = { ...this.parse<object>(row), key: row.key.slice(this.entries.length + 1) } as StoreEntry;
-      const isWhole = Number.isSafeInteger(entry.revision) && entry.value instanceof Object;
-      if (!isWhole || !isEntry(entry)) throw this.#damaged(row.key);
+      const isIntact = Number.isSafeInteger(entry.revision) && entry.value instanceof Object;
+      if (!isIntact || !isValidEntry(entry)) throw this.#damagedError(row.key);
       entries.set(entry.key, entry);
     }
     return { storeId, revision, entries };
@@ -105,10 +105,10 @@ export class EtcdKeys {
     } catch {
       // Told below.
     }
-    throw this.#damaged(key);
+    throw this.#damagedError(key);
   }
 
-  #damaged(key: string): RingkeepError {
+  #damagedError(key: string): RingkeepError {
     const action = 'delete it, and it is rebuilt from what the nodes know';
     return new RingkeepError(
       'DAMAGED',

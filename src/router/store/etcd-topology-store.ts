@@ -8,16 +8,16 @@
 import { randomBytes } from 'node:crypto';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import {
-  createdAt,
   type EtcdClient,
+  hasCreateRevision,
   hasLease,
   hasValue,
   type KeyValue,
   put,
   range,
-  rangeBelow,
+  readPrefix,
 } from '../../wire/etcd/index.ts';
-import { describe } from '../../wire/protocol/index.ts';
+import { messageWithoutCode } from '../../wire/protocol/index.ts';
 import { EtcdKeys, type Head, makeHead, type StoreMove } from './etcd-keys.ts';
 import { decideAll, type Job, loadStore, newestEntries, QueuedStore } from './queued-store.ts';
 import { type StoreCommit, type StoreState, TopologyTable } from './topology-store.ts';
@@ -26,7 +26,7 @@ import { type StoreCommit, type StoreState, TopologyTable } from './topology-sto
 export const TRANSACTION_LIMITS = { entries: 120, bytes: 1024 * 1024 };
 
 /** For reading all of it, which may be megabytes. */
-const OPEN_MS = 10_000;
+const OPEN_TIMEOUT_MS = 10_000;
 
 /** How it is opened. */
 export interface EtcdTopologyStoreOptions {
@@ -42,7 +42,7 @@ export interface EtcdTopologyStoreOptions {
 }
 
 /** Returns how many of `writes`, each a list of entries, fit into one transaction; the first one always counts. */
-export function fitting(writes: Iterable<readonly object[]>): number {
+export function countFitting(writes: Iterable<readonly object[]>): number {
   let [count, entries, bytes] = [0, 0, 0];
   for (const write of writes) {
     entries += write.length;
@@ -60,12 +60,16 @@ export async function openEtcdTopologyStore(
 ): Promise<EtcdTopologyStore> {
   const keys = new EtcdKeys(client.url.prefix);
   const { text } = makeHead({ storeId: randomBytes(8).toString('hex'), revision: 0 });
-  const all = rangeBelow(keys.store);
-  const create = { compare: [createdAt(keys.head, 0)], success: [put(keys.head, text), all], failure: [all] };
-  const { found } = await client.txn(create, Math.max(OPEN_MS, options.timeoutMs));
-  const head = keys.headIn(found)!;
+  const all = readPrefix(keys.store);
+  const create = {
+    compare: [hasCreateRevision(keys.head, 0)],
+    success: [put(keys.head, text), all],
+    failure: [all],
+  };
+  const { found } = await client.txn(create, Math.max(OPEN_TIMEOUT_MS, options.timeoutMs));
+  const head = keys.parseHead(found)!;
   if (head.move !== undefined) throw new RingkeepError('UNAVAILABLE', 'the topology in etcd is being moved');
-  return new EtcdTopologyStore(client, head, keys.stateIn(head, found), options);
+  return new EtcdTopologyStore(client, head, keys.parseState(head, found), options);
 }
 
 /** See the head of this file; made by `openEtcdTopologyStore`. The client stays its caller's. */
@@ -76,8 +80,8 @@ export class EtcdTopologyStore extends QueuedStore {
   #head: Head;
   #state: StoreState;
   /** What others have written, or we without hearing of it, and watchers are still to be told. */
-  #untold: StoreCommit[] = [];
-  #lost: RingkeepError | null = null;
+  #unnotified: StoreCommit[] = [];
+  #failure: RingkeepError | null = null;
   #stopWatch: (() => void) | null = null;
 
   constructor(client: EtcdClient, head: Head, state: StoreState, options: EtcdTopologyStoreOptions) {
@@ -108,7 +112,7 @@ export class EtcdTopologyStore extends QueuedStore {
    * Writes the head anew, with a move or without: no earlier write whose outcome is unknown can take effect afterwards. Calls that
    * wait come first; no other may be made meanwhile. Resolves with all entries as they are then.
    */
-  async mark(move?: StoreMove): Promise<StoreState> {
+  async rewriteHead(move?: StoreMove): Promise<StoreState> {
     await loadStore(this);
     for (;;) {
       const { storeId, revision } = this.#head;
@@ -118,22 +122,22 @@ export class EtcdTopologyStore extends QueuedStore {
 
   /** Has every call fail that is not with etcd yet: another store writes from now on. */
   abandon(): void {
-    this.#lost ??= new RingkeepError('UNAVAILABLE', 'a later run of the controller has begun');
+    this.#failure ??= new RingkeepError('UNAVAILABLE', 'a later run of the controller has begun');
   }
 
   protected override groupSize(waiting: readonly Job[]): number {
     const first = waiting.slice(0, TRANSACTION_LIMITS.entries);
-    return fitting(first.map(({ changes }) => changes));
+    return countFitting(first.map(({ changes }) => changes));
   }
 
-  protected async carryOut(group: readonly Job[]): Promise<readonly StoreCommit[]> {
+  protected async commitGroup(group: readonly Job[]): Promise<readonly StoreCommit[]> {
     for (;;) {
       const table = new TopologyTable(this.#state);
       const commits = decideAll(group, table);
       const state = table.state();
       if (!(await this.#commit(commits, commits.length === 0 ? null : makeHead(state)))) continue;
       this.#state = state;
-      return [...this.#untold.splice(0), ...commits];
+      return [...this.#unnotified.splice(0), ...commits];
     }
   }
 
@@ -143,20 +147,23 @@ export class EtcdTopologyStore extends QueuedStore {
 
   /** Resolves with whether the copy was up to date, and so all is written; else it is up to date now. */
   async #commit(commits: readonly StoreCommit[], head: Head | null): Promise<boolean> {
-    if (this.#lost !== null) throw this.#lost;
+    if (this.#failure !== null) throw this.#failure;
     const keys = this.#keys;
     const { fence, timeoutMs } = this.#options;
     const compare = [hasValue(keys.head, this.#head.text)];
     if (fence !== undefined)
-      compare.push(createdAt(keys.controller, fence.createRevision), hasLease(keys.controller, fence.lease));
+      compare.push(
+        hasCreateRevision(keys.controller, fence.createRevision),
+        hasLease(keys.controller, fence.lease),
+      );
     const success = newestEntries(commits).map((entry) => keys.putEntry(entry));
     if (head !== null) success.push(put(keys.head, head.text));
-    const failure = [rangeBelow(keys.store), range(keys.controller)];
+    const failure = [readPrefix(keys.store), range(keys.controller)];
     const { succeeded, found } = await this.#client
       .txn({ compare, success, failure }, timeoutMs)
       .catch((error: RingkeepError) => {
         // An etcd that is full, or says no, would say so again: a controller must not pause leaders for writes that cannot follow.
-        throw error.code === 'UNAVAILABLE' ? error : this.#lose(describe(error));
+        throw error.code === 'UNAVAILABLE' ? error : this.#fail(messageWithoutCode(error));
       });
     if (succeeded) this.#head = head ?? this.#head;
     else this.#catchUp(found);
@@ -165,30 +172,33 @@ export class EtcdTopologyStore extends QueuedStore {
 
   #catchUp(found: readonly KeyValue[]): void {
     const { fence } = this.#options;
-    const seat = found.find(({ key }) => key === this.#keys.controller);
-    if (fence !== undefined && (seat?.createRevision !== fence.createRevision || seat.lease !== fence.lease))
-      this.#lose(`term ${fence.createRevision} is over`);
-    const head = this.#keys.headIn(found);
+    const controllerKey = found.find(({ key }) => key === this.#keys.controller);
+    if (
+      fence !== undefined &&
+      (controllerKey?.createRevision !== fence.createRevision || controllerKey.lease !== fence.lease)
+    )
+      this.#fail(`term ${fence.createRevision} is over`);
+    const head = this.#keys.parseHead(found);
     if (head?.storeId !== this.storeId || head.move !== undefined)
-      this.#lose('etcd holds another topology now');
+      this.#fail('etcd holds another topology now');
     if (head.revision < this.#head.revision)
-      this.#lose(
+      this.#fail(
         `the topology in etcd has gone back from revision ${this.#head.revision} to ${head.revision}`,
       );
     assert(head.text !== this.#head.text, 'a transaction fails for a reason');
-    const state = this.#keys.stateIn(head, found);
+    const state = this.#keys.parseState(head, found);
     const entries = [...state.entries.values()].filter(
       ({ key, revision }) => revision !== this.#state.entries.get(key)?.revision,
     );
     if (entries.length > 0 && this.#stopWatch !== null)
-      this.#untold.push({ revision: head.revision, entries });
+      this.#unnotified.push({ revision: head.revision, entries });
     this.#head = head;
     this.#state = state;
   }
 
-  #lose(why: string): never {
-    this.#lost = new RingkeepError('UNAVAILABLE', why);
-    this.#options.onLost?.(this.#lost);
-    throw this.#lost;
+  #fail(reason: string): never {
+    this.#failure = new RingkeepError('UNAVAILABLE', reason);
+    this.#options.onLost?.(this.#failure);
+    throw this.#failure;
   }
 }

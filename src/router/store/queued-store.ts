@@ -6,7 +6,7 @@
 import { assert, RingkeepError } from '../../common/errors.ts';
 import type { StoreChange, StoreEntry, StoreKey } from '../controller/index.ts';
 import {
-  type CasAnswer,
+  type CasResult,
   checkChanges,
   type StoreCommit,
   type StoreState,
@@ -29,14 +29,14 @@ export abstract class QueuedStore implements TopologyStore {
   #waiting: Job[] = [];
   #isBusy = false;
   /** Null until it is closed. */
-  #closed: TopologyCallback<void> | null = null;
+  #onClosed: TopologyCallback<void> | null = null;
   readonly #listeners = new Set<(commit: StoreCommit) => void>();
 
   /** Random, made with the store. */
   abstract get storeId(): string;
 
   /** Decides a group and makes it durable; resolves with the commits to be told. Rejects with RingkeepError. */
-  protected abstract carryOut(group: readonly Job[]): Promise<readonly StoreCommit[]>;
+  protected abstract commitGroup(group: readonly Job[]): Promise<readonly StoreCommit[]>;
 
   /** Lets go of the storage. Rejects with RingkeepError. */
   protected abstract release(): Promise<void>;
@@ -54,9 +54,9 @@ export abstract class QueuedStore implements TopologyStore {
     this.#enqueueRead((table) => table.read(keys), done);
   }
 
-  compareAndSwap(changes: readonly StoreChange[], done: (answer: CasAnswer) => void): void {
+  compareAndSwap(changes: readonly StoreChange[], done: (answer: CasResult) => void): void {
     checkChanges(changes);
-    let answer: CasAnswer;
+    let answer: CasResult;
     this.#enqueue({
       changes,
       decide: (table) => {
@@ -70,14 +70,14 @@ export abstract class QueuedStore implements TopologyStore {
 
   watch(listener: (commit: StoreCommit) => void): () => void {
     // Each watch is its own, also when two of them share a function.
-    const own = (commit: StoreCommit): void => listener(commit);
-    this.#listeners.add(own);
-    return () => this.#listeners.delete(own);
+    const wrapper = (commit: StoreCommit): void => listener(commit);
+    this.#listeners.add(wrapper);
+    return () => this.#listeners.delete(wrapper);
   }
 
   close(done: TopologyCallback<void>): void {
-    assert(this.#closed === null, 'a topology store is closed once');
-    this.#closed = done;
+    assert(this.#onClosed === null, 'a topology store is closed once');
+    this.#onClosed = done;
     this.#wake();
   }
 
@@ -98,7 +98,7 @@ export abstract class QueuedStore implements TopologyStore {
   }
 
   #enqueue(job: Job): void {
-    if (this.#closed !== null) {
+    if (this.#onClosed !== null) {
       const error = new RingkeepError('SHUTTING_DOWN', 'the topology store is closed');
       queueMicrotask(() => job.settle(error));
       return;
@@ -117,7 +117,7 @@ export abstract class QueuedStore implements TopologyStore {
   #startGroup(): void {
     if (this.#waiting.length > 0) {
       const group = this.#waiting.splice(0, this.groupSize(this.#waiting));
-      this.carryOut(group).then(
+      this.commitGroup(group).then(
         (commits) => this.#endGroup(group, commits, null),
         (error: unknown) => {
           assert(error instanceof RingkeepError, `a topology store threw ${String(error)}`);
@@ -126,9 +126,9 @@ export abstract class QueuedStore implements TopologyStore {
       );
       return;
     }
-    const closed = this.#closed;
-    if (closed === null) this.#isBusy = false;
-    else this.release().then(() => closed(null), closed);
+    const onClosed = this.#onClosed;
+    if (onClosed === null) this.#isBusy = false;
+    else this.release().then(() => onClosed(null), onClosed);
   }
 
   #endGroup(group: readonly Job[], commits: readonly StoreCommit[], error: RingkeepError | null): void {

@@ -30,7 +30,7 @@ export interface StoreCommit {
  * How a compare-and-swap ended. `current` has the entries of its keys that exist, in the order of the
  * changes.
  */
-export type CasAnswer =
+export type CasResult =
   | { readonly status: 'ok'; readonly revision: number }
   | { readonly status: 'conflict'; readonly current: readonly StoreEntry[] }
   | { readonly status: 'unknown'; readonly error: RingkeepError };
@@ -49,7 +49,7 @@ export interface TopologyStore {
    * distinct. A new entry's revision is above the expected one; a partition's value carries the same revision
    * as its entry.
    */
-  compareAndSwap(changes: readonly StoreChange[], done: (answer: CasAnswer) => void): void;
+  compareAndSwap(changes: readonly StoreChange[], done: (answer: CasResult) => void): void;
   /**
    * Tells every commit after this call, each once, in order; returns a function that ends it. To follow the
    * store: watch, load, and skip the commits whose revision the loaded state has already. Commits that another process has made,
@@ -87,14 +87,14 @@ export class TopologyTable {
    * Decides one compare-and-swap and, if it holds, commits it. Throws AssertionError on malformed changes.
    */
   compareAndSwap(changes: readonly StoreChange[]): {
-    readonly answer: Exclude<CasAnswer, { status: 'unknown' }>;
+    readonly answer: Exclude<CasResult, { status: 'unknown' }>;
     readonly commit: StoreCommit | null;
   } {
     checkChanges(changes);
-    const holds = changes.every(
+    const matches = changes.every(
       ({ expectedRevision, entry }) => (this.#entries.get(entry.key)?.revision ?? 0) === expectedRevision,
     );
-    if (!holds) {
+    if (!matches) {
       const current = this.read(changes.map(({ entry }) => entry.key));
       return { answer: { status: 'conflict', current }, commit: null };
     }
@@ -119,12 +119,12 @@ export function checkChanges(changes: readonly StoreChange[]): void {
     );
     assert(Number.isSafeInteger(entry.revision), 'a revision is a safe integer');
     assert(entry.revision > expectedRevision, `${entry.key}: a revision grows with every write`);
-    assert(isEntry(entry), `${entry.key}: the value belongs to the key`);
+    assert(isValidEntry(entry), `${entry.key}: the value belongs to the key`);
   }
 }
 
 /** Returns whether the parts of an entry agree: a stored entry that does not is damaged. */
-export function isEntry(entry: StoreEntry): boolean {
+export function isValidEntry(entry: StoreEntry): boolean {
   if (entry.key === 'cluster') return 'clusterId' in entry.value;
   if ('partition' in entry.value) {
     return entry.key === `partition/${entry.value.partition}` && entry.value.revision === entry.revision;

@@ -18,13 +18,13 @@ function isSecret(name: string, field: unknown): boolean {
   return ['auth', 'policy', 'answer'].includes(name) || (name === 'order' && !/^\w+$/.test(String(field)));
 }
 
-function shown(value: unknown): unknown {
+function toLoggable(value: unknown): unknown {
   if (value instanceof Uint8Array) return textOf(value) ?? Buffer.from(value);
-  if (Array.isArray(value)) return value.map(shown);
+  if (Array.isArray(value)) return value.map(toLoggable);
   if (typeof value !== 'object' || value === null) return value;
   const fields = Object.entries(value).filter(([, field]) => field && field.length !== 0);
   return Object.fromEntries(
-    fields.map(([name, field]) => [name, isSecret(name, field) ? '***' : shown(field)]),
+    fields.map(([name, field]) => [name, isSecret(name, field) ? '***' : toLoggable(field)]),
   );
 }
 
@@ -32,7 +32,7 @@ function shown(value: unknown): unknown {
 export function withDebugLog<T>(label: string, codec: MessageCodec<T>): MessageCodec<T> {
   if (!debug.enabled) return codec;
   const log = (verb: string, bytes: Buffer, message: T): void =>
-    debug('%s', `${verb} ${label}, ${bytes.length} bytes: ${inspect(shown(message), ONE_LINE)}`);
+    debug('%s', `${verb} ${label}, ${bytes.length} bytes: ${inspect(toLoggable(message), ONE_LINE)}`);
   return {
     serialize: (message) => {
       const bytes = codec.serialize(message);

@@ -1,5 +1,5 @@
 /** Messages as the bytes of proto/ringkeep.proto, and the gRPC services that carry them. */
 export { failureCodec } from './compiled-codecs.ts';
 export { DECODED_AS } from './library-codec.ts';
-export { type Method, methods, services, short } from './services.ts';
+export { checkRequestSize, type Method, methods, services } from './services.ts';
 export { checkWellFormed, type Layout, layoutOf } from './well-formed.ts';

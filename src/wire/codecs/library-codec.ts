@@ -6,7 +6,7 @@
 import protobuf from 'protobufjs/light.js';
 import { assert } from '../../common/errors.ts';
 import { PARSED_SCHEMA } from './parsed-schema.ts';
-import { broken, type MessageCodec } from './protobuf.ts';
+import { type MessageCodec, malformedError } from './protobuf.ts';
 import { checkWellFormed, type Layout, layoutOf } from './well-formed.ts';
 
 /** The options that messages.ts describes the results of. */
@@ -23,19 +23,19 @@ export const PACKAGE = 'ringkeep.v1';
 let namespace: protobuf.Namespace | undefined;
 
 /** Returns what the schema says of a message, an enum or a service. */
-export function parsed<T>(name: string): T {
+export function parseSchemaEntry<T>(name: string): T {
   const text = PARSED_SCHEMA[name];
   assert(text !== undefined, `the schema has no ${name}`);
   return JSON.parse(text);
 }
 
 /** Defines a message or an enum, and those that it names. */
-function define(defined: protobuf.Namespace, name: string): void {
-  if (defined.get(name) !== null) return;
-  const description = parsed<Partial<protobuf.IType>>(name);
-  defined.addJSON({ [name]: description });
+function define(target: protobuf.Namespace, name: string): void {
+  if (target.get(name) !== null) return;
+  const description = parseSchemaEntry<Partial<protobuf.IType>>(name);
+  target.addJSON({ [name]: description });
   for (const { type } of Object.values(description.fields ?? {}))
-    if (type in PARSED_SCHEMA) define(defined, type);
+    if (type in PARSED_SCHEMA) define(target, type);
 }
 
 function typeOf(name: string): protobuf.Type {
@@ -62,7 +62,7 @@ export function libraryCodec<T>(name: string): MessageCodec<T> {
         return type.toObject(type.decode(bytes), DECODED_AS) as T;
       } catch (error) {
         // As the compiled codecs refuse, and not with a RangeError.
-        throw broken((error as Error).message);
+        throw malformedError((error as Error).message);
       }
     },
   };

@@ -16,7 +16,7 @@
 import { isUtf8 } from 'node:buffer';
 import { RingkeepError } from '../../common/errors.ts';
 import { MESSAGE_ITEMS_MAX } from '../../common/limits.ts';
-import { narrow } from '../../common/text.ts';
+import { narrowBigInt } from '../../common/text.ts';
 
 /** Turns a message into bytes, and back. */
 export interface MessageCodec<T> {
@@ -195,8 +195,8 @@ export class ProtoWriter {
 }
 
 /** The refusal of bytes that are no such message. */
-export function broken(what: string): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', `malformed message: ${what}`);
+export function malformedError(detail: string): RingkeepError {
+  return new RingkeepError('INVALID_ARGUMENT', `malformed message: ${detail}`);
 }
 
 /** A UTF-16 surrogate encoded as if it were a character, in bytes that are decoded as Latin-1. */
@@ -213,7 +213,7 @@ export function checkUtf8(bytes: Buffer, start: number, end: number): void {
   while (at < end && bytes[at]! < 0x80) at += 1;
   if (at === end || isUtf8(bytes.subarray(at, end))) return;
   const withoutSurrogates = bytes.toString('latin1', at, end).replace(ENCODED_SURROGATE, '?');
-  if (!isUtf8(Buffer.from(withoutSurrogates, 'latin1'))) throw broken('a string is not valid UTF-8');
+  if (!isUtf8(Buffer.from(withoutSurrogates, 'latin1'))) throw malformedError('a string is not valid UTF-8');
 }
 
 /**
@@ -236,7 +236,7 @@ export class ProtoReader {
   next(): number {
     if (this.#at >= this.#end) return 0;
     const tag = this.#varint();
-    if (tag >= 2 ** 32 || tag < 8) throw broken('a field number');
+    if (tag >= 2 ** 32 || tag < 8) throw malformedError('a field number');
     this.#wireType = tag % 8;
     return (tag - this.#wireType) / 8;
   }
@@ -251,9 +251,9 @@ export class ProtoReader {
   }
 
   /** Reads a value of an enum. One of a newer version is refused: it must not silently become another, or a weaker one. */
-  named<Name>(names: readonly Name[], what: string): Name {
+  named<Name>(names: readonly Name[], enumName: string): Name {
     const name = names[this.uint()];
-    if (name === undefined) throw broken(`an unknown ${what}`);
+    if (name === undefined) throw malformedError(`an unknown ${enumName}`);
     return name;
   }
 
@@ -266,10 +266,10 @@ export class ProtoReader {
       value |= BigInt(byte & 0x7f) << shift;
       if (byte < 0x80) {
         if (shift === 63n && byte > 1) break;
-        return narrow(BigInt.asIntN(64, (value >> 1n) ^ -(value & 1n)));
+        return narrowBigInt(BigInt.asIntN(64, (value >> 1n) ^ -(value & 1n)));
       }
     }
-    throw broken('a number has more than 64 bits');
+    throw malformedError('a number has more than 64 bits');
   }
 
   fixed32(): number {
@@ -308,7 +308,7 @@ export class ProtoReader {
     this.#expect(LENGTH_DELIMITED);
     const length = this.#varint();
     const outer = this.#end;
-    if (length > outer - this.#at) throw broken('a length beyond the end');
+    if (length > outer - this.#at) throw malformedError('a length beyond the end');
     this.#end = this.#at + length;
     return outer;
   }
@@ -343,15 +343,15 @@ export class ProtoReader {
     else if (this.#wireType === FIXED64) this.#advance(8);
     else if (this.#wireType === LENGTH_DELIMITED) this.#advance(this.#varint());
     else if (this.#wireType === FIXED32) this.#advance(4);
-    else throw broken('a group');
+    else throw malformedError('a group');
   }
 
   #expect(wireType: number): void {
-    if (this.#wireType !== wireType) throw broken('a wire type');
+    if (this.#wireType !== wireType) throw malformedError('a wire type');
   }
 
   #byte(): number {
-    if (this.#at >= this.#end) throw broken('it ends early');
+    if (this.#at >= this.#end) throw malformedError('it ends early');
     const byte = this.#buffer[this.#at] ?? 0;
     this.#at += 1;
     return byte;
@@ -366,22 +366,22 @@ export class ProtoReader {
       byte = this.#byte();
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) {
-        if (value > Number.MAX_SAFE_INTEGER) throw broken('a number beyond 2^53');
+        if (value > Number.MAX_SAFE_INTEGER) throw malformedError('a number beyond 2^53');
         return value;
       }
       scale *= 128;
     }
-    throw broken('an endless number');
+    throw malformedError('an endless number');
   }
 
   #skipVarint(): void {
     for (let count = 0; count < 9; count += 1) if (this.#byte() < 0x80) return;
-    if (this.#byte() > 1) throw broken('a number has more than 64 bits');
+    if (this.#byte() > 1) throw malformedError('a number has more than 64 bits');
   }
 
   /** Moves over bytes. @returns where they start */
   #advance(bytes: number): number {
-    if (bytes > this.#end - this.#at) throw broken('a length beyond the end');
+    if (bytes > this.#end - this.#at) throw malformedError('a length beyond the end');
     const at = this.#at;
     this.#at += bytes;
     return at;

@@ -11,7 +11,7 @@ import { ADMIN_REQUEST_BYTES_MAX, MESSAGE_ITEMS_MAX } from '../../common/limits.
 import type { Rpcs } from '../protocol/index.ts';
 import { compiledCodecs } from './compiled-codecs.ts';
 import { withDebugLog } from './debug-log.ts';
-import { libraryCodec, PACKAGE, parsed } from './library-codec.ts';
+import { libraryCodec, PACKAGE, parseSchemaEntry } from './library-codec.ts';
 import { type MessageCodec, tooMany } from './protobuf.ts';
 
 /** A method with the types of its messages. */
@@ -61,7 +61,7 @@ export function countItems(bytes: Uint8Array, max: number): number {
 }
 
 const nodeMessage = libraryCodec('NodeMessage');
-const OWN_CODECS: Readonly<Record<string, MessageCodec<unknown>>> = {
+const CUSTOM_CODECS: Readonly<Record<string, MessageCodec<unknown>>> = {
   ...compiledCodecs,
   nodeMessage: {
     serialize: nodeMessage.serialize,
@@ -73,17 +73,17 @@ const OWN_CODECS: Readonly<Record<string, MessageCodec<unknown>>> = {
 };
 
 const lowerFirst = (name: string): string => name.charAt(0).toLowerCase() + name.slice(1);
-const codecOf = (message: string) => OWN_CODECS[lowerFirst(message)] ?? libraryCodec(message);
+const codecOf = (message: string) => CUSTOM_CODECS[lowerFirst(message)] ?? libraryCodec(message);
 
 /** Returns a request that nobody needs long. @throws RingkeepError MESSAGE_TOO_LARGE */
-export function short(bytes: Buffer): Buffer {
+export function checkRequestSize(bytes: Buffer): Buffer {
   if (bytes.length <= ADMIN_REQUEST_BYTES_MAX) return bytes;
   throw new RingkeepError('MESSAGE_TOO_LARGE', `such a request has at most ${ADMIN_REQUEST_BYTES_MAX} bytes`);
 }
 
 /** Returns the methods of a service by their names in the schema. */
 export function service(serviceName: string): Record<string, Method<unknown, unknown>> {
-  const all = Object.entries(parsed<IService>(serviceName).methods).map(([name, method]) => {
+  const all = Object.entries(parseSchemaEntry<IService>(serviceName).methods).map(([name, method]) => {
     const label = `${serviceName}.${name}`;
     const unlogged = codecOf(method.responseType);
     const request = withDebugLog(`${label} ${method.requestType}`, codecOf(method.requestType));
@@ -95,7 +95,9 @@ export function service(serviceName: string): Record<string, Method<unknown, unk
       responseStream: method.responseStream === true,
       requestSerialize: request.serialize,
       requestDeserialize:
-        serviceName === 'Admin' ? (bytes) => request.deserialize(short(bytes)) : request.deserialize,
+        serviceName === 'Admin'
+          ? (bytes) => request.deserialize(checkRequestSize(bytes))
+          : request.deserialize,
       responseSerialize: response.serialize,
       responseDeserialize: response.deserialize,
       responseBytes: (message) => unlogged.serialize(message).length,

@@ -1,7 +1,12 @@
 import fc from 'fast-check';
 import protobuf from 'protobufjs';
 import { describe, expect, it } from 'vitest';
-import { delimited, methodsIn, misjudged, samplesOf } from '../../../test/support/generators/cut-messages.ts';
+import {
+  delimited,
+  findDecodeErrors,
+  methodsIn,
+  samplesOf,
+} from '../../../test/support/generators/cut-messages.ts';
 import { PROTO_PATH } from '../server/standard-services.ts';
 import { compiledCodecs, failureCodec } from './compiled-codecs.ts';
 import { libraryCodec } from './library-codec.ts';
@@ -15,11 +20,11 @@ describe.each(methodsIn(PROTO_PATH))('$path', ({ path, request, response }) => {
   const method = Object.values(methods).find((known) => known.path === path)!;
 
   it('accepts a request with any field last, and refuses one that is cut off inside a field', () => {
-    expect(misjudged(samplesOf(request), method.requestDeserialize).slice(0, 10)).toEqual([]);
+    expect(findDecodeErrors(samplesOf(request), method.requestDeserialize).slice(0, 10)).toEqual([]);
   });
 
   it('accepts a response with any field last, and refuses one that is cut off inside a field', () => {
-    expect(misjudged(samplesOf(response), method.responseDeserialize).slice(0, 10)).toEqual([]);
+    expect(findDecodeErrors(samplesOf(response), method.responseDeserialize).slice(0, 10)).toEqual([]);
   });
 });
 
@@ -98,7 +103,7 @@ describe('checkWellFormed', () => {
         .add(new protobuf.Field('many', 2, scalar, 'repeated'));
       new protobuf.Root().add(type);
       const check = (bytes: Buffer): void => checkWellFormed(bytes, layoutOf(type));
-      expect(misjudged(samplesOf(type), check)).toEqual([]);
+      expect(findDecodeErrors(samplesOf(type), check)).toEqual([]);
       fc.assert(
         fc.property(numbers, fc.array(numbers), (one, many) =>
           check(Buffer.from(type.encode({ one, many }).finish())),

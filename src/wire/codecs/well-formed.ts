@@ -14,7 +14,7 @@
  */
 import type { Field, Type } from 'protobufjs/light.js';
 import { assert } from '../../common/errors.ts';
-import { broken, checkUtf8, FIXED32, FIXED64, LENGTH_DELIMITED, VARINT } from './protobuf.ts';
+import { checkUtf8, FIXED32, FIXED64, LENGTH_DELIMITED, malformedError, VARINT } from './protobuf.ts';
 
 const WIRE_TYPES = {
   bool: VARINT,
@@ -56,10 +56,10 @@ const VARINT32_BYTES_MAX = 5;
 export function layoutOf(
   message: Type,
   stringsAs: 'string' | 'bytes' = 'string',
-  within: readonly Type[] = [],
+  ancestors: readonly Type[] = [],
 ): Layout {
   assert(
-    !within.includes(message),
+    !ancestors.includes(message),
     `${message.fullName} is recursive, which the check for malformed messages does not support`,
   );
   const typeOf = (field: Field): Scalar | Layout => {
@@ -68,7 +68,9 @@ export function layoutOf(
     const { type, resolvedType } = field;
     if (resolvedType === null) return type === 'string' ? stringsAs : (type as Scalar);
     // An enum is an int32 on the wire.
-    return 'fieldsArray' in resolvedType ? layoutOf(resolvedType, stringsAs, [...within, message]) : 'int32';
+    return 'fieldsArray' in resolvedType
+      ? layoutOf(resolvedType, stringsAs, [...ancestors, message])
+      : 'int32';
   };
   return Object.fromEntries(
     message.fieldsArray.map((field) => [field.id, { type: typeOf(field), repeated: field.repeated }]),
@@ -91,14 +93,15 @@ class Checker {
       const tag = this.#varint32(end);
       const number = tag >>> 3;
       const wireType = tag & 7;
-      if (number === 0) throw broken('field number 0');
+      if (number === 0) throw malformedError('field number 0');
       const field = layout[number];
       const type = field?.type ?? UNKNOWN_AS[wireType];
-      if (type === undefined) throw broken(`field ${number} has the unsupported wire type ${wireType}`);
+      if (type === undefined)
+        throw malformedError(`field ${number} has the unsupported wire type ${wireType}`);
       const expected = typeof type === 'string' ? WIRE_TYPES[type] : LENGTH_DELIMITED;
       if (wireType === expected) this.#value(type, end);
       else if (wireType === LENGTH_DELIMITED && field?.repeated) this.#packed(type, this.#endOfValue(end));
-      else throw broken(`field ${number} has wire type ${wireType} instead of ${expected}`);
+      else throw malformedError(`field ${number} has wire type ${wireType} instead of ${expected}`);
     }
   }
 
@@ -124,7 +127,7 @@ class Checker {
   }
 
   #endAfter(length: number, end: number): number {
-    if (length > end - this.#at) throw broken('a field runs past the end of its message');
+    if (length > end - this.#at) throw malformedError('a field runs past the end of its message');
     return this.#at + length;
   }
 
@@ -133,11 +136,11 @@ class Checker {
     const start = this.#at;
     const low = this.#varint(end);
     const isNegative = mayBeNegative && this.#high === -1 && low >= 2 ** 31;
-    if (this.#high !== 0 && !isNegative) throw broken('a 32-bit number is out of range');
+    if (this.#high !== 0 && !isNegative) throw malformedError('a 32-bit number is out of range');
     const length = this.#at - start;
     // No encoder pads a number to this length, and protobufjs would skip into the next field.
     if (length > VARINT32_BYTES_MAX && length < VARINT_BYTES_MAX)
-      throw broken(`a 32-bit number is padded to ${length} bytes`);
+      throw malformedError(`a 32-bit number is padded to ${length} bytes`);
     return low;
   }
 
@@ -146,9 +149,9 @@ class Checker {
     let low = 0;
     this.#high = 0;
     for (let shift = 0; ; shift += 7) {
-      if (this.#at >= end) throw broken('a number is cut off');
+      if (this.#at >= end) throw malformedError('a number is cut off');
       const byte = this.#bytes[this.#at++]!;
-      if (shift === 63 && byte > 1) throw broken('a number has more than 64 bits');
+      if (shift === 63 && byte > 1) throw malformedError('a number has more than 64 bits');
       const bits = byte & 0x7f;
       if (shift < 32) low |= bits << shift;
       if (shift === 28) this.#high = bits >>> 4;

@@ -5,7 +5,7 @@
  */
 import { isIPv4, isIPv6 } from 'node:net';
 import { RingkeepError } from '../../common/errors.ts';
-import { maskedUrl } from '../../common/secrets.ts';
+import { maskUrl } from '../../common/secrets.ts';
 
 /** `host` carries no brackets; `port` is 1 to 65535, or 0 where a free port is asked for. */
 export interface Address {
@@ -17,8 +17,8 @@ const CLUSTER_URL =
   /^(?:ringkeep(?<tls>s?):\/\/(?:(?<user>[^?]*)@)?)?(?<list>[^?]*?)\/?(?:\?(?<query>.*))?$/s;
 const HOST_NAME = /^(?=.{1,253}$)[A-Za-z0-9_]([A-Za-z0-9_-]{0,62})(\.[A-Za-z0-9_]([A-Za-z0-9_-]{0,62}))*\.?$/;
 
-function invalid(text: string, why: string): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', `address "${maskedUrl(text)}": ${why}`);
+function invalid(text: string, reason: string): RingkeepError {
+  return new RingkeepError('INVALID_ARGUMENT', `address "${maskUrl(text)}": ${reason}`);
 }
 
 function parsePort(text: string, port: string, lowest: 0 | 1): number {
@@ -66,8 +66,8 @@ export interface UrlAccess {
   readonly password?: string;
 }
 
-function partsOf(text: string): { tls?: string; user?: string; list: string; query?: string } {
-  const parts = CLUSTER_URL.exec(text)!.groups as ReturnType<typeof partsOf>;
+function splitClusterUrl(text: string): { tls?: string; user?: string; list: string; query?: string } {
+  const parts = CLUSTER_URL.exec(text)!.groups as ReturnType<typeof splitClusterUrl>;
   const { tls, user, list, query } = parts;
   if (list.includes('://')) throw invalid(text, 'the scheme must be ringkeep:// or, with TLS, ringkeeps://');
   // What stands before it may be part of a password, and must not be repeated as an address.
@@ -84,8 +84,8 @@ function partsOf(text: string): { tls?: string; user?: string; list: string; que
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function parseUrlAccess(text: string): UrlAccess {
-  const { tls, user, query } = partsOf(text);
-  const decoded = (part: string): string => {
+  const { tls, user, query } = splitClusterUrl(text);
+  const decode = (part: string): string => {
     try {
       return decodeURIComponent(part);
     } catch {
@@ -96,10 +96,10 @@ export function parseUrlAccess(text: string): UrlAccess {
   const token = query?.slice('token='.length) ?? (colon < 0 ? user : undefined);
   return {
     isSecure: tls === 's',
-    ...(token !== undefined && { token: decoded(token) }),
+    ...(token !== undefined && { token: decode(token) }),
     ...(colon >= 0 && {
-      username: decoded(user!.slice(0, colon)),
-      password: decoded(user!.slice(colon + 1)),
+      username: decode(user!.slice(0, colon)),
+      password: decode(user!.slice(colon + 1)),
     }),
   };
 }
@@ -109,7 +109,7 @@ export function parseUrlAccess(text: string): UrlAccess {
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function parseClusterUrl(text: string): Address[] {
-  const { list } = partsOf(text);
+  const { list } = splitClusterUrl(text);
   if (list === '') throw invalid(text, 'write ringkeep://HOST:PORT[,HOST:PORT...]');
   const seen = new Map<string, Address>();
   for (const part of list.split(',')) {
@@ -129,9 +129,11 @@ export function isLoopback(host: string): boolean {
 }
 
 /** Returns the error of an address that the system has refused to listen on with `code`. */
-export function cannotListen(address: Address, code: string | undefined, cause: unknown): RingkeepError {
-  const where = formatAddress(address);
+export function listenError(address: Address, code: string | undefined, cause: unknown): RingkeepError {
+  const hostPort = formatAddress(address);
   return code === 'EADDRINUSE'
-    ? new RingkeepError('ADDRESS_IN_USE', `${where} is taken by another process`, 'not_applied', { cause })
-    : new RingkeepError('INVALID_ARGUMENT', `cannot listen on ${where} (${code})`, 'not_applied', { cause });
+    ? new RingkeepError('ADDRESS_IN_USE', `${hostPort} is taken by another process`, 'not_applied', { cause })
+    : new RingkeepError('INVALID_ARGUMENT', `cannot listen on ${hostPort} (${code})`, 'not_applied', {
+        cause,
+      });
 }

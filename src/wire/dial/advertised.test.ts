@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest';
 import { RingkeepError } from '../../common/errors.ts';
 import { advertisedLoopback, checkOwnAddresses, isWildcard, type OwnAddresses } from './advertised.ts';
 
-function refusal(own: OwnAddresses, told = true): string {
+function refusal(own: OwnAddresses, advertisesListen = true): string {
   try {
-    checkOwnAddresses(own, told);
+    checkOwnAddresses(own, advertisesListen);
     return '';
   } catch (error) {
     return error instanceof RingkeepError ? error.message : String(error);

@@ -26,23 +26,23 @@ export function isWildcard(host: string): boolean {
   return isIPv6(host) && /^\[::(ffff:0:0)?\]$/.test(new URL(`http://[${host}]`).hostname);
 }
 
-function takesPlain({ security }: OwnAddresses): boolean {
+function acceptsPlaintext({ security }: OwnAddresses): boolean {
   return security === undefined || security.allowPlain === true;
 }
 
 /** Whether a process may listen beyond loopback. */
 export function mayListenAnywhere(own: OwnAddresses): boolean {
-  return own.insecure === true || !takesPlain(own);
+  return own.insecure === true || !acceptsPlaintext(own);
 }
 
 /** Whether other machines can speak to a process in plain text. */
 export function isExposed(own: OwnAddresses): boolean {
-  const isOutside = (listen?: string) =>
+  const isNonLoopback = (listen?: string) =>
     listen !== undefined && !isLoopback(parseAddress(listen, { listen: true }).host);
-  return takesPlain(own) && (isOutside(own.listen) || isOutside(own.httpListen));
+  return acceptsPlaintext(own) && (isNonLoopback(own.listen) || isNonLoopback(own.httpListen));
 }
 
-function checkTold(option: string, address: string): void {
+function checkAdvertised(option: string, address: string): void {
   if (!isWildcard(parseAddress(address).host)) return;
   const text = `${option} ${address}: nobody can connect to a wildcard; name an address that others reach`;
   throw new RingkeepError('INVALID_ARGUMENT', text);
@@ -52,12 +52,16 @@ function checkTold(option: string, address: string): void {
  * Checks the form and the sense of all of them. `told`: others are told the listen address if there is no `advertise`.
  * @throws RingkeepError INVALID_ARGUMENT, INSECURE_LISTEN
  */
-export function checkOwnAddresses(own: OwnAddresses, told: boolean): void {
+export function checkOwnAddresses(own: OwnAddresses, advertisesListen: boolean): void {
   for (const listen of [own.listen, own.httpListen])
     if (listen !== undefined) checkListen(listen, mayListenAnywhere(own));
-  if (own.advertise !== undefined) checkTold('--advertise', own.advertise);
-  if (own.advertiseClient !== undefined) checkTold('--advertise-client', own.advertiseClient);
-  if (told && own.advertise === undefined && isWildcard(parseAddress(own.listen, { listen: true }).host)) {
+  if (own.advertise !== undefined) checkAdvertised('--advertise', own.advertise);
+  if (own.advertiseClient !== undefined) checkAdvertised('--advertise-client', own.advertiseClient);
+  if (
+    advertisesListen &&
+    own.advertise === undefined &&
+    isWildcard(parseAddress(own.listen, { listen: true }).host)
+  ) {
     const text = `--listen ${own.listen} is a wildcard, to which nobody can connect; say --advertise HOST:PORT`;
     throw new RingkeepError('INVALID_ARGUMENT', `${text}, by which nodes and routers reach this process`);
   }

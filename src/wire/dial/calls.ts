@@ -12,15 +12,15 @@ import { type Method, methods } from '../codecs/index.ts';
 import type { Rpcs } from '../protocol/index.ts';
 import { parseAddress } from './address.ts';
 import { Channel } from './channel.ts';
-import { FrameReader, frameOf, Liveness, PREFACE_BYTES, PREFACES, type StreamName } from './frames.ts';
+import { encodeFrame, FrameReader, Keepalive, PREFACE_BYTES, PREFACES, type StreamName } from './frames.ts';
 import type { Route } from './route.ts';
-import { handshakeFailure, secureOptions } from './tls.ts';
+import { handshakeFailure, tlsConnectOptions } from './tls.ts';
 
 export type Sent<Name extends StreamName> = Rpcs[Name]['request'];
 export type Received<Name extends StreamName> = Rpcs[Name]['response'];
 
 /** What a stream is opened with. The handlers may still be called after `cancel`, and `onEnd` more than once. */
-export interface Opened<Name extends StreamName> extends Route {
+export interface OpenCallOptions<Name extends StreamName> extends Route {
   readonly name: Name;
   readonly first: Sent<Name>;
   onMessage(message: Received<Name>): void;
@@ -30,7 +30,7 @@ export interface Opened<Name extends StreamName> extends Route {
 /** An open stream. */
 export interface Call<Name extends StreamName> {
   /** Only after a message has come, and where the method takes more than one. */
-  write(message: Sent<Name>, taken: () => void): void;
+  write(message: Sent<Name>, onWritten: () => void): void;
   /** Ends it and gives back all that it holds. */
   cancel(): void;
 }
@@ -39,30 +39,32 @@ function methodOf<Name extends StreamName>(name: Name): Method<Sent<Name>, Recei
   return methods[name];
 }
 
-function lost(text: string, cause?: unknown): RingkeepError {
+function unavailableError(text: string, cause?: unknown): RingkeepError {
   return new RingkeepError('UNAVAILABLE', text, 'unknown', { cause });
 }
 
 /** Opens a stream on a gRPC channel of its own. @throws RingkeepError INVALID_ARGUMENT for a malformed address */
-export function grpcCall<Name extends StreamName>(opened: Opened<Name>): Call<Name> {
-  const { path, requestStream, requestSerialize, responseDeserialize } = methodOf(opened.name);
-  const channel = new Channel(opened);
-  const both = requestStream
+export function openGrpcCall<Name extends StreamName>(options: OpenCallOptions<Name>): Call<Name> {
+  const { path, requestStream, requestSerialize, responseDeserialize } = methodOf(options.name);
+  const channel = new Channel(options);
+  const duplex = requestStream
     ? channel.makeBidiStreamRequest(path, requestSerialize, responseDeserialize)
     : null;
   const call =
-    both ?? channel.makeServerStreamRequest(path, requestSerialize, responseDeserialize, opened.first);
-  call.on('data', opened.onMessage);
+    duplex ?? channel.makeServerStreamRequest(path, requestSerialize, responseDeserialize, options.first);
+  call.on('data', options.onMessage);
   // Told again as 'status'; without a listener it would be thrown.
   call.on('error', () => {});
   call.on('status', (status: StatusObject) =>
-    opened.onEnd(
-      status.code === Status.OK ? lost('the other side ended the stream') : channel.errorOf(status),
+    options.onEnd(
+      status.code === Status.OK
+        ? unavailableError('the other side ended the stream')
+        : channel.errorOf(status),
     ),
   );
-  both?.write(opened.first, () => {});
+  duplex?.write(options.first, () => {});
   return {
-    write: (message, taken) => void both!.write(message, taken),
+    write: (message, onWritten) => void duplex!.write(message, onWritten),
     cancel: () => {
       call.cancel();
       channel.close();
@@ -71,90 +73,91 @@ export function grpcCall<Name extends StreamName>(opened: Opened<Name>): Call<Na
 }
 
 /** What all connections read into: the reader copies out of it before the next read. */
-let arrived: Buffer | undefined;
-const ARRIVED_BYTES = 256 * 1024;
+let readBuffer: Buffer | undefined;
+const READ_BUFFER_BYTES = 256 * 1024;
 
 /** A stream of frames, or of gRPC where the other side does not answer them. */
 export class FramedCall<Name extends StreamName> implements Call<Name> {
-  readonly #opened: Opened<Name>;
+  readonly #options: OpenCallOptions<Name>;
   readonly #method: Method<Sent<Name>, Received<Name>>;
   readonly #socket: Socket;
   readonly #reader = new FrameReader((bytes) => this.#decode(bytes));
   /** What has come of the preface. */
-  #answer = '';
+  #prefaceReceived = '';
   /** Null until the preface is answered. */
-  #liveness: Liveness | null = null;
-  #instead: Call<Name> | null = null;
+  #keepalive: Keepalive | null = null;
+  #grpcFallback: Call<Name> | null = null;
   #isCancelled = false;
 
   /** @throws RingkeepError INVALID_ARGUMENT for a malformed address */
-  constructor(opened: Opened<Name>) {
-    this.#opened = opened;
-    this.#method = methodOf(opened.name);
-    arrived ??= Buffer.allocUnsafeSlow(ARRIVED_BYTES);
-    const buffer = arrived;
+  constructor(options: OpenCallOptions<Name>) {
+    this.#options = options;
+    this.#method = methodOf(options.name);
+    readBuffer ??= Buffer.allocUnsafeSlow(READ_BUFFER_BYTES);
+    const buffer = readBuffer;
     const callback = (count: number): boolean => {
-      this.#take(buffer, count);
+      this.#onData(buffer, count);
       return true;
     };
-    const { address, credentials, expected } = opened;
-    const way = { ...parseAddress(address), noDelay: true, onread: { buffer, callback } };
-    const first = frameOf(this.#method.requestSerialize(opened.first));
+    const { address, credentials, expected } = options;
+    const connectOptions = { ...parseAddress(address), noDelay: true, onread: { buffer, callback } };
+    const first = encodeFrame(this.#method.requestSerialize(options.first));
     let hasBegun = false;
     const begin = (): void => {
       hasBegun = true;
-      this.#socket.setNoDelay().write(Buffer.concat([Buffer.from(PREFACES[opened.name]), first]));
+      this.#socket.setNoDelay().write(Buffer.concat([Buffer.from(PREFACES[options.name]), first]));
     };
     this.#socket = credentials
-      ? connectSecurely({ ...way, ...secureOptions(address, credentials, expected) }, begin)
-      : connect(way);
+      ? connectSecurely({ ...connectOptions, ...tlsConnectOptions(address, credentials, expected) }, begin)
+      : connect(connectOptions);
     this.#socket.on('error', (error) => {
-      const refusal = hasBegun ? null : handshakeFailure(address, error);
-      if (refusal !== null) opened.onEnd(refusal);
-      else this.#broken(lost(`the connection broke: ${error.message}`, error));
+      const tlsError = hasBegun ? null : handshakeFailure(address, error);
+      if (tlsError !== null) options.onEnd(tlsError);
+      else this.#fail(unavailableError(`the connection broke: ${error.message}`, error));
     });
-    this.#socket.on('end', () => this.#broken(lost('the other side ended the stream')));
+    this.#socket.on('end', () => this.#fail(unavailableError('the other side ended the stream')));
     if (credentials === null) begin();
   }
 
-  write(message: Sent<Name>, taken: () => void): void {
-    if (this.#instead !== null) return this.#instead.write(message, taken);
-    this.#liveness?.spoke();
+  write(message: Sent<Name>, onWritten: () => void): void {
+    if (this.#grpcFallback !== null) return this.#grpcFallback.write(message, onWritten);
+    this.#keepalive?.markSent();
     try {
-      this.#socket.write(frameOf(this.#method.requestSerialize(message)), taken);
+      this.#socket.write(encodeFrame(this.#method.requestSerialize(message)), onWritten);
     } catch (cause) {
-      this.#broken(lost('the request cannot be written', cause));
+      this.#fail(unavailableError('the request cannot be written', cause));
     }
   }
 
   cancel(): void {
     this.#isCancelled = true;
     this.#socket.destroy();
-    this.#instead?.cancel();
+    this.#grpcFallback?.cancel();
   }
 
-  #take(chunk: Buffer, count: number): void {
-    const from = this.#liveness === null ? this.#takeAnswer(chunk, count) : 0;
-    if (this.#liveness === null) return;
-    this.#liveness.heard();
-    const problem = this.#reader.take(chunk, from, count);
-    if (problem !== null) this.#broken(problem);
+  #onData(chunk: Buffer, count: number): void {
+    const from = this.#keepalive === null ? this.#readPreface(chunk, count) : 0;
+    if (this.#keepalive === null) return;
+    this.#keepalive.markReceived();
+    const problem = this.#reader.feed(chunk, from, count);
+    if (problem !== null) this.#fail(problem);
   }
 
   /** Returns how many of the bytes belong to the preface. */
-  #takeAnswer(chunk: Buffer, count: number): number {
-    const preface = PREFACES[this.#opened.name];
-    const taken = Math.min(count, PREFACE_BYTES - this.#answer.length);
-    this.#answer += chunk.toString('latin1', 0, taken);
-    if (!preface.startsWith(this.#answer)) this.#broken(lost('the other side knows no frames'));
-    else if (this.#answer === preface) {
-      const silenceMs = KEEPALIVE_MS + KEEPALIVE_TIMEOUT_MS;
-      const gone = () => this.#broken(lost(`no sign of life for ${silenceMs} ms`));
-      const speaks = (muteMs: number, deafMs: number) =>
-        deafMs > KEEPALIVE_MS || muteMs >= SERVER_KEEPALIVE_MS / 2;
-      this.#liveness = new Liveness(this.#socket, { silenceMs, gone, speaks });
+  #readPreface(chunk: Buffer, count: number): number {
+    const preface = PREFACES[this.#options.name];
+    const consumed = Math.min(count, PREFACE_BYTES - this.#prefaceReceived.length);
+    this.#prefaceReceived += chunk.toString('latin1', 0, consumed);
+    if (!preface.startsWith(this.#prefaceReceived))
+      this.#fail(unavailableError('the other side knows no frames'));
+    else if (this.#prefaceReceived === preface) {
+      const timeoutMs = KEEPALIVE_MS + KEEPALIVE_TIMEOUT_MS;
+      const onTimeout = () => this.#fail(unavailableError(`no sign of life for ${timeoutMs} ms`));
+      const shouldPing = (sinceSendMs: number, sinceReceiveMs: number) =>
+        sinceReceiveMs > KEEPALIVE_MS || sinceSendMs >= SERVER_KEEPALIVE_MS / 2;
+      this.#keepalive = new Keepalive(this.#socket, { timeoutMs, onTimeout, shouldPing });
     }
-    return taken;
+    return consumed;
   }
 
   #decode(bytes: Buffer): void {
@@ -163,14 +166,14 @@ export class FramedCall<Name extends StreamName> implements Call<Name> {
     try {
       message = this.#method.responseDeserialize(bytes);
     } catch (cause) {
-      return this.#broken(lost('the reply cannot be read', cause));
+      return this.#fail(unavailableError('the reply cannot be read', cause));
     }
-    this.#opened.onMessage(message);
+    this.#options.onMessage(message);
   }
 
-  #broken(error: RingkeepError): void {
+  #fail(error: RingkeepError): void {
     this.#socket.destroy();
-    if (this.#liveness !== null) this.#opened.onEnd(error);
-    else if (!this.#isCancelled) this.#instead ??= grpcCall(this.#opened);
+    if (this.#keepalive !== null) this.#options.onEnd(error);
+    else if (!this.#isCancelled) this.#grpcFallback ??= openGrpcCall(this.#options);
   }
 }

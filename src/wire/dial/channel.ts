@@ -27,8 +27,8 @@ import { failureCodec, type Method } from '../codecs/index.ts';
 import { fromFailure } from '../protocol/index.ts';
 import { formatAddress, parseAddress } from './address.ts';
 import type { Route } from './route.ts';
-import { handshakeFailure, secureOptions } from './tls.ts';
-import { UntilClosed } from './until-closed.ts';
+import { handshakeFailure, tlsConnectOptions } from './tls.ts';
+import { CloseAwareCredentials } from './until-closed.ts';
 
 /** Name of the trailer that carries an encoded Failure. */
 export const FAILURE_TRAILER = 'ringkeep-failure-bin';
@@ -82,7 +82,7 @@ export function fromStatus(status: StatusObject): RingkeepError {
 }
 
 /** What a channel does with its connections. TLS is made here as frames have it: grpc-js would tell of a failed handshake only in words. */
-class Handshakes extends ChannelCredentials {
+class RouteCredentials extends ChannelCredentials {
   /** What has ended the last handshake, unless that was the network. */
   failure: RingkeepError | null = null;
   readonly #route: Route;
@@ -113,7 +113,7 @@ class Handshakes extends ChannelCredentials {
     const { address, credentials, expected } = this.#route;
     if (credentials === null) return plain;
     return new Promise((resolve, reject) => {
-      const options = { ...secureOptions(address, credentials, expected), ALPNProtocols: ['h2'] };
+      const options = { ...tlsConnectOptions(address, credentials, expected), ALPNProtocols: ['h2'] };
       const socket = connect({ ...options, socket: plain }, () => resolve(socket.setTimeout(0)));
       socket.setTimeout(HELLO_TIMEOUT_MS, () => socket.destroy(new Error('no answer to the handshake')));
       socket.on('error', (error) => {
@@ -126,18 +126,22 @@ class Handshakes extends ChannelCredentials {
 
 /** One connection to one address, which opens with the first call. Cancel its calls before closing it. */
 export class Channel extends Client {
-  readonly #handshakes: Handshakes;
+  readonly #credentials: RouteCredentials;
 
   /** @throws RingkeepError INVALID_ARGUMENT for a malformed address */
   constructor(route: Route) {
-    const handshakes = new Handshakes(route);
-    super(`dns:${formatAddress(parseAddress(route.address))}`, new UntilClosed(handshakes), CHANNEL_OPTIONS);
-    this.#handshakes = handshakes;
+    const credentials = new RouteCredentials(route);
+    super(
+      `dns:${formatAddress(parseAddress(route.address))}`,
+      new CloseAwareCredentials(credentials),
+      CHANNEL_OPTIONS,
+    );
+    this.#credentials = credentials;
   }
 
   /** Converts the status of one of its calls. */
   errorOf(status: StatusObject): RingkeepError {
-    return this.#handshakes.failure ?? fromStatus(status);
+    return this.#credentials.failure ?? fromStatus(status);
   }
 }
 

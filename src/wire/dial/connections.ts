@@ -13,7 +13,7 @@ import {
   PUSH_SEND_BYTES_MAX,
   STREAM_SEND_BYTES_MAX,
 } from '../../common/limits.ts';
-import { withoutAccess } from '../../common/topology.ts';
+import { stripAccess } from '../../common/topology.ts';
 import { type Method, methods } from '../codecs/index.ts';
 import {
   ADMIN_CALLS,
@@ -25,34 +25,35 @@ import {
   type Connector,
   CREDIT_BYTES,
   type Credit,
-  describe,
+  checkWelcome,
   type EndHandler,
   type Failure,
   fromFailure,
   type Hello,
+  messageWithoutCode,
   type NodeMessage,
   type NodePart,
   type OpenOptions,
   type Request,
-  refuseWelcome,
   sizeOfNodePart,
   sizeOfRequest,
   type Welcome,
 } from '../protocol/index.ts';
-import { type Call, FramedCall, grpcCall, type Received, type Sent } from './calls.ts';
+import { type Call, FramedCall, openGrpcCall, type Received, type Sent } from './calls.ts';
 import { callOnce } from './channel.ts';
 import type { Credentials } from './credentials.ts';
 import type { StreamName } from './frames.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
-import { type Route, routeOf, signed } from './route.ts';
-import { metPlainText } from './tls.ts';
+import { addAuthorization, type Route, routeOf } from './route.ts';
+import { isPlaintextPeerError } from './tls.ts';
 
 type Handlers = EndHandler & { onWelcome?(welcome: Welcome): void };
 /** What any message of a server may have. */
-type Said = { readonly failure: Failure | null; readonly welcome?: Welcome | null };
+type ServerEnvelope = { readonly failure: Failure | null; readonly welcome?: Welcome | null };
 
 /** What a connection sends, if it does: the message with the hello, and after the welcome its items. */
-interface Upload<Item, Message> extends Pick<OutboxOptions<Item>, 'sizeOf' | 'bytesMax' | 'messageItems'> {
+interface SendOptions<Item, Message>
+  extends Pick<OutboxOptions<Item>, 'sizeOf' | 'bytesMax' | 'messageItems'> {
   first(hello: Hello): Message;
   compose(items: Item[]): Message;
 }
@@ -100,7 +101,7 @@ class Connection<Item = never> {
   }
 
   /** Sends the hello, and from then on only receives. */
-  download<Name extends 'watch' | 'subscribe'>(
+  openServerStream<Name extends 'watch' | 'subscribe'>(
     name: Name,
     onMessage: (message: Received<Name>) => void,
   ): this {
@@ -109,20 +110,20 @@ class Connection<Item = never> {
   }
 
   /** Opens a stream both ways. */
-  exchange<Name extends 'session' | 'attach'>(
+  openDuplex<Name extends 'session' | 'attach'>(
     name: Name,
-    { first, compose, ...bounds }: Upload<Item, Sent<Name>>,
+    { first, compose, ...bounds }: SendOptions<Item, Sent<Name>>,
     onMessage: (message: Received<Name>) => void,
   ): this {
-    const write = (items: Item[], taken: () => void) => this.#call!.write(compose(items), taken);
+    const write = (items: Item[], onWritten: () => void) => this.#call!.write(compose(items), onWritten);
     this.#outbox = new Outbox({ ...bounds, held: true, write });
     this.#open(name, first, onMessage);
     return this;
   }
 
   /** Returns a message as it may cross this connection. */
-  fit<Message extends Pick<NodeMessage, 'topology'>>(message: Message): Message {
-    return this.#credentials === null ? { ...message, topology: withoutAccess(message.topology) } : message;
+  redactPolicy<Message extends Pick<NodeMessage, 'topology'>>(message: Message): Message {
+    return this.#credentials === null ? { ...message, topology: stripAccess(message.topology) } : message;
   }
 
   send(item: Item): boolean {
@@ -154,39 +155,40 @@ class Connection<Item = never> {
     const onEnd = (error: RingkeepError): void => {
       // The attempt that was given up for plain text may tell of its end again.
       if (route.credentials !== this.#credentials || this.#ended) return;
-      if (!fallsBack(route, error)) return this.#end(error);
+      if (!shouldFallBack(route, error)) return this.#end(error);
       this.#credentials = null;
       this.#call?.cancel();
       this.#open(name, first, onMessage);
     };
-    const hear = (message: Received<Name>): void => {
-      this.#hear(message);
+    const receive = (message: Received<Name>): void => {
+      this.#handleEnvelope(message);
       if (!this.#ended) onMessage(message);
     };
     const dial = (hello: Hello): void => {
       if (this.#ended) return;
-      const opened = { ...route, name, first: first(hello), onMessage: hear, onEnd };
+      const callOptions = { ...route, name, first: first(hello), onMessage: receive, onEnd };
       try {
-        this.#call = hello.protocolMax >= FRAMES_PROTOCOL ? new FramedCall(opened) : grpcCall(opened);
+        this.#call =
+          hello.protocolMax >= FRAMES_PROTOCOL ? new FramedCall(callOptions) : openGrpcCall(callOptions);
       } catch (error) {
         assert(error instanceof RingkeepError, `opening a connection threw ${String(error)}`);
         this.#end(error);
       }
     };
     if (route.credentials?.authorization === undefined) dial(this.#hello);
-    else signed(this.#hello, route).then(dial, onEnd);
+    else addAuthorization(this.#hello, route).then(dial, onEnd);
   }
 
-  #hear({ failure, welcome }: Said): void {
+  #handleEnvelope({ failure, welcome }: ServerEnvelope): void {
     if (this.#ended) return;
     // A Failure is the last word.
     if (failure !== null) this.#end(fromFailure(failure));
-    else if (welcome && !this.#welcomed) this.#takeWelcome(welcome);
+    else if (welcome && !this.#welcomed) this.#handleWelcome(welcome);
   }
 
-  #takeWelcome(welcome: Welcome): void {
-    const refused = refuseWelcome(welcome, this.#hello);
-    if (refused !== undefined) return this.#end(refused);
+  #handleWelcome(welcome: Welcome): void {
+    const mismatch = checkWelcome(welcome, this.#hello);
+    if (mismatch !== undefined) return this.#end(mismatch);
     this.markWelcomed();
     this.#handlers.onWelcome?.(welcome);
   }
@@ -198,14 +200,14 @@ class Connection<Item = never> {
     clearTimeout(this.#timer);
     this.#call?.cancel();
     this.#outbox?.close();
-    const told = this.#welcomed || error.outcome === 'not_applied' ? error : notApplied(error);
-    setImmediate(() => this.#handlers.onEnd(told));
+    const endError = this.#welcomed || error.outcome === 'not_applied' ? error : toNotApplied(error);
+    setImmediate(() => this.#handlers.onEnd(endError));
   }
 }
 
 /** Ended before the welcome: nothing was sent. */
-function notApplied(error: RingkeepError): RingkeepError {
-  return new RingkeepError(error.code, describe(error), 'not_applied', {
+function toNotApplied(error: RingkeepError): RingkeepError {
+  return new RingkeepError(error.code, messageWithoutCode(error), 'not_applied', {
     cause: error,
     ...(error.retryAfterMs === undefined ? {} : { retryAfterMs: error.retryAfterMs }),
   });
@@ -240,8 +242,8 @@ function composeNode([part]: NodePart[]): NodeMessage {
   };
 }
 
-function fallsBack({ credentials }: Route, error: RingkeepError): boolean {
-  return credentials?.mayBePlain === true && metPlainText(error);
+function shouldFallBack({ credentials }: Route, error: RingkeepError): boolean {
+  return credentials?.allowPlainFallback === true && isPlaintextPeerError(error);
 }
 
 function adminCaller(credentials: Credentials | null): AdminCaller {
@@ -257,9 +259,13 @@ function adminCaller(credentials: Credentials | null): AdminCaller {
           'TLS_FAILED',
           'only a secure cluster has users; its URL begins with ringkeeps://',
         );
-      const request = { ...defaults, ...fields, hello: await within(timeoutMs, signed(hello, route)) };
+      const request = {
+        ...defaults,
+        ...fields,
+        hello: await withTokenTimeout(timeoutMs, addAuthorization(hello, route)),
+      };
       return callOnce(route, method, request, timeoutMs).catch((error: RingkeepError) => {
-        if (isSecret || !fallsBack(route, error)) throw error;
+        if (isSecret || !shouldFallBack(route, error)) throw error;
         return callOnce({ ...route, credentials: null }, method, request, timeoutMs);
       });
     };
@@ -269,28 +275,28 @@ function adminCaller(credentials: Credentials | null): AdminCaller {
 }
 
 /** A function that brings tokens may never answer. */
-function within(timeoutMs: number, signing: Promise<Hello>): Promise<Hello> {
+function withTokenTimeout(timeoutMs: number, pendingHello: Promise<Hello>): Promise<Hello> {
   return new Promise((resolve, reject) => {
-    const late = () => reject(new RingkeepError('UNAVAILABLE', `no token came within ${timeoutMs} ms`));
-    const timer = setTimeout(late, timeoutMs);
-    signing.then(resolve, reject).finally(() => clearTimeout(timer));
+    const onTimeout = () => reject(new RingkeepError('UNAVAILABLE', `no token came within ${timeoutMs} ms`));
+    const timer = setTimeout(onTimeout, timeoutMs);
+    pendingHello.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }
 
 /** Returns the connections of contract.ts over the network; with credentials they speak TLS. */
-export function connectorWith(credentials: Credentials | null): Connector {
+export function createConnector(credentials: Credentials | null): Connector {
   return {
     ...adminCaller(credentials),
 
     openStream(address, hello, handlers, options) {
       const connection = new Connection<RequestItem>(credentials, address, hello, handlers, options);
-      const upload = {
+      const sendOptions = {
         first: (sent: Hello) => ({ ...composeRequests([]), hello: sent }),
         compose: composeRequests,
         sizeOf: sizeOfRequestItem,
         bytesMax: options?.sendBytesMax ?? STREAM_SEND_BYTES_MAX,
       };
-      connection.exchange('session', upload, ({ replies, goaway, routers }) => {
+      connection.openDuplex('session', sendOptions, ({ replies, goaway, routers }) => {
         if (replies.length > 0) handlers.onReplies(replies);
         if (routers?.length && connection.ready) handlers.onRouters?.(routers);
         if (goaway && !connection.ended) handlers.onGoaway();
@@ -303,24 +309,24 @@ export function connectorWith(credentials: Credentials | null): Connector {
 
     attachController(address, hello, opening, handlers, options) {
       const connection = new Connection<NodePart>(credentials, address, hello, handlers, options);
-      const upload = {
-        first: (sent: Hello) => connection.fit({ ...composeNode([]), hello: sent, ...opening }),
+      const sendOptions = {
+        first: (sent: Hello) => connection.redactPolicy({ ...composeNode([]), hello: sent, ...opening }),
         compose: composeNode,
         sizeOf: sizeOfNodePart,
         bytesMax: options?.sendBytesMax ?? PUSH_SEND_BYTES_MAX,
         messageItems: 1,
       };
-      return connection.exchange('attach', upload, (message) => {
+      return connection.openDuplex('attach', sendOptions, (message) => {
         const { topology, seals, prepares, addressCheck, routers = [] } = message;
         if (topology || addressCheck || seals.length + prepares.length + routers.length > 0)
-          handlers.onMessage(connection.fit(message));
+          handlers.onMessage(connection.redactPolicy(message));
       });
     },
 
     watchTopology(address, hello, handlers, options) {
       const connection = new Connection(credentials, address, hello, handlers, options);
-      return connection.download('watch', (message) => {
-        const { topology } = connection.fit(message);
+      return connection.openServerStream('watch', (message) => {
+        const { topology } = connection.redactPolicy(message);
         if (topology === null) return;
         // The server has checked the hello; the first topology is the welcome.
         connection.markWelcomed();
@@ -329,7 +335,7 @@ export function connectorWith(credentials: Credentials | null): Connector {
     },
 
     subscribePeer(address, hello, handlers, options) {
-      return new Connection(credentials, address, hello, handlers, options).download(
+      return new Connection(credentials, address, hello, handlers, options).openServerStream(
         'subscribe',
         ({ messages }) => {
           if (messages.length > 0) handlers.onMessages(messages);
@@ -340,4 +346,4 @@ export function connectorWith(credentials: Credentials | null): Connector {
 }
 
 /** Those in plain text. */
-export const grpcConnector = connectorWith(null);
+export const grpcConnector = createConnector(null);

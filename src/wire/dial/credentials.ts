@@ -16,7 +16,7 @@ export interface Credentials {
   /** Of a node or a router. */
   readonly isMember?: boolean;
   /** While a cluster is switched: who speaks no TLS is spoken to in plain text. Never with an `authorization`. */
-  readonly mayBePlain?: boolean;
+  readonly allowPlainFallback?: boolean;
 }
 
 /**

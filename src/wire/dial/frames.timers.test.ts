@@ -1,10 +1,10 @@
 import { Socket } from 'node:net';
 import fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { MESSAGE_BYTES_MAX, PULSE_MS } from '../../common/limits.ts';
-import { FrameReader, frameOf, Liveness, PREFACE_BYTES, PREFACES } from './frames.ts';
+import { MESSAGE_BYTES_MAX, SLOW_TICK_MS } from '../../common/limits.ts';
+import { encodeFrame, FrameReader, Keepalive, PREFACE_BYTES, PREFACES } from './frames.ts';
 
-const SIGN_OF_LIFE = Buffer.from('ffffffff', 'hex');
+const PING_FRAME = Buffer.from('ffffffff', 'hex');
 
 describe('frames', () => {
   it('have prefaces of one length', () => {
@@ -16,14 +16,14 @@ describe('frames', () => {
     fc.assert(
       fc.property(frames, fc.array(fc.integer({ min: 1, max: 400 }), { minLength: 1 }), (sent, cuts) => {
         const bytes = Buffer.concat(
-          sent.map((message) => (message === null ? SIGN_OF_LIFE : frameOf(message))),
+          sent.map((message) => (message === null ? PING_FRAME : encodeFrame(message))),
         );
         const read: Uint8Array[] = [];
         const reader = new FrameReader((message) => read.push(message));
         const chunk = Buffer.alloc(401);
         for (let at = 0, turn = 0; at < bytes.length; turn++) {
           const count = bytes.copy(chunk, 1, at, Math.min(bytes.length, at + cuts[turn % cuts.length]!));
-          expect(reader.take(chunk, 1, 1 + count)).toBeNull();
+          expect(reader.feed(chunk, 1, 1 + count)).toBeNull();
           at += count;
         }
         expect(read.map((message) => [...message])).toEqual(
@@ -36,7 +36,7 @@ describe('frames', () => {
   it('are refused by their header when they are too long', () => {
     const header = Buffer.alloc(4);
     header.writeUInt32BE(MESSAGE_BYTES_MAX + 1);
-    expect(new FrameReader(() => {}).take(header, 0, 4)?.code).toBe('MESSAGE_TOO_LARGE');
+    expect(new FrameReader(() => {}).feed(header, 0, 4)?.code).toBe('MESSAGE_TOO_LARGE');
   });
 });
 
@@ -47,23 +47,23 @@ describe('signs of life', () => {
     vi.useFakeTimers();
     const socket = new Socket();
     const write = vi.spyOn(socket, 'write').mockReturnValue(true);
-    const gone = vi.fn();
-    const liveness = new Liveness(socket, {
-      silenceMs: 6 * PULSE_MS,
-      gone,
-      speaks: (muteMs) => muteMs > 2 * PULSE_MS,
+    const onTimeout = vi.fn();
+    const keepalive = new Keepalive(socket, {
+      timeoutMs: 6 * SLOW_TICK_MS,
+      onTimeout,
+      shouldPing: (sinceSendMs) => sinceSendMs > 2 * SLOW_TICK_MS,
     });
     for (let pulses = 0; pulses < 10; pulses++) {
       vi.advanceTimersToNextTimer();
-      liveness.spoke();
-      liveness.heard();
+      keepalive.markSent();
+      keepalive.markReceived();
     }
     expect(write).not.toHaveBeenCalled();
     for (let pulses = 0; pulses < 6; pulses++) vi.advanceTimersToNextTimer();
-    expect(write.mock.calls).toEqual([[SIGN_OF_LIFE], [SIGN_OF_LIFE]]);
-    expect(gone).not.toHaveBeenCalled();
+    expect(write.mock.calls).toEqual([[PING_FRAME], [PING_FRAME]]);
+    expect(onTimeout).not.toHaveBeenCalled();
     vi.advanceTimersToNextTimer();
-    expect(gone).toHaveBeenCalledOnce();
+    expect(onTimeout).toHaveBeenCalledOnce();
     socket.emit('close');
     expect(vi.getTimerCount()).toBe(0);
   });

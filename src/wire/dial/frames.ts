@@ -11,8 +11,8 @@
  */
 import type { Socket } from 'node:net';
 import { RingkeepError } from '../../common/errors.ts';
-import { MESSAGE_BYTES_MAX, PULSE_MS } from '../../common/limits.ts';
-import { onPulse } from '../../common/pulse.ts';
+import { MESSAGE_BYTES_MAX, SLOW_TICK_MS } from '../../common/limits.ts';
+import { onSlowTick } from '../../common/pulse.ts';
 
 /** By the method that they open. */
 export const PREFACES = {
@@ -26,11 +26,11 @@ export const PREFACE_BYTES = 24;
 export type StreamName = keyof typeof PREFACES;
 
 const HEADER_BYTES = 4;
-const NO_MESSAGE = 0xffff_ffff;
-const SIGN_OF_LIFE = Buffer.alloc(HEADER_BYTES, 0xff);
+const PING_LENGTH = 0xffff_ffff;
+const PING_FRAME = Buffer.alloc(HEADER_BYTES, 0xff);
 
 /** Returns a message with its header. */
-export function frameOf(message: Uint8Array): Buffer {
+export function encodeFrame(message: Uint8Array): Buffer {
   const frame = Buffer.allocUnsafe(HEADER_BYTES + message.length);
   frame.writeUInt32BE(message.length, 0);
   frame.set(message, HEADER_BYTES);
@@ -40,33 +40,33 @@ export function frameOf(message: Uint8Array): Buffer {
 /** Cuts what arrives into messages. Each gets memory of its own, so the chunks may be used again. */
 export class FrameReader {
   readonly #onMessage: (message: Buffer) => void;
-  readonly #onSign: () => void;
+  readonly #onPing: () => void;
   #headerLeft = HEADER_BYTES;
   #length = 0;
   #message: Buffer | null = null;
   #filled = 0;
 
-  constructor(onMessage: (message: Buffer) => void, onSign = () => {}) {
-    this.#onSign = onSign;
+  constructor(onMessage: (message: Buffer) => void, onPing = () => {}) {
+    this.#onPing = onPing;
     this.#onMessage = onMessage;
   }
 
   /** Takes the bytes in `[at, end)`. Returns why the stream cannot go on, if it cannot. */
-  take(chunk: Buffer, at: number, end: number): RingkeepError | null {
+  feed(chunk: Buffer, at: number, end: number): RingkeepError | null {
     while (at < end) {
       if (this.#headerLeft > 0) {
         this.#length = this.#length * 256 + chunk[at++]!;
         if (--this.#headerLeft > 0) continue;
-        if (this.#length === NO_MESSAGE) {
+        if (this.#length === PING_LENGTH) {
           this.#reset();
-          this.#onSign();
+          this.#onPing();
           continue;
         }
         if (this.#length > MESSAGE_BYTES_MAX)
           return new RingkeepError('MESSAGE_TOO_LARGE', `a message of ${this.#length} bytes`, 'unknown');
       }
       const count = Math.min(end - at, this.#length - this.#filled);
-      const message = this.#roomFor(this.#filled + count);
+      const message = this.#reserve(this.#filled + count);
       this.#filled += chunk.copy(message, this.#filled, at, at + count);
       at += count;
       if (this.#filled < this.#length) break;
@@ -76,7 +76,7 @@ export class FrameReader {
     return null;
   }
 
-  #roomFor(bytes: number): Buffer {
+  #reserve(bytes: number): Buffer {
     if (this.#message !== null && this.#message.length >= bytes) return this.#message;
     const larger = Buffer.allocUnsafe(Math.min(this.#length, 2 * bytes));
     this.#message?.copy(larger, 0, 0, this.#filled);
@@ -93,43 +93,43 @@ export class FrameReader {
 }
 
 /** What one end makes of silence. */
-export interface LivenessRules {
+export interface KeepaliveOptions {
   /** The other end is gone after so long, ms. */
-  readonly silenceMs: number;
-  gone(): void;
+  readonly timeoutMs: number;
+  onTimeout(): void;
   /** Whether to give a sign of life now, after so long without having spoken, and without having heard, ms. */
-  speaks(muteMs: number, deafMs: number): boolean;
+  shouldPing(sinceSendMs: number, sinceReceiveMs: number): boolean;
 }
 
 /** Signs of life of one connection, until it closes. It counts pulses, not time: a stall of this process is held against nobody. */
-export class Liveness {
+export class Keepalive {
   readonly #socket: Socket;
-  #muteMs = 0;
-  #deafMs = 0;
+  #sinceSendMs = 0;
+  #sinceReceiveMs = 0;
 
-  constructor(socket: Socket, { silenceMs, gone, speaks }: LivenessRules) {
+  constructor(socket: Socket, { timeoutMs, onTimeout, shouldPing }: KeepaliveOptions) {
     this.#socket = socket;
-    const stop = onPulse(() => {
-      this.#muteMs += PULSE_MS;
-      this.#deafMs += PULSE_MS;
-      if (this.#deafMs > silenceMs) gone();
-      else if (speaks(this.#muteMs, this.#deafMs)) this.giveSign();
+    const stop = onSlowTick(() => {
+      this.#sinceSendMs += SLOW_TICK_MS;
+      this.#sinceReceiveMs += SLOW_TICK_MS;
+      if (this.#sinceReceiveMs > timeoutMs) onTimeout();
+      else if (shouldPing(this.#sinceSendMs, this.#sinceReceiveMs)) this.ping();
     });
     socket.once('close', stop);
   }
 
   /** Not behind bytes that have not left: these are as good. */
-  giveSign(): void {
+  ping(): void {
     if (!this.#socket.writable || this.#socket.writableLength > 0) return;
-    this.#socket.write(SIGN_OF_LIFE);
-    this.spoke();
+    this.#socket.write(PING_FRAME);
+    this.markSent();
   }
 
-  spoke(): void {
-    this.#muteMs = 0;
+  markSent(): void {
+    this.#sinceSendMs = 0;
   }
 
-  heard(): void {
-    this.#deafMs = 0;
+  markReceived(): void {
+    this.#sinceReceiveMs = 0;
   }
 }

@@ -15,7 +15,7 @@ function harness(
   const outbox = new Outbox<number>({
     sizeOf: (item) => item,
     write: (items, taken) => sent.push({ items, taken }),
-    onTaken: () => {
+    onMessageWritten: () => {
       takenCalls += 1;
     },
     bytesMax: 1000,

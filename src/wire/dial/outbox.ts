@@ -14,9 +14,9 @@ export interface OutboxOptions<T> {
   /** Upper estimate of an item's encoded bytes. */
   sizeOf(item: T): number;
   /** Hands one message to the transport, which calls `taken` once it has passed it on (its flow control applies). */
-  write(items: T[], taken: () => void): void;
+  write(items: T[], onWritten: () => void): void;
   /** Called after each message that the transport took, with `bytes` already lower. */
-  onTaken?(): void;
+  onMessageWritten?(): void;
   /** Unsent bytes before `push` refuses. A single item is always taken into an empty outbox. */
   readonly bytesMax: number;
   /** A message is closed at about these. */
@@ -149,7 +149,7 @@ export class Outbox<T> {
       if (this.#closed) return;
       this.#bytes -= bytes;
       this.#flush();
-      this.#options.onTaken?.();
+      this.#options.onMessageWritten?.();
     });
   }
 }

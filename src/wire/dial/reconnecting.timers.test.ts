@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { type ConnectionSignals, reconnecting } from './reconnecting.ts';
+import { type ConnectionSignals, keepConnected } from './reconnecting.ts';
 
 afterEach(() => {
   vi.useRealTimers();
@@ -8,7 +8,7 @@ afterEach(() => {
 function harness() {
   vi.useFakeTimers();
   const opened: { signals: ConnectionSignals; closed: boolean; close(): void }[] = [];
-  const handle = reconnecting(
+  const handle = keepConnected(
     (signals) => {
       const connection = {
         signals,
@@ -29,14 +29,14 @@ function harness() {
 describe('reconnecting', () => {
   it('ends a pause when it is hurried, and never has two connections for that', () => {
     const { handle, opened } = harness();
-    handle.hurry();
+    handle.retryNow();
     expect(opened).toHaveLength(1);
     opened[0]!.signals.down();
-    handle.hurry();
+    handle.retryNow();
     vi.advanceTimersByTime(5_000);
     expect([opened.length, handle.current]).toEqual([2, opened[1]]);
     handle.stop();
-    handle.hurry();
+    handle.retryNow();
     expect(opened).toHaveLength(2);
   });
 

@@ -16,7 +16,7 @@ export interface Reconnecting<C> {
   /** The connection that is open at present; undefined during a pause and after `stop()`. */
   readonly current: C | undefined;
   /** The other side is known to be back: ends a pause at once. */
-  hurry(): void;
+  retryNow(): void;
   /** Closes the connection and opens none any more. Idempotent. */
   stop(): void;
 }
@@ -33,7 +33,7 @@ export interface ConnectionSignals {
  * Keeps a connection open. `open` must call `signals.down()` exactly from the connection's `onEnd`.
  * The first attempt is made at once, in this call.
  */
-export function reconnecting<C extends { close(): void }>(
+export function keepConnected<C extends { close(): void }>(
   open: (signals: ConnectionSignals) => C,
   backoff: Backoff = { minMs: RECONNECT_MS_MIN, maxMs: RECONNECT_MS_MAX },
   clock: Clock = systemClock,
@@ -43,14 +43,14 @@ export function reconnecting<C extends { close(): void }>(
   let cancel = (): void => {};
   let pauseMs = backoff.minMs;
   const attempt = (): void => {
-    let over = false;
+    let ended = false;
     const connection = open({
       up: () => {
-        if (!over) pauseMs = backoff.minMs;
+        if (!ended) pauseMs = backoff.minMs;
       },
       down: () => {
-        if (over) return;
-        over = true;
+        if (ended) return;
+        ended = true;
         current = undefined;
         if (stopped) return;
         cancel = clock.after(pauseMs * (0.5 + clock.random() / 2), attempt);
@@ -59,14 +59,14 @@ export function reconnecting<C extends { close(): void }>(
     });
     // Stopped, or ended, from within `open`.
     if (stopped) connection.close();
-    else if (!over) current = connection;
+    else if (!ended) current = connection;
   };
   attempt();
   return {
     get current() {
       return current;
     },
-    hurry: () => {
+    retryNow: () => {
       if (stopped || current !== undefined) return;
       cancel();
       attempt();

@@ -2,17 +2,17 @@
 import type { CertificateRole } from '../../common/disk/certificate-files.ts';
 import type { Hello } from '../protocol/index.ts';
 import type { Credentials } from './credentials.ts';
-import type { Expected } from './tls.ts';
+import type { ExpectedPeer } from './tls.ts';
 
 export interface Route {
   readonly address: string;
   /** Null: plain text. */
   readonly credentials: Credentials | null;
-  readonly expected: Expected;
+  readonly expected: ExpectedPeer;
 }
 
 /** Only routers give orders, and only nodes replicate. */
-const ANSWERED_BY: Readonly<Record<string, readonly CertificateRole[]>> = {
+const SERVER_ROLES: Readonly<Record<string, readonly CertificateRole[]>> = {
   attach: ['router'],
   subscribe: ['node'],
   storeAccess: ['router'],
@@ -25,12 +25,12 @@ export function routeOf(
   hello: Hello,
   credentials: Credentials | null,
 ): Route {
-  const roles = ANSWERED_BY[method] ?? ['router', 'node'];
+  const roles = SERVER_ROLES[method] ?? ['router', 'node'];
   return { address, credentials, expected: { roles, name: hello.expectedNode } };
 }
 
 /** Resolves with the hello as it is sent: with the caller's password or token, if it has one. */
-export async function signed(hello: Hello, { credentials }: Route): Promise<Hello> {
+export async function addAuthorization(hello: Hello, { credentials }: Route): Promise<Hello> {
   const authorization = await credentials?.authorization?.();
   return authorization === undefined ? hello : { ...hello, auth: Buffer.from(authorization) };
 }

@@ -17,13 +17,13 @@ import { parseAddress } from './address.ts';
 import type { Credentials } from './credentials.ts';
 
 /** Whom a certificate was made for. */
-export interface Holder {
+export interface CertificateIdentity {
   readonly role: CertificateRole;
   readonly name: string;
 }
 
 /** Who is meant to answer: one of these roles, and unless it is empty that name. */
-export interface Expected {
+export interface ExpectedPeer {
   readonly roles: readonly CertificateRole[];
   readonly name: string;
 }
@@ -44,7 +44,7 @@ export function protocolOptions(minVersion: SecureVersion = 'TLSv1.3'): SecureCo
 }
 
 /** Returns who a subject names; null: nobody of Ringkeep's, or more than one. */
-export function holderOf({ subject }: Pick<PeerCertificate, 'subject'>): Holder | null {
+export function parseIdentity({ subject }: Pick<PeerCertificate, 'subject'>): CertificateIdentity | null {
   const roles = [subject?.OU ?? []]
     .flat()
     .flatMap((unit) => /^ringkeep-(node|router|user|etcd)$/.exec(unit)?.[1] ?? []);
@@ -52,51 +52,51 @@ export function holderOf({ subject }: Pick<PeerCertificate, 'subject'>): Holder 
   return roles.length === 1 && typeof name === 'string' ? { role: roles[0] as CertificateRole, name } : null;
 }
 
-const OF_ANOTHER_AUTHORITY =
-  /UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|SELF_SIGNED|CERT_SIGNATURE_FAILURE|CERT_UNTRUSTED/;
+const UNTRUSTED_CA = /UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|SELF_SIGNED|CERT_SIGNATURE_FAILURE|CERT_UNTRUSTED/;
 
 /** Says what is wrong with a certificate that OpenSSL has refused with `code`; undefined: the code is not about a certificate. */
-export function certificateTrouble(code: string): string | undefined {
+export function describeCertificateError(code: string): string | undefined {
   if (code === 'CERT_HAS_EXPIRED') return 'has run out';
   if (code === 'CERT_NOT_YET_VALID') return 'is not valid yet: compare the clocks';
   if (code === 'INVALID_PURPOSE') return 'was made for another purpose';
-  return OF_ANOTHER_AUTHORITY.test(code) ? 'is of another authority' : undefined;
+  return UNTRUSTED_CA.test(code) ? 'is of another authority' : undefined;
 }
 
 /** Nodes and routers know each other by role and name, wherever they meet; clients go by the host as well. */
-function refusalOf(
+function checkPeerIdentity(
   address: string,
   certificate: PeerCertificate,
   { isMember, servername }: Credentials,
-  { roles, name }: Expected,
+  { roles, name }: ExpectedPeer,
 ): RingkeepError | undefined {
-  const holder = holderOf(certificate);
+  const identity = parseIdentity(certificate);
   const host = servername ?? parseAddress(address).host;
   if (!isMember && checkServerIdentity(host, certificate) !== undefined) {
     const text = `the certificate at ${address} is not for ${host}, but for ${certificate.subjectaltname ?? 'no host'}`;
     return new RingkeepError('TLS_FAILED', text);
   }
   // A load balancer may show clients one of its own.
-  if (holder === null && !isMember) return undefined;
-  const shown = `the certificate at ${address} is that of ${holder === null ? 'no member' : `${holder.role} ${holder.name}`}`;
-  if (holder === null || !roles.includes(holder.role))
-    return new RingkeepError('TLS_FAILED', `${shown}, not of a ${roles.join(' or ')}`);
-  if (name !== '' && holder.name !== name) return new RingkeepError('WRONG_NODE', `${shown}, not of ${name}`);
+  if (identity === null && !isMember) return undefined;
+  const description = `the certificate at ${address} is that of ${identity === null ? 'no member' : `${identity.role} ${identity.name}`}`;
+  if (identity === null || !roles.includes(identity.role))
+    return new RingkeepError('TLS_FAILED', `${description}, not of a ${roles.join(' or ')}`);
+  if (name !== '' && identity.name !== name)
+    return new RingkeepError('WRONG_NODE', `${description}, not of ${name}`);
   return undefined;
 }
 
 /** Returns what `tls.connect` is given, beside the way there. */
-export function secureOptions(
+export function tlsConnectOptions(
   address: string,
   credentials: Credentials,
-  expected: Expected,
+  expected: ExpectedPeer,
 ): ConnectionOptions {
   const servername = credentials.servername ?? parseAddress(address).host;
   return {
     secureContext: credentials.context(),
     // Said, so that no variable of the environment switches it off.
     rejectUnauthorized: true,
-    checkServerIdentity: (_, certificate) => refusalOf(address, certificate, credentials, expected),
+    checkServerIdentity: (_, certificate) => checkPeerIdentity(address, certificate, credentials, expected),
     ...(isIP(servername) === 0 && { servername }),
   };
 }
@@ -104,7 +104,7 @@ export function secureOptions(
 const NOT_TLS = /WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|RECORD_LAYER_FAILURE/;
 
 /** Whether a connection has failed since the other side speaks no TLS. */
-export function metPlainText({ code, cause }: RingkeepError): boolean {
+export function isPlaintextPeerError({ code, cause }: RingkeepError): boolean {
   return code === 'TLS_FAILED' && NOT_TLS.test((cause as NodeJS.ErrnoException | undefined)?.code ?? '');
 }
 
@@ -112,15 +112,15 @@ export function metPlainText({ code, cause }: RingkeepError): boolean {
 export function handshakeFailure(address: string, cause: NodeJS.ErrnoException): RingkeepError | null {
   if (cause instanceof RingkeepError) return cause;
   const { code = '' } = cause;
-  const failed = (text: string) => new RingkeepError('TLS_FAILED', text, 'not_applied', { cause });
-  const trouble = certificateTrouble(code);
-  if (trouble !== undefined) {
-    const hint = OF_ANOTHER_AUTHORITY.test(code) ? ": name the cluster's ca.crt" : '';
-    return failed(`the certificate at ${address} ${trouble}${hint}`);
+  const tlsError = (text: string) => new RingkeepError('TLS_FAILED', text, 'not_applied', { cause });
+  const problem = describeCertificateError(code);
+  if (problem !== undefined) {
+    const hint = UNTRUSTED_CA.test(code) ? ": name the cluster's ca.crt" : '';
+    return tlsError(`the certificate at ${address} ${problem}${hint}`);
   }
   if (NOT_TLS.test(code))
-    return failed(`${address} speaks plain text, not TLS: an open cluster's URL begins with ringkeep://`);
+    return tlsError(`${address} speaks plain text, not TLS: an open cluster's URL begins with ringkeep://`);
   if (/PROTOCOL_VERSION|UNSUPPORTED_PROTOCOL/.test(code))
-    return failed(`${address} and this process have no version of TLS in common`);
-  return /^ERR_(SSL|TLS)_|CERT/.test(code) ? failed(`no TLS with ${address}: ${code}`) : null;
+    return tlsError(`${address} and this process have no version of TLS in common`);
+  return /^ERR_(SSL|TLS)_|CERT/.test(code) ? tlsError(`no TLS with ${address}: ${code}`) : null;
 }

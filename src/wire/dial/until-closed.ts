@@ -4,7 +4,7 @@ import { ChannelCredentials } from '@grpc/grpc-js';
 type ConnectorOf = ChannelCredentials['_createSecureConnector'];
 
 /** The credentials of one channel, which make no connection after it is closed. */
-export class UntilClosed extends ChannelCredentials {
+export class CloseAwareCredentials extends ChannelCredentials {
   readonly #inner: ChannelCredentials;
 
   constructor(inner: ChannelCredentials) {
@@ -20,16 +20,16 @@ export class UntilClosed extends ChannelCredentials {
     return other === this;
   }
 
-  _createSecureConnector(...given: Parameters<ConnectorOf>): ReturnType<ConnectorOf> {
-    const inner = this.#inner._createSecureConnector(...given);
+  _createSecureConnector(...args: Parameters<ConnectorOf>): ReturnType<ConnectorOf> {
+    const inner = this.#inner._createSecureConnector(...args);
     let isClosed = false;
-    const ifOpen = <T>(result: T): T => {
+    const throwIfClosed = <T>(result: T): T => {
       if (isClosed) throw new Error('the channel is closed');
       return result;
     };
     return {
-      waitForReady: () => inner.waitForReady().then(ifOpen),
-      connect: (plain) => inner.connect(plain).then(ifOpen),
+      waitForReady: () => inner.waitForReady().then(throwIfClosed),
+      connect: (plain) => inner.connect(plain).then(throwIfClosed),
       getCallCredentials: () => inner.getCallCredentials(),
       destroy: () => {
         isClosed = true;

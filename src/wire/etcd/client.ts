@@ -7,11 +7,17 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
 import { type EtcdTls, Member } from './member.ts';
 import type { MethodName } from './methods.ts';
-import { below, type KeyValue, range, type Transaction, type TransactionResult } from './transactions.ts';
+import {
+  type KeyValue,
+  prefixRange,
+  range,
+  type Transaction,
+  type TransactionResult,
+} from './transactions.ts';
 import type { EtcdUrl } from './url.ts';
 
 /** How etcd lets this process in. */
-export interface EtcdAccess {
+export interface EtcdCredentials {
   /** Asked for every new connection, so that renewed files are taken up. With it, TLS is spoken whatever the URL says. */
   readonly tls?: (isSecureUrl: boolean) => EtcdTls | null;
   readonly user?: { readonly name: string; readonly password: string };
@@ -27,21 +33,21 @@ interface TxnResponse {
 const LOGIN_MS = 3_000;
 /** A new connection takes several round trips, where a call takes one. */
 const CONNECT_MS = 2_000;
-const WATCH_AGAIN_MS = 250;
-const ASK_AGAIN_MS = 50;
+const WATCH_RETRY_MS = 250;
+const PROBE_RETRY_MS = 50;
 /** Its codes do not tell these from other refusals. */
 const STALE_TOKEN = /invalid auth token|revision (of auth store|in header) is old|user name is empty/;
 
 /** A client. All calls reject with RingkeepError: INVALID_ARGUMENT where etcd says no, DISK_FULL, UNAVAILABLE, CLOSED. */
 export class EtcdClient {
   readonly url: EtcdUrl;
-  readonly #access: EtcdAccess;
+  readonly #access: EtcdCredentials;
   readonly #members = new Set<Member>();
   #member: Promise<Member> | null = null;
   #token: Promise<string> | null = null;
   #isClosed = false;
 
-  constructor(url: EtcdUrl, access: EtcdAccess = {}) {
+  constructor(url: EtcdUrl, access: EtcdCredentials = {}) {
     this.url = url;
     this.#access = access;
   }
@@ -74,25 +80,26 @@ export class EtcdClient {
    * Tells that keys below `folder` may have changed, also after every gap, until the function that it returns is called. A watch at
    * a member that is cut off is silent until another call finds that out.
    */
-  watch(folder: string, onNews: () => void): () => void {
-    let isOver = false;
+  watch(prefix: string, onChange: () => void): () => void {
+    let isCancelled = false;
     let cancel = (): void => {};
-    const again = (): void => {
-      if (!isOver && !this.#isClosed) setTimeout(() => void open(), WATCH_AGAIN_MS).unref();
+    const scheduleRetry = (): void => {
+      if (!isCancelled && !this.#isClosed) setTimeout(() => void open(), WATCH_RETRY_MS).unref();
     };
     const open = async (): Promise<void> => {
       try {
-        const member = await this.#find(LOGIN_MS);
+        const member = await this.#selectMember(LOGIN_MS);
         const token = await this.#login(member);
-        if (!this.#members.has(member)) return again();
-        if (!isOver) cancel = member.watch({ create: below(folder) }, token, onNews, again);
+        if (!this.#members.has(member)) return scheduleRetry();
+        if (!isCancelled)
+          cancel = member.watch({ create: prefixRange(prefix) }, token, onChange, scheduleRetry);
       } catch {
-        again();
+        scheduleRetry();
       }
     };
     void open();
     return () => {
-      isOver = true;
+      isCancelled = true;
       cancel();
     };
   }
@@ -104,22 +111,22 @@ export class EtcdClient {
   }
 
   async #call<Response>(name: MethodName, request: object, timeoutMs: number): Promise<Response> {
-    const found = this.#find(timeoutMs);
-    const member = await found;
-    const ask = async (token: string): Promise<Response> => {
+    const selection = this.#selectMember(timeoutMs);
+    const member = await selection;
+    const send = async (token: string): Promise<Response> => {
       if (!this.#members.has(member))
         throw new RingkeepError('UNAVAILABLE', `etcd at ${member.address} was given up`);
       return member.call<Response>(name, request, token, Date.now() + timeoutMs);
     };
     try {
       const login = this.#login(member);
-      return await ask(await login).catch(async (error: RingkeepError) => {
+      return await send(await login).catch(async (error: RingkeepError) => {
         if (this.#access.user === undefined || !STALE_TOKEN.test(error.message)) throw error;
         if (this.#token === login) this.#token = null;
-        return ask(await this.#login(member));
+        return send(await this.#login(member));
       });
     } catch (error) {
-      if ((error as RingkeepError).code === 'UNAVAILABLE' && this.#member === found) {
+      if ((error as RingkeepError).code === 'UNAVAILABLE' && this.#member === selection) {
         this.#member = null;
         this.#drop(member);
       }
@@ -127,9 +134,9 @@ export class EtcdClient {
     }
   }
 
-  #find(timeoutMs: number): Promise<Member> {
+  #selectMember(timeoutMs: number): Promise<Member> {
     if (this.#isClosed) return Promise.reject(new RingkeepError('CLOSED', 'the client of etcd is closed'));
-    this.#member ??= this.#race(timeoutMs).catch((error: unknown) => {
+    this.#member ??= this.#probeMembers(timeoutMs).catch((error: unknown) => {
       this.#member = null;
       throw error;
     });
@@ -137,29 +144,31 @@ export class EtcdClient {
   }
 
   /** A refusal is an answer too: the call itself will tell of it. */
-  async #race(timeoutMs: number): Promise<Member> {
+  async #probeMembers(timeoutMs: number): Promise<Member> {
     const tls = this.#access.tls?.(this.url.isSecure) ?? (this.url.isSecure ? {} : null);
     const members = this.url.members.map((address) => new Member(address, tls));
     const probe = { success: [range(`${this.url.prefix}/`)] };
     const deadline = Date.now() + Math.max(CONNECT_MS, timeoutMs);
-    const silent = new Set(members);
-    const ask = async (member: Member): Promise<Member> => {
+    const pending = new Set(members);
+    const probeMember = async (member: Member): Promise<Member> => {
       try {
         await member.call('txn', probe, '', deadline);
       } catch (error) {
         if ((error as RingkeepError).code !== 'UNAVAILABLE') return member;
-        silent.delete(member);
+        pending.delete(member);
         // While one is waited for that may be cut off, the others may have elected a leader.
-        if (silent.size > 0) await delay(ASK_AGAIN_MS);
-        if (silent.size === 0 || !this.#members.has(member) || Date.now() >= deadline) throw error;
-        return ask(member);
+        if (pending.size > 0) await delay(PROBE_RETRY_MS);
+        if (pending.size === 0 || !this.#members.has(member) || Date.now() >= deadline) throw error;
+        return probeMember(member);
       }
       return member;
     };
     for (const member of members) this.#members.add(member);
-    const tries = members.map(ask);
-    const first = await Promise.any(tries).catch(({ errors }: AggregateError) => errors as RingkeepError[]);
-    silent.clear();
+    const attempts = members.map(probeMember);
+    const first = await Promise.any(attempts).catch(
+      ({ errors }: AggregateError) => errors as RingkeepError[],
+    );
+    pending.clear();
     for (const member of members) if (member !== first) this.#drop(member);
     if (first instanceof Member) return first;
     const reasons = first.map(({ message }) => message.replace('UNAVAILABLE: ', ''));

@@ -1,17 +1,17 @@
 /** A client of etcd, as much of one as the topology store and the controller's lease need. */
-export { type EtcdAccess, EtcdClient } from './client.ts';
+export { EtcdClient, type EtcdCredentials } from './client.ts';
 export type { EtcdTls } from './member.ts';
 export {
   type Condition,
-  createdAt,
-  erase,
+  deletePrefix,
+  hasCreateRevision,
   hasLease,
   hasValue,
   type KeyValue,
   type Operation,
   put,
   range,
-  rangeBelow,
+  readPrefix,
   type Transaction,
   type TransactionResult,
 } from './transactions.ts';

@@ -10,7 +10,7 @@ import {
   type StatusObject,
 } from '@grpc/grpc-js';
 import { RingkeepError } from '../../common/errors.ts';
-import { parseAddress, UntilClosed } from '../dial/index.ts';
+import { CloseAwareCredentials, parseAddress } from '../dial/index.ts';
 import { etcdMethod, type MethodName } from './methods.ts';
 
 /** PEM. Without `ca` the system's authorities count. */
@@ -41,18 +41,18 @@ const REFUSALS: ReadonlySet<Status> = new Set([
 
 /** Returns INVALID_ARGUMENT for a refusal, DISK_FULL, or UNAVAILABLE with an unknown outcome. */
 function errorOf(address: string, { code, details }: StatusObject): RingkeepError {
-  const said = details
+  const message = details
     .replace(/^etcdserver: |^No connection established\. Last error: (Error: )?/, '')
     .replace(/[\s.]*(Resolution note:)?\s*$/, '');
   // A member that is still a learner says no to everything; another one answers.
-  if (REFUSALS.has(code) && !said.includes('learner'))
-    return new RingkeepError('INVALID_ARGUMENT', `etcd at ${address} refuses: ${said}`);
-  if (said.includes('database space exceeded')) {
+  if (REFUSALS.has(code) && !message.includes('learner'))
+    return new RingkeepError('INVALID_ARGUMENT', `etcd at ${address} refuses: ${message}`);
+  if (message.includes('database space exceeded')) {
     const text = `etcd at ${address} is full: compact and defragment it, then run \`etcdctl alarm disarm\``;
     return new RingkeepError('DISK_FULL', text, 'unknown');
   }
-  const why = code === Status.DEADLINE_EXCEEDED ? 'no answer in time' : said;
-  return new RingkeepError('UNAVAILABLE', `etcd at ${address}: ${why}`, 'unknown');
+  const reason = code === Status.DEADLINE_EXCEEDED ? 'no answer in time' : message;
+  return new RingkeepError('UNAVAILABLE', `etcd at ${address}: ${reason}`, 'unknown');
 }
 
 function metadataOf(token: string): Metadata {
@@ -66,11 +66,14 @@ function metadataOf(token: string): Metadata {
 function secureChannel(address: string, { ca, key, cert }: EtcdTls): Client {
   const { host } = parseAddress(address);
   const credentials = ChannelCredentials.createSsl(ca, key, cert, {
-    checkServerIdentity: (_, shown) => checkServerIdentity(host, shown),
+    checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
   });
   // grpc-js would send a number as the server's name, which TLS forbids and Node complains of.
   const name = isIP(host) === 0 ? {} : { 'grpc.ssl_target_name_override': 'etcd.invalid' };
-  return new Client(`dns:${address}`, new UntilClosed(credentials), { ...CHANNEL_OPTIONS, ...name });
+  return new Client(`dns:${address}`, new CloseAwareCredentials(credentials), {
+    ...CHANNEL_OPTIONS,
+    ...name,
+  });
 }
 
 /** One channel. After a failure it is closed for a new one, which knows no back-off, no old address and no old certificate. */
@@ -85,7 +88,11 @@ export class Member {
     try {
       this.#channel = tls
         ? secureChannel(address, tls)
-        : new Client(`dns:${address}`, new UntilClosed(ChannelCredentials.createInsecure()), CHANNEL_OPTIONS);
+        : new Client(
+            `dns:${address}`,
+            new CloseAwareCredentials(ChannelCredentials.createInsecure()),
+            CHANNEL_OPTIONS,
+          );
     } catch (cause) {
       const text = `the certificates for etcd cannot be used: ${(cause as Error).message}`;
       throw new RingkeepError('INVALID_ARGUMENT', text, 'not_applied', { cause });
@@ -112,14 +119,14 @@ export class Member {
   }
 
   /** Opens a watch: `onNews` when it stands and for everything that it tells, `onEnd` once. Returns what ends it. */
-  watch(request: object, token: string, onNews: () => void, onEnd: () => void): () => void {
+  watch(request: object, token: string, onEvent: () => void, onEnd: () => void): () => void {
     const call = this.#channel.makeBidiStreamRequest(
       ...etcdMethod<{ canceled: boolean }>('watch'),
       metadataOf(token),
     );
     this.#calls.add(call);
     // A watch that etcd gives up leaves its stream open.
-    call.on('data', ({ canceled }) => (canceled ? call.cancel() : onNews()));
+    call.on('data', ({ canceled }) => (canceled ? call.cancel() : onEvent()));
     // Told again as 'status'; without a listener it would be thrown.
     call.on('error', () => {});
     call.on('status', () => {

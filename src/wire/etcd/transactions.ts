@@ -52,13 +52,13 @@ const EQUAL = 0;
 const TARGETS = { createRevision: 1, value: 3, lease: 4 };
 
 /** The key was made at this revision; 0: it is absent. */
-export function createdAt(key: string, createRevision: number): Condition {
+export function hasCreateRevision(key: string, createRevision: number): Condition {
   return { key, result: EQUAL, target: TARGETS.createRevision, createRevision };
 }
 
 /** The key has this value; null: it is absent. */
 export function hasValue(key: string, value: string | null): Condition {
-  return value === null ? createdAt(key, 0) : { key, result: EQUAL, target: TARGETS.value, value };
+  return value === null ? hasCreateRevision(key, 0) : { key, result: EQUAL, target: TARGETS.value, value };
 }
 
 /** Requires that the key is attached to this lease. Lease 0 matches a key without a lease, and an absent key. */
@@ -67,9 +67,9 @@ export function hasLease(key: string, lease: number): Condition {
 }
 
 /** All keys that begin with `folder` and a slash. */
-export function below(folder: string): Range {
+export function prefixRange(prefix: string): Range {
   // The character after the slash.
-  return { key: `${folder}/`, rangeEnd: `${folder}0` };
+  return { key: `${prefix}/`, rangeEnd: `${prefix}0` };
 }
 
 /** Reads one key. */
@@ -78,8 +78,8 @@ export function range(key: string): Operation {
 }
 
 /** Reads all keys that begin with `folder` and a slash. */
-export function rangeBelow(folder: string): Operation {
-  return { range: below(folder) };
+export function readPrefix(prefix: string): Operation {
+  return { range: prefixRange(prefix) };
 }
 
 /** Writes a key, which ends with the lease, if it is given one. */
@@ -88,6 +88,6 @@ export function put(key: string, value: string, lease = 0): Operation {
 }
 
 /** Deletes all keys that begin with `folder` and a slash. */
-export function erase(folder: string): Operation {
-  return { erase: below(folder) };
+export function deletePrefix(prefix: string): Operation {
+  return { erase: prefixRange(prefix) };
 }

@@ -12,23 +12,23 @@ export interface EtcdUrl {
 }
 
 const PREFIX_DEFAULT = '/ringkeep';
-const FORM = /^etcd(s?):\/\/([^/]*)(\/.*)?$/i;
+const ETCD_URL = /^etcd(s?):\/\/([^/]*)(\/.*)?$/i;
 
 /** Whether a text is meant to name an etcd. */
 export function isEtcdUrl(text: string): boolean {
-  return FORM.test(text);
+  return ETCD_URL.test(text);
 }
 
 /** @throws RingkeepError INVALID_ARGUMENT, which never repeats a password */
 export function parseEtcdUrl(text: string): EtcdUrl {
-  const refuse = (why: string) => new RingkeepError('INVALID_ARGUMENT', `the URL of etcd: ${why}`);
+  const invalid = (reason: string) => new RingkeepError('INVALID_ARGUMENT', `the URL of etcd: ${reason}`);
   if (text.includes('@'))
-    throw refuse('a user does not go into it; say --etcd-user and set RINGKEEP_ETCD_PASSWORD');
-  const [, secure, members = '', path = ''] = FORM.exec(text) ?? [];
-  if (members === '') throw refuse('write etcd://HOST:PORT[,HOST:PORT...][/PREFIX]');
+    throw invalid('a user does not go into it; say --etcd-user and set RINGKEEP_ETCD_PASSWORD');
+  const [, secure, members = '', path = ''] = ETCD_URL.exec(text) ?? [];
+  if (members === '') throw invalid('write etcd://HOST:PORT[,HOST:PORT...][/PREFIX]');
   const prefix = path.replace(/\/+$/, '') || PREFIX_DEFAULT;
   if (!/^(\/[\w.-]+)+$/.test(prefix) || prefix.length > 200)
-    throw refuse(`the prefix "${prefix}" may have 200 letters, digits, dots, dashes and slashes`);
+    throw invalid(`the prefix "${prefix}" may have 200 letters, digits, dots, dashes and slashes`);
   return { members: parseClusterUrl(members).map(formatAddress), prefix, isSecure: secure !== '' };
 }
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { createLog, silentLog } from '../../common/log.ts';
-import { Audit } from './audit.ts';
+import { AuditLog } from './audit.ts';
 
 const ACTOR = { user: 'ada', host: '::1', call: 'KeyValue' };
 
@@ -15,9 +15,9 @@ function newFile(): string {
 
 it('counts every refusal of a flood, in a few lines that only their owner reads', () => {
   const file = newFile();
-  const audit = new Audit(file, 'node n1', silentLog);
+  const audit = new AuditLog(file, 'node n1', silentLog);
   for (let n = 0; n < 5_000; n++)
-    audit.refused({ ...ACTOR, code: 'PERMISSION_DENIED', reason: 'no', keyspace: `a\n${n % 500}` });
+    audit.recordRefusal({ ...ACTOR, code: 'PERMISSION_DENIED', reason: 'no', keyspace: `a\n${n % 500}` });
   audit.close();
   const lines = readFileSync(file, 'utf8').trim().split('\n');
   expect(lines.length).toBeLessThanOrEqual(101);
@@ -32,7 +32,7 @@ it('says so once, and goes on in the log, where its file cannot be written', () 
     level: 'info',
     destination: { write: (line) => events.push(JSON.parse(line).event) },
   });
-  const audit = new Audit(join(newFile(), 'below'), 'node n1', log);
-  for (const name of ['a', 'b']) audit.changed(ACTOR, { name }, 'applied');
+  const audit = new AuditLog(join(newFile(), 'below'), 'node n1', log);
+  for (const name of ['a', 'b']) audit.recordChange(ACTOR, { name }, 'applied');
   expect(events).toEqual(['audit_not_written', 'audit', 'audit']);
 });

@@ -5,7 +5,7 @@
  */
 import { RotatingFile } from '../../common/disk/rotating-file.ts';
 import type { Log } from '../../common/log.ts';
-import { masked } from '../../common/secrets.ts';
+import { maskSecrets } from '../../common/secrets.ts';
 
 /** Who, from where, in which call. */
 export interface Actor {
@@ -28,7 +28,7 @@ const KINDS_MAX = 50;
 const OTHERS = JSON.stringify({ event: 'others' });
 
 /** Writes to a file, or without one to the log. */
-export class Audit {
+export class AuditLog {
   /** Since the start, by code. */
   readonly refusals = new Map<string, number>();
   readonly #file: RotatingFile | null;
@@ -45,21 +45,26 @@ export class Audit {
   }
 
   /** `outcome`: as of a write. */
-  changed(actor: Actor, change: object, outcome: string): void {
+  recordChange(actor: Actor, change: object, outcome: string): void {
     this.#write({ event: 'change', ...actor, change, outcome });
   }
 
   /** It is noted before it is tried. */
-  salted(actor: Actor, keyspace: string): void {
-    this.#count({ event: 'change', ...actor, change: { order: 'salt', keyspace }, outcome: 'unknown' });
+  recordSalt(actor: Actor, keyspace: string): void {
+    this.#writeOrCount({
+      event: 'change',
+      ...actor,
+      change: { order: 'salt', keyspace },
+      outcome: 'unknown',
+    });
   }
 
-  refused(refusal: Refusal): void {
+  recordRefusal(refusal: Refusal): void {
     this.refusals.set(refusal.code, (this.refusals.get(refusal.code) ?? 0) + 1);
-    this.#count({ event: 'refusal', ...refusal });
+    this.#writeOrCount({ event: 'refusal', ...refusal });
   }
 
-  #count(line: object): void {
+  #writeOrCount(line: object): void {
     const kind = JSON.stringify(line);
     const repeats = this.#repeats.get(kind);
     if (repeats !== undefined) this.#repeats.set(kind, repeats + 1);
@@ -83,7 +88,7 @@ export class Audit {
 
   #write(fields: object): void {
     const all = { time: new Date().toISOString(), process: this.#process, ...fields };
-    const line = JSON.stringify(all, (_, value) => (typeof value === 'string' ? masked(value) : value));
+    const line = JSON.stringify(all, (_, value) => (typeof value === 'string' ? maskSecrets(value) : value));
     if (this.#file?.write(Buffer.from(`${line}\n`))) {
       this.#isFailing = false;
       return;

@@ -1,7 +1,7 @@
 /** Token buckets. Times are monotonic ms. */
 
 /** It may go into debt, so that a piece which is larger than all that it holds gets through too, and is paid for afterwards. */
-export class Bucket {
+export class TokenBucket {
   readonly perSecond: number;
   readonly burst: number;
   #tokens: number;
@@ -31,11 +31,11 @@ export class Bucket {
 const NAMES_MAX = 16_384;
 
 /** Returns what is kept under a name, made if need be. Beyond a bound the oldest is forgotten, since strangers choose the names. */
-export function keptIn<T>(all: Map<string, T>, name: string, make: () => T): T {
-  let kept = all.get(name);
-  if (kept !== undefined) return kept;
-  if (all.size >= NAMES_MAX) all.delete(all.keys().next().value!);
-  kept = make();
-  all.set(name, kept);
-  return kept;
+export function getOrCreate<T>(cache: Map<string, T>, name: string, make: () => T): T {
+  let value = cache.get(name);
+  if (value !== undefined) return value;
+  if (cache.size >= NAMES_MAX) cache.delete(cache.keys().next().value!);
+  value = make();
+  cache.set(name, value);
+  return value;
 }

@@ -8,13 +8,13 @@ export function exposeSecurity(registry: Registry, guard: ClusterGuard): void {
     registry,
     'ringkeep_certificate_expiry_timestamp_seconds',
     'When the certificate of this process, or its authority, runs out.',
-    () => guard.figures().expiresAt / 1_000,
+    () => guard.stats().expiresAt / 1_000,
   );
   expose(
     registry,
     'ringkeep_plain_connections',
     'Open connections without TLS.',
-    () => guard.figures().plainConnections,
+    () => guard.stats().plainConnections,
   );
   expose(
     registry,

@@ -4,24 +4,24 @@
  * INVARIANT: the caller's right is checked against the very policy that the change is made from.
  */
 import {
-  type Change,
-  type Changed,
-  changed,
+  applyChange,
+  type ChangeResult,
   explain,
   type Identity,
-  named,
-  type Order,
-  parseOrder,
+  type PolicyChange,
+  type PolicyRequest,
+  parsePolicyRequest,
   Rights,
+  requireNamed,
   rolesNamed,
-  shownPolicy,
+  summarizePolicy,
 } from '../../common/access/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { StoredAccess } from '../../common/topology.ts';
 import type { Peer } from '../protocol/index.ts';
-import { Bucket, keptIn } from './buckets.ts';
+import { getOrCreate, TokenBucket } from './buckets.ts';
 import type { ClusterGuard } from './guard.ts';
-import { actorOf, audited, denial, isUser } from './protected-services.ts';
+import { actorOf, auditChange, isUser, recordDenial } from './protected-services.ts';
 import { ORDERS } from './table.ts';
 import { newToken } from './tokens.ts';
 
@@ -30,29 +30,29 @@ export interface PolicyStore {
   /** Resolves with null once it is durable, or with a later one than `basedOn`. */
   store(access: StoredAccess, basedOn: number): Promise<StoredAccess | null>;
   /** Has this router go by it. */
-  take(access: StoredAccess): void;
+  apply(access: StoredAccess): void;
   /** Tells all other processes; resolves with the names of those that have not confirmed it. */
-  spread(access: StoredAccess): Promise<string[]>;
+  broadcast(access: StoredAccess): Promise<string[]>;
 }
 
-type Question = Order<'show' | 'whoami' | 'can'>;
+type AccessQuery = PolicyRequest<'show' | 'whoami' | 'can'>;
 
 const CALL = 'Admin/Access';
 const ATTEMPTS = 8;
 /** Changes by a user who does not administer: each is a write to the topology store, and a message to every process. */
-const OWN_CHANGES = { burst: 20, perSecond: 1 };
+const SELF_SERVICE_RATE = { burst: 20, perSecond: 1 };
 
 function invalid(text: string): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', text);
 }
 
 /** See the head of this file. */
-export class AccessOrders {
+export class AccessService {
   readonly #guard: ClusterGuard;
   readonly #store: PolicyStore;
-  readonly #budgets = new Map<string, Bucket>();
+  readonly #budgets = new Map<string, TokenBucket>();
   /** Changes are stored one after the other, so that those of one router are not in each other's way. */
-  #last: Promise<unknown> = Promise.resolve();
+  #lastCommit: Promise<unknown> = Promise.resolve();
 
   constructor(guard: ClusterGuard, store: PolicyStore) {
     this.#guard = guard;
@@ -60,47 +60,47 @@ export class AccessOrders {
   }
 
   /** Takes and answers JSON. Rejects with RingkeepError. */
-  async answer(peer: Peer, json: string): Promise<string> {
-    const order = parseOrder(json);
-    const administers = this.#check(peer, order);
-    if (order.order === 'show' || order.order === 'whoami' || order.order === 'can')
-      return JSON.stringify(this.#tell(peer, order));
-    if (!administers) this.#charge(peer.caller!.name);
-    const [change, token] = await this.#prepare(peer, order);
-    const shown = { ...order, password: undefined, ...(token && { id: token.id }) };
-    const storing = this.#last.then(() => this.#commit(peer, order, change));
-    this.#last = storing.catch(() => {});
-    const access = await audited(this.#guard.audit, actorOf(peer, CALL), shown, storing);
-    const answer: Changed = {
+  async handle(peer: Peer, json: string): Promise<string> {
+    const command = parsePolicyRequest(json);
+    const administers = this.#authorize(peer, command);
+    if (command.order === 'show' || command.order === 'whoami' || command.order === 'can')
+      return JSON.stringify(this.#query(peer, command));
+    if (!administers) this.#checkRate(peer.caller!.name);
+    const [change, token] = await this.#prepare(peer, command);
+    const auditedChange = { ...command, password: undefined, ...(token && { id: token.id }) };
+    const storing = this.#lastCommit.then(() => this.#commit(peer, command, change));
+    this.#lastCommit = storing.catch(() => {});
+    const access = await auditChange(this.#guard.audit, actorOf(peer, CALL), auditedChange, storing);
+    const reply: ChangeResult = {
       revision: access.revision,
-      behind: await this.#store.spread(access),
+      behind: await this.#store.broadcast(access),
       ...(token && { token }),
     };
-    return JSON.stringify(answer);
+    return JSON.stringify(reply);
   }
 
   /** Returns whether the caller administers the cluster. @throws RingkeepError PERMISSION_DENIED */
-  #check(peer: Peer, order: Order): boolean {
+  #authorize(peer: Peer, command: PolicyRequest): boolean {
     const { caller } = peer;
     if (!isUser(caller)) return true;
     const rights = this.#guard.rightsOf(caller);
-    if (rights?.administers) return true;
-    const need = ORDERS[order.order];
-    const whom = 'user' in order ? order.user : 'name' in order ? order.name : caller.name;
-    const isOwn = rights !== null && need !== undefined && whom === caller.name;
-    if (isOwn && (need !== 'password' || caller.by === 'password')) return false;
+    if (rights?.isAdmin) return true;
+    const requirement = ORDERS[command.order];
+    const subject = 'user' in command ? command.user : 'name' in command ? command.name : caller.name;
+    const isOwn = rights !== null && requirement !== undefined && subject === caller.name;
+    if (isOwn && (requirement !== 'password' || caller.by === 'password')) return false;
     const text = isOwn
-      ? `${order.order} needs the password of user ${caller.name}`
-      : `no role of user ${caller.name} gives the right administer that ${order.order} needs`;
-    throw denial(this.#guard.audit, actorOf(peer, CALL), text);
+      ? `${command.order} needs the password of user ${caller.name}`
+      : `no role of user ${caller.name} gives the right administer that ${command.order} needs`;
+    throw recordDenial(this.#guard.audit, actorOf(peer, CALL), text);
   }
 
-  #charge(user: string): void {
+  #checkRate(user: string): void {
     const now = performance.now();
-    const budget = keptIn(
+    const budget = getOrCreate(
       this.#budgets,
       user,
-      () => new Bucket(OWN_CHANGES.perSecond, OWN_CHANGES.burst, now),
+      () => new TokenBucket(SELF_SERVICE_RATE.perSecond, SELF_SERVICE_RATE.burst, now),
     );
     const retryAfterMs = Math.ceil(budget.waitMs(1, now));
     if (retryAfterMs > 0)
@@ -110,32 +110,40 @@ export class AccessOrders {
     budget.take(1, now);
   }
 
-  #tell({ caller }: Peer, order: Question): object {
-    const { policy, revision } = this.#guard.known;
-    if (order.order === 'show') return shownPolicy(policy, revision);
-    const own = isUser(caller) ? caller.rolesIn(policy)! : ['admin'];
-    if (order.order === 'whoami') {
+  #query({ caller }: Peer, command: AccessQuery): object {
+    const { policy, revision } = this.#guard.currentPolicy;
+    if (command.order === 'show') return summarizePolicy(policy, revision);
+    const callerRoles = isUser(caller) ? caller.rolesIn(policy)! : ['admin'];
+    if (command.order === 'whoami') {
       const { by = 'certificate', expiresAt = null } = isUser(caller) ? caller : {};
       return {
         user: isUser(caller) ? caller.name : `router ${caller!.name}`,
         by,
-        roles: own,
+        roles: callerRoles,
         expiresAt,
       } satisfies Identity;
     }
     // The groups of a provider's user are known only from a token.
     const roles =
-      isUser(caller) && caller.name === order.user ? own : named(policy.users, 'user', order.user).roles;
-    return explain(new Rights(rolesNamed(policy, roles)), order.operation, order.keyspace, order.key);
+      isUser(caller) && caller.name === command.user
+        ? callerRoles
+        : requireNamed(policy.users, 'user', command.user).roles;
+    return explain(new Rights(rolesNamed(policy, roles)), command.operation, command.keyspace, command.key);
   }
 
   /** Makes the secrets of an order, and their hashes. */
-  async #prepare({ caller }: Peer, order: Exclude<Order, Question>): Promise<[Change, Changed['token']?]> {
-    switch (order.order) {
+  async #prepare(
+    { caller }: Peer,
+    command: Exclude<PolicyRequest, AccessQuery>,
+  ): Promise<[PolicyChange, ChangeResult['token']?]> {
+    switch (command.order) {
       case 'addUser':
       case 'setPassword':
         return [
-          { ...order, password: order.password && (await this.#guard.signIn.passwords.hash(order.password)) },
+          {
+            ...command,
+            password: command.password && (await this.#guard.authenticator.passwords.hash(command.password)),
+          },
         ];
       case 'logout':
         if (!isUser(caller) || caller.tokenId === undefined)
@@ -143,35 +151,35 @@ export class AccessOrders {
         return [{ order: 'revokeToken', id: caller.tokenId }];
       case 'login':
       case 'createToken': {
-        const isLogin = order.order === 'login';
+        const isLogin = command.order === 'login';
         if (isLogin && (!isUser(caller) || caller.by !== 'password'))
           throw invalid('login takes a user name and a password');
         const { id, secret, hash } = newToken();
         const createdAt = Date.now();
-        const expiresAt = order.ttlMs === null ? null : createdAt + order.ttlMs;
-        const { user, note } = isLogin ? { user: caller!.name, note: '' } : order;
+        const expiresAt = command.ttlMs === null ? null : createdAt + command.ttlMs;
+        const { user, note } = isLogin ? { user: caller!.name, note: '' } : command;
         return [
           { order: 'addToken', token: { id, user, hash, createdAt, expiresAt, isLogin, note } },
           { id, secret, expiresAt },
         ];
       }
       default:
-        return [order];
+        return [command];
     }
   }
 
-  async #commit(peer: Peer, order: Order, change: Change): Promise<StoredAccess> {
+  async #commit(peer: Peer, command: PolicyRequest, change: PolicyChange): Promise<StoredAccess> {
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-      this.#check(peer, order);
-      const { policy, revision } = this.#guard.known;
+      this.#authorize(peer, command);
+      const { policy, revision } = this.#guard.currentPolicy;
       const now = Date.now();
       const next = {
         revision: Math.max(revision + 1, now),
-        policy: JSON.stringify(changed(policy, change, now)),
+        policy: JSON.stringify(applyChange(policy, change, now)),
       };
-      const later = await this.#store.store(next, revision);
-      this.#store.take(later ?? next);
-      if (later === null) return next;
+      const newer = await this.#store.store(next, revision);
+      this.#store.apply(newer ?? next);
+      if (newer === null) return next;
     }
     throw new RingkeepError('OVERLOADED', 'others change the policy all the time', 'not_applied', {
       retryAfterMs: 200,

@@ -8,8 +8,8 @@ import { type CertificateFiles, certificateFiles, readPem } from '../../common/d
 import { RingkeepError } from '../../common/errors.ts';
 import { CERTIFICATE_WARNING_MS } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
-import { type Holder, holderOf, protocolOptions } from '../dial/index.ts';
-import { describe } from '../protocol/index.ts';
+import { type CertificateIdentity, parseIdentity, protocolOptions } from '../dial/index.ts';
+import { messageWithoutCode } from '../protocol/index.ts';
 
 /** What makes a node or a router secure. */
 export interface SecurityOptions {
@@ -27,7 +27,7 @@ export interface SecurityOptions {
   readonly auditLog?: string | undefined;
 }
 
-interface Loaded {
+interface LoadedCertificate {
   readonly options: SecureContextOptions;
   readonly context: SecureContext;
   /** Of the certificate or what it rests on, whichever ends first; ms since 1970. */
@@ -42,15 +42,18 @@ function invalid(text: string, cause?: unknown): RingkeepError {
 }
 
 /** Returns the paths that the options name. @throws RingkeepError INVALID_ARGUMENT */
-export function filesOf({ certs, ...own }: SecurityOptions, { role, name }: Holder): CertificateFiles {
-  const usual = certs === undefined ? undefined : certificateFiles(certs, role, name);
-  const { ca = usual?.ca, cert = usual?.cert, key = usual?.key } = own;
+export function resolveCertificateFiles(
+  { certs, ...paths }: SecurityOptions,
+  { role, name }: CertificateIdentity,
+): CertificateFiles {
+  const defaults = certs === undefined ? undefined : certificateFiles(certs, role, name);
+  const { ca = defaults?.ca, cert = defaults?.cert, key = defaults?.key } = paths;
   if (ca === undefined || cert === undefined || key === undefined)
     throw invalid('TLS needs --certs DIR, or all of --tls-ca, --tls-cert and --tls-key');
   return { ca, cert, key };
 }
 
-function certificatesIn(file: string, text: string): X509Certificate[] {
+function parseCertificates(file: string, text: string): X509Certificate[] {
   const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g);
   try {
     return blocks!.map((block) => new X509Certificate(block));
@@ -60,48 +63,58 @@ function certificatesIn(file: string, text: string): X509Certificate[] {
 }
 
 /** Returns when the way from a certificate to a trusted root ends; of an authority that is there twice the later one counts. */
-function chainEnd(
+function chainExpiry(
   certificate: X509Certificate,
-  between: X509Certificate[],
+  intermediates: X509Certificate[],
   trusted: X509Certificate[],
   depth = 0,
 ): number {
-  const own = Date.parse(certificate.validTo);
-  if (trusted.includes(certificate) && certificate.checkIssued(certificate)) return own;
-  const issuers = [...trusted, ...between].filter(
-    (one) =>
-      one !== certificate &&
+  const expiresAt = Date.parse(certificate.validTo);
+  if (trusted.includes(certificate) && certificate.checkIssued(certificate)) return expiresAt;
+  const issuers = [...trusted, ...intermediates].filter(
+    (issuer) =>
+      issuer !== certificate &&
       depth < CHAIN_MAX &&
-      certificate.checkIssued(one) &&
-      certificate.verify(one.publicKey),
+      certificate.checkIssued(issuer) &&
+      certificate.verify(issuer.publicKey),
   );
-  return Math.min(own, Math.max(0, ...issuers.map((one) => chainEnd(one, between, trusted, depth + 1))));
+  return Math.min(
+    expiresAt,
+    Math.max(0, ...issuers.map((issuer) => chainExpiry(issuer, intermediates, trusted, depth + 1))),
+  );
 }
 
-function check(files: CertificateFiles, texts: CertificateFiles, { role, name }: Holder): number {
-  const [own, ...between] = certificatesIn(files.cert, texts.cert) as [X509Certificate, ...X509Certificate[]];
-  const holder = holderOf(own.toLegacyObject());
-  if (holder?.role !== role || holder.name !== name) {
-    const whose = holder === null ? 'names nobody' : `is that of ${holder.role} ${holder.name}`;
-    throw invalid(`${files.cert} ${whose}; this process needs OU=ringkeep-${role} and CN=${name}`);
+function validateCertificate(
+  files: CertificateFiles,
+  pems: CertificateFiles,
+  { role, name }: CertificateIdentity,
+): number {
+  const [leaf, ...intermediates] = parseCertificates(files.cert, pems.cert) as [
+    X509Certificate,
+    ...X509Certificate[],
+  ];
+  const identity = parseIdentity(leaf.toLegacyObject());
+  if (identity?.role !== role || identity.name !== name) {
+    const description = identity === null ? 'names nobody' : `is that of ${identity.role} ${identity.name}`;
+    throw invalid(`${files.cert} ${description}; this process needs OU=ringkeep-${role} and CN=${name}`);
   }
-  let fits: boolean;
+  let keyMatches: boolean;
   try {
-    fits = own.checkPrivateKey(createPrivateKey(texts.key));
+    keyMatches = leaf.checkPrivateKey(createPrivateKey(pems.key));
   } catch (cause) {
     throw invalid(`${files.key} holds no private key`, cause);
   }
-  if (!fits) throw invalid(`${files.key} is not the key of ${files.cert}`);
+  if (!keyMatches) throw invalid(`${files.key} is not the key of ${files.cert}`);
   // Both ways: 1 is for servers, 2 for clients. Without the extension it is for everything.
-  if (own.keyUsage && ![1, 2].every((use) => own.keyUsage.includes(`1.3.6.1.5.5.7.3.${use}`)))
+  if (leaf.keyUsage && ![1, 2].every((use) => leaf.keyUsage.includes(`1.3.6.1.5.5.7.3.${use}`)))
     throw invalid(`${files.cert} needs the extended key usages serverAuth and clientAuth`);
-  const expiresAt = chainEnd(own, between, certificatesIn(files.ca, texts.ca));
+  const expiresAt = chainExpiry(leaf, intermediates, parseCertificates(files.ca, pems.ca));
   if (expiresAt === 0) throw invalid(`${files.cert} is of another authority than ${files.ca}`);
   if (expiresAt <= Date.now())
     throw invalid(
       `${files.cert} or its authority has run out on ${new Date(expiresAt).toISOString()}: run \`ringkeep certs renew\``,
     );
-  if (Date.parse(own.validFrom) > Date.now())
+  if (Date.parse(leaf.validFrom) > Date.now())
     throw invalid(`${files.cert} is not valid yet: compare the clocks`);
   return expiresAt;
 }
@@ -109,56 +122,56 @@ function check(files: CertificateFiles, texts: CertificateFiles, { role, name }:
 /** See the head of this file. */
 export class OwnCertificate {
   readonly #files: CertificateFiles;
-  readonly #holder: Holder;
+  readonly #identity: CertificateIdentity;
   readonly #protocol: SecureContextOptions;
   readonly #log: Log;
-  #loaded: Loaded;
-  #trouble = '';
+  #loaded: LoadedCertificate;
+  #lastError = '';
   #warnedAt = 0;
 
   /** @throws RingkeepError INVALID_ARGUMENT */
-  constructor(options: SecurityOptions, holder: Holder, log: Log) {
-    this.#files = filesOf(options, holder);
-    this.#holder = holder;
+  constructor(options: SecurityOptions, identity: CertificateIdentity, log: Log) {
+    this.#files = resolveCertificateFiles(options, identity);
+    this.#identity = identity;
     this.#protocol = protocolOptions(`TLSv${options.tlsMin ?? '1.3'}`);
     this.#log = log;
-    let texts: CertificateFiles;
+    let pems: CertificateFiles;
     try {
-      texts = this.#read();
+      pems = this.#read();
     } catch (error) {
       if (options.certs === undefined) throw error;
-      const command = `ringkeep certs ${holder.role} ${holder.name}`;
+      const command = `ringkeep certs ${identity.role} ${identity.name}`;
       throw invalid(
-        `${describe(error as RingkeepError)}; \`${command}\` makes this process's certificate`,
+        `${messageWithoutCode(error as RingkeepError)}; \`${command}\` makes this process's certificate`,
         error,
       );
     }
-    this.#loaded = this.#load(texts);
-    this.#warn();
+    this.#loaded = this.#load(pems);
+    this.#warnIfExpiring();
   }
 
-  get current(): Loaded {
+  get current(): LoadedCertificate {
     return this.#loaded;
   }
 
   /** Takes up files that have changed, and warns once a day of a near end. */
-  look(): void {
+  reload(): void {
     try {
-      const texts = this.#read();
+      const pems = this.#read();
       const { ca, cert, key } = this.#loaded.options;
-      if (texts.ca !== ca || texts.cert !== cert || texts.key !== key) {
-        this.#loaded = this.#load(texts);
+      if (pems.ca !== ca || pems.cert !== cert || pems.key !== key) {
+        this.#loaded = this.#load(pems);
         this.#warnedAt = 0;
         this.#log.info('certificate_renewed', { expiresAt: new Date(this.#loaded.expiresAt).toISOString() });
       }
-      this.#trouble = '';
+      this.#lastError = '';
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      if (error.message !== this.#trouble)
-        this.#log.warn('certificate_not_taken', { reason: describe(error) });
-      this.#trouble = error.message;
+      if (error.message !== this.#lastError)
+        this.#log.warn('certificate_not_taken', { reason: messageWithoutCode(error) });
+      this.#lastError = error.message;
     }
-    this.#warn();
+    this.#warnIfExpiring();
   }
 
   #read(): CertificateFiles {
@@ -170,9 +183,9 @@ export class OwnCertificate {
     };
   }
 
-  #load(texts: CertificateFiles): Loaded {
-    const expiresAt = check(this.#files, texts, this.#holder);
-    const options = { ...this.#protocol, ...texts };
+  #load(pems: CertificateFiles): LoadedCertificate {
+    const expiresAt = validateCertificate(this.#files, pems, this.#identity);
+    const options = { ...this.#protocol, ...pems };
     try {
       return { options, context: createSecureContext(options), expiresAt };
     } catch (cause) {
@@ -180,7 +193,7 @@ export class OwnCertificate {
     }
   }
 
-  #warn(): void {
+  #warnIfExpiring(): void {
     const now = Date.now();
     const leftMs = this.#loaded.expiresAt - now;
     if (leftMs > CERTIFICATE_WARNING_MS || now - this.#warnedAt < DAY_MS) return;

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { Passwords } from './passwords.ts';
+import { PasswordHasher } from './passwords.ts';
 
 it('lets a network that has used up its hashes learn nothing from a password that is remembered', async () => {
-  const passwords = new Passwords();
+  const passwords = new PasswordHasher();
   // Cheap to check, and nobody's.
   const cheap = `scrypt$16$1$1$AA$${Buffer.alloc(32).toString('base64url')}`;
   const hash = await passwords.hash('correct horse');

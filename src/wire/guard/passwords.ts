@@ -6,14 +6,14 @@
  */
 import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
 import { RingkeepError } from '../../common/errors.ts';
-import { Bucket, keptIn } from './buckets.ts';
+import { getOrCreate, TokenBucket } from './buckets.ts';
 
 /** One of the settings that OWASP's cheat sheet on password storage names; 32 MiB. */
 const COST = { N: 2 ** 15, r: 8, p: 3 };
 const HASH_BYTES = 32;
 const WAITING_MAX = 8;
 /** Hashes in vain for one host: at once, and per second. */
-const HASHES = { burst: 10, perSecond: 0.2 };
+const FAILED_HASH_RATE = { burst: 10, perSecond: 0.2 };
 
 function derive(password: string, salt: Buffer, cost: typeof COST): Promise<Buffer> {
   return new Promise((resolve, reject) =>
@@ -27,7 +27,7 @@ function derive(password: string, salt: Buffer, cost: typeof COST): Promise<Buff
   );
 }
 
-function written(salt: Buffer, key: Buffer): string {
+function formatHash(salt: Buffer, key: Buffer): string {
   return ['scrypt', COST.N, COST.r, COST.p, salt.toString('base64url'), key.toString('base64url')].join('$');
 }
 
@@ -49,20 +49,20 @@ function networkOf(host: string): string {
 }
 
 /** Checks the passwords that one process is shown. */
-export class Passwords {
+export class PasswordHasher {
   readonly #secret = randomBytes(32);
-  readonly #nobody = written(randomBytes(16), randomBytes(HASH_BYTES));
+  readonly #dummyHash = formatHash(randomBytes(16), randomBytes(HASH_BYTES));
   /** What is being checked, by a keyed hash of user, password and stored hash; and of each user the one that was right. */
-  readonly #checks = new Map<string, Promise<boolean>>();
-  readonly #right = new Map<string, string>();
-  readonly #budgets = new Map<string, Bucket>();
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #inFlight = new Map<string, Promise<boolean>>();
+  readonly #verified = new Map<string, string>();
+  readonly #budgets = new Map<string, TokenBucket>();
+  #queueTail: Promise<unknown> = Promise.resolve();
   #waiting = 0;
 
   /** Resolves with what is stored of a password. Rejects with RingkeepError OVERLOADED. */
   async hash(password: string): Promise<string> {
     const salt = randomBytes(16);
-    return written(salt, await this.#inTurn(() => derive(password, salt, COST)));
+    return formatHash(salt, await this.#enqueue(() => derive(password, salt, COST)));
   }
 
   /** Resolves with whether a password is that of `hash`; null: nobody's. Rejects with RingkeepError RATE_LIMITED, OVERLOADED. */
@@ -70,42 +70,42 @@ export class Passwords {
     const id = createHmac('sha256', this.#secret)
       .update(JSON.stringify([user, password, hash]))
       .digest('base64');
-    if (this.#right.get(user) === id) return true;
-    this.#right.delete(user);
+    if (this.#verified.get(user) === id) return true;
+    this.#verified.delete(user);
     const now = performance.now();
-    const budget = keptIn(
+    const budget = getOrCreate(
       this.#budgets,
       networkOf(host),
-      () => new Bucket(HASHES.perSecond, HASHES.burst, now),
+      () => new TokenBucket(FAILED_HASH_RATE.perSecond, FAILED_HASH_RATE.burst, now),
     );
     const retryAfterMs = Math.ceil(budget.waitMs(1, now));
     if (retryAfterMs > 0)
       throw new RingkeepError('RATE_LIMITED', 'too many wrong passwords from this host', 'not_applied', {
         retryAfterMs,
       });
-    const running = this.#checks.get(id);
+    const running = this.#inFlight.get(id);
     if (running !== undefined) return running;
-    const check = this.#inTurn(() => matches(password, hash ?? this.#nobody));
+    const check = this.#enqueue(() => matches(password, hash ?? this.#dummyHash));
     budget.take(1, now);
-    this.#checks.set(id, check);
-    const isRight = await check.finally(() => this.#checks.delete(id));
-    if (!isRight) return false;
+    this.#inFlight.set(id, check);
+    const isValid = await check.finally(() => this.#inFlight.delete(id));
+    if (!isValid) return false;
     budget.take(-1, performance.now());
-    this.#right.set(user, id);
+    this.#verified.set(user, id);
     return true;
   }
 
   /** @throws RingkeepError OVERLOADED */
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+  #enqueue<T>(work: () => Promise<T>): Promise<T> {
     if (this.#waiting >= WAITING_MAX)
       throw new RingkeepError('OVERLOADED', 'many passwords wait to be checked', 'not_applied', {
         retryAfterMs: 500,
       });
     this.#waiting += 1;
-    const result = this.#last.then(work).finally(() => {
+    const result = this.#queueTail.then(work).finally(() => {
       this.#waiting -= 1;
     });
-    this.#last = result.catch(() => {});
+    this.#queueTail = result.catch(() => {});
     return result;
   }
 }

@@ -5,10 +5,10 @@
 import type { JWTPayload, JWTVerifyGetKey } from 'jose';
 import type { Provider } from '../../common/access/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { keptIn } from './buckets.ts';
+import { getOrCreate } from './buckets.ts';
 
 /** Somebody whom a provider has vouched for. */
-export interface Vouched {
+export interface VerifiedToken {
   readonly provider: Provider;
   readonly user: string;
   readonly groups: readonly unknown[];
@@ -21,8 +21,8 @@ const FETCH_MS = 2_000;
 /** A key that is not known has the set fetched again, at most this often. */
 const REFETCH_MS = 5_000;
 
-function refused(why: string): RingkeepError {
-  return new RingkeepError('UNAUTHENTICATED', why);
+function unauthenticated(reason: string): RingkeepError {
+  return new RingkeepError('UNAUTHENTICATED', reason);
 }
 
 function errorOf(
@@ -31,48 +31,48 @@ function errorOf(
 ): RingkeepError {
   switch (error.code) {
     case 'ERR_JOSE_ALG_NOT_ALLOWED':
-      return refused(
+      return unauthenticated(
         `the token's algorithm is not allowed: provider ${name} signs with ${algorithms.join(', ')}`,
       );
     case 'ERR_JWT_EXPIRED':
-      return refused('the token has run out');
+      return unauthenticated('the token has run out');
     case 'ERR_JWT_CLAIM_VALIDATION_FAILED':
-      if (error.claim === 'aud') return refused(`the token's audience is not ${audience}`);
-      if (error.claim === 'nbf') return refused('the token is not valid yet: compare the clocks');
-      return refused(`the token's claim ${error.claim} is missing or wrong`);
+      if (error.claim === 'aud') return unauthenticated(`the token's audience is not ${audience}`);
+      if (error.claim === 'nbf') return unauthenticated('the token is not valid yet: compare the clocks');
+      return unauthenticated(`the token's claim ${error.claim} is missing or wrong`);
     case 'ERR_JWS_SIGNATURE_VERIFICATION_FAILED':
-      return refused("the token's signature is wrong");
+      return unauthenticated("the token's signature is wrong");
     case 'ERR_JWKS_NO_MATCHING_KEY':
-      return refused(`provider ${name} has no key for the token's key id and algorithm`);
+      return unauthenticated(`provider ${name} has no key for the token's key id and algorithm`);
     case 'ERR_JWKS_MULTIPLE_MATCHING_KEYS':
-      return refused(`the token does not say which key of provider ${name} has signed it`);
+      return unauthenticated(`the token does not say which key of provider ${name} has signed it`);
     default:
-      return error instanceof RingkeepError ? error : refused('the token is malformed');
+      return error instanceof RingkeepError ? error : unauthenticated('the token is malformed');
   }
 }
 
 /** Checks tokens, and keeps the providers' keys. */
-export class Providers {
+export class JwtVerifier {
   readonly #keys = new Map<string, JWTVerifyGetKey>();
 
   /** Rejects with RingkeepError UNAUTHENTICATED; UNAVAILABLE if the keys cannot be had. */
-  async verify(providers: readonly Provider[], token: string): Promise<Vouched> {
+  async verify(providers: readonly Provider[], token: string): Promise<VerifiedToken> {
     const jose = await import('jose');
     let issuer: unknown;
     try {
       issuer = jose.decodeJwt(token).iss;
     } catch {
-      throw refused('the token is neither one of this cluster nor a JSON Web Token');
+      throw unauthenticated('the token is neither one of this cluster nor a JSON Web Token');
     }
     const provider = providers.find((known) => known.issuer === issuer);
-    if (provider === undefined) throw refused("the token's issuer is no provider of this cluster");
+    if (provider === undefined) throw unauthenticated("the token's issuer is no provider of this cluster");
     const { name, jwksUrl, audience, algorithms, clockSkewSeconds, userClaim, groupsClaim } = provider;
-    const keyOf: JWTVerifyGetKey = async (...asked) => {
+    const getKey: JWTVerifyGetKey = async (...args) => {
       try {
         const options = { timeoutDuration: FETCH_MS, cooldownDuration: REFETCH_MS };
-        return await keptIn(this.#keys, jwksUrl, () => jose.createRemoteJWKSet(new URL(jwksUrl), options))(
-          ...asked,
-        );
+        return await getOrCreate(this.#keys, jwksUrl, () =>
+          jose.createRemoteJWKSet(new URL(jwksUrl), options),
+        )(...args);
       } catch (cause) {
         if (/MATCHING_KEY/.test((cause as NodeJS.ErrnoException).code ?? '')) throw cause;
         const text = `the keys of provider ${name} cannot be fetched: ${(cause as Error).message}`;
@@ -87,13 +87,13 @@ export class Providers {
         clockTolerance: clockSkewSeconds,
         requiredClaims: ['exp'],
       };
-      claims = (await jose.jwtVerify(token, keyOf, { ...checks, algorithms: [...algorithms] })).payload;
+      claims = (await jose.jwtVerify(token, getKey, { ...checks, algorithms: [...algorithms] })).payload;
     } catch (error) {
       throw errorOf(provider, error as Error);
     }
     const user = claims[userClaim];
     if (typeof user !== 'string' || !/^\P{Cc}{1,255}$/u.test(user))
-      throw refused(`the token's claim ${userClaim} is missing or wrong`);
+      throw unauthenticated(`the token's claim ${userClaim} is missing or wrong`);
     const expiresAt = (claims.exp! + clockSkewSeconds) * 1_000;
     return { provider, user: `${name}:${user}`, groups: [claims[groupsClaim] ?? []].flat(), expiresAt };
   }

@@ -6,35 +6,35 @@
  */
 import { EVERY_USER, type Rate } from '../../common/access/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { Bucket, keptIn } from './buckets.ts';
+import { getOrCreate, TokenBucket } from './buckets.ts';
 
 /** Nobody is told to queue for longer than this, beside what is owed. */
 const QUEUE_MS_MAX = 4_000;
 
 /** One rate of one user or keyspace. */
-export class Meter {
-  readonly #what: string;
-  readonly #bucket: Bucket;
+export class RateLimiter {
+  readonly #message: string;
+  readonly #bucket: TokenBucket;
   readonly countsBytes: boolean;
   /** When the last one who was refused is to come back. */
   #queuedUntil = 0;
 
-  constructor(whose: string, unit: 'requests' | 'bytes', perSecond: number, now: number) {
-    this.#what = `${whose} may take ${perSecond} ${unit} a second`;
-    this.#bucket = new Bucket(perSecond, perSecond, now);
+  constructor(subject: string, unit: 'requests' | 'bytes', perSecond: number, now: number) {
+    this.#message = `${subject} may take ${perSecond} ${unit} a second`;
+    this.#bucket = new TokenBucket(perSecond, perSecond, now);
     this.countsBytes = unit === 'bytes';
   }
 
   /** Returns why `cost` cannot be taken now, or null. While some have been told to come back, half of the bucket is kept for them. */
-  refusal(cost: number, isBack: boolean, now: number): RingkeepError | null {
+  check(cost: number, isRetry: boolean, now: number): RingkeepError | null {
     const { burst, perSecond } = this.#bucket;
-    const waitMs = this.#bucket.waitMs(isBack || now >= this.#queuedUntil ? 1 : Math.max(1, burst / 2), now);
+    const waitMs = this.#bucket.waitMs(isRetry || now >= this.#queuedUntil ? 1 : Math.max(1, burst / 2), now);
     if (waitMs === 0) return null;
     const owedMs = this.#bucket.waitMs(1, now);
-    const turn = Math.max(now + owedMs, Math.min(this.#queuedUntil, now + QUEUE_MS_MAX));
-    this.#queuedUntil = turn + (cost * 1_000) / perSecond;
-    const retryAfterMs = Math.min(2 ** 31, Math.max(1, Math.ceil(turn - now)));
-    return new RingkeepError('RATE_LIMITED', this.#what, 'not_applied', { retryAfterMs });
+    const retryAt = Math.max(now + owedMs, Math.min(this.#queuedUntil, now + QUEUE_MS_MAX));
+    this.#queuedUntil = retryAt + (cost * 1_000) / perSecond;
+    const retryAfterMs = Math.min(2 ** 31, Math.max(1, Math.ceil(retryAt - now)));
+    return new RingkeepError('RATE_LIMITED', this.#message, 'not_applied', { retryAfterMs });
   }
 
   take(cost: number, now: number): void {
@@ -42,13 +42,13 @@ export class Meter {
   }
 }
 
-const NONE: readonly Meter[] = [];
+const NONE: readonly RateLimiter[] = [];
 
 /** The meters of all rates. */
-export class Rates {
+export class RateLimits {
   #rates = new Map<string, Rate>();
-  #text = '[]';
-  readonly #meters = new Map<string, readonly Meter[]>();
+  #ratesJson = '[]';
+  readonly #limiters = new Map<string, readonly RateLimiter[]>();
 
   get isEmpty(): boolean {
     return this.#rates.size === 0;
@@ -57,41 +57,41 @@ export class Rates {
   /** Takes the rates of a policy. What has been used is forgotten only if they are others. */
   set(rates: readonly Rate[]): void {
     const text = JSON.stringify(rates);
-    if (text === this.#text) return;
-    this.#text = text;
+    if (text === this.#ratesJson) return;
+    this.#ratesJson = text;
     this.#rates = new Map(rates.map((rate) => [`${rate.of} ${rate.name}`, rate]));
-    this.#meters.clear();
+    this.#limiters.clear();
   }
 
   /** Returns the meters that a request of a user in a keyspace passes. */
-  metersOf(user: string, keyspace: string, now: number): readonly Meter[] {
-    const ofUser = this.#of(`user ${user}`, this.#rates.get(`user ${EVERY_USER}`), now);
-    const ofKeyspace = this.#of(`keyspace ${keyspace}`, undefined, now);
+  limitersFor(user: string, keyspace: string, now: number): readonly RateLimiter[] {
+    const ofUser = this.#limitersOfSubject(`user ${user}`, this.#rates.get(`user ${EVERY_USER}`), now);
+    const ofKeyspace = this.#limitersOfSubject(`keyspace ${keyspace}`, undefined, now);
     return ofKeyspace.length === 0 ? ofUser : [...ofUser, ...ofKeyspace];
   }
 
-  #of(whose: string, usual: Rate | undefined, now: number): readonly Meter[] {
-    const rate = this.#rates.get(whose) ?? usual;
+  #limitersOfSubject(subject: string, defaultRate: Rate | undefined, now: number): readonly RateLimiter[] {
+    const rate = this.#rates.get(subject) ?? defaultRate;
     if (rate === undefined) return NONE;
-    const shown = whose === 'keyspace ' ? 'the default keyspace' : whose;
-    return keptIn(this.#meters, whose, () =>
+    const label = subject === 'keyspace ' ? 'the default keyspace' : subject;
+    return getOrCreate(this.#limiters, subject, () =>
       (['requests', 'bytes'] as const).flatMap((unit) =>
-        rate[unit] > 0 ? new Meter(shown, unit, rate[unit], now) : [],
+        rate[unit] > 0 ? new RateLimiter(label, unit, rate[unit], now) : [],
       ),
     );
   }
 }
 
 /** Takes a request from all of its meters, or from none, and then returns why. */
-export function pass(
-  meters: readonly Meter[],
-  { calls, bytes, isBack }: { calls: number; bytes: number; isBack: boolean },
+export function tryAcquire(
+  limiters: readonly RateLimiter[],
+  { calls, bytes, isRetry }: { calls: number; bytes: number; isRetry: boolean },
   now: number,
 ): RingkeepError | null {
-  for (const meter of meters) {
-    const refusal = meter.refusal(meter.countsBytes ? bytes : calls, isBack, now);
+  for (const limiter of limiters) {
+    const refusal = limiter.check(limiter.countsBytes ? bytes : calls, isRetry, now);
     if (refusal !== null) return refusal;
   }
-  for (const meter of meters) meter.take(meter.countsBytes ? bytes : calls, now);
+  for (const limiter of limiters) limiter.take(limiter.countsBytes ? bytes : calls, now);
   return null;
 }

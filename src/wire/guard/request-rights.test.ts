@@ -66,7 +66,9 @@ it('allows no range that holds a key which it would refuse', () => {
       const rights = only(['read'], prefix);
       const isWithin = key.compare(from) >= 0 && (to.length === 0 || key.compare(to) < 0);
       return (
-        !isWithin || !rights.toRange('read', 'shop', from, to) || rights.toKey('read', 'shop', key) === 'r'
+        !isWithin ||
+        !rights.roleForRange('read', 'shop', from, to) ||
+        rights.roleForKey('read', 'shop', key) === 'r'
       );
     },
   );

@@ -26,44 +26,50 @@ type Write = Partial<
 >;
 
 /** What depends on the value that is there, or tells it, reads it. An `unread` increment does too: it may overflow. */
-function reads({ condition, increment, touch, check }: Write): boolean {
+function needsRead({ condition, increment, touch, check }: Write): boolean {
   const isConditional = Boolean(condition) && condition!.kind !== 'CONDITION_NONE';
   return isConditional || Boolean(touch ?? check ?? increment);
 }
 
-function missingOfWrite(rights: Rights, keyspace: string, key: Uint8Array, write: Write): Right | null {
-  if ((write.put ?? write.delete ?? write.increment ?? write.touch) && !rights.toKey('write', keyspace, key))
+function missingWriteRight(rights: Rights, keyspace: string, key: Uint8Array, write: Write): Right | null {
+  if (
+    (write.put ?? write.delete ?? write.increment ?? write.touch) &&
+    !rights.roleForKey('write', keyspace, key)
+  )
     return 'write';
-  return reads(write) && !rights.toKey('read', keyspace, key) ? 'read' : null;
+  return needsRead(write) && !rights.roleForKey('read', keyspace, key) ? 'read' : null;
 }
 
-function missingOfRange(rights: Rights, { keyspace, scan, watch }: Request): Right | null {
+function missingRangeRight(rights: Rights, { keyspace, scan, watch }: Request): Right | null {
   const covered = (right: Right, range: NonNullable<typeof scan | typeof watch>) =>
-    range.allKeyspaces ? rights.toRange(right, null) : rights.toRange(right, keyspace, range.from, range.to);
+    range.allKeyspaces
+      ? rights.roleForRange(right, null)
+      : rights.roleForRange(right, keyspace, range.from, range.to);
   if (watch && !covered('watch', watch)) return 'watch';
   if (!scan) return null;
   // That reads nothing, and names no range.
   const closesView = scan.viewUse === 'VIEW_CLOSE' && Boolean(scan.view);
-  return (closesView ? rights.toSome('read', keyspace) : covered('read', scan)) ? null : 'read';
+  return (closesView ? rights.roleForAnyKey('read', keyspace) : covered('read', scan)) ? null : 'read';
 }
 
 /** Returns a right that a request needs and the caller has not; null: it is allowed. */
 export function missingRight(rights: Rights, request: Request): Right | null {
   const { operation, keyspace, key, gets, batch } = request;
   if (!Object.hasOwn(REQUESTS, operation)) return 'administer';
-  if ((request.get ?? gets) && !rights.toKey('read', keyspace, key)) return 'read';
-  if (gets) for (const each of gets.keys) if (!rights.toKey('read', keyspace, each)) return 'read';
-  if (request.salt && !rights.toKey('administer', keyspace, key)) return 'administer';
+  if ((request.get ?? gets) && !rights.roleForKey('read', keyspace, key)) return 'read';
+  if (gets) for (const each of gets.keys) if (!rights.roleForKey('read', keyspace, each)) return 'read';
+  if (request.salt && !rights.roleForKey('administer', keyspace, key)) return 'administer';
   if (batch) {
     for (const item of batch.items) {
-      const missing = missingOfWrite(rights, keyspace, item.key, item);
+      const missing = missingWriteRight(rights, keyspace, item.key, item);
       if (missing !== null) return missing;
     }
-    if (!rights.toKey('write', keyspace, key) && !rights.toKey('read', keyspace, key)) return 'write';
+    if (!rights.roleForKey('write', keyspace, key) && !rights.roleForKey('read', keyspace, key))
+      return 'write';
   }
   if (request.scan ?? request.watch) {
-    const missing = missingOfRange(rights, request);
+    const missing = missingRangeRight(rights, request);
     if (missing !== null) return missing;
   }
-  return missingOfWrite(rights, keyspace, key, request);
+  return missingWriteRight(rights, keyspace, key, request);
 }

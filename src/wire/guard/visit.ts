@@ -7,142 +7,150 @@ import type { Rights } from '../../common/access/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
 import {
-  callsOf,
-  describe,
+  countCalls,
   heldBytes,
+  messageWithoutCode,
   type Reply,
   type ReplyStream,
   type Request,
   type RequestSink,
-  type StreamEnd,
+  type StreamHandle,
   sizeOfReply,
   toFailure,
 } from '../protocol/index.ts';
-import type { Actor, Audit } from './audit.ts';
-import { type Meter, pass, type Rates } from './rates.ts';
+import type { Actor, AuditLog } from './audit.ts';
+import { type RateLimiter, type RateLimits, tryAcquire } from './rates.ts';
 import { missingRight } from './request-rights.ts';
-import type { SignedIn } from './sign-in.ts';
+import type { AuthenticatedUser } from './sign-in.ts';
 
 /** What the visits of a process share. */
-export interface House {
-  readonly audit: Audit;
-  readonly rates: Rates;
-  readonly visits: Set<Visit>;
+export interface AuthContext {
+  readonly audit: AuditLog;
+  readonly rates: RateLimits;
+  readonly streams: Set<AuthorizedStream>;
   /** By the present policy and time; null: the user is signed in no more. */
-  rightsOf(user: SignedIn): Rights | null;
+  rightsOf(user: AuthenticatedUser): Rights | null;
 }
 
-const ENDED = 'the credentials or rights of this connection have ended';
+const REVOKED_MESSAGE = 'the credentials or rights of this connection have ended';
 
 /** See the head of this file. */
-export class Visit {
-  readonly user: SignedIn;
-  readonly #house: House;
+export class AuthorizedStream {
+  readonly user: AuthenticatedUser;
+  readonly #context: AuthContext;
   readonly #actor: Actor;
-  readonly #end: StreamEnd;
+  readonly #stream: StreamHandle;
   #rights: Rights;
   /** The meters that the answers of open requests are paid to. */
-  readonly #paying = new Map<number, readonly Meter[]>();
+  readonly #replyLimiters = new Map<number, readonly RateLimiter[]>();
 
   /** @throws RingkeepError UNAVAILABLE if the user is signed in no more */
-  constructor(house: House, user: SignedIn, actor: Actor, end: StreamEnd) {
-    const rights = house.rightsOf(user);
-    if (rights === null) throw new RingkeepError('UNAVAILABLE', ENDED);
+  constructor(context: AuthContext, user: AuthenticatedUser, actor: Actor, stream: StreamHandle) {
+    const rights = context.rightsOf(user);
+    if (rights === null) throw new RingkeepError('UNAVAILABLE', REVOKED_MESSAGE);
     this.user = user;
-    this.#house = house;
+    this.#context = context;
     this.#actor = actor;
-    this.#end = end;
+    this.#stream = stream;
     this.#rights = rights;
   }
 
   /** Goes by the policy and the time as they are now. */
-  review(): void {
-    const rights = this.#house.rightsOf(this.user);
+  reauthorize(): void {
+    const rights = this.#context.rightsOf(this.user);
     if (rights?.includes(this.#rights)) this.#rights = rights;
     else {
-      this.#house.visits.delete(this);
-      this.#end.fail(new RingkeepError('UNAVAILABLE', ENDED, 'unknown'));
+      this.#context.streams.delete(this);
+      this.#stream.fail(new RingkeepError('UNAVAILABLE', REVOKED_MESSAGE, 'unknown'));
     }
   }
 
   /** Returns the end of a stream's sink: the visit counts from now until then. */
-  begin(sink: { onEnd(): void }): () => void {
-    this.#house.visits.add(this);
+  register(sink: { onEnd(): void }): () => void {
+    this.#context.streams.add(this);
     return () => {
-      this.#house.visits.delete(this);
+      this.#context.streams.delete(this);
       sink.onEnd();
     };
   }
 
   /** Stands between a stream of requests and its handler. */
-  serve(stream: ReplyStream, open: (stream: ReplyStream) => RequestSink): RequestSink {
+  intercept(stream: ReplyStream, open: (stream: ReplyStream) => RequestSink): RequestSink {
     const sink = open({
       get bufferedBytes() {
         return stream.bufferedBytes;
       },
       reply: (replies) => {
-        if (this.#paying.size > 0) this.#pay(replies);
+        if (this.#replyLimiters.size > 0) this.#chargeReplies(replies);
         stream.reply(replies);
       },
-      ...(stream.tellRouters && { tellRouters: stream.tellRouters.bind(stream) }),
+      ...(stream.sendRouters && { sendRouters: stream.sendRouters.bind(stream) }),
       goaway: () => stream.goaway(),
       fail: (error) => stream.fail(error),
       close: () => stream.close(),
     });
     return {
       onRequests: (requests) => {
-        const allowed = requests.filter((request) => this.#passes(request, stream));
+        const allowed = requests.filter((request) => this.#admit(request, stream));
         if (allowed.length > 0) sink.onRequests(allowed);
       },
       onCancels: (ids) => sink.onCancels(ids),
       onCredits: (credits) => sink.onCredits(credits),
-      onEnd: this.begin(sink),
+      onEnd: this.register(sink),
     };
   }
 
-  #passes(request: Request, stream: ReplyStream): boolean {
+  #admit(request: Request, stream: ReplyStream): boolean {
     // Of routers alone.
     request.sharedReads = 0;
-    const error = this.#denial(request) ?? this.#excess(request);
+    const error = this.#checkRights(request) ?? this.#checkRate(request);
     if (error === null && !request.salt) return true;
     const keyspace = request.keyspace.slice(0, KEYSPACE_BYTES_MAX);
     if (error === null) {
-      this.#house.audit.salted(this.#actor, keyspace);
+      this.#context.audit.recordSalt(this.#actor, keyspace);
       return true;
     }
-    this.#house.audit.refused({ ...this.#actor, code: error.code, reason: describe(error), keyspace });
+    this.#context.audit.recordRefusal({
+      ...this.#actor,
+      code: error.code,
+      reason: messageWithoutCode(error),
+      keyspace,
+    });
     stream.reply([{ id: request.id, end: true, result: 'failure', failure: toFailure(error) }]);
     return false;
   }
 
-  #denial(request: Request): RingkeepError | null {
-    const right = this.#rights.isEverything ? null : missingRight(this.#rights, request);
+  #checkRights(request: Request): RingkeepError | null {
+    const right = this.#rights.allowsEverything ? null : missingRight(this.#rights, request);
     if (right === null) return null;
     const text = `no role of user ${this.user.name} gives the right ${right} that this ${request.operation ?? 'request'} needs`;
     return new RingkeepError('PERMISSION_DENIED', text);
   }
 
-  #excess(request: Request): RingkeepError | null {
-    const { rates } = this.#house;
+  #checkRate(request: Request): RingkeepError | null {
+    const { rates } = this.#context;
     if (rates.isEmpty) return null;
     const now = performance.now();
-    const meters = rates.metersOf(this.user.name, request.keyspace, now);
-    if (meters.length === 0) return null;
-    const cost = { calls: request.batch?.items.length || callsOf(request) || 1, bytes: heldBytes(request) };
-    const refusal = pass(meters, { ...cost, isBack: request.attempt > 1 }, now);
-    if (refusal === null && meters.some(({ countsBytes }) => countsBytes))
-      this.#paying.set(request.id, meters);
+    const limiters = rates.limitersFor(this.user.name, request.keyspace, now);
+    if (limiters.length === 0) return null;
+    const cost = {
+      calls: request.batch?.items.length || countCalls(request) || 1,
+      bytes: heldBytes(request),
+    };
+    const refusal = tryAcquire(limiters, { ...cost, isRetry: request.attempt > 1 }, now);
+    if (refusal === null && limiters.some(({ countsBytes }) => countsBytes))
+      this.#replyLimiters.set(request.id, limiters);
     return refusal;
   }
 
   /** How long a read is shows only now. */
-  #pay(replies: readonly Reply[]): void {
+  #chargeReplies(replies: readonly Reply[]): void {
     const now = performance.now();
     for (const reply of replies) {
-      const meters = this.#paying.get(reply.id) ?? [];
-      if (reply.end) this.#paying.delete(reply.id);
+      const limiters = this.#replyLimiters.get(reply.id) ?? [];
+      if (reply.end) this.#replyLimiters.delete(reply.id);
       if (reply.receipt ?? reply.failure) continue;
-      for (const meter of meters) if (meter.countsBytes) meter.take(sizeOfReply(reply), now);
+      for (const limiter of limiters) if (limiter.countsBytes) limiter.take(sizeOfReply(reply), now);
     }
   }
 }

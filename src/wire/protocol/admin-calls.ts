@@ -58,21 +58,21 @@ export const ADMIN_CALLS = {
 
 type Calls = typeof ADMIN_CALLS;
 export type AdminName = keyof Calls;
-type Asked<N extends AdminName> = Rpcs[N]['request'];
-type Answer<N extends AdminName> = Promise<Rpcs[N]['response']>;
+type RequestOf<N extends AdminName> = Rpcs[N]['request'];
+type ResponseOf<N extends AdminName> = Promise<Rpcs[N]['response']>;
 type Defaulted<N extends AdminName> = Calls[N] extends { defaults: infer D }
-  ? keyof D & keyof Asked<N>
+  ? keyof D & keyof RequestOf<N>
   : never;
-type Fields<N extends AdminName> = Omit<Asked<N>, 'hello' | Defaulted<N>> &
-  Partial<Pick<Asked<N>, Defaulted<N>>>;
+type Fields<N extends AdminName> = Omit<RequestOf<N>, 'hello' | Defaulted<N>> &
+  Partial<Pick<RequestOf<N>, Defaulted<N>>>;
 /** The one field, or `All`, or nothing where a request is only a hello. */
-type Argument<N extends AdminName, All> = Calls[N] extends { field: infer F extends keyof Asked<N> }
-  ? [argument: Asked<N>[F]]
-  : keyof Asked<N> extends 'hello'
+type Argument<N extends AdminName, All> = Calls[N] extends { field: infer F extends keyof RequestOf<N> }
+  ? [argument: RequestOf<N>[F]]
+  : keyof RequestOf<N> extends 'hello'
     ? []
     : [argument: All];
 type Handlers<Caller> = {
-  [N in keyof Calls]: (peer: Caller, ...argument: Argument<N, Asked<N>>) => Answer<N>;
+  [N in keyof Calls]: (peer: Caller, ...argument: Argument<N, RequestOf<N>>) => ResponseOf<N>;
 };
 type Optional = { [N in AdminName]: Calls[N] extends { ifUnhandled: string } ? N : never }[AdminName];
 
@@ -82,7 +82,7 @@ export type AdminCaller = {
     address: string,
     hello: Hello,
     ...rest: [...Argument<N, Fields<N>>, timeoutMs: number]
-  ) => Answer<N>;
+  ) => ResponseOf<N>;
 };
 /** The calls as they are answered, such as `hot(peer, limit)`. */
 export type AdminHandlerFor<Caller> = Omit<Handlers<Caller>, Optional> &
@@ -95,4 +95,4 @@ export type MovesCall = Fields<'moves'>;
 /** Where the topology is to go, and whether that is only to be checked. */
 export type TopologyMove = Fields<'moveTopology'>;
 /** `run` 0 begins one of these partitions, or of all; another tells how that one stands. */
-export type ScrubOrder = Fields<'scrub'>;
+export type ScrubCall = Fields<'scrub'>;

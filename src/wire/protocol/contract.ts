@@ -84,7 +84,7 @@ export interface AttachHandlers extends EndHandler {
 }
 
 /** What a node says first to a controller: all of its replicas. */
-export interface Opening {
+export interface AttachOpening {
   readonly register: Register;
   readonly reports: ReplicaReport[];
   /** The last topology the node was pushed, or null. */
@@ -131,7 +131,7 @@ export interface Connector extends AdminCaller {
   attachController(
     address: string,
     hello: Hello,
-    opening: Opening,
+    opening: AttachOpening,
     handlers: AttachHandlers,
     options?: OpenOptions,
   ): Attachment;
@@ -183,7 +183,7 @@ export interface Peer {
 }
 
 /** The server's end of any stream. */
-export interface StreamEnd {
+export interface StreamHandle {
   /** Bytes that the transport has not taken yet. */
   readonly bufferedBytes: number;
   /** Sends what is queued, then the error, and ends the stream. */
@@ -192,7 +192,7 @@ export interface StreamEnd {
   close(): void;
 }
 
-export interface ReplyStream extends StreamEnd {
+export interface ReplyStream extends StreamHandle {
   /**
    * Queues replies. Every request must get one with `end`, cancelled ones too. Replies after the end of the stream,
    * or to ids that are not open, are dropped. When the client does not read, values and rows are replaced by
@@ -200,7 +200,7 @@ export interface ReplyStream extends StreamEnd {
    */
   reply(replies: Reply[]): void;
   /** Tells the client which routers there are, in the place of a list that has not left yet. Absent: the caller has no use for them. */
-  tellRouters?(routers: readonly RouterRecord[]): void;
+  sendRouters?(routers: readonly RouterRecord[]): void;
   /** Asks the client to send no new requests. */
   goaway(): void;
 }
@@ -218,7 +218,7 @@ export interface KeyValueHandler {
   onStream(peer: Peer, connection: ReplyStream): RequestSink;
 }
 
-export interface TopologyPush extends StreamEnd {
+export interface TopologyPush extends StreamHandle {
   /** Queues a topology. A watcher that does not read is ended with OVERLOADED; it comes back for the full one. */
   send(topology: Topology): void;
 }
@@ -230,7 +230,7 @@ export interface TopologyHandler {
   onWatch(peer: Peer, push: TopologyPush): EndSink;
 }
 
-export interface ControlPush extends StreamEnd {
+export interface ControlPush extends StreamHandle {
   /** Queues one message. @returns false when the bound is reached or the stream has ended */
   send(part: ControllerPart): boolean;
 }
@@ -240,10 +240,10 @@ export interface AttachSink {
 }
 export interface ControlHandler {
   /** @throws RingkeepError to refuse the node */
-  onAttach(peer: Peer, opening: Opening, push: ControlPush): AttachSink;
+  onAttach(peer: Peer, opening: AttachOpening, push: ControlPush): AttachSink;
 }
 
-export interface PeerPush extends StreamEnd {
+export interface PeerPush extends StreamHandle {
   /** Queues messages, all or none. @returns false when the bound is reached or the stream has ended */
   push(messages: PeerMessage[]): boolean;
 }

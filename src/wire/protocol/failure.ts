@@ -18,7 +18,7 @@ export function isErrorCode(code: string): code is ErrorCode {
 }
 
 /** Returns `error`'s text without the code that RingkeepError puts in front. */
-export function describe(error: RingkeepError): string {
+export function messageWithoutCode(error: RingkeepError): string {
   const prefix = `${error.code}: `;
   return error.message.startsWith(prefix) ? error.message.slice(prefix.length) : error.message;
 }
@@ -43,7 +43,7 @@ export function toFailure(error: unknown): Failure {
   return {
     code: error.code,
     outcome: error.outcome,
-    message: describe(error),
+    message: messageWithoutCode(error),
     retryAfterMs: error.retryAfterMs ?? 0,
     leader: error.leader ?? '',
     partition: error.partition ?? 0,
@@ -79,6 +79,6 @@ export function fromFailure(failure: Failure): RingkeepError {
 }
 
 /** Whether an error is about certificates, credentials or rights: somebody has to put that right. */
-export function isRefusal({ code }: RingkeepError): boolean {
+export function isAuthError({ code }: RingkeepError): boolean {
   return code === 'TLS_FAILED' || code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED';
 }

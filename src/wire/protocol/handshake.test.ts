@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { IDENTITY } from '../../../test/support/fixtures/wire.ts';
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../common/limits.ts';
-import { answerHello, makeHello, refuseOlder, refuseWelcome } from './handshake.ts';
+import { answerHello, checkWelcome, makeHello, protocolTooOldError } from './handshake.ts';
 import type { Hello, Welcome } from './messages.ts';
 
 const BOTH = [
@@ -28,7 +28,7 @@ describe('the protocol version', () => {
         const hello = makeHello({ role: 'node', nodeId: 'node-2', protocolMax: offered });
         const welcome = greet(hello, spoken);
         expect(welcome.protocol).toBe(Math.min(offered, spoken));
-        expect(refuseWelcome(welcome, hello)).toBeUndefined();
+        expect(checkWelcome(welcome, hello)).toBeUndefined();
       });
     }
   }
@@ -51,11 +51,11 @@ describe('the protocol version', () => {
   it('is refused by the caller if it was not offered', () => {
     const hello = makeHello({ role: 'client', protocolMax: 1 });
     const welcome = { ...greet(hello), protocol: 2 };
-    expect(refuseWelcome(welcome, hello)).toMatchObject({ code: 'VERSION_MISMATCH', outcome: 'not_applied' });
+    expect(checkWelcome(welcome, hello)).toMatchObject({ code: 'VERSION_MISMATCH', outcome: 'not_applied' });
   });
 
   it('is named where it knows nothing of what was asked for', () => {
-    expect(refuseOlder(1, 2, IDENTITY)).toMatchObject({
+    expect(protocolTooOldError(1, 2, IDENTITY)).toMatchObject({
       code: 'VERSION_MISMATCH',
       message: expect.stringMatching(/node node-1 .* protocol 1 .* part of 2$/),
     });

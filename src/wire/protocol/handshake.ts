@@ -110,7 +110,7 @@ export function answerHello(
  * Checks what came back for our Hello; the server checks the same, but may be older.
  * @returns the error, or undefined when the welcome is good
  */
-export function refuseWelcome(welcome: Welcome, hello: Hello): RingkeepError | undefined {
+export function checkWelcome(welcome: Welcome, hello: Hello): RingkeepError | undefined {
   if (welcome.protocol < hello.protocolMin || welcome.protocol > hello.protocolMax) {
     return new RingkeepError('VERSION_MISMATCH', `the other side chose protocol ${welcome.protocol}`);
   }
@@ -124,7 +124,7 @@ export function refuseWelcome(welcome: Welcome, hello: Hello): RingkeepError | u
 }
 
 /** The refusal of a call that there is from version `since` on, where both sides speak `protocol`. */
-export function refuseOlder(
+export function protocolTooOldError(
   protocol: number,
   since: number,
   { role, nodeId }: ServerIdentity,

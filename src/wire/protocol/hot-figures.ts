@@ -90,11 +90,11 @@ export interface HotFigures extends HotRates {
 }
 
 /** Returns the figures of an answer. */
-export function hotFigures(reply: HotReply): HotFigures {
+export function toHotFigures(reply: HotReply): HotFigures {
   const { seconds, reads, writes } = reply;
-  const withShare = <T extends HotRates>(one: T): T & { share: number } => ({
-    ...one,
-    share: shareOf(one, reply),
+  const withShare = <T extends HotRates>(item: T): T & { share: number } => ({
+    ...item,
+    share: shareOf(item, reply),
   });
   return {
     ...{ seconds, reads, writes },
@@ -106,10 +106,10 @@ export function hotFigures(reply: HotReply): HotFigures {
 }
 
 /** Returns them as one line of JSON; a key that is not UTF-8 as `{"$base64": "..."}`. */
-export function hotJson(figures: HotFigures): string {
-  const shown = <T extends { readonly key: Uint8Array }>(one: T) => ({
-    ...one,
-    key: textOf(one.key) ?? one.key,
+export function formatHotJson(figures: HotFigures): string {
+  const decodeKey = <T extends { readonly key: Uint8Array }>(item: T) => ({
+    ...item,
+    key: textOf(item.key) ?? item.key,
   });
-  return toJson({ ...figures, keys: figures.keys.map(shown), salts: figures.salts.map(shown) });
+  return toJson({ ...figures, keys: figures.keys.map(decodeKey), salts: figures.salts.map(decodeKey) });
 }

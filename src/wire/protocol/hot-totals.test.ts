@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
 import { RingkeepError } from '../../common/errors.ts';
-import { askHot } from '../../router/shell/cluster-hot.ts';
-import { hotFigures, hotJson } from './hot-figures.ts';
+import { collectHotKeys } from '../../router/shell/cluster-hot.ts';
+import { formatHotJson, toHotFigures } from './hot-figures.ts';
 import { mergeHot } from './hot-totals.ts';
 import type { HotReply } from './messages.ts';
 
 /** What a node tells: keys of partition 1 with reads and writes. */
-function told(keys: Readonly<Record<string, readonly [number, number]>>): HotReply {
+function hotReply(keys: Readonly<Record<string, readonly [number, number]>>): HotReply {
   const list = Object.entries(keys).map(([key, [reads, writes]]) => ({
     ...{ keyspace: '', key: Buffer.from(key), partition: 1, reads, writes, error: 0.5 },
   }));
@@ -26,8 +26,8 @@ function told(keys: Readonly<Record<string, readonly [number, number]>>): HotRep
 it('adds up what nodes tell of the same key and partition', () => {
   const merged = mergeHot(
     [
-      { node: 'n10', reply: told({ a: [5, 1], b: [10, 0] }), problem: '' },
-      { node: 'n2', reply: told({ a: [8, 0], c: [2, 0] }), problem: '' },
+      { node: 'n10', reply: hotReply({ a: [5, 1], b: [10, 0] }), problem: '' },
+      { node: 'n2', reply: hotReply({ a: [8, 0], c: [2, 0] }), problem: '' },
       { node: 'n3', reply: null, problem: 'away' },
     ],
     2,
@@ -42,11 +42,11 @@ it('adds up what nodes tell of the same key and partition', () => {
 });
 
 it('keeps keys of different keyspaces apart', () => {
-  const other = told({ a: [1, 0] });
+  const other = hotReply({ a: [1, 0] });
   const reply = { ...other, keys: other.keys.map((key) => ({ ...key, keyspace: 'x' })) };
   const merged = mergeHot(
     [
-      { node: 'n1', reply: told({ a: [2, 0] }), problem: '' },
+      { node: 'n1', reply: hotReply({ a: [2, 0] }), problem: '' },
       { node: 'n2', reply, problem: '' },
     ],
     9,
@@ -56,10 +56,10 @@ it('keeps keys of different keyspaces apart', () => {
 
 it('asks each node for more keys than it tells, and leaves out who does not answer', async () => {
   const limits: number[] = [];
-  const merged = await askHot(['n1', 'n2'], 0, String, async (node, limit) => {
+  const merged = await collectHotKeys(['n1', 'n2'], 0, String, async (node, limit) => {
     limits.push(limit);
     if (node === 'n2') throw new RingkeepError('UNAVAILABLE', 'gone');
-    return told({ a: [1, 0] });
+    return hotReply({ a: [1, 0] });
   });
   expect(limits).toEqual([40, 40]);
   expect(merged.nodes).toEqual([
@@ -76,13 +76,13 @@ it('has each salted key once, whatever nodes say of it', () => {
   const [a, b] = [salted(Buffer.from('a'), 1), salted(Buffer.of(255), 2)];
   const reply = mergeHot(
     [
-      { node: 'n1', reply: { ...told({}), salts: [b, a] }, problem: '' },
-      { node: 'n2', reply: { ...told({}), salts: [a] }, problem: '' },
+      { node: 'n1', reply: { ...hotReply({}), salts: [b, a] }, problem: '' },
+      { node: 'n2', reply: { ...hotReply({}), salts: [a] }, problem: '' },
     ],
     9,
   );
   expect(reply.salts.map(({ partition }) => partition)).toEqual([1, 2]);
-  const { salts } = JSON.parse(hotJson(hotFigures(reply)));
+  const { salts } = JSON.parse(formatHotJson(toHotFigures(reply)));
   expect(salts).toEqual([
     { ...a, key: 'a' },
     { ...b, key: { $base64: '/w==' } },
@@ -90,14 +90,14 @@ it('has each salted key once, whatever nodes say of it', () => {
 });
 
 it('is shown with shares, and keys that are no text as bytes', () => {
-  const reply = mergeHot([{ node: 'n1', reply: told({ a: [3, 0], b: [0, 1] }), problem: '' }], 9);
-  const figures = hotFigures(reply);
+  const reply = mergeHot([{ node: 'n1', reply: hotReply({ a: [3, 0], b: [0, 1] }), problem: '' }], 9);
+  const figures = toHotFigures(reply);
   expect(figures.keys.map(({ share }) => share)).toEqual([0.75, 0.25]);
   expect(figures.nodes[0]!.share).toBe(1);
   const [first] = reply.keys;
   const shown = JSON.parse(
-    hotJson(hotFigures({ ...reply, keys: [{ ...first!, key: Buffer.of(255) }, first!] })),
+    formatHotJson(toHotFigures({ ...reply, keys: [{ ...first!, key: Buffer.of(255) }, first!] })),
   );
   expect(shown.keys.map(({ key }: { key: unknown }) => key)).toEqual([{ $base64: '/w==' }, 'a']);
-  expect(hotFigures({ ...reply, reads: 0, writes: 0 }).keys[0]!.share).toBe(0);
+  expect(toHotFigures({ ...reply, reads: 0, writes: 0 }).keys[0]!.share).toBe(0);
 });

@@ -1,41 +1,41 @@
 import { describe, expect, it } from 'vitest';
 import { SALT_HINT_MS, SALT_HINTS_MAX } from '../../common/limits.ts';
-import { isHomeward, SaltHints, saltedWay } from './salt-hints.ts';
+import { chooseSaltedTarget, SaltHints, shouldRetryAtHome } from './salt-hints.ts';
 
 describe('hints of copies', () => {
   it('hold for a while after the home has named them, and are what it has named last', () => {
     const hints = new SaltHints();
-    hints.note('a', [1, 2], 100);
-    expect(hints.of('a', 100 + SALT_HINT_MS - 1)).toEqual([1, 2]);
-    hints.note('a', [2, 3], 200);
-    expect(hints.of('a', 200 + SALT_HINT_MS - 1)).toEqual([2, 3]);
-    expect(hints.of('a', 200 + SALT_HINT_MS)).toEqual([]);
+    hints.set('a', [1, 2], 100);
+    expect(hints.get('a', 100 + SALT_HINT_MS - 1)).toEqual([1, 2]);
+    hints.set('a', [2, 3], 200);
+    expect(hints.get('a', 200 + SALT_HINT_MS - 1)).toEqual([2, 3]);
+    expect(hints.get('a', 200 + SALT_HINT_MS)).toEqual([]);
     expect(hints.size).toBe(0);
-    hints.note('a', [1], 300);
-    hints.note('a', [], 301);
-    expect(hints.of('a', 302)).toEqual([]);
+    hints.set('a', [1], 300);
+    hints.set('a', [], 301);
+    expect(hints.get('a', 302)).toEqual([]);
     expect(hints.size).toBe(0);
   });
 
   it('lose what was struck, until the home names it again', () => {
     const hints = new SaltHints();
-    hints.strike('a', 1);
-    hints.note('a', [1, 2], 0);
-    hints.strike('a', 1);
-    expect(hints.of('a', 1)).toEqual([2]);
-    hints.strike('a', 2);
+    hints.removeCopy('a', 1);
+    hints.set('a', [1, 2], 0);
+    hints.removeCopy('a', 1);
+    expect(hints.get('a', 1)).toEqual([2]);
+    hints.removeCopy('a', 2);
     expect(hints.size).toBe(0);
-    hints.note('a', [1], 2);
-    expect(hints.of('a', 3)).toEqual([1]);
+    hints.set('a', [1], 2);
+    expect(hints.get('a', 3)).toEqual([1]);
   });
 
   it('are bounded: the key that was confirmed longest ago goes', () => {
     const hints = new SaltHints();
-    for (let n = 0; n < SALT_HINTS_MAX; n++) hints.note(`${n}`, [1], 0);
-    hints.note('0', [1], 1);
-    hints.note('more', [1], 1);
+    for (let n = 0; n < SALT_HINTS_MAX; n++) hints.set(`${n}`, [1], 0);
+    hints.set('0', [1], 1);
+    hints.set('more', [1], 1);
     expect(hints.size).toBe(SALT_HINTS_MAX);
-    expect([hints.of('0', 2), hints.of('1', 2), hints.of('more', 2)]).toEqual([[1], [], [1]]);
+    expect([hints.get('0', 2), hints.get('1', 2), hints.get('more', 2)]).toEqual([[1], [], [1]]);
   });
 });
 
@@ -48,7 +48,7 @@ describe('the way of a salted read', () => {
       const leader = leaders[partition];
       return leader === undefined || closed.includes(leader) ? null : leader;
     };
-    return saltedWay(
+    return chooseSaltedTarget(
       0,
       copies,
       linkOf,
@@ -72,8 +72,8 @@ describe('the way of a salted read', () => {
 });
 
 it('sends home what a copy cannot answer, and what is too much or too late there to its caller', () => {
-  expect(['NOT_LEADER', 'UNAVAILABLE', 'SHUTTING_DOWN'].map(isHomeward)).toEqual([true, true, true]);
-  expect(['', 'OVERLOADED', 'DEADLINE_EXCEEDED', 'CANCELLED'].map(isHomeward)).toEqual(
+  expect(['NOT_LEADER', 'UNAVAILABLE', 'SHUTTING_DOWN'].map(shouldRetryAtHome)).toEqual([true, true, true]);
+  expect(['', 'OVERLOADED', 'DEADLINE_EXCEEDED', 'CANCELLED'].map(shouldRetryAtHome)).toEqual(
     new Array(4).fill(false),
   );
 });
@@ -81,7 +81,7 @@ it('sends home what a copy cannot answer, and what is too much or too late there
 describe('saltedWay in a zone', () => {
   it('is the near one until that has much to do', () => {
     const linkAt = (nearLoad: number) =>
-      saltedWay(
+      chooseSaltedTarget(
         0,
         [1],
         (partition) => (partition === 0 ? 'far' : 'near'),

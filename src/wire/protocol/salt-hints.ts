@@ -9,16 +9,16 @@ import { nearest } from '../../common/replica-choice.ts';
 
 interface Hint {
   partitions: readonly number[];
-  readonly until: number;
+  readonly expiresAt: number;
 }
 
 /** A way that is near is preferred only while less is unanswered there: a key is salted to spread its load. */
 const NEAR_LOAD_MAX = 16;
 
-const NOWHERE: readonly number[] = [];
+const NO_PARTITIONS: readonly number[] = [];
 
 /** What a copy says that cannot answer just now, though the key's home may: the read goes there. Nothing of it has any effect. */
-const HOMEWARD: ReadonlySet<string> = new Set<ErrorCode>([
+const RETRY_AT_HOME_CODES: ReadonlySet<string> = new Set<ErrorCode>([
   'NOT_LEADER',
   'NOT_READY',
   'NO_QUORUM',
@@ -27,8 +27,8 @@ const HOMEWARD: ReadonlySet<string> = new Set<ErrorCode>([
 ]);
 
 /** Whether a read that a copy refused with this code is sent home at once. */
-export function isHomeward(code: string): boolean {
-  return HOMEWARD.has(code);
+export function shouldRetryAtHome(code: string): boolean {
+  return RETRY_AT_HOME_CODES.has(code);
 }
 
 /** The copies of hot keys, by a name of the key. Times are monotonic ms. */
@@ -41,26 +41,26 @@ export class SaltHints {
   }
 
   /** Takes the word of a key's home: where it has copies; nowhere: it is a key like any other. */
-  note(name: string, partitions: readonly number[], now: number): void {
+  set(name: string, partitions: readonly number[], now: number): void {
     this.#hints.delete(name);
     if (partitions.length === 0) return;
-    this.#hints.set(name, { partitions, until: now + SALT_HINT_MS });
+    this.#hints.set(name, { partitions, expiresAt: now + SALT_HINT_MS });
     if (this.#hints.size <= SALT_HINTS_MAX) return;
     const [oldest] = this.#hints.keys();
     this.#hints.delete(oldest!);
   }
 
   /** Returns the partitions with copies, as far as is known. */
-  of(name: string, now: number): readonly number[] {
+  get(name: string, now: number): readonly number[] {
     const hint = this.#hints.get(name);
-    if (hint === undefined) return NOWHERE;
-    if (now < hint.until) return hint.partitions;
+    if (hint === undefined) return NO_PARTITIONS;
+    if (now < hint.expiresAt) return hint.partitions;
     this.#hints.delete(name);
-    return NOWHERE;
+    return NO_PARTITIONS;
   }
 
   /** The key has no copy there, after all. */
-  strike(name: string, partition: number): void {
+  removeCopy(name: string, partition: number): void {
     const hint = this.#hints.get(name);
     if (hint === undefined) return;
     hint.partitions = hint.partitions.filter((each) => each !== partition);
@@ -69,7 +69,7 @@ export class SaltHints {
 }
 
 /** One way to a salted key. */
-export interface SaltedWay<L> {
+export interface SaltedTarget<L> {
   /** As in `Request.saltIn`: 1 more than the partition whose copy is read; 0: home. */
   readonly saltIn: number;
   readonly link: L;
@@ -79,20 +79,20 @@ export interface SaltedWay<L> {
  * Returns the less loaded of two random ways, of those that are open; undefined if none is. `linkOf` gives the way to a partition's leader, or null.
  * Who leads several of them is one way, home before copies. Those that are near come first while they have little to do.
  */
-export function saltedWay<L>(
+export function chooseSaltedTarget<L>(
   home: number,
   copies: readonly number[],
   linkOf: (partition: number) => L | null,
   loadOf: (link: L) => number,
   random: () => number,
   isNear: (link: L) => boolean = () => false,
-): SaltedWay<L> | undefined {
-  const ways: SaltedWay<L>[] = [];
+): SaltedTarget<L> | undefined {
+  const targets: SaltedTarget<L>[] = [];
   for (const partition of [home, ...copies]) {
     const link = linkOf(partition);
-    if (link === null || ways.some((way) => way.link === link)) continue;
-    ways.push({ saltIn: partition === home ? 0 : partition + 1, link });
+    if (link === null || targets.some((target) => target.link === link)) continue;
+    targets.push({ saltIn: partition === home ? 0 : partition + 1, link });
   }
-  const isPreferred = ({ link }: SaltedWay<L>): boolean => loadOf(link) < NEAR_LOAD_MAX && isNear(link);
-  return nearest(ways, isPreferred, ({ link }) => loadOf(link), random);
+  const isPreferred = ({ link }: SaltedTarget<L>): boolean => loadOf(link) < NEAR_LOAD_MAX && isNear(link);
+  return nearest(targets, isPreferred, ({ link }) => loadOf(link), random);
 }

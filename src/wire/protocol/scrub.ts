@@ -34,7 +34,7 @@ function isReplaced(record: PartitionRecord, replicas: readonly Replica[], voter
 }
 
 /** Returns a scrub with what the topology says of the repair. */
-export function withRepair(scrub: PartitionScrub, topology: Topology | null): PartitionScrub {
+export function addRepairStatus(scrub: PartitionScrub, topology: Topology | null): PartitionScrub {
   const bad = badReplicas(scrub);
   const record = topology?.records.find(({ partition }) => partition === scrub.partition);
   if (bad.length === 0 || record === undefined || topology === null) return { ...scrub, repaired: false };

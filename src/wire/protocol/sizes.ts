@@ -70,7 +70,7 @@ export function heldBytes(request: Request): number {
 }
 
 /** Returns how many calls of a client a request stands for: several, if it is a run. */
-export function callsOf({ batch, gets }: Request): number {
+export function countCalls({ batch, gets }: Request): number {
   return gets?.keys.length ?? (batch?.run ? batch.items.length : 1);
 }
 

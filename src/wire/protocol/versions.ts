@@ -18,9 +18,9 @@
  * empty hashes of two damaged replicas would be a quorum against the good one.
  */
 import {
+  COALESCING_PROTOCOL,
   PROTOCOL_MIN,
   RANGE_PROTOCOL,
-  RUN_PROTOCOL,
   SALT_PROTOCOL,
   SCRUB_PROTOCOL,
 } from '../../common/limits.ts';
@@ -29,7 +29,7 @@ import type { PeerMessage, Request, ScanOperation } from './messages.ts';
 const SALT_BODIES = new Set<PeerMessage['body']>(['copyOrder', 'copyReply', 'counterOrder', 'counterReply']);
 
 /** Returns what is sent in the place of a message where `protocol` is spoken: itself, something less, or null for nothing. */
-export function spokenAt(protocol: number, message: PeerMessage): PeerMessage | null {
+export function downgradeMessage(protocol: number, message: PeerMessage): PeerMessage | null {
   if (SALT_BODIES.has(message.body) && protocol < SALT_PROTOCOL) return null;
   if (protocol >= SCRUB_PROTOCOL || message.body !== 'scrub' || !message.scrub) return message;
   const { index, hash, damaged } = message.scrub;
@@ -45,11 +45,11 @@ function isRanged(scan: ScanOperation): boolean {
 }
 
 /** Returns the first protocol version that knows what a request asks for; to earlier ones it must not be sent. */
-export function sinceProtocol(
+export function requiredProtocol(
   request: Pick<Request, 'scan' | 'watch' | 'saltSet' | 'gets' | 'batch'>,
 ): number {
   const { scan, watch, saltSet, gets, batch } = request;
-  if (gets || batch?.run) return RUN_PROTOCOL;
+  if (gets || batch?.run) return COALESCING_PROTOCOL;
   if (watch || (scan && isRanged(scan))) return RANGE_PROTOCOL;
   return saltSet ? SALT_PROTOCOL : PROTOCOL_MIN;
 }

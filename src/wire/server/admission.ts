@@ -17,12 +17,12 @@ import {
   ITEM_BYTES_MAX,
   ROUTER_REPLY_FACTOR,
   ROUTER_SHARE_WEIGHT,
+  STREAM_REPLY_BUDGET_FACTOR,
   STREAM_REPLY_OVERRUN,
-  STREAM_REPLY_ROOM,
 } from '../../common/limits.ts';
 import {
   type Credit,
-  callsOf,
+  countCalls,
   heldBytes,
   type Reply,
   type Request,
@@ -30,10 +30,10 @@ import {
   sizeOfRequest,
 } from '../protocol/index.ts';
 import { overloaded, type StreamLimits } from './bounds.ts';
-import { ReplyRoom } from './reply-room.ts';
+import { ReplyBudget } from './reply-room.ts';
 
 /** Of the reply bytes that the server has left, the part that one stream may hold unread. */
-const FREE_REPLY_PART = 1 / 2;
+const FREE_REPLY_FRACTION = 1 / 2;
 
 /** What all streams and calls of a server hold together. */
 export class ServerLoad {
@@ -67,7 +67,7 @@ export class ServerLoad {
   }
 }
 
-interface Waiting {
+interface QueuedRequest {
   readonly request: Request;
   readonly bytes: number;
   /** Monotonic, ms. */
@@ -77,12 +77,12 @@ interface Waiting {
 }
 
 /** What `resume` found. */
-interface Resumed {
+interface ResumeResult {
   /** To be handed on, with the time that they have left. */
   readonly requests: Request[];
   readonly credits: Credit[];
   /** Ids of those whose time ran out here. */
-  readonly late: number[];
+  readonly expired: number[];
 }
 
 function isRead({ operation }: Request): boolean {
@@ -92,7 +92,7 @@ function isRead({ operation }: Request): boolean {
 function unitsOfRequest(request: Request): number {
   // It waits for news most of the time, and must not take the place of work.
   if (request.operation === 'watch') return 0;
-  return unitsOf(heldBytes(request)) + Math.floor(callsOf(request) / RUN_CALLS_PER_UNIT);
+  return unitsOf(heldBytes(request)) + Math.floor(countCalls(request) / COALESCED_CALLS_PER_UNIT);
 }
 
 /** The requests of one stream that have no end mark yet: those with the handler, and those that wait for a share or for room. */
@@ -100,25 +100,25 @@ export class StreamAdmission {
   readonly #limits: StreamLimits;
   readonly #load: ServerLoad;
   /** Bytes of answers that the client has not read. */
-  readonly #unread: () => number;
+  readonly #unreadBytes: () => number;
   readonly #started = new Map<number, Ticket>();
   /** Those of `#started` that read. */
   readonly #reads = new Set<number>();
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #waiting = new Map<number, QueuedRequest>();
   #waitingBytes = 0;
   #share: Share;
-  #room: ReplyRoom;
+  #replyBudget: ReplyBudget;
   #replyFactor = 1;
   /** What `#load` has been told of this stream. */
   #accountedReplies = 0;
   #accountedWaiting = 0;
 
-  constructor(limits: StreamLimits, load: ServerLoad, connection: string, unread: () => number) {
+  constructor(limits: StreamLimits, load: ServerLoad, connection: string, unreadBytes: () => number) {
     this.#limits = limits;
     this.#load = load;
-    this.#unread = unread;
+    this.#unreadBytes = unreadBytes;
     this.#share = load.shares.join(connection, 1, true);
-    this.#room = new ReplyRoom(STREAM_REPLY_ROOM * limits.replyBytesMax);
+    this.#replyBudget = new ReplyBudget(STREAM_REPLY_BUDGET_FACTOR * limits.replyBytesMax);
   }
 
   /** Gives the stream the bounds of a router, which shares its work out among its own clients already. Before any request. */
@@ -126,7 +126,9 @@ export class StreamAdmission {
     this.#load.shares.leave(this.#share);
     this.#share = this.#load.shares.join(connection, ROUTER_SHARE_WEIGHT, false);
     this.#replyFactor = ROUTER_REPLY_FACTOR;
-    this.#room = new ReplyRoom(ROUTER_REPLY_FACTOR * STREAM_REPLY_ROOM * this.#limits.replyBytesMax);
+    this.#replyBudget = new ReplyBudget(
+      ROUTER_REPLY_FACTOR * STREAM_REPLY_BUDGET_FACTOR * this.#limits.replyBytesMax,
+    );
   }
 
   get size(): number {
@@ -138,7 +140,7 @@ export class StreamAdmission {
   }
 
   /** Why a request cannot even wait; empty when it can. */
-  refusal(request: Request, now: number): string {
+  overloadReason(request: Request, now: number): string {
     if (this.size >= 2 * this.#limits.inFlightMax) return 'more requests than the stream has credit for';
     if (this.mayStart(request, now)) return '';
     const waiting = this.#load.waitingBytes - this.#accountedWaiting + this.#waitingBytes;
@@ -147,41 +149,41 @@ export class StreamAdmission {
   }
 
   /** What is told instead of a reply that is too long, or that the client does not read; null: the reply itself. */
-  refuseReply(reply: Reply): RingkeepError | null {
+  checkReply(reply: Reply): RingkeepError | null {
     if (!reply.value && !reply.values && !reply.rows && !reply.changes) return null;
     if (sizeOfReply(reply) > ITEM_BYTES_MAX)
       return new RingkeepError('MESSAGE_TOO_LARGE', 'the reply does not fit into a message');
     // A part of what is free: those who read get through, however many there are who do not.
-    const free = (this.#limits.serverReplyBytesMax - this.#load.replyBytes) * FREE_REPLY_PART;
+    const free = (this.#limits.serverReplyBytesMax - this.#load.replyBytes) * FREE_REPLY_FRACTION;
     const allowed = Math.min(this.#replyFactor * STREAM_REPLY_OVERRUN * this.#limits.replyBytesMax, free);
-    return this.#unread() <= allowed ? null : overloaded('replies are not read fast enough');
+    return this.#unreadBytes() <= allowed ? null : overloaded('replies are not read fast enough');
   }
 
   /** Tells the server's load what the stream holds now. @returns whether more of it may be read */
   account(): boolean {
     const { inFlightMax, waitingBytesMax, replyBytesMax } = this.#limits;
-    const unread = this.#unread();
-    this.#load.accountReplies(unread - this.#accountedReplies);
-    this.#accountedReplies = unread;
+    const unreadBytes = this.#unreadBytes();
+    this.#load.accountReplies(unreadBytes - this.#accountedReplies);
+    this.#accountedReplies = unreadBytes;
     this.#load.accountWaiting(this.#waitingBytes - this.#accountedWaiting);
     this.#accountedWaiting = this.#waitingBytes;
     this.#share.overdrawn = this.size > inFlightMax;
-    return !this.#share.overdrawn && this.#waitingBytes <= waitingBytesMax && unread <= replyBytesMax;
+    return !this.#share.overdrawn && this.#waitingBytes <= waitingBytesMax && unreadBytes <= replyBytesMax;
   }
 
   /** Whether a request that has just come may go on at once. */
   mayStart(request: Request, now: number): boolean {
-    return this.#waiting.size === 0 && this.#hasRoom(request, now);
+    return this.#waiting.size === 0 && this.#hasCapacity(request, now);
   }
 
   /** Whether `resume` would find anything. */
   mayResume(now: number): boolean {
-    for (const { request } of this.#waiting.values()) return this.#hasRoom(request, now);
+    for (const { request } of this.#waiting.values()) return this.#hasCapacity(request, now);
     return false;
   }
 
-  #hasRoom(request: Request, now: number): boolean {
-    return this.#share.mayStart(now) && (!isRead(request) || this.#room.mayStart(this.#unread()));
+  #hasCapacity(request: Request, now: number): boolean {
+    return this.#share.mayStart(now) && (!isRead(request) || this.#replyBudget.mayStart(this.#unreadBytes()));
   }
 
   /** Opens a request that is handed on now. */
@@ -194,7 +196,7 @@ export class StreamAdmission {
     this.#started.set(request.id, this.#share.start(unitsOfRequest(request), now));
     if (!isRead(request)) return;
     this.#reads.add(request.id);
-    this.#room.expect();
+    this.#replyBudget.reserve();
   }
 
   /** Opens a request that has to wait. */
@@ -206,16 +208,16 @@ export class StreamAdmission {
   }
 
   /** Takes what may go on now out of the queue, at most so many. */
-  resume(now: number, most: number): Resumed {
-    const resumed: Resumed = { requests: [], credits: [], late: [] };
+  resume(now: number, countMax: number): ResumeResult {
+    const resumed: ResumeResult = { requests: [], credits: [], expired: [] };
     for (const [id, { request, since, credits }] of this.#waiting) {
-      if (!this.#hasRoom(request, now) || resumed.requests.length >= most) break;
-      this.#leave(id);
+      if (!this.#hasCapacity(request, now) || resumed.requests.length >= countMax) break;
+      this.#dequeue(id);
       const left = request.timeLeftMs - Math.ceil(now - since);
       // Zero asks for the default time.
       if (request.timeLeftMs > 0 && left < 1) {
         this.#share.withdraw(unitsOfRequest(request), now);
-        resumed.late.push(id);
+        resumed.expired.push(id);
         continue;
       }
       if (request.timeLeftMs > 0) request.timeLeftMs = left;
@@ -228,14 +230,14 @@ export class StreamAdmission {
 
   /** Closes a request that waits; false if it does not. */
   withdraw(id: number, now: number): boolean {
-    const request = this.#leave(id);
+    const request = this.#dequeue(id);
     if (request === undefined) return false;
     this.#share.withdraw(unitsOfRequest(request), now);
     return true;
   }
 
   /** Takes a request out of the queue, if it is there. */
-  #leave(id: number): Request | undefined {
+  #dequeue(id: number): Request | undefined {
     const waiting = this.#waiting.get(id);
     if (waiting === undefined) return undefined;
     this.#waiting.delete(id);
@@ -263,7 +265,7 @@ export class StreamAdmission {
     // What has waited for news has done no work.
     this.#share.end(ticket, ticket.units === 0 ? 0 : unitsOf(bytes), now);
     // A refusal tells nothing of how long the next answer will be.
-    if (read) this.#room.answered(reply.failure ? null : bytes);
+    if (read) this.#replyBudget.release(reply.failure ? null : bytes);
   }
 
   isStarted(id: number): boolean {
@@ -276,7 +278,7 @@ export class StreamAdmission {
     for (const { request } of this.#waiting.values()) this.#share.withdraw(unitsOfRequest(request), now);
     this.#started.clear();
     this.#reads.clear();
-    this.#room.clear();
+    this.#replyBudget.clear();
     this.#waiting.clear();
     this.#waitingBytes = 0;
     this.#load.shares.leave(this.#share);
@@ -292,7 +294,7 @@ const OVERDRAWN_UNITS = 1;
 /** Pauses end after this at the latest: what has waited for a failover must not be paid for tenfold. */
 const PAUSE_MS_MAX = 2_000;
 /** Calls of a run that cost about as much as one more request. */
-const RUN_CALLS_PER_UNIT = 4;
+const COALESCED_CALLS_PER_UNIT = 4;
 /** Bytes that cost about as much as one more request. */
 const BYTES_PER_UNIT = 16 * 1024;
 
@@ -329,8 +331,8 @@ interface Contention {
   readonly active: Set<Share>;
   readonly onActive: () => void;
   /** Units per weight: what a connection may have open and not be heavy, and what a heavy one may have in progress. */
-  usual: number;
-  heavyPart: number;
+  heavyThreshold: number;
+  heavyLimit: number;
 }
 
 /**
@@ -345,16 +347,22 @@ interface Contention {
  * its turn, and must not keep its connection from everything else.
  */
 export class FairShares {
-  readonly #all: Contention;
+  readonly #contention: Contention;
   readonly #byConnection = new Map<string, { readonly share: Share; streams: number }>();
 
   /** `onActive` is told when a connection asks for something: from then on periods are needed, until `isIdle`. */
   constructor(onActive = () => {}) {
-    this.#all = { generation: 0, active: new Set(), onActive, usual: HEAVY_UNITS, heavyPart: HEAVY_UNITS };
+    this.#contention = {
+      generation: 0,
+      active: new Set(),
+      onActive,
+      heavyThreshold: HEAVY_UNITS,
+      heavyLimit: HEAVY_UNITS,
+    };
   }
 
   get isIdle(): boolean {
-    return this.#all.active.size === 0;
+    return this.#contention.active.size === 0;
   }
 
   /**
@@ -368,7 +376,7 @@ export class FairShares {
       known.streams += 1;
       return known.share;
     }
-    const share = new Share(this.#all, name, weight, limited);
+    const share = new Share(this.#contention, name, weight, limited);
     this.#byConnection.set(name, { share, streams: 1 });
     return share;
   }
@@ -380,19 +388,19 @@ export class FairShares {
     known.streams -= 1;
     if (known.streams > 0) return;
     this.#byConnection.delete(share.name);
-    this.#all.active.delete(share);
+    this.#contention.active.delete(share);
   }
 
   /** A period is over. */
   tick(now: number): void {
-    this.#all.generation += 1;
-    for (const share of this.#all.active) {
+    this.#contention.generation += 1;
+    for (const share of this.#contention.active) {
       share.closePeriod(now);
-      if (share.idle) this.#all.active.delete(share);
+      if (share.idle) this.#contention.active.delete(share);
     }
-    const shares = [...this.#all.active];
-    const typical = weightedMedian(shares.map(({ demand, weight }) => ({ value: demand / weight, weight })));
-    this.#all.usual = Math.max(2 * typical, HEAVY_UNITS);
+    const shares = [...this.#contention.active];
+    const median = weightedMedian(shares.map(({ demand, weight }) => ({ value: demand / weight, weight })));
+    this.#contention.heavyThreshold = Math.max(2 * median, HEAVY_UNITS);
     let lightUnits = 0;
     let heavyWeight = 0;
     for (const share of shares) {
@@ -400,7 +408,7 @@ export class FairShares {
       else lightUnits += share.demand;
     }
     const part = Math.max(HEAVY_UNITS, lightUnits / 4) / Math.max(1, heavyWeight);
-    this.#all.heavyPart = Math.max(typical, part);
+    this.#contention.heavyLimit = Math.max(median, part);
   }
 }
 
@@ -412,7 +420,7 @@ export class Share {
   overdrawn = false;
   /** Units that it had open on average in the last period, or in the one before if that is more. */
   demand = 0;
-  readonly #all: Contention;
+  readonly #contention: Contention;
   readonly #limited: boolean;
   /** Units of everything unanswered, its integral over this period, and the average of the one before. */
   #open = 0;
@@ -422,12 +430,12 @@ export class Share {
   #average = 0;
   #generation = 0;
   /** Units in progress that were started in this generation and in the one before. */
-  #fresh = 0;
-  #older = 0;
+  #currentUnits = 0;
+  #previousUnits = 0;
   #pausedUntil = Number.NEGATIVE_INFINITY;
 
-  constructor(all: Contention, name: string, weight: number, limited: boolean) {
-    this.#all = all;
+  constructor(contention: Contention, name: string, weight: number, limited: boolean) {
+    this.#contention = contention;
     this.name = name;
     this.weight = weight;
     this.#limited = limited;
@@ -440,19 +448,19 @@ export class Share {
 
   /** Whether it has more open than is usual. */
   get isHeavy(): boolean {
-    return this.demand > this.weight * this.#all.usual;
+    return this.demand > this.weight * this.#contention.heavyThreshold;
   }
 
   /** Units that it may have in progress beside others. */
   get limit(): number {
     if (this.overdrawn) return OVERDRAWN_UNITS;
-    const { usual, heavyPart } = this.#all;
-    return this.weight * (this.isHeavy ? heavyPart : Math.max(usual, heavyPart));
+    const { heavyThreshold, heavyLimit } = this.#contention;
+    return this.weight * (this.isHeavy ? heavyLimit : Math.max(heavyThreshold, heavyLimit));
   }
 
   /** Whether no other connection is active. */
   get isAlone(): boolean {
-    const { active } = this.#all;
+    const { active } = this.#contention;
     return active.size === (active.has(this) ? 1 : 0);
   }
 
@@ -460,35 +468,35 @@ export class Share {
   mayStart(now: number): boolean {
     if (!this.#limited || this.isAlone) return true;
     if (now < this.#pausedUntil) return false;
-    this.#age();
-    const counted = this.#fresh + this.#older;
+    this.#rotateGeneration();
+    const counted = this.#currentUnits + this.#previousUnits;
     return counted === 0 || counted < this.limit;
   }
 
   /** A request has come; it is started, or waits. */
   enter(units: number, now: number): void {
-    this.#change(units, now);
-    this.#all.active.add(this);
-    this.#all.onActive();
+    this.#addOpenUnits(units, now);
+    this.#contention.active.add(this);
+    this.#contention.onActive();
   }
 
   /** A request that has entered has been started. */
   start(units: number, now: number): Ticket {
-    this.#age();
+    this.#rotateGeneration();
     const limit = this.#limited && !this.isAlone ? this.limit : Number.POSITIVE_INFINITY;
-    this.#fresh += units;
+    this.#currentUnits += units;
     return { units, startedAt: now, generation: this.#generation, limit };
   }
 
   /** A request that was started has ended, with an answer of `answerUnits`: how long a read is shows only now. */
-  end({ units, startedAt, generation, limit }: Ticket, answerUnits: number, now: number): void {
-    this.#age();
-    if (generation === this.#generation) this.#fresh -= units;
-    else if (generation === this.#generation - 1) this.#older -= units;
-    assert(this.#fresh >= 0 && this.#older >= 0, 'work ends once');
-    const beyond = Math.max(units, answerUnits) / limit - 1;
-    if (beyond > 0) {
-      const until = Math.max(this.#pausedUntil, now) + beyond * (now - startedAt);
+  end({ units, startedAt, generation, limit }: Ticket, replyUnits: number, now: number): void {
+    this.#rotateGeneration();
+    if (generation === this.#generation) this.#currentUnits -= units;
+    else if (generation === this.#generation - 1) this.#previousUnits -= units;
+    assert(this.#currentUnits >= 0 && this.#previousUnits >= 0, 'work ends once');
+    const excess = Math.max(units, replyUnits) / limit - 1;
+    if (excess > 0) {
+      const until = Math.max(this.#pausedUntil, now) + excess * (now - startedAt);
       this.#pausedUntil = Math.min(until, now + PAUSE_MS_MAX);
     }
     this.withdraw(units, now);
@@ -496,13 +504,13 @@ export class Share {
 
   /** A request that has entered has ended without a start. */
   withdraw(units: number, now: number): void {
-    this.#change(-units, now);
+    this.#addOpenUnits(-units, now);
     assert(this.#open >= 0, 'what ends has entered');
   }
 
   /** Closes a period: `demand` is as of now. */
   closePeriod(now: number): void {
-    this.#change(0, now);
+    this.#addOpenUnits(0, now);
     const average = this.#openMs / Math.max(1, now - this.#periodAt);
     this.demand = Math.max(average, this.#average);
     this.#average = average;
@@ -510,7 +518,7 @@ export class Share {
     this.#periodAt = now;
   }
 
-  #change(units: number, now: number): void {
+  #addOpenUnits(units: number, now: number): void {
     // Idle since long before this period: it begins with what comes.
     if (this.demand === 0 && this.#open === 0 && this.#openMs === 0) this.#periodAt = now;
     else this.#openMs += this.#open * (now - this.#openAt);
@@ -518,11 +526,11 @@ export class Share {
     this.#open += units;
   }
 
-  #age(): void {
-    const passed = this.#all.generation - this.#generation;
+  #rotateGeneration(): void {
+    const passed = this.#contention.generation - this.#generation;
     if (passed === 0) return;
-    this.#generation = this.#all.generation;
-    this.#older = passed === 1 ? this.#fresh : 0;
-    this.#fresh = 0;
+    this.#generation = this.#contention.generation;
+    this.#previousUnits = passed === 1 ? this.#currentUnits : 0;
+    this.#currentUnits = 0;
   }
 }

@@ -25,8 +25,8 @@ export const DEFAULT_LIMITS = {
 export type StreamLimits = { readonly [Name in keyof typeof DEFAULT_LIMITS]: number };
 
 /** The refusal of a bound. */
-export function overloaded(what: string): RingkeepError {
-  return new RingkeepError('OVERLOADED', what, 'not_applied', {
+export function overloaded(reason: string): RingkeepError {
+  return new RingkeepError('OVERLOADED', reason, 'not_applied', {
     retryAfterMs: limits.OVERLOADED_RETRY_AFTER_MS,
   });
 }

@@ -1,25 +1,25 @@
 /** What a server asks of whoever protects it; src/wire/guard has the answers. A server without a guard speaks plain text, and lets everybody in. */
 import type { SecureContextOptions } from 'node:tls';
-import type { Holder } from '../dial/index.ts';
+import type { CertificateIdentity } from '../dial/index.ts';
 import type { Caller, Hello, Services } from '../protocol/index.ts';
 
 /** What is known of a connection before anything is said on it. */
-export interface Arrival {
+export interface ConnectionInfo {
   /** The address of the other side, without its port. */
   readonly host: string;
   readonly isSecure: boolean;
   /** Only of a certificate that was verified; the time is ms since 1970. */
-  readonly certificate: (Holder & { readonly expiresAt: number }) | null;
+  readonly certificate: (CertificateIdentity & { readonly expiresAt: number }) | null;
   /** What is wrong with one that was shown and does not count; else empty. */
-  readonly trouble: string;
+  readonly certificateError: string;
 }
 
 /** Somebody wants to make a call. */
-export interface Knock {
+export interface AuthRequest {
   /** `Service/Method`, or `GET /path`. */
   readonly call: string;
   /** Undefined: its connection is gone. */
-  readonly arrival: Arrival | undefined;
+  readonly connection: ConnectionInfo | undefined;
   readonly hello: Hello | null;
   /** The header of that name; empty: none. */
   readonly authorization: string;
@@ -30,9 +30,9 @@ export interface Guard {
   tls(): SecureContextOptions;
   /** Told the open connections without TLS whenever there are more or fewer. */
   countPlain(change: 1 | -1): void;
-  handshakeFailed(host: string, why: string): void;
+  handshakeFailed(host: string, reason: string): void;
   /** Finds out who calls, and whether that one may. Throws or rejects with RingkeepError. */
-  admit(knock: Knock): Caller | Promise<Caller>;
+  admit(request: AuthRequest): Caller | Promise<Caller>;
   /** Returns the services as they are for those who were admitted: each request is checked. */
   protect(services: Services): Services;
 }
@@ -48,6 +48,6 @@ export function isMember(caller: Caller | undefined): boolean {
 }
 
 /** Whether a connection has shown the certificate of a node or a router. */
-export function isOfMember(arrival: Arrival | undefined): boolean {
-  return memberKind(arrival?.certificate?.role) !== null;
+export function isMemberConnection(connection: ConnectionInfo | undefined): boolean {
+  return memberKind(connection?.certificate?.role) !== null;
 }

@@ -7,30 +7,30 @@ import type { ServerLoad } from './admission.ts';
 import type { StreamLimits } from './bounds.ts';
 
 /** What a call of either transport shows of where it comes from. */
-export interface Origin {
+export interface CallOrigin {
   readonly metadata?: Metadata;
   getPeer(): string;
 }
 
 /** What the streams and calls of one server share. */
-export interface Host {
+export interface ServerContext {
   readonly limits: StreamLimits;
   readonly load: ServerLoad;
   identity(): ServerIdentity;
   /** As `Guard.admit`; absent: everybody is let in. */
-  readonly admit?: (call: string, origin: Origin, hello: Hello | null) => Caller | Promise<Caller>;
+  readonly admit?: (call: string, origin: CallOrigin, hello: Hello | null) => Caller | Promise<Caller>;
   /**
    * Takes a slot for a long-lived stream or a unary call, and returns what gives it back.
    * @throws RingkeepError OVERLOADED, SHUTTING_DOWN
    */
-  takeSlot(of: 'streams' | 'calls', origin: Origin): () => void;
+  takeSlot(kind: 'streams' | 'calls', origin: CallOrigin): () => void;
 }
 
 /**
  * Runs a handler's code. RingkeepErrors go to `refuse`; anything else is a bug and must end the process: thrown in a
  * turn of its own, because grpc-js would turn it into a status.
  */
-export function orRefuse(run: () => void, refuse: (error: RingkeepError) => void): void {
+export function runOrRefuse(run: () => void, refuse: (error: RingkeepError) => void): void {
   try {
     run();
   } catch (error) {
@@ -48,23 +48,23 @@ export function orRefuse(run: () => void, refuse: (error: RingkeepError) => void
  * RingkeepErrors, those of `serve` too, go to `refuse`.
  */
 export function whenAdmitted(
-  { admit }: Pick<Host, 'admit'>,
-  knock: Parameters<NonNullable<Host['admit']>>,
+  { admit }: Pick<ServerContext, 'admit'>,
+  admitArgs: Parameters<NonNullable<ServerContext['admit']>>,
   serve: (caller: Caller | undefined) => void,
   refuse: (error: RingkeepError) => void,
 ): boolean {
-  let takesTime = false;
-  const thrown = (error: unknown) => () => {
+  let isAsync = false;
+  const rethrow = (error: unknown) => () => {
     throw error;
   };
-  orRefuse(() => {
-    const caller = admit?.(...knock);
+  runOrRefuse(() => {
+    const caller = admit?.(...admitArgs);
     if (!(caller instanceof Promise)) return serve(caller);
-    takesTime = true;
+    isAsync = true;
     caller.then(
-      (found) => orRefuse(() => serve(found), refuse),
-      (error: unknown) => orRefuse(thrown(error), refuse),
+      (found) => runOrRefuse(() => serve(found), refuse),
+      (error: unknown) => runOrRefuse(rethrow(error), refuse),
     );
   }, refuse);
-  return takesTime;
+  return isAsync;
 }

@@ -43,7 +43,7 @@ const STATUSES: Partial<Record<ErrorCode, number>> = {
   RATE_LIMITED: 429,
 };
 
-function refuse(error: unknown, response: ServerResponse): void {
+function sendError(error: unknown, response: ServerResponse): void {
   if (!(error instanceof RingkeepError) || response.headersSent) return void response.destroy();
   const status = STATUSES[error.code] ?? 503;
   if (status === 401) response.setHeader('www-authenticate', 'Basic realm="ringkeep", Bearer');
@@ -52,7 +52,7 @@ function refuse(error: unknown, response: ServerResponse): void {
   response.writeHead(status, { 'content-type': 'text/plain' }).end(`${error.message}\n`);
 }
 
-async function answer(
+async function handleRequest(
   options: HttpOptions,
   port: Port,
   request: IncomingMessage,
@@ -77,9 +77,11 @@ async function answer(
   } else if (path === '/healthz') {
     const health = options.health();
     // A probe needs no more, and has no credentials.
-    const shown =
-      port.arrivalOf(peer)?.isSecure !== false && !isMember(caller) ? { healthy: health.healthy } : health;
-    response.writeHead(health.healthy ? 200 : 503, json).end(`${JSON.stringify(shown)}\n`);
+    const body =
+      port.connectionInfo(peer)?.isSecure !== false && !isMember(caller)
+        ? { healthy: health.healthy }
+        : health;
+    response.writeHead(health.healthy ? 200 : 503, json).end(`${JSON.stringify(body)}\n`);
   } else {
     const text = await pages[path]!();
     response.writeHead(200, json).end(`${text}\n`);
@@ -91,13 +93,13 @@ async function answer(
  * @throws RingkeepError INVALID_ARGUMENT, INSECURE_LISTEN, ADDRESS_IN_USE
  */
 export async function createHttpServer(options: HttpOptions): Promise<HttpServer> {
-  const where = checkListen(options.listen, options.insecure);
+  const listenAddress = checkListen(options.listen, options.insecure);
   const server = createHttp({ headersTimeout: HEADER_TIMEOUT_MS, requestTimeout: HEADER_TIMEOUT_MS });
   const port = new Port({
     helloTimeoutMs: HEADER_TIMEOUT_MS,
     guard: options.guard,
     alpn: 'http/1.1',
-    takesFrames: () => false,
+    acceptsFrames: () => false,
     onFrames: () => {},
     onOther: (socket) => {
       server.emit('connection', socket);
@@ -106,17 +108,17 @@ export async function createHttpServer(options: HttpOptions): Promise<HttpServer
   });
   server.on('request', (request: IncomingMessage, response: ServerResponse) => {
     request.resume();
-    answer(options, port, request, response).catch((error) => refuse(error, response));
+    handleRequest(options, port, request, response).catch((error) => sendError(error, response));
   });
-  const bound = await port.bind(where);
+  const bound = await port.bind(listenAddress);
   // It keeps its time limits only from this event on.
   server.emit('listening');
   return {
-    address: formatAddress({ host: where.host, port: bound }),
+    address: formatAddress({ host: listenAddress.host, port: bound }),
     stop: async () => {
       port.close();
       server.close();
-      port.breakAll();
+      port.destroyConnections();
     },
   };
 }

@@ -13,7 +13,7 @@ import {
 } from '../../../test/support/fixtures/wire.ts';
 import { MESSAGE_BYTES_MAX, SERVER_KEEPALIVE_MS } from '../../common/limits.ts';
 import { methods } from '../codecs/index.ts';
-import { frameOf, PREFACES, parseAddress } from '../dial/index.ts';
+import { encodeFrame, PREFACES, parseAddress } from '../dial/index.ts';
 import { makeHello, type Request } from '../protocol/index.ts';
 
 const cleanups: (() => unknown)[] = [];
@@ -54,12 +54,12 @@ async function tap(
   return { address: `127.0.0.1:${(proxy.address() as AddressInfo).port}`, beginnings, cut };
 }
 
-function said(requests: Request[], isFirst = false): Buffer {
+function clientFrame(requests: Request[], isFirst = false): Buffer {
   const hello = isFirst ? makeHello({ role: 'client' }) : null;
-  return frameOf(methods.session.requestSerialize({ hello, requests, cancels: [], credits: [] }));
+  return encodeFrame(methods.session.requestSerialize({ hello, requests, cancels: [], credits: [] }));
 }
 
-const OPENING = Buffer.concat([Buffer.from(PREFACES.session), said([], true)]);
+const OPENING = Buffer.concat([Buffer.from(PREFACES.session), clientFrame([], true)]);
 
 describe('the port of a server', () => {
   it.each([
@@ -83,7 +83,7 @@ describe('the port of a server', () => {
   it('takes a preface and frames that come byte by byte', async () => {
     const handler = recorder();
     const socket = open((await serve(handler)).address);
-    for (const byte of Buffer.concat([OPENING, said([putRequest(7)])]))
+    for (const byte of Buffer.concat([OPENING, clientFrame([putRequest(7)])]))
       await new Promise((resolve) => socket.write(Buffer.of(byte), () => setImmediate(resolve)));
     await until(() => handler.sessions[0]?.requests[0]?.id === 7, 'the request');
   });
@@ -93,10 +93,10 @@ describe('the port of a server', () => {
     ['half a preface', Buffer.from('RINGKEEP/1')],
     ['a preface without a hello', Buffer.from(PREFACES.session)],
     ['the preface of a service that it has not', Buffer.from(PREFACES.attach)],
-    ['a frame that is no message', Buffer.concat([OPENING, frameOf(Buffer.from([0x12, 0x7f]))])],
+    ['a frame that is no message', Buffer.concat([OPENING, encodeFrame(Buffer.from([0x12, 0x7f]))])],
     [
       'a frame beyond the limit',
-      Buffer.concat([OPENING, frameOf(Buffer.alloc(MESSAGE_BYTES_MAX + 1)).subarray(0, 4)]),
+      Buffer.concat([OPENING, encodeFrame(Buffer.alloc(MESSAGE_BYTES_MAX + 1)).subarray(0, 4)]),
     ],
   ])('closes a connection that says %s, and frees its slot', async (_what, bytes) => {
     const server = await serve(recorder(), { limits: { helloTimeoutMs: 100 } });
@@ -111,7 +111,7 @@ describe('the port of a server', () => {
     const server = await serve(handler, { limits: { replyBytesMax: 1024 * 1024 } });
     const socket = open(server.address).pause();
     socket.write(
-      Buffer.concat([OPENING, ...Array.from({ length: 400 }, (_, at) => said([putRequest(at + 1)]))]),
+      Buffer.concat([OPENING, ...Array.from({ length: 400 }, (_, at) => clientFrame([putRequest(at + 1)]))]),
     );
     await until(() => server.stats().replyBytes > 1024 * 1024, 'unread replies');
     expect(server.stats().replyBytes).toBeLessThan(2 * 1024 * 1024);

@@ -25,12 +25,12 @@ async function setUp() {
     onOther = resolve;
   });
   const options = { helloTimeoutMs: HELLO_TIMEOUT_MS, guard, alpn: 'h2', onOther } as const;
-  const port = new Port({ ...options, takesFrames: () => false, onFrames: () => {} });
+  const port = new Port({ ...options, acceptsFrames: () => false, onFrames: () => {} });
   const host = '127.0.0.1';
   const client = connect({ host, port: await port.bind({ host, port: 0 }) }).on('error', () => {});
   onTestFinished(() => {
     client.destroy();
-    port.breakAll();
+    port.destroyConnections();
     port.close();
   });
   await once(client, 'connect');

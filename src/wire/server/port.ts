@@ -5,11 +5,11 @@
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { type Address, cannotListen, PREFACE_BYTES, PREFACES, type StreamName } from '../dial/index.ts';
+import { type Address, listenError, PREFACE_BYTES, PREFACES, type StreamName } from '../dial/index.ts';
 import type { Caller } from '../protocol/index.ts';
-import { type Arrival, type Guard, isOfMember, type Knock } from './guard.ts';
-import { Strangers } from './strangers.ts';
-import { TlsDoor } from './tls-door.ts';
+import { type AuthRequest, type ConnectionInfo, type Guard, isMemberConnection } from './guard.ts';
+import { UnauthenticatedConnections } from './strangers.ts';
+import { TlsAcceptor } from './tls-door.ts';
 
 const NAMES = Object.keys(PREFACES) as StreamName[];
 const TLS_HANDSHAKE = 0x16;
@@ -19,7 +19,7 @@ const NO_TLS = 'this port speaks plain text\r\n';
 interface Connection {
   readonly socket: Socket;
   /** Null until it has shown what it carries. */
-  arrival: Arrival | null;
+  info: ConnectionInfo | null;
 }
 
 /** As gRPC tells it of a call. */
@@ -35,7 +35,7 @@ export interface PortOptions {
   /** What TLS calls the protocol of those that carry no frames. */
   readonly alpn: 'h2' | 'http/1.1';
   /** Whether frames are taken for that stream. */
-  takesFrames(name: StreamName): boolean;
+  acceptsFrames(name: StreamName): boolean;
   onFrames(name: StreamName, socket: Socket): void;
   onOther(socket: Socket): void;
 }
@@ -45,35 +45,38 @@ export class Port {
   readonly #options: PortOptions;
   readonly #listeners: Server[] = [];
   readonly #connections = new Map<string, Connection>();
-  readonly #strangers: Strangers;
-  readonly #door: TlsDoor | undefined;
+  readonly #unauthenticated: UnauthenticatedConnections;
+  readonly #tlsAcceptor: TlsAcceptor | undefined;
 
   constructor(options: PortOptions) {
     this.#options = options;
-    this.#strangers = new Strangers(options.helloTimeoutMs, options.guard !== undefined);
-    this.#door =
+    this.#unauthenticated = new UnauthenticatedConnections(
+      options.helloTimeoutMs,
+      options.guard !== undefined,
+    );
+    this.#tlsAcceptor =
       options.guard &&
-      new TlsDoor(options.guard, options.alpn, (socket, arrival) => this.#look(socket, arrival));
+      new TlsAcceptor(options.guard, options.alpn, (socket, info) => this.#detectProtocol(socket, info));
   }
 
   /** Asks the guard, which it must have, about a call on a connection. That stays open once somebody has signed in on it. */
-  admit(peer: string, knock: Omit<Knock, 'arrival'>): Caller | Promise<Caller> {
+  admit(peer: string, request: Omit<AuthRequest, 'connection'>): Caller | Promise<Caller> {
     const connection = this.#connections.get(peer);
-    const arrival = connection?.arrival ?? undefined;
-    const admitted = (caller: Caller): Caller => {
+    const info = connection?.info ?? undefined;
+    const onAdmitted = (caller: Caller): Caller => {
       // Plain text is admitted only while it may do anything.
-      if (caller.kind !== 'anybody' || !arrival!.isSecure) this.#strangers.delete(connection!.socket);
+      if (caller.kind !== 'anybody' || !info!.isSecure) this.#unauthenticated.delete(connection!.socket);
       return caller;
     };
-    const caller = this.#options.guard!.admit({ ...knock, arrival });
-    if (!(caller instanceof Promise)) return admitted(caller);
-    if (connection !== undefined) this.#strangers.extendFor(connection.socket, caller);
-    return caller.then(admitted);
+    const caller = this.#options.guard!.admit({ ...request, connection: info });
+    if (!(caller instanceof Promise)) return onAdmitted(caller);
+    if (connection !== undefined) this.#unauthenticated.extendFor(connection.socket, caller);
+    return caller.then(onAdmitted);
   }
 
   /** Returns what is known of an open connection, by `peerOf`. */
-  arrivalOf(peer: string): Arrival | undefined {
-    return this.#connections.get(peer)?.arrival ?? undefined;
+  connectionInfo(peer: string): ConnectionInfo | undefined {
+    return this.#connections.get(peer)?.info ?? undefined;
   }
 
   get connections(): number {
@@ -87,24 +90,24 @@ export class Port {
   async bind(wanted: Address): Promise<number> {
     let { port } = wanted;
     try {
-      let absent: unknown;
+      let firstError: unknown;
       for (const host of new Set((await lookup(wanted.host, { all: true })).map(({ address }) => address))) {
         const listener = createServer({ noDelay: true }, (socket) => this.#accept(socket));
         try {
           await once(listener.listen({ host, port, exclusive: true }), 'listening');
         } catch (error) {
           if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') throw error;
-          absent ??= error;
+          firstError ??= error;
           continue;
         }
         // Of one connection that could not be accepted, for lack of descriptors: the port goes on.
         this.#listeners.push(listener.on('error', () => {}));
         port = (listener.address() as AddressInfo).port;
       }
-      if (this.#listeners.length === 0) throw absent;
+      if (this.#listeners.length === 0) throw firstError;
       return port;
     } catch (error) {
-      throw cannotListen(wanted, (error as NodeJS.ErrnoException).code, error);
+      throw listenError(wanted, (error as NodeJS.ErrnoException).code, error);
     }
   }
 
@@ -114,7 +117,7 @@ export class Port {
   }
 
   /** Breaks all connections without a word. */
-  breakAll(): void {
+  destroyConnections(): void {
     for (const { socket } of this.#connections.values()) socket.destroy();
   }
 
@@ -124,47 +127,48 @@ export class Port {
     const peer = peerOf(socket);
     // One port of the other side may be connected to two addresses of this machine: neither must be taken for the other.
     if (this.#connections.has(peer)) return void socket.destroy();
-    const connection: Connection = { socket, arrival: null };
+    const connection: Connection = { socket, info: null };
     this.#connections.set(peer, connection);
-    this.#strangers.add(socket);
+    this.#unauthenticated.add(socket);
     socket.once('close', () => {
-      this.#strangers.delete(socket);
+      this.#unauthenticated.delete(socket);
       this.#connections.delete(peer);
-      if (connection.arrival?.isSecure === false) this.#options.guard?.countPlain(-1);
+      if (connection.info?.isSecure === false) this.#options.guard?.countPlain(-1);
     });
     socket.once('data', (chunk: Buffer) => {
-      if (chunk[0] === TLS_HANDSHAKE && this.#door === undefined) return void socket.end(NO_TLS);
+      if (chunk[0] === TLS_HANDSHAKE && this.#tlsAcceptor === undefined) return void socket.end(NO_TLS);
       socket.pause().unshift(chunk);
-      if (chunk[0] === TLS_HANDSHAKE) this.#door!.take(socket);
+      if (chunk[0] === TLS_HANDSHAKE) this.#tlsAcceptor!.accept(socket);
       else
-        this.#look(socket, {
+        this.#detectProtocol(socket, {
           host: socket.remoteAddress ?? '',
           isSecure: false,
           certificate: null,
-          trouble: '',
+          certificateError: '',
         });
     });
   }
 
   /** Hands a connection on by its first bytes; with TLS `socket` is the one within. */
-  #look(socket: Socket, arrival: Arrival): void {
+  #detectProtocol(socket: Socket, info: ConnectionInfo): void {
     const connection = this.#connections.get(peerOf(socket));
     if (connection === undefined) return void socket.destroy();
     let head = Buffer.alloc(0);
-    const look = (chunk: Buffer): void => {
+    const onData = (chunk: Buffer): void => {
       head = Buffer.concat([head, chunk]);
       const text = head.toString('latin1', 0, PREFACE_BYTES);
-      const name = NAMES.find((each) => PREFACES[each].startsWith(text) && this.#options.takesFrames(each));
+      const name = NAMES.find((each) => PREFACES[each].startsWith(text) && this.#options.acceptsFrames(each));
       if (name !== undefined && text.length < PREFACE_BYTES) return;
-      if (this.#door === undefined || isOfMember(arrival)) this.#strangers.delete(connection.socket);
+      if (this.#tlsAcceptor === undefined || isMemberConnection(info))
+        this.#unauthenticated.delete(connection.socket);
       if (connection.socket.destroyed) return;
-      connection.arrival = arrival;
-      if (!arrival.isSecure) this.#options.guard?.countPlain(1);
-      socket.off('data', look).pause();
+      connection.info = info;
+      if (!info.isSecure) this.#options.guard?.countPlain(1);
+      socket.off('data', onData).pause();
       socket.unshift(name === undefined ? head : head.subarray(PREFACE_BYTES));
       if (name === undefined) this.#options.onOther(socket);
       else this.#options.onFrames(name, socket);
     };
-    socket.on('data', look).resume();
+    socket.on('data', onData).resume();
   }
 }

@@ -7,40 +7,40 @@
 import { assert } from '../../common/errors.ts';
 
 /** Before the first answer: few enough that a stream that begins with long values makes no heap of them. */
-const FIRST_GUESS_BYTES = 256 * 1024;
+const INITIAL_ESTIMATE_BYTES = 256 * 1024;
 /** The guess follows the last eight answers or so. */
-const WEIGHT = 1 / 8;
+const EWMA_WEIGHT = 1 / 8;
 
 /** The room for answers of one stream. */
-export class ReplyRoom {
+export class ReplyBudget {
   readonly #bytesMax: number;
-  #guess = FIRST_GUESS_BYTES;
-  #expected = 0;
+  #estimateBytes = INITIAL_ESTIMATE_BYTES;
+  #pendingReads = 0;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
   /** Whether one more read may start while `unread` bytes of answers wait for the client. */
-  mayStart(unread: number): boolean {
-    if (this.#expected === 0) return unread < this.#bytesMax;
-    return unread + (this.#expected + 1) * this.#guess <= this.#bytesMax;
+  mayStart(unreadBytes: number): boolean {
+    if (this.#pendingReads === 0) return unreadBytes < this.#bytesMax;
+    return unreadBytes + (this.#pendingReads + 1) * this.#estimateBytes <= this.#bytesMax;
   }
 
   /** A read has been started. */
-  expect(): void {
-    this.#expected += 1;
+  reserve(): void {
+    this.#pendingReads += 1;
   }
 
   /** Its last answer has been made, with so many bytes; null if that says nothing of other answers. */
-  answered(bytes: number | null): void {
-    this.#expected -= 1;
-    assert(this.#expected >= 0, 'a read is answered once');
-    if (bytes !== null) this.#guess += (bytes - this.#guess) * WEIGHT;
+  release(bytes: number | null): void {
+    this.#pendingReads -= 1;
+    assert(this.#pendingReads >= 0, 'a read is answered once');
+    if (bytes !== null) this.#estimateBytes += (bytes - this.#estimateBytes) * EWMA_WEIGHT;
   }
 
   /** Nothing is expected any more. */
   clear(): void {
-    this.#expected = 0;
+    this.#pendingReads = 0;
   }
 }

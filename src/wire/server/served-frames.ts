@@ -7,19 +7,19 @@ import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { KEEPALIVE_MS, SERVER_KEEPALIVE_MS } from '../../common/limits.ts';
 import { type Method, methods } from '../codecs/index.ts';
-import { FrameReader, frameOf, Liveness, PREFACES, type StreamName } from '../dial/index.ts';
+import { encodeFrame, FrameReader, Keepalive, PREFACES, type StreamName } from '../dial/index.ts';
 import { peerOf } from './port.ts';
 import type { Call, Gate } from './streams.ts';
 
 /** Emits 'data' with each message, and 'cancelled'. A caller that stops writing has gone: there is no half-closed stream. */
-export class ServedFrames extends EventEmitter implements Call<unknown>, Gate {
+export class FramedServerCall extends EventEmitter implements Call<unknown>, Gate {
   readonly #socket: Socket;
   readonly #peer: string;
   readonly #method: Method<unknown, unknown>;
-  readonly #liveness: Liveness;
+  readonly #keepalive: Keepalive;
   /** Messages that have come behind the closed gate. */
   #held: Buffer[] = [];
-  #isClosed = false;
+  #isPaused = false;
   #hasEnded = false;
 
   /** Takes over a paused connection whose preface has been read. */
@@ -28,25 +28,27 @@ export class ServedFrames extends EventEmitter implements Call<unknown>, Gate {
     this.#socket = socket;
     this.#peer = peerOf(socket);
     this.#method = methods[name] as Method<unknown, unknown>;
-    this.#liveness = new Liveness(socket, {
+    this.#keepalive = new Keepalive(socket, {
       // Only for a caller that gets through, or is not read: one whose bytes are lost has to notice.
-      speaks: (muteMs, deafMs) => muteMs >= KEEPALIVE_MS && (deafMs < muteMs || this.#isClosed),
-      silenceMs: 2 * SERVER_KEEPALIVE_MS,
+      shouldPing: (sinceSendMs, sinceReceiveMs) =>
+        sinceSendMs >= KEEPALIVE_MS && (sinceReceiveMs < sinceSendMs || this.#isPaused),
+      timeoutMs: 2 * SERVER_KEEPALIVE_MS,
       // Who is not read cannot be heard: then it lives as long as it takes what it is sent.
-      gone: () => (this.#isClosed && socket.writableLength === 0 ? this.#liveness.heard() : socket.destroy()),
+      onTimeout: () =>
+        this.#isPaused && socket.writableLength === 0 ? this.#keepalive.markReceived() : socket.destroy(),
     });
     const reader = new FrameReader(
       (bytes) => {
-        if (this.#isClosed || this.#held.length > 0) this.#held.push(bytes);
+        if (this.#isPaused || this.#held.length > 0) this.#held.push(bytes);
         else this.#decode(bytes);
       },
-      () => this.#liveness.giveSign(),
+      () => this.#keepalive.ping(),
     );
     socket.on('data', (chunk: Buffer) => {
       // After the last word, signs of life keep no connection.
       if (this.#hasEnded) return;
-      this.#liveness.heard();
-      if (reader.take(chunk, 0, chunk.length) !== null) socket.destroy();
+      this.#keepalive.markReceived();
+      if (reader.feed(chunk, 0, chunk.length) !== null) socket.destroy();
     });
     socket.once('end', () => socket.destroy()).once('close', () => this.emit('cancelled'));
     socket.write(PREFACES[name]);
@@ -57,12 +59,12 @@ export class ServedFrames extends EventEmitter implements Call<unknown>, Gate {
     return this.#peer;
   }
 
-  write(message: unknown, taken: () => void): void {
-    this.#liveness.spoke();
+  write(message: unknown, onWritten: () => void): void {
+    this.#keepalive.markSent();
     try {
-      this.#socket.write(frameOf(this.#method.responseSerialize(message)), () => {
-        if (this.#isClosed) this.#liveness.heard();
-        taken();
+      this.#socket.write(encodeFrame(this.#method.responseSerialize(message)), () => {
+        if (this.#isPaused) this.#keepalive.markReceived();
+        onWritten();
       });
     } catch {
       // As with gRPC, a message that cannot be encoded ends its stream alone.
@@ -73,24 +75,24 @@ export class ServedFrames extends EventEmitter implements Call<unknown>, Gate {
   /** Goes on reading until the caller closes: bytes left unread would reset the connection, and take the last word with it. */
   end(): void {
     this.#hasEnded = true;
-    this.#isClosed = false;
+    this.#isPaused = false;
     this.#held = [];
     this.#socket.end().resume();
   }
 
   close(): void {
-    if (this.#isClosed || this.#hasEnded) return;
-    this.#isClosed = true;
+    if (this.#isPaused || this.#hasEnded) return;
+    this.#isPaused = true;
     this.#socket.pause();
   }
 
   open(): void {
-    if (!this.#isClosed) return;
-    this.#isClosed = false;
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
     // A message that waits would otherwise be handled inside the call that opened the gate.
     queueMicrotask(() => {
-      while (!this.#isClosed && this.#held.length > 0) this.#decode(this.#held.shift()!);
-      if (!this.#isClosed) this.#socket.resume();
+      while (!this.#isPaused && this.#held.length > 0) this.#decode(this.#held.shift()!);
+      if (!this.#isPaused) this.#socket.resume();
     });
   }
 

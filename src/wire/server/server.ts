@@ -18,20 +18,26 @@ import { RingkeepError } from '../../common/errors.ts';
 import * as limits from '../../common/limits.ts';
 import { services } from '../codecs/index.ts';
 import { type Address, checkListen, formatAddress, type StreamName } from '../dial/index.ts';
-import type { ClientMessage, ServerIdentity, ServerMessage, Services, StreamEnd } from '../protocol/index.ts';
+import type {
+  ClientMessage,
+  ServerIdentity,
+  ServerMessage,
+  Services,
+  StreamHandle,
+} from '../protocol/index.ts';
 import { ServerLoad } from './admission.ts';
 import { DEFAULT_LIMITS, overloaded, type StreamLimits } from './bounds.ts';
-import { type Guard, isOfMember } from './guard.ts';
-import type { Host } from './host.ts';
+import { type Guard, isMemberConnection } from './guard.ts';
+import type { ServerContext } from './host.ts';
 import { Port } from './port.ts';
-import { ServedFrames } from './served-frames.ts';
+import { FramedServerCall } from './served-frames.ts';
 import { StandardServices } from './standard-services.ts';
 import {
   type Call,
   type Gate,
   gateOf,
   readGates,
-  ServedRequests,
+  ServerRequestStream,
   serveAttach,
   serveSubscribe,
   serveWatch,
@@ -90,18 +96,18 @@ const SERVER_OPTIONS: ChannelOptions = {
 const GOAWAY_IDLE_MS = 100;
 const STOP_POLL_MS = 10;
 /** Time for last words to leave, and then for connections to close. */
-const LAST_WORDS_MS = 250;
+const SHUTDOWN_STEP_MS = 250;
 
 class ListeningServer implements WireServer {
-  readonly #host: Host;
+  readonly #context: ServerContext;
   readonly #server: Server;
   readonly #injector: ConnectionInjector;
   readonly #port: Port;
   /** How each stream that this server has is served, on either transport. */
   readonly #streams: { [Name in StreamName]?: (call: Call<unknown>, gate: Gate) => void } = {};
   readonly #standard: StandardServices;
-  readonly #clients = new Set<ServedRequests>();
-  readonly #pushes = new Set<StreamEnd>();
+  readonly #clients = new Set<ServerRequestStream>();
+  readonly #pushes = new Set<StreamHandle>();
   readonly #slots = { streams: 0, calls: 0 };
   /** Runs while any connection asks for something. */
   #shareTimer: NodeJS.Timeout | undefined;
@@ -110,12 +116,12 @@ class ListeningServer implements WireServer {
 
   constructor(options: ServerOptions) {
     const { guard } = options;
-    this.#host = {
+    this.#context = {
       limits: { ...DEFAULT_LIMITS, ...options.limits },
-      load: new ServerLoad(() => this.#startPeriods()),
+      load: new ServerLoad(() => this.#startShareTimer()),
       identity: options.identity,
-      takeSlot: (of, origin) =>
-        this.#takeSlot(of, isOfMember(guard && this.#port.arrivalOf(origin.getPeer()))),
+      takeSlot: (kind, origin) =>
+        this.#takeSlot(kind, isMemberConnection(guard && this.#port.connectionInfo(origin.getPeer()))),
       ...(guard && {
         admit: (call, origin, hello) => {
           const authorization = String(origin.metadata?.get('authorization')[0] ?? '');
@@ -124,27 +130,27 @@ class ListeningServer implements WireServer {
       }),
     };
     this.#server = new Server({ ...SERVER_OPTIONS, interceptors: [readGates] });
-    this.#standard = new StandardServices(this.#server, this.#host);
+    this.#standard = new StandardServices(this.#server, this.#context);
     this.#addServices(guard?.protect(options.services) ?? options.services);
     // TLS is the port's.
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
     this.#port = new Port({
-      helloTimeoutMs: this.#host.limits.helloTimeoutMs,
+      helloTimeoutMs: this.#context.limits.helloTimeoutMs,
       guard,
       alpn: 'h2',
-      takesFrames: (name) =>
+      acceptsFrames: (name) =>
         name in this.#streams &&
         (options.identity().protocolMax ?? limits.PROTOCOL_MAX) >= limits.FRAMES_PROTOCOL,
       onFrames: (name, socket) => {
-        const call = new ServedFrames(name, socket);
+        const call = new FramedServerCall(name, socket);
         this.#streams[name]!(call, call);
       },
       onOther: (socket) => this.#injector.injectConnection(socket),
     });
   }
 
-  #startPeriods(): void {
-    const { shares } = this.#host.load;
+  #startShareTimer(): void {
+    const { shares } = this.#context.load;
     this.#shareTimer ??= setInterval(() => {
       shares.tick(performance.now());
       for (const stream of this.#clients) stream.resume();
@@ -167,7 +173,7 @@ class ListeningServer implements WireServer {
       streams: this.#slots.streams,
       sessions: this.#clients.size,
       unary: this.#slots.calls,
-      replyBytes: this.#host.load.replyBytes,
+      replyBytes: this.#context.load.replyBytes,
     };
   }
 
@@ -190,7 +196,7 @@ class ListeningServer implements WireServer {
     clearInterval(this.#shareTimer);
     this.#port.close();
     this.#server.forceShutdown();
-    this.#port.breakAll();
+    this.#port.destroyConnections();
   }
 
   async #stop(graceMs: number, onStreamsEnded?: () => void): Promise<void> {
@@ -205,47 +211,54 @@ class ListeningServer implements WireServer {
       else if (performance.now() - idleSince >= GOAWAY_IDLE_MS) break;
       await delay(STOP_POLL_MS);
     }
-    const last = new RingkeepError('SHUTTING_DOWN', 'the process is stopping', 'unknown');
-    for (const stream of [...this.#clients, ...this.#pushes]) stream.fail(last);
+    const shutdownError = new RingkeepError('SHUTTING_DOWN', 'the process is stopping', 'unknown');
+    for (const stream of [...this.#clients, ...this.#pushes]) stream.fail(shutdownError);
     onStreamsEnded?.();
-    await until(() => this.#slots.streams === 0, LAST_WORDS_MS);
+    await waitUntil(() => this.#slots.streams === 0, SHUTDOWN_STEP_MS);
     this.#port.close();
     this.#injector.destroy();
-    await until(() => this.#port.connections === 0, LAST_WORDS_MS);
+    await waitUntil(() => this.#port.connections === 0, SHUTDOWN_STEP_MS);
     this.kill();
-    await until(() => this.#port.connections === 0, LAST_WORDS_MS);
+    await waitUntil(() => this.#port.connections === 0, SHUTDOWN_STEP_MS);
   }
 
   /** Users cannot keep nodes and routers out. */
-  #takeSlot(of: 'streams' | 'calls', isMember: boolean): () => void {
+  #takeSlot(kind: 'streams' | 'calls', isMember: boolean): () => void {
     if (this.#stopping !== undefined) {
       const retryAfterMs = limits.OVERLOADED_RETRY_AFTER_MS;
       throw new RingkeepError('SHUTTING_DOWN', 'the process is stopping', 'not_applied', { retryAfterMs });
     }
-    const max = this.#host.limits[of === 'streams' ? 'streamsMax' : 'unaryMax'];
-    if (this.#slots[of] >= max && !isMember) throw overloaded(`the server has as many ${of} as it takes`);
-    this.#slots[of] += 1;
+    const max = this.#context.limits[kind === 'streams' ? 'streamsMax' : 'unaryMax'];
+    if (this.#slots[kind] >= max && !isMember) throw overloaded(`the server has as many ${kind} as it takes`);
+    this.#slots[kind] += 1;
     return () => {
-      this.#slots[of] -= 1;
+      this.#slots[kind] -= 1;
     };
   }
 
   #addServices({ keyValue, admin, topology, control, replication }: Services): void {
     const server = this.#server;
-    const host = this.#host;
-    const unary = new UnaryMethods(host);
-    const pushing =
+    const context = this.#context;
+    const unary = new UnaryMethods(context);
+    const pushHandler =
       <Handler>(
-        serve: (call: Call<unknown>, host: Host, handler: Handler, onEnd: () => void) => StreamEnd,
+        serve: (
+          call: Call<unknown>,
+          context: ServerContext,
+          handler: Handler,
+          onEnd: () => void,
+        ) => StreamHandle,
         handler: Handler,
       ) =>
       (call: Call<unknown>): void => {
-        const stream = serve(call, host, handler, () => this.#pushes.delete(stream));
+        const stream = serve(call, context, handler, () => this.#pushes.delete(stream));
         this.#pushes.add(stream);
       };
     if (keyValue) {
       const session = (call: Call<ServerMessage>, gate: Gate): void => {
-        const stream = new ServedRequests(call, gate, host, keyValue, () => this.#clients.delete(stream));
+        const stream = new ServerRequestStream(call, gate, context, keyValue, () =>
+          this.#clients.delete(stream),
+        );
         this.#clients.add(stream);
       };
       this.#streams.session = session;
@@ -256,17 +269,17 @@ class ListeningServer implements WireServer {
     }
     if (admin) server.addService(services.admin, unary.admin(admin));
     if (topology) {
-      const Watch = pushing(serveWatch, topology);
+      const Watch = pushHandler(serveWatch, topology);
       this.#streams.watch = Watch;
       server.addService(services.topology, { Watch });
     }
     if (control) {
-      const Attach = pushing(serveAttach, control);
+      const Attach = pushHandler(serveAttach, control);
       this.#streams.attach = Attach;
       server.addService(services.control, { Attach });
     }
     if (replication) {
-      const Subscribe = pushing(serveSubscribe, replication);
+      const Subscribe = pushHandler(serveSubscribe, replication);
       this.#streams.subscribe = Subscribe;
       server.addService(services.replication, { Subscribe });
     }
@@ -274,9 +287,9 @@ class ListeningServer implements WireServer {
 }
 
 /** Waits until something holds, but no longer than `ms`. */
-async function until(holds: () => boolean, ms: number): Promise<void> {
+async function waitUntil(condition: () => boolean, ms: number): Promise<void> {
   const deadline = performance.now() + ms;
-  while (!holds() && performance.now() < deadline) await delay(STOP_POLL_MS);
+  while (!condition() && performance.now() < deadline) await delay(STOP_POLL_MS);
 }
 
 /**

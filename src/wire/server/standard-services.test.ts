@@ -1,8 +1,8 @@
 import { createRequire } from 'node:module';
 import type { Server } from '@grpc/grpc-js';
 import { expect, it } from 'vitest';
-import { methodsIn, misjudged, samplesOf } from '../../../test/support/generators/cut-messages.ts';
-import type { Host } from './host.ts';
+import { findDecodeErrors, methodsIn, samplesOf } from '../../../test/support/generators/cut-messages.ts';
+import type { ServerContext } from './host.ts';
 import { StandardServices } from './standard-services.ts';
 
 const { resolve } = createRequire(import.meta.url);
@@ -18,8 +18,8 @@ it('health and reflection refuse a request that is cut off inside any field of t
     decoders.set(path, deserialize);
     return true;
   };
-  new StandardServices({ register } as Server, {} as Host);
+  new StandardServices({ register } as Server, {} as ServerContext);
   expect([...decoders.keys()].sort()).toEqual(METHODS.map(({ path }) => path).sort());
   for (const { path, request } of METHODS)
-    expect(misjudged(samplesOf(request), decoders.get(path)!), path).toEqual([]);
+    expect(findDecodeErrors(samplesOf(request), decoders.get(path)!), path).toEqual([]);
 });

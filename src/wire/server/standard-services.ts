@@ -9,9 +9,9 @@ import type { MethodDefinition, Server, UntypedHandleCall } from '@grpc/grpc-js'
 import type { PackageDefinition } from '@grpc/proto-loader';
 import type { HealthImplementation } from 'grpc-health-check';
 import type { RingkeepError } from '../../common/errors.ts';
-import { checkWellFormed, DECODED_AS, type Layout, short } from '../codecs/index.ts';
+import { checkRequestSize, checkWellFormed, DECODED_AS, type Layout } from '../codecs/index.ts';
 import { toFailure } from '../protocol/index.ts';
-import { type Host, type Origin, whenAdmitted } from './host.ts';
+import { type CallOrigin, type ServerContext, whenAdmitted } from './host.ts';
 import { toStatus } from './unary.ts';
 
 const load = createRequire(import.meta.url);
@@ -65,7 +65,7 @@ function methodsOf(add: Add): Map<string, Method> {
   return methods;
 }
 
-function addLazily(server: Server, host: Host, calls: Calls, add: Add): void {
+function addLazily(server: Server, context: ServerContext, calls: Calls, add: Add): void {
   let methods: Map<string, Method> | undefined;
   for (const [path, [type, layout]] of Object.entries(calls)) {
     const method = (): Method => {
@@ -74,18 +74,18 @@ function addLazily(server: Server, host: Host, calls: Calls, add: Add): void {
     };
     server.register(
       path,
-      (call: Origin & EventEmitter, callback?: (error: unknown) => void) => {
+      (call: CallOrigin & EventEmitter, callback?: (error: unknown) => void) => {
         const refuse = (error: RingkeepError): void => {
           const status = toStatus(toFailure(error));
           if (callback === undefined) call.emit('error', status);
           else callback(status);
         };
         const serve = () => Reflect.apply(method().handle, undefined, [call, callback]);
-        whenAdmitted(host, [path.slice(path.lastIndexOf('.') + 1), call, null], serve, refuse);
+        whenAdmitted(context, [path.slice(path.lastIndexOf('.') + 1), call, null], serve, refuse);
       },
       (response) => method().responseSerialize(response),
       (bytes) => {
-        checkWellFormed(short(bytes), layout);
+        checkWellFormed(checkRequestSize(bytes), layout);
         return method().requestDeserialize(bytes);
       },
       type,
@@ -97,13 +97,13 @@ export class StandardServices {
   #health: HealthImplementation | undefined;
   #status: 'SERVING' | 'NOT_SERVING' = 'NOT_SERVING';
 
-  constructor(server: Server, host: Host) {
-    addLazily(server, host, HEALTH, (target) => {
+  constructor(server: Server, context: ServerContext) {
+    addLazily(server, context, HEALTH, (target) => {
       const library: typeof import('grpc-health-check') = load('grpc-health-check');
       this.#health = new library.HealthImplementation({ '': this.#status });
       this.#health.addToServer(target);
     });
-    addLazily(server, host, REFLECTION, (target) => {
+    addLazily(server, context, REFLECTION, (target) => {
       const library: typeof import('@grpc/reflection') = load('@grpc/reflection');
       new library.ReflectionService(packageDefinition()).addToServer(target);
     });

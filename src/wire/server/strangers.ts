@@ -4,19 +4,19 @@
  * INVARIANT: with bounds, their number and what they have sent together stay within those.
  */
 import type { Socket } from 'node:net';
-import { HANDSHAKES_MAX, STRANGER_BYTES_MAX } from '../../common/limits.ts';
+import { HANDSHAKES_MAX, UNAUTHENTICATED_BYTES_MAX } from '../../common/limits.ts';
 
 /** HTTP/2 reads a socket without a word to JavaScript, so it has to be looked at. */
-const LOOK_MS = 20;
+const POLL_MS = 20;
 
 /** See the head of this file. */
-export class Strangers {
+export class UnauthenticatedConnections {
   readonly #timeoutMs: number;
   readonly #isBounded: boolean;
   /** The oldest first. */
   readonly #timers = new Map<Socket, NodeJS.Timeout>();
   readonly #extended = new WeakSet<Socket>();
-  #looking: NodeJS.Timeout | undefined;
+  #pollTimer: NodeJS.Timeout | undefined;
 
   constructor(timeoutMs: number, isBounded: boolean) {
     this.#timeoutMs = timeoutMs;
@@ -26,7 +26,7 @@ export class Strangers {
   add(socket: Socket): void {
     if (this.#isBounded) {
       if (this.#timers.size >= HANDSHAKES_MAX) this.#drop(this.#timers.keys().next().value!);
-      this.#looking ??= setInterval(() => this.#look(), LOOK_MS);
+      this.#pollTimer ??= setInterval(() => this.#enforceByteLimit(), POLL_MS);
     }
     this.#startTimer(socket);
   }
@@ -50,8 +50,8 @@ export class Strangers {
     clearTimeout(this.#timers.get(socket));
     this.#timers.delete(socket);
     if (this.#timers.size > 0) return;
-    clearInterval(this.#looking);
-    this.#looking = undefined;
+    clearInterval(this.#pollTimer);
+    this.#pollTimer = undefined;
   }
 
   #startTimer(socket: Socket): void {
@@ -66,12 +66,12 @@ export class Strangers {
     socket.destroy();
   }
 
-  #look(): void {
+  #enforceByteLimit(): void {
     let bytes = 0;
     for (const { bytesRead } of this.#timers.keys()) bytes += bytesRead;
-    if (bytes <= STRANGER_BYTES_MAX) return;
+    if (bytes <= UNAUTHENTICATED_BYTES_MAX) return;
     for (const socket of [...this.#timers.keys()].sort((a, b) => b.bytesRead - a.bytesRead)) {
-      if (bytes <= STRANGER_BYTES_MAX) return;
+      if (bytes <= UNAUTHENTICATED_BYTES_MAX) return;
       bytes -= socket.bytesRead;
       this.#drop(socket);
     }

@@ -3,7 +3,7 @@ import { IDENTITY, listen, until } from '../../../test/support/fixtures/wire.ts'
 import type { RingkeepError } from '../../common/errors.ts';
 import type { Topology } from '../../common/topology.ts';
 import { grpcConnector } from '../dial/connections.ts';
-import type { ControlPush, Opening, Peer, PeerPush, TopologyPush } from '../protocol/contract.ts';
+import type { AttachOpening, ControlPush, Peer, PeerPush, TopologyPush } from '../protocol/contract.ts';
 import { makeHello } from '../protocol/handshake.ts';
 import type {
   ControllerMessage,
@@ -194,7 +194,7 @@ describe('Watch', () => {
 
 describe('Attach', () => {
   it('registers with all reports, then carries messages both ways in order', async () => {
-    const seen: { opening?: Opening; push?: ControlPush; messages: NodeMessage[]; ends: number } = {
+    const seen: { opening?: AttachOpening; push?: ControlPush; messages: NodeMessage[]; ends: number } = {
       messages: [],
       ends: 0,
     };

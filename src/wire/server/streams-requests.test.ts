@@ -5,9 +5,9 @@ import {
   listen,
   openClient,
   putRequest,
+  type RecordedClient,
   receiptReply,
   recorder,
-  type SeenClient,
   until,
   valueReply,
 } from '../../../test/support/fixtures/wire.ts';
@@ -45,7 +45,7 @@ async function serve(
   return server;
 }
 
-function connect(server: WireServer, hello: Partial<Hello> = {}, sendBytesMax?: number): SeenClient {
+function connect(server: WireServer, hello: Partial<Hello> = {}, sendBytesMax?: number): RecordedClient {
   const client = openClient(
     server.address,
     { protocolMax, ...hello },

@@ -12,7 +12,7 @@ import type { EventEmitter } from 'node:events';
 import { type Metadata, ServerInterceptingCall, type ServerInterceptor } from '@grpc/grpc-js';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { PROTOCOL_MAX } from '../../common/limits.ts';
-import { type RouterRecord, type Topology, withoutAccess } from '../../common/topology.ts';
+import { type RouterRecord, stripAccess, type Topology } from '../../common/topology.ts';
 import { Outbox, type OutboxOptions } from '../dial/index.ts';
 import {
   type AttachSink,
@@ -22,6 +22,7 @@ import {
   type ControlHandler,
   type ControllerMessage,
   type ControllerPart,
+  downgradeMessage,
   type EndSink,
   type Hello,
   type KeyValueHandler,
@@ -36,13 +37,12 @@ import {
   type Request,
   type RequestSink,
   type ServerMessage,
-  type StreamEnd,
+  type StreamHandle,
   sizeOfControllerPart,
   sizeOfPeerMessage,
   sizeOfReply,
   sizeOfRouters,
   sizeOfTopology,
-  spokenAt,
   type TopologyHandler,
   type TopologyMessage,
   toFailure,
@@ -51,12 +51,12 @@ import {
 import { StreamAdmission } from './admission.ts';
 import { overloaded } from './bounds.ts';
 import { isMember } from './guard.ts';
-import { type Host, type Origin, orRefuse, whenAdmitted } from './host.ts';
+import { type CallOrigin, runOrRefuse, type ServerContext, whenAdmitted } from './host.ts';
 
 /** What is used of a gRPC server call; served-frames.ts has the same. */
-export interface Call<Message> extends EventEmitter, Origin {
+export interface Call<Message> extends EventEmitter, CallOrigin {
   readonly request?: Hello;
-  write(message: Message, taken: () => void): void;
+  write(message: Message, onWritten: () => void): void;
   end(): void;
 }
 
@@ -78,11 +78,11 @@ interface StreamOptions<Item, Message> extends Omit<OutboxOptions<Item>, 'write'
 }
 
 /** What all four share: the slot, the handshake, the outbox, the last word and the one end. */
-class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements StreamEnd {
+class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements StreamHandle {
   /** Closed when the stream ends. */
   readonly outbox: Outbox<Item>;
   readonly #call: Call<Message>;
-  readonly #host: Host;
+  readonly #context: ServerContext;
   readonly #options: StreamOptions<Item, Message>;
   #sink: Sink | undefined;
   #helloTimer: NodeJS.Timeout | undefined;
@@ -91,13 +91,13 @@ class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements Str
   #ended = false;
 
   /** Takes a slot before the first message is read, or fails the stream. */
-  constructor(call: Call<Message>, host: Host, options: StreamOptions<Item, Message>) {
+  constructor(call: Call<Message>, context: ServerContext, options: StreamOptions<Item, Message>) {
     this.#call = call;
-    this.#host = host;
+    this.#context = context;
     this.#options = options;
     this.outbox = new Outbox({
       ...options,
-      write: (items, taken) => call.write(options.compose(items), taken),
+      write: (items, onWritten) => call.write(options.compose(items), onWritten),
     });
     call.on('cancelled', () => {
       this.outbox.close();
@@ -105,7 +105,7 @@ class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements Str
     });
     // grpc-js turns it into the call's status; 'cancelled' follows.
     call.on('error', () => {});
-    this.#orFail(() => call.once('cancelled', host.takeSlot('streams', call)));
+    this.#runOrFail(() => call.once('cancelled', context.takeSlot('streams', call)));
   }
 
   get bufferedBytes(): number {
@@ -126,7 +126,7 @@ class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements Str
     if (this.#ended) return;
     this.#helloTimer = setTimeout(() => {
       this.fail(new RingkeepError('DEADLINE_EXCEEDED', 'no hello came'));
-    }, this.#host.limits.helloTimeoutMs);
+    }, this.#context.limits.helloTimeoutMs);
     const onData = (message: Received): void => {
       if (this.#ended) return;
       if (this.#held === null) onMessage(message);
@@ -157,7 +157,7 @@ class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements Str
   accept(
     hello: Hello | null,
     open: (peer: Peer, welcome: Welcome) => Sink,
-    accepted?: (sink: Sink) => void,
+    onAccepted?: (sink: Sink) => void,
   ): void {
     if (this.#ended) return;
     clearTimeout(this.#helloTimer);
@@ -166,7 +166,7 @@ class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements Str
       if (this.#ended) return;
       const held = this.#held ?? [];
       this.#held = null;
-      const welcome = answerHello(hello, this.#host.identity(), this.#host.limits.inFlightMax);
+      const welcome = answerHello(hello, this.#context.identity(), this.#context.limits.inFlightMax);
       assert(hello !== null, 'a hello that is answered exists');
       const peer = {
         hello,
@@ -175,10 +175,10 @@ class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements Str
         ...(caller && { caller }),
       };
       this.#sink = open(peer, welcome);
-      accepted?.(this.#sink);
-      for (const take of held) take();
+      onAccepted?.(this.#sink);
+      for (const replay of held) replay();
     };
-    if (!whenAdmitted(this.#host, [name, this.#call, hello], serve, (error) => this.fail(error))) return;
+    if (!whenAdmitted(this.#context, [name, this.#call, hello], serve, (error) => this.fail(error))) return;
     this.#held = [];
     gate?.close();
   }
@@ -196,8 +196,8 @@ class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements Str
     this.#finish(null);
   }
 
-  #orFail(run: () => void): void {
-    orRefuse(run, (error) => this.fail(error));
+  #runOrFail(run: () => void): void {
+    runOrRefuse(run, (error) => this.fail(error));
   }
 
   #finish(error: RingkeepError | null): void {
@@ -245,41 +245,46 @@ function composeReplies(items: ReplyItem[]): ServerMessage {
 }
 
 /** Serves KeyValue.Session: hands requests to the handler as they are admitted, and its replies to the client. */
-export class ServedRequests implements ReplyStream {
+export class ServerRequestStream implements ReplyStream {
   readonly #gate: Gate;
   readonly #requests: StreamAdmission;
   readonly #stream: ServerStream<ReplyItem, ServerMessage, RequestSink>;
   /** Requests that may be handed on before the event loop has turned, and whether that is awaited. */
-  #turnLeft = TURN_REQUESTS_MAX;
+  #turnBudget = TURN_REQUESTS_MAX;
   #resuming = false;
   #halfClosed = false;
-  #goneAway = false;
+  #goawaySent = false;
   /** In the outbox while it has routers, so that a client which does not read costs one list. */
-  readonly #news: Notice = { goaway: false, routers: [] };
+  readonly #routersNotice: Notice = { goaway: false, routers: [] };
 
   /** `onEnd` is told when the stream is over. */
   constructor(
     call: Call<ServerMessage>,
     gate: Gate,
-    host: Host,
+    context: ServerContext,
     handler: KeyValueHandler,
     onEnd: () => void,
   ) {
     this.#gate = gate;
-    this.#requests = new StreamAdmission(host.limits, host.load, call.getPeer(), () => this.bufferedBytes);
-    this.#stream = new ServerStream<ReplyItem, ServerMessage, RequestSink>(call, host, {
+    this.#requests = new StreamAdmission(
+      context.limits,
+      context.load,
+      call.getPeer(),
+      () => this.bufferedBytes,
+    );
+    this.#stream = new ServerStream<ReplyItem, ServerMessage, RequestSink>(call, context, {
       name: 'KeyValue/Session',
       gate,
       sizeOf: (item) => ('goaway' in item ? 4 + sizeOfRouters(item.routers) : sizeOfReply(item)),
       compose: composeReplies,
       bytesMax: Number.POSITIVE_INFINITY,
-      onTaken: () => {
-        this.#regulate();
+      onMessageWritten: () => {
+        this.#applyBackpressure();
         if (this.#requests.mayResume(performance.now())) this.#resumeSoon();
       },
       onEnd: () => {
         this.#requests.close(performance.now());
-        this.#regulate();
+        this.#applyBackpressure();
         onEnd();
       },
     });
@@ -305,12 +310,12 @@ export class ServedRequests implements ReplyStream {
     const now = performance.now();
     for (const reply of replies) {
       if (!this.#requests.isStarted(reply.id)) continue;
-      const refusal = this.#requests.refuseReply(reply);
+      const refusal = this.#requests.checkReply(reply);
       if (refusal !== null || reply.end) this.#requests.end(reply, now);
       if (refusal !== null) this.#end(reply.id, refusal);
       else this.#stream.outbox.pushUnbounded(reply);
     }
-    this.#regulate();
+    this.#applyBackpressure();
     if (this.#requests.mayResume(now)) this.#resumeSoon();
     this.#closeWhenDone();
   }
@@ -320,13 +325,13 @@ export class ServedRequests implements ReplyStream {
     const now = performance.now();
     const { sink } = this.#stream;
     if (sink === undefined || this.#stream.ended || !this.#requests.mayResume(now)) return;
-    const { requests, credits, late } = this.#requests.resume(now, this.#turnLeft);
-    this.#turnLeft -= requests.length;
-    for (const id of late) this.#end(id, overloaded('the time ran out before its turn'));
+    const { requests, credits, expired } = this.#requests.resume(now, this.#turnBudget);
+    this.#turnBudget -= requests.length;
+    for (const id of expired) this.#end(id, overloaded('the time ran out before its turn'));
     if (requests.length > 0) sink.onRequests(requests);
     if (credits.length > 0 && !this.#stream.ended) sink.onCredits(credits);
-    if (this.#turnLeft < TURN_REQUESTS_MAX) this.#resumeSoon();
-    this.#regulate();
+    if (this.#turnBudget < TURN_REQUESTS_MAX) this.#resumeSoon();
+    this.#applyBackpressure();
     this.#closeWhenDone();
   }
 
@@ -336,7 +341,7 @@ export class ServedRequests implements ReplyStream {
     this.#resuming = true;
     setImmediate(() => {
       this.#resuming = false;
-      this.#turnLeft = TURN_REQUESTS_MAX;
+      this.#turnBudget = TURN_REQUESTS_MAX;
       this.resume();
     });
   }
@@ -345,15 +350,15 @@ export class ServedRequests implements ReplyStream {
     if (this.#halfClosed && this.#requests.size === 0) this.#stream.close();
   }
 
-  tellRouters(routers: readonly RouterRecord[]): void {
-    const isQueued = this.#news.routers.length > 0;
-    this.#news.routers = routers;
-    if (!isQueued) this.#stream.outbox.pushUnbounded(this.#news);
+  sendRouters(routers: readonly RouterRecord[]): void {
+    const isQueued = this.#routersNotice.routers.length > 0;
+    this.#routersNotice.routers = routers;
+    if (!isQueued) this.#stream.outbox.pushUnbounded(this.#routersNotice);
   }
 
   goaway(): void {
-    if (this.#goneAway) return;
-    this.#goneAway = true;
+    if (this.#goawaySent) return;
+    this.#goawaySent = true;
     this.#stream.outbox.pushUnbounded({ goaway: true, routers: [] });
   }
 
@@ -377,7 +382,7 @@ export class ServedRequests implements ReplyStream {
     } else if (message.hello !== null) stream.fail(new RingkeepError('INVALID_ARGUMENT', 'a second hello'));
     else {
       this.#dispatch(message, stream.sink);
-      this.#regulate();
+      this.#applyBackpressure();
     }
   }
 
@@ -389,17 +394,17 @@ export class ServedRequests implements ReplyStream {
         this.#stream.fail(new RingkeepError('INVALID_ARGUMENT', `request id ${request.id} is still open`));
         return;
       }
-      const refusal = this.#requests.refusal(request, now);
+      const refusal = this.#requests.overloadReason(request, now);
       if (refusal !== '') this.#end(request.id, overloaded(refusal));
-      else if (this.#turnLeft > 0 && this.#requests.mayStart(request, now)) {
-        this.#turnLeft -= 1;
+      else if (this.#turnBudget > 0 && this.#requests.mayStart(request, now)) {
+        this.#turnBudget -= 1;
         this.#requests.start(request, now);
         accepted.push(request);
       } else this.#requests.wait(request, now);
     }
     if (accepted.length > 0) sink.onRequests(accepted);
-    if (this.#turnLeft < TURN_REQUESTS_MAX) this.#resumeSoon();
-    this.#takeCancels(message.cancels, sink);
+    if (this.#turnBudget < TURN_REQUESTS_MAX) this.#resumeSoon();
+    this.#handleCancels(message.cancels, sink);
     if (message.credits.length === 0 || this.#stream.ended) return;
     const credits = message.credits.filter(
       (credit) => !this.#requests.credit(credit) && this.#requests.isStarted(credit.id),
@@ -407,7 +412,7 @@ export class ServedRequests implements ReplyStream {
     if (credits.length > 0) sink.onCredits(credits);
   }
 
-  #takeCancels(ids: readonly number[], sink: RequestSink): void {
+  #handleCancels(ids: readonly number[], sink: RequestSink): void {
     if (ids.length === 0 || this.#stream.ended) return;
     const started: number[] = [];
     const now = performance.now();
@@ -426,7 +431,7 @@ export class ServedRequests implements ReplyStream {
   }
 
   /** Counts what is held, and reads on or not; called whenever a reason may have changed. */
-  #regulate(): void {
+  #applyBackpressure(): void {
     if (this.#requests.account()) this.#gate.open();
     else this.#gate.close();
   }
@@ -492,11 +497,11 @@ export const readGates: ServerInterceptor = (method, call) =>
 /** Serves Replication.Subscribe: a node is pushed what we have for it. `onEnd` is told when the stream is over. */
 export function serveSubscribe(
   call: Call<PeerBatch>,
-  host: Host,
+  context: ServerContext,
   handler: ReplicationHandler,
   onEnd: () => void,
-): StreamEnd {
-  const stream = new ServerStream<PeerMessage, PeerBatch>(call, host, {
+): StreamHandle {
+  const stream = new ServerStream<PeerMessage, PeerBatch>(call, context, {
     name: 'Replication/Subscribe',
     sizeOf: sizeOfPeerMessage,
     compose: (messages) => ({ welcome: null, failure: null, messages }),
@@ -508,10 +513,10 @@ export function serveSubscribe(
     const isOlder = peer.protocol < PROTOCOL_MAX;
     const push = (messages: PeerMessage[]): boolean => {
       // The bound is looked at once per call: all or none.
-      if (stream.ended || stream.bufferedBytes > host.limits.peerBytesMax) return false;
+      if (stream.ended || stream.bufferedBytes > context.limits.peerBytesMax) return false;
       for (const message of messages) {
-        const spoken = isOlder ? spokenAt(peer.protocol, message) : message;
-        if (spoken !== null) stream.outbox.push(spoken);
+        const downgraded = isOlder ? downgradeMessage(peer.protocol, message) : message;
+        if (downgraded !== null) stream.outbox.push(downgraded);
       }
       return true;
     };
@@ -520,29 +525,29 @@ export function serveSubscribe(
   return stream;
 }
 
-function fitFor<T extends Topology | null>({ caller }: Peer, topology: T): T {
-  return isMember(caller) ? topology : withoutAccess(topology);
+function redactPolicyFor<T extends Topology | null>({ caller }: Peer, topology: T): T {
+  return isMember(caller) ? topology : stripAccess(topology);
 }
 
 /** Serves TopologyService.Watch. `onEnd` is told when the stream is over. */
 export function serveWatch(
   call: Call<TopologyMessage>,
-  host: Host,
+  context: ServerContext,
   handler: TopologyHandler,
   onEnd: () => void,
-): StreamEnd {
-  const stream = new ServerStream<Topology, TopologyMessage>(call, host, {
+): StreamHandle {
+  const stream = new ServerStream<Topology, TopologyMessage>(call, context, {
     name: 'TopologyService/Watch',
     sizeOf: sizeOfTopology,
     compose: (items) => ({ topology: items[0] ?? null, failure: null }),
-    bytesMax: host.limits.pushBytesMax,
+    bytesMax: context.limits.pushBytesMax,
     messageItems: 1,
     onEnd,
   });
   const sendTo =
     (peer: Peer) =>
     (topology: Topology): void => {
-      if (stream.ended || stream.outbox.push(fitFor(peer, topology))) return;
+      if (stream.ended || stream.outbox.push(redactPolicyFor(peer, topology))) return;
       // What is queued would not be read either.
       stream.outbox.close();
       stream.fail(overloaded('the watcher does not read'));
@@ -563,15 +568,15 @@ const NO_CONTROL: ControllerMessage = {
 /** Serves Control.Attach: a node and its controller. `onEnd` is told when the stream is over. */
 export function serveAttach(
   call: Call<ControllerMessage>,
-  host: Host,
+  context: ServerContext,
   handler: ControlHandler,
   onEnd: () => void,
-): StreamEnd {
-  const stream = new ServerStream<ControllerPart, ControllerMessage, AttachSink>(call, host, {
+): StreamHandle {
+  const stream = new ServerStream<ControllerPart, ControllerMessage, AttachSink>(call, context, {
     name: 'Control/Attach',
     sizeOf: sizeOfControllerPart,
     compose: (items) => ({ ...NO_CONTROL, ...items[0] }),
-    bytesMax: host.limits.pushBytesMax,
+    bytesMax: context.limits.pushBytesMax,
     messageItems: 1,
     onEnd,
   });
@@ -583,17 +588,19 @@ export function serveAttach(
         throw new RingkeepError('INVALID_ARGUMENT', 'a node registers with its first message');
       stream.writeWelcome(welcome);
       const send = (part: ControllerPart): boolean =>
-        stream.outbox.push(part.topology ? { ...part, topology: fitFor(peer, part.topology) } : part);
+        stream.outbox.push(
+          part.topology ? { ...part, topology: redactPolicyFor(peer, part.topology) } : part,
+        );
       return handler.onAttach(
         peer,
-        { register, reports, topology: fitFor(peer, topology) },
+        { register, reports, topology: redactPolicyFor(peer, topology) },
         Object.assign(stream, { send }),
       );
     });
   };
   // A node's first message may be very large once it is decoded: its certificate is looked at before.
   whenAdmitted(
-    host,
+    context,
     ['Control/Attach', call, makeHello({ role: 'node' })],
     () => {},
     (error) => stream.fail(error),

@@ -6,36 +6,41 @@
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
-import { certificateTrouble, holderOf } from '../dial/index.ts';
-import type { Arrival, Guard } from './guard.ts';
+import { describeCertificateError, parseIdentity } from '../dial/index.ts';
+import type { ConnectionInfo, Guard } from './guard.ts';
 
-function arrivalOf(socket: TLSSocket): Arrival {
-  const none = { host: socket.remoteAddress ?? '', isSecure: true, certificate: null };
-  const shown = socket.getPeerCertificate();
-  if (shown?.raw === undefined) return { ...none, trouble: '' };
+function readConnectionInfo(socket: TLSSocket): ConnectionInfo {
+  const base = { host: socket.remoteAddress ?? '', isSecure: true, certificate: null };
+  const peerCertificate = socket.getPeerCertificate();
+  if (peerCertificate?.raw === undefined) return { ...base, certificateError: '' };
   if (!socket.authorized) {
     const code = String(socket.authorizationError);
-    return { ...none, trouble: certificateTrouble(code) ?? `is refused (${code})` };
+    return { ...base, certificateError: describeCertificateError(code) ?? `is refused (${code})` };
   }
-  const holder = holderOf(shown);
-  if (holder === null) return { ...none, trouble: 'names nobody: it needs OU=ringkeep-ROLE and CN=NAME' };
-  return { ...none, certificate: { ...holder, expiresAt: Date.parse(shown.valid_to) }, trouble: '' };
+  const identity = parseIdentity(peerCertificate);
+  if (identity === null)
+    return { ...base, certificateError: 'names nobody: it needs OU=ringkeep-ROLE and CN=NAME' };
+  return {
+    ...base,
+    certificate: { ...identity, expiresAt: Date.parse(peerCertificate.valid_to) },
+    certificateError: '',
+  };
 }
 
 /** Makes handshakes on connections that it is given, with the guard's newest certificate. */
-export class TlsDoor {
+export class TlsAcceptor {
   readonly #guard: Guard;
   readonly #server: Server;
-  #taken: SecureContextOptions | undefined;
+  #appliedOptions: SecureContextOptions | undefined;
 
-  constructor(guard: Guard, alpn: string, onSecure: (socket: TLSSocket, arrival: Arrival) => void) {
+  constructor(guard: Guard, alpn: string, onSecure: (socket: TLSSocket, info: ConnectionInfo) => void) {
     this.#guard = guard;
     this.#server = createServer({ requestCert: true, rejectUnauthorized: false, ALPNProtocols: [alpn] });
     this.#server.on('secureConnection', (socket) => {
       socket.disableRenegotiation();
       onSecure(
         socket.on('error', () => socket.destroy()),
-        arrivalOf(socket),
+        readConnectionInfo(socket),
       );
     });
     this.#server.on('tlsClientError', ({ code = '' }: NodeJS.ErrnoException, socket) => {
@@ -44,12 +49,12 @@ export class TlsDoor {
     });
   }
 
-  take(socket: Socket): void {
+  accept(socket: Socket): void {
     const options = this.#guard.tls();
     // A session that is resumed shows no certificate anew, and would outlive it.
-    if (options !== this.#taken)
+    if (options !== this.#appliedOptions)
       this.#server.setSecureContext({ ...options, secureOptions: constants.SSL_OP_NO_TICKET });
-    this.#taken = options;
+    this.#appliedOptions = options;
     this.#server.emit('connection', socket);
   }
 }

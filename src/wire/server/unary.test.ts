@@ -412,11 +412,11 @@ describe('a scrub on demand', () => {
 describe('ClientIdPool', () => {
   it('lends an id to one write at a time and never repeats a sequence', () => {
     const pool = new ClientIdPool();
-    const first = { ...pool.take() };
-    const second = pool.take();
+    const first = { ...pool.acquire() };
+    const second = pool.acquire();
     expect(Buffer.from(first.clientId).equals(second.clientId)).toBe(false);
-    pool.giveBack(second);
-    const third = pool.take();
+    pool.release(second);
+    const third = pool.acquire();
     expect(Buffer.from(third.clientId).equals(second.clientId)).toBe(true);
     expect(third.sequence).toBe(2);
   });

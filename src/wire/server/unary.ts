@@ -10,7 +10,7 @@ import { randomBytes } from 'node:crypto';
 import { type handleUnaryCall, Metadata, type ServerUnaryCall, status as Status } from '@grpc/grpc-js';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { PROTOCOL_MIN, REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
-import { withoutAccess } from '../../common/topology.ts';
+import { stripAccess } from '../../common/topology.ts';
 import { failureCodec, type Method, methods } from '../codecs/index.ts';
 import { FAILURE_TRAILER } from '../dial/index.ts';
 import {
@@ -26,18 +26,18 @@ import {
   LINEARIZABLE_GET,
   makeHello,
   type Peer,
+  protocolTooOldError,
   type Receipt,
   type Reply,
   type Request,
   type RequestSink,
-  refuseOlder,
   type StatusReply,
   toFailure,
   type UnaryRequest,
   type Value,
 } from '../protocol/index.ts';
 import { overloaded } from './bounds.ts';
-import { type Host, orRefuse, whenAdmitted } from './host.ts';
+import { runOrRefuse, type ServerContext, whenAdmitted } from './host.ts';
 
 const STATUSES: Record<ErrorCode, Status> = {
   INVALID_ARGUMENT: Status.INVALID_ARGUMENT,
@@ -99,13 +99,13 @@ export class ClientIdPool {
   readonly #free: { clientId: Uint8Array; sequence: number }[] = [];
 
   /** Takes an id with a fresh sequence. Give it back once, when its write has ended, however it ended. */
-  take(): { clientId: Uint8Array; sequence: number } {
+  acquire(): { clientId: Uint8Array; sequence: number } {
     const entry = this.#free.pop() ?? { clientId: randomBytes(16), sequence: 0 };
     entry.sequence += 1;
     return entry;
   }
 
-  giveBack(entry: { clientId: Uint8Array; sequence: number }): void {
+  release(entry: { clientId: Uint8Array; sequence: number }): void {
     this.#free.push(entry);
   }
 }
@@ -119,28 +119,35 @@ const WITH_ARGUMENTS: readonly UnaryKind[] = ['put', 'increment', 'batch'];
 
 /** Completes a request for `kind`, from what the caller left out. @throws RingkeepError INVALID_ARGUMENT */
 export function completeRequest(
-  given: Request | null,
+  received: Request | null,
   kind: UnaryKind,
   deadlineMs: number | undefined,
 ): Request {
-  if (given === null) throw new RingkeepError('INVALID_ARGUMENT', 'the request is missing');
-  const named: string | undefined = given.operation;
-  if (named !== undefined && named !== kind) {
-    throw new RingkeepError('INVALID_ARGUMENT', `this call takes a ${kind} operation, not ${named}`);
+  if (received === null) throw new RingkeepError('INVALID_ARGUMENT', 'the request is missing');
+  const operationName: string | undefined = received.operation;
+  if (operationName !== undefined && operationName !== kind) {
+    throw new RingkeepError('INVALID_ARGUMENT', `this call takes a ${kind} operation, not ${operationName}`);
   }
-  if (WITH_ARGUMENTS.includes(kind) && !given[kind])
+  if (WITH_ARGUMENTS.includes(kind) && !received[kind])
     throw new RingkeepError('INVALID_ARGUMENT', `the ${kind} operation is missing`);
-  const askedMs = given.timeLeftMs > 0 ? given.timeLeftMs : (deadlineMs ?? REQUEST_TIMEOUT_MS);
-  const timeLeftMs = Math.min(askedMs, deadlineMs ?? askedMs, REQUEST_TIMEOUT_MS_MAX);
-  const operation = given[kind] ? {} : { [kind]: kind === 'get' ? LINEARIZABLE_GET : {} };
-  return { ...given, ...operation, id: 1, timeLeftMs, attempt: Math.max(1, given.attempt), operation: kind };
+  const requestedMs = received.timeLeftMs > 0 ? received.timeLeftMs : (deadlineMs ?? REQUEST_TIMEOUT_MS);
+  const timeLeftMs = Math.min(requestedMs, deadlineMs ?? requestedMs, REQUEST_TIMEOUT_MS_MAX);
+  const operation = received[kind] ? {} : { [kind]: kind === 'get' ? LINEARIZABLE_GET : {} };
+  return {
+    ...received,
+    ...operation,
+    id: 1,
+    timeLeftMs,
+    attempt: Math.max(1, received.attempt),
+    operation: kind,
+  };
 }
 
 /** Sends one request through a stream of its own and hands over the reply with the end mark. */
-class OneRequest {
+class SingleRequestStream {
   readonly #done: (reply: Reply | Failure) => void;
   #sink: RequestSink | undefined;
-  #over = false;
+  #finished = false;
 
   constructor(
     handler: KeyValueHandler,
@@ -161,19 +168,19 @@ class OneRequest {
         this.#finish(toFailure(new RingkeepError('UNAVAILABLE', 'the session was closed', 'unknown'))),
     });
     this.#sink = sink;
-    if (!this.#over) sink.onRequests([request]);
+    if (!this.#finished) sink.onRequests([request]);
   }
 
   /** The caller has gone. */
   cancel(): void {
-    if (this.#over) return;
+    if (this.#finished) return;
     this.#sink?.onCancels([1]);
     this.#finish(toFailure(new RingkeepError('CANCELLED', 'the caller has gone', 'unknown')));
   }
 
   #finish(reply: Reply | Failure): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#finished) return;
+    this.#finished = true;
     setImmediate(() => {
       this.#sink?.onEnd();
       this.#done(reply);
@@ -188,8 +195,8 @@ function deadlineLeftMs(call: ServerUnaryCall<UnaryRequest, unknown>): number | 
 }
 
 /** How a call is ended: by one of these, once. */
-interface Ending<Response> {
-  answer(response: Response): void;
+interface Responder<Response> {
+  respond(response: Response): void;
   fail(failure: Failure): void;
   /** Runs code of a handler, whose RingkeepError fails the call. */
   orFail(run: () => void): void;
@@ -197,13 +204,13 @@ interface Ending<Response> {
 
 /** Makes the unary methods of one server, as `addService` takes them. */
 export class UnaryMethods {
-  readonly #host: Host;
+  readonly #context: ServerContext;
   readonly #pool = new ClientIdPool();
   /** Unsent bytes by connection, which is told by its remote address and port. */
   readonly #unsent = new Map<string, number>();
 
-  constructor(host: Host) {
-    this.#host = host;
+  constructor(context: ServerContext) {
+    this.#context = context;
   }
 
   /** Returns those of the service KeyValue. */
@@ -212,7 +219,7 @@ export class UnaryMethods {
       this.#method<UnaryRequest, Value | Receipt>(
         'KeyValue',
         kind,
-        (call, peer, ending) => this.#serveRequest(call, peer, handler, kind, ending),
+        (call, peer, responder) => this.#serveRequest(call, peer, handler, kind, responder),
         kind === 'get' ? (response) => (response as Value).value.length : null,
       );
     return {
@@ -235,18 +242,18 @@ export class UnaryMethods {
     const serve = (
       call: ServerUnaryCall<AdminRequest, unknown>,
       peer: Peer,
-      { answer, orFail }: Ending<unknown>,
+      { respond, orFail }: Responder<unknown>,
     ): void => {
-      if (peer.protocol < since) throw refuseOlder(peer.protocol, since, this.#host.identity());
+      if (peer.protocol < since) throw protocolTooOldError(peer.protocol, since, this.#context.identity());
       const argument = field === undefined ? call.request : Reflect.get(call.request, field);
-      const answered: Promise<unknown> | undefined = handler[name]?.(peer, argument as never);
-      if (answered === undefined) throw new RingkeepError('INVALID_ARGUMENT', ifUnhandled);
-      const shown = (reply: unknown) =>
+      const result: Promise<unknown> | undefined = handler[name]?.(peer, argument as never);
+      if (result === undefined) throw new RingkeepError('INVALID_ARGUMENT', ifUnhandled);
+      const redactPolicy = (reply: unknown) =>
         name === 'status'
-          ? { ...(reply as StatusReply), topology: withoutAccess((reply as StatusReply).topology) }
+          ? { ...(reply as StatusReply), topology: stripAccess((reply as StatusReply).topology) }
           : reply;
-      answered.then(
-        (reply) => answer(shown(reply)),
+      result.then(
+        (reply) => respond(redactPolicy(reply)),
         (error: unknown) =>
           orFail(() => {
             throw error;
@@ -266,52 +273,52 @@ export class UnaryMethods {
     caller: Peer,
     handler: KeyValueHandler,
     kind: UnaryKind,
-    { answer, fail }: Ending<Value | Receipt>,
+    { respond, fail }: Responder<Value | Receipt>,
   ): void {
-    const given = completeRequest(call.request.request, kind, deadlineLeftMs(call));
-    const needsId = kind !== 'get' && given.clientId.length === 0 && caller.hello.clientId.length === 0;
-    const lent = needsId ? this.#pool.take() : undefined;
-    const peer = lent ? { ...caller, hello: { ...caller.hello, clientId: lent.clientId } } : caller;
+    const received = completeRequest(call.request.request, kind, deadlineLeftMs(call));
+    const needsId = kind !== 'get' && received.clientId.length === 0 && caller.hello.clientId.length === 0;
+    const pooledId = needsId ? this.#pool.acquire() : undefined;
+    const peer = pooledId ? { ...caller, hello: { ...caller.hello, clientId: pooledId.clientId } } : caller;
     const finish = (reply: Reply | Failure): void => {
-      if (lent) this.#pool.giveBack(lent);
+      if (pooledId) this.#pool.release(pooledId);
       if ('code' in reply) return fail(reply);
       const response = kind === 'get' ? reply.value : reply.receipt;
-      if (response) return answer(response);
+      if (response) return respond(response);
       fail(reply.failure ?? toFailure(new RingkeepError('INTERNAL', 'a reply of another kind', 'unknown')));
     };
-    let current: OneRequest | undefined;
+    let current: SingleRequestStream | undefined;
     const attempt = (request: Request): void => {
       const onReply = (reply: Reply | Failure): void => {
         const failure = 'code' in reply ? reply : reply.failure;
-        const mayRepeat = lent && request.attempt < given.attempt + SESSION_TIME_ATTEMPTS;
+        const mayRepeat = pooledId && request.attempt < received.attempt + SESSION_TIME_ATTEMPTS;
         if (failure?.code !== 'SESSION_TIME' || !mayRepeat) finish(reply);
         else attempt({ ...request, sessionTime: failure.logTime, attempt: request.attempt + 1 });
       };
-      orRefuse(
+      runOrRefuse(
         () => {
-          current = new OneRequest(handler, peer, request, onReply);
+          current = new SingleRequestStream(handler, peer, request, onReply);
         },
         (error) => finish(toFailure(error)),
       );
     };
     call.on('cancelled', () => current?.cancel());
-    attempt(lent ? { ...given, ...lent, lowWater: lent.sequence } : given);
+    attempt(pooledId ? { ...received, ...pooledId, lowWater: pooledId.sequence } : received);
   }
 
   /** Checks the hello of a call, which may have none. @throws RingkeepError as `answerHello` */
   #peerOf(call: ServerUnaryCall<AdminRequest, unknown>, caller: Caller | undefined): Peer {
     const hello = call.request.hello ?? makeHello({ role: 'client' });
-    const { protocol } = answerHello(hello, this.#host.identity());
+    const { protocol } = answerHello(hello, this.#context.identity());
     return { hello, protocol, remote: call.getPeer(), ...(caller && { caller }) };
   }
 
   /** Returns a method that holds a slot while `serve` works. With `sizeOf`, its replies need room. */
-  #method<Asked extends AdminRequest, Response>(
+  #method<CallRequest extends AdminRequest, Response>(
     service: string,
     method: string,
-    serve: (call: ServerUnaryCall<Asked, Response>, peer: Peer, ending: Ending<Response>) => void,
+    serve: (call: ServerUnaryCall<CallRequest, Response>, peer: Peer, responder: Responder<Response>) => void,
     sizeOf: ((response: Response) => number) | null,
-  ): handleUnaryCall<Asked, Response> {
+  ): handleUnaryCall<CallRequest, Response> {
     const name = `${service}/${method[0]!.toUpperCase()}${method.slice(1)}`;
     return (call, callback) => {
       let release: (() => void) | undefined;
@@ -319,21 +326,21 @@ export class UnaryMethods {
         release?.();
         callback(toStatus(failure));
       };
-      const answer = (response: Response): void => {
-        if (sizeOf !== null && !call.cancelled && !this.#takeRoom(call, sizeOf(response)))
+      const respond = (response: Response): void => {
+        if (sizeOf !== null && !call.cancelled && !this.#reserveReplyBytes(call, sizeOf(response)))
           return fail(toFailure(overloaded('replies are not read fast enough')));
         release?.();
         callback(null, response);
       };
       const refuse = (error: RingkeepError): void => fail(toFailure(error));
-      const orFail = (run: () => void): void => orRefuse(run, refuse);
-      const admitted = (caller: Caller | undefined): void => {
+      const orFail = (run: () => void): void => runOrRefuse(run, refuse);
+      const onAdmitted = (caller: Caller | undefined): void => {
         if (call.cancelled) throw new RingkeepError('CANCELLED', 'the caller has gone');
-        serve(call, this.#peerOf(call, caller), { answer, fail, orFail });
+        serve(call, this.#peerOf(call, caller), { respond, fail, orFail });
       };
       orFail(() => {
-        release = this.#host.takeSlot('calls', call);
-        whenAdmitted(this.#host, [name, call, call.request.hello], admitted, refuse);
+        release = this.#context.takeSlot('calls', call);
+        whenAdmitted(this.#context, [name, call, call.request.hello], onAdmitted, refuse);
       });
     };
   }
@@ -344,9 +351,9 @@ export class UnaryMethods {
    * INVARIANT: a connection holds no more than the server has left, so one that does not read leaves room for the others.
    * INVARIANT: only replies of reads come here: a refusal says `not_applied`.
    */
-  #takeRoom(call: ServerUnaryCall<unknown, unknown>, bytes: number): boolean {
+  #reserveReplyBytes(call: ServerUnaryCall<unknown, unknown>, bytes: number): boolean {
     const peer = call.getPeer();
-    const free = this.#host.limits.serverReplyBytesMax - this.#host.load.replyBytes;
+    const free = this.#context.limits.serverReplyBytesMax - this.#context.load.replyBytes;
     if ((this.#unsent.get(peer) ?? 0) + bytes > free) return false;
     this.#addUnsent(peer, bytes);
     // grpc-js says so at the end of every call, also of one that went well.
@@ -358,6 +365,6 @@ export class UnaryMethods {
     const unsent = (this.#unsent.get(peer) ?? 0) + bytes;
     if (unsent === 0) this.#unsent.delete(peer);
     else this.#unsent.set(peer, unsent);
-    this.#host.load.accountReplies(bytes);
+    this.#context.load.accountReplies(bytes);
   }
 }

@@ -1,7 +1,7 @@
 /** The check that goes by the values of puts: it has to see what request ids hide once a run has fallen apart. */
 import { expect, it } from 'vitest';
 import { put } from '../../support/fixtures/machine-bench.ts';
-import { DEFAULT_READ, SINGLE } from '../clients/workload.ts';
+import { DEFAULT_READ, SINGLE_KEY } from '../clients/workload.ts';
 import { World } from '../world.ts';
 import { ClientChecks } from './client-checks.ts';
 import type { GhostPartition } from './ghost.ts';
@@ -14,7 +14,7 @@ function check(result: 'ok' | 'not_applied', length: number): () => void {
   const checks = new ClientChecks(new World(1), [ghost as unknown as GhostPartition], {} as Invariants);
   const wish = { kind: 'put', key: 'k', ack: 'quorum', condition: null, ttlMs: 0 } as const;
   const asked = { client: 'u1', partition: 0, input: 'u1.1', request: '', seen: null };
-  checks.call({ ...wish, ...SINGLE, ...DEFAULT_READ, ...asked }).result = { result };
+  checks.call({ ...wish, ...SINGLE_KEY, ...DEFAULT_READ, ...asked }).result = { result };
   return () => checks.checkPutsOnce();
 }
 

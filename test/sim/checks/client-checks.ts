@@ -24,13 +24,13 @@ import { Floors } from './floors.ts';
 import { type GhostPartition, type KeyState, requestName } from './ghost.ts';
 import type { Invariants } from './invariants.ts';
 import { SeenIndexChecks } from './seen-index.ts';
-import { isSpread, type Pin, SpreadChecks } from './spread-checks.ts';
+import { isSaltedCounter, type Pin, SaltedCounterChecks } from './spread-checks.ts';
 
 /** By how much an acknowledgement tells. */
 const ACK_RANK = { leader: 0, quorum: 1, all: 2 } as const;
 
 /** One operation of a batch. */
-export interface Item {
+export interface BatchItemSpec {
   readonly key: string;
   readonly kind: 'put' | 'delete' | 'increment' | 'check';
   readonly condition: Condition | null;
@@ -38,7 +38,7 @@ export interface Item {
 }
 
 /** What a client wants done. */
-export interface Wish {
+export interface OperationSpec {
   readonly key: string;
   readonly kind: 'get' | 'put' | 'delete' | 'increment' | 'touch' | 'batch' | 'check';
   readonly ack: 'leader' | 'quorum' | 'all';
@@ -51,7 +51,7 @@ export interface Wish {
   /** Of stale reads; 0: any. */
   readonly maxStalenessMs: number;
   /** Of batches. */
-  readonly items: readonly Item[];
+  readonly items: readonly BatchItemSpec[];
   /** Idempotency key; empty: none. */
   readonly once: string;
   /** Of increments; and whether the counter is not asked for. */
@@ -63,7 +63,7 @@ export interface Wish {
 export type ReadLevel = 'linearizable' | 'quorum' | 'session' | 'stale';
 
 /** One operation of a client, from call to return. Times are virtual ms. */
-export interface Operation extends Wish {
+export interface Operation extends OperationSpec {
   readonly client: string;
   readonly partition: number;
   /** The value to put or the delta, as text. */
@@ -86,7 +86,7 @@ export interface Operation extends Wish {
 }
 
 /** The slowest clock of a node, to the time of the world. */
-export const SLOWEST_CLOCK = 0.95;
+export const CLOCK_RATE_MIN = 0.95;
 
 /** Codec tag of everything that simulated clients put. */
 export const CODEC_BYTES = 1;
@@ -94,7 +94,7 @@ export const CODEC_BYTES = 1;
 const INITIAL: KeyState = { index: 0, kind: 'absent', content: '', expiresAt: 0 };
 
 /** What is called. */
-type Asked = Omit<Operation, 'call' | 'floor' | 'end' | 'result' | 'parts' | 'pins'>;
+type NewOperation = Omit<Operation, 'call' | 'floor' | 'end' | 'result' | 'parts' | 'pins'>;
 
 /** Counts by way of ending. */
 export interface OperationCounts {
@@ -120,11 +120,11 @@ export class ClientChecks {
     reads: 0,
   };
   /** Writes acknowledged at `leader`. */
-  private readonly early: Operation[] = [];
+  private readonly leaderAcked: Operation[] = [];
   private readonly world: World;
   private readonly ghosts: readonly GhostPartition[];
   private readonly invariants: Invariants;
-  readonly spread: SpreadChecks;
+  readonly counterChecks: SaltedCounterChecks;
   /** What sessions were told to be lost. */
   private readonly losses = new Set<string>();
   readonly floors: Floors;
@@ -134,47 +134,47 @@ export class ClientChecks {
     this.world = world;
     this.ghosts = ghosts;
     this.invariants = invariants;
-    this.spread = new SpreadChecks(world, ghosts);
+    this.counterChecks = new SaltedCounterChecks(world, ghosts);
     this.floors = new Floors(world, ghosts.length);
     this.seenIndex = new SeenIndexChecks(world, ghosts);
   }
 
   /** Starts an operation; `inputs`: those of a batch. */
-  call(asked: Asked, inputs: readonly string[] = []): Operation {
-    const parts = asked.items.map((item, at) =>
-      this.start({ ...asked, ...item, input: inputs[at]!, items: [] }, []),
+  call(spec: NewOperation, inputs: readonly string[] = []): Operation {
+    const parts = spec.items.map((item, at) =>
+      this.start({ ...spec, ...item, input: inputs[at]!, items: [] }, []),
     );
-    return this.start(asked, parts);
+    return this.start(spec, parts);
   }
 
   /** A batch is in the history by its parts; the checker that looks at it knows single keys. */
-  private start(asked: Asked, parts: Operation[]): Operation {
-    const floor = this.floors.of(asked.key, asked.partition);
-    const started = { ...asked, call: this.world.now, floor, end: null, result: null, parts, pins: [] };
-    if (isSpread(asked.key)) {
-      this.spread.called(started);
+  private start(spec: NewOperation, parts: Operation[]): Operation {
+    const floor = this.floors.floorOf(spec.key, spec.partition);
+    const started = { ...spec, call: this.world.now, floor, end: null, result: null, parts, pins: [] };
+    if (isSaltedCounter(spec.key)) {
+      this.counterChecks.onCall(started);
       return started;
     }
-    if (asked.kind !== 'batch' && asked.kind !== 'check') this.history.push(started);
+    if (spec.kind !== 'batch' && spec.kind !== 'check') this.history.push(started);
     return started;
   }
 
   /** Ends a write with a receipt. */
-  acknowledged(operation: Operation, receipt: Receipt): void {
+  onAcknowledged(operation: Operation, receipt: Receipt): void {
     this.world.check(
       receipt.conditionFailed || ACK_RANK[receipt.durability] >= ACK_RANK[operation.ack],
       () => `${describe(operation)} is acknowledged at ${receipt.durability}`,
     );
-    if (isSpread(operation.key)) {
+    if (isSaltedCounter(operation.key)) {
       this.counts.applied += 1;
       this.end(operation, { result: 'ok' });
-      return this.spread.ended(operation, 'applied');
+      return this.counterChecks.onEnd(operation, 'applied');
     }
-    if (receipt.repeated) return this.repeated(operation, receipt);
+    if (receipt.repeated) return this.endRepeated(operation, receipt);
     if (receipt.conditionFailed) this.counts.refused += 1;
     else this.counts.applied += 1;
-    if (!receipt.conditionFailed && receipt.durability === 'leader') this.early.push(operation);
-    if (operation.kind !== 'batch') return this.ended(operation, receipt);
+    if (!receipt.conditionFailed && receipt.durability === 'leader') this.leaderAcked.push(operation);
+    if (operation.kind !== 'batch') return this.endSingleWrite(operation, receipt);
     this.end(operation, { result: 'ok', version: receipt.version, durability: receipt.durability });
     const { items } = receipt;
     const isFailed = items.some(({ conditionFailed }) => conditionFailed);
@@ -185,18 +185,18 @@ export class ClientChecks {
     for (const [at, part] of operation.parts.entries()) {
       const item = items[at] ?? { conditionFailed: false, version: receipt.version, counter: 0 };
       if (receipt.conditionFailed && !item.conditionFailed) this.end(part, { result: 'not_applied' });
-      else if (part.kind === 'check' && !item.conditionFailed) this.shown(part, item.version, null);
-      else if (item.conditionFailed) this.ended(part, { ...receipt, ...item });
-      else this.ended(part, { ...receipt, counter: item.counter });
+      else if (part.kind === 'check' && !item.conditionFailed) this.checkObserved(part, item.version, null);
+      else if (item.conditionFailed) this.endSingleWrite(part, { ...receipt, ...item });
+      else this.endSingleWrite(part, { ...receipt, counter: item.counter });
     }
   }
 
   /** Ends a write of one key. */
-  private ended(operation: Operation, receipt: Receipt): void {
+  private endSingleWrite(operation: Operation, receipt: Receipt): void {
     const { version, durability } = receipt;
     if (receipt.conditionFailed) {
       this.end(operation, { result: 'ok', applied: false, version, durability });
-      this.shown(operation, version, null);
+      this.checkObserved(operation, version, null);
       return;
     }
     const counter = operation.kind === 'increment' ? { value: Number(receipt.counter) } : {};
@@ -210,26 +210,26 @@ export class ClientChecks {
   }
 
   /** An earlier operation is what took effect, before this one is answered. */
-  private repeated(operation: Operation, receipt: Receipt): void {
+  private endRepeated(operation: Operation, receipt: Receipt): void {
     this.counts.repeated += 1;
     this.world.check(operation.once !== '', () => `${describe(operation)} repeats nothing`);
-    for (const one of [operation, ...operation.parts]) {
-      this.end(one, { result: 'not_applied' });
-      const isWrite = one.kind !== 'batch' && one.kind !== 'check';
-      if (isWrite && !receipt.conditionFailed) this.floors.raise(one.key, receipt.version);
+    for (const target of [operation, ...operation.parts]) {
+      this.end(target, { result: 'not_applied' });
+      const isWrite = target.kind !== 'batch' && target.kind !== 'check';
+      if (isWrite && !receipt.conditionFailed) this.floors.raise(target.key, receipt.version);
     }
   }
 
   /** Ends a write or read without a result. */
-  failed(operation: Operation, outcome: 'applied' | 'not_applied' | 'unknown', code: ErrorCode): void {
-    if (isSpread(operation.key)) return this.spreadFailed(operation, outcome, code);
+  onFailed(operation: Operation, outcome: 'applied' | 'not_applied' | 'unknown', code: ErrorCode): void {
+    if (isSaltedCounter(operation.key)) return this.onCounterFailed(operation, outcome, code);
     const { kind, partition, request } = operation;
     // An earlier operation with its idempotency key is what took effect, and may not have been enough voters.
     const ghost = this.ghost(partition);
     const isApplied = outcome === 'applied' && ghost.effectOf(request) !== undefined;
     const isRepeat = outcome === 'applied' && !isApplied && ghost.repeatOf(request) !== undefined;
     const result = isRepeat ? 'not_applied' : outcome;
-    for (const one of [operation, ...operation.parts]) this.end(one, { result, code });
+    for (const target of [operation, ...operation.parts]) this.end(target, { result, code });
     if (kind === 'get') return;
     if (outcome === 'unknown') this.counts.unknown += 1;
     if (outcome === 'applied') {
@@ -241,11 +241,11 @@ export class ClientChecks {
     }
     if (outcome === 'not_applied') {
       this.counts.notApplied += 1;
-      ghost.deny(request);
+      ghost.markNotApplied(request);
     }
   }
 
-  private spreadFailed(
+  private onCounterFailed(
     operation: Operation,
     outcome: 'applied' | 'not_applied' | 'unknown',
     code: ErrorCode,
@@ -253,20 +253,20 @@ export class ClientChecks {
     this.end(operation, { result: outcome, code });
     if (operation.kind === 'get') return;
     this.counts[outcome === 'not_applied' ? 'notApplied' : outcome] += 1;
-    this.spread.ended(operation, outcome);
+    this.counterChecks.onEnd(operation, outcome);
     if (outcome !== 'not_applied') return;
-    for (const { partition, request } of operation.pins) this.ghost(partition).deny(request);
+    for (const { partition, request } of operation.pins) this.ghost(partition).markNotApplied(request);
   }
 
   /** A session is told that what it was acknowledged early in an epoch is lost: that must be true. */
-  lossTold(operation: Operation, epoch: number, asked: GetOperation | null): void {
+  onWriteLost(operation: Operation, epoch: number, get: GetOperation | null): void {
     // Without a question it is of too many writes at `leader` that some may be lost.
     this.world.check(
-      epoch > 0 || asked === null,
+      epoch > 0 || get === null,
       () => `${describe(operation)} is told that what is committed is not there`,
     );
-    this.losses.add(lossOf(operation, epoch));
-    const mark = asked?.early.find((early) => early.epoch === epoch);
+    this.losses.add(lossKey(operation, epoch));
+    const mark = get?.early.find((early) => early.epoch === epoch);
     if (mark === undefined) return;
     const entry = this.ghost(operation.partition).at(mark.index)?.entry;
     this.world.check(
@@ -276,29 +276,30 @@ export class ClientChecks {
   }
 
   /** Ends a read with the value that the cluster has returned. */
-  read(operation: Operation, value: Value): void {
+  onRead(operation: Operation, value: Value): void {
     const { client, key, seen } = operation;
     const get = { keyspace: '', key: Buffer.from(key), sessionIndex: seen?.sessionIndex ?? 0 };
     this.seenIndex.check(client, get, value);
-    this.readResult(operation, value);
+    this.onReadResult(operation, value);
   }
 
   /** Ends a read, whatever its `seenIndex`: it must be at or above everything finished at its start, or what its session had seen by then. */
-  readResult(operation: Operation, value: Value): void {
+  onReadResult(operation: Operation, value: Value): void {
     const content = value.found ? contentOf(value) : null;
-    const shown = content === null ? {} : { version: value.version, value: content };
-    this.end(operation, { result: 'ok', found: value.found, ...shown });
+    const observed = content === null ? {} : { version: value.version, value: content };
+    this.end(operation, { result: 'ok', found: value.found, ...observed });
     this.counts.reads += 1;
-    if (isSpread(operation.key)) return this.spread.read(operation, Number(content ?? 0), value.stalenessMs);
+    if (isSaltedCounter(operation.key))
+      return this.counterChecks.onRead(operation, Number(content ?? 0), value.stalenessMs);
     const version = value.found ? value.version : 0;
     const text = content === null ? null : String(content);
     const { level, seen } = operation;
-    if (level === 'stale') return this.checkAge(operation, value.stalenessMs, version, text);
-    if (level !== 'session') return this.shown(operation, version, text);
+    if (level === 'stale') return this.checkStaleness(operation, value.stalenessMs, version, text);
+    if (level !== 'session') return this.checkObserved(operation, version, text);
     const marks = seen!.early.map(({ index }) => index);
-    this.positionOf({ ...operation, floor: Math.max(seen!.sessionIndex, ...marks) }, version, text);
+    this.findPosition({ ...operation, floor: Math.max(seen!.sessionIndex, ...marks) }, version, text);
     for (const { index, epoch } of seen!.early) {
-      if (this.losses.has(lossOf(operation, epoch))) continue;
+      if (this.losses.has(lossKey(operation, epoch))) continue;
       const entry = this.ghost(operation.partition).at(index)?.entry;
       this.world.check(
         entry?.epoch === epoch,
@@ -309,32 +310,34 @@ export class ClientChecks {
 
   /** The version that was last shown of a key to anybody; 0: none. */
   versionOf(key: string): number {
-    return this.floors.shownOf(key);
+    return this.floors.keyFloor(key);
   }
 
   /** An operation was shown a version of its key, 0 for absent: at or above everything finished at its start. */
-  private shown(operation: Operation, version: number, content: string | null): void {
-    this.floors.raise(operation.key, this.positionOf(operation, version, content));
+  private checkObserved(operation: Operation, version: number, content: string | null): void {
+    this.floors.raise(operation.key, this.findPosition(operation, version, content));
   }
 
   /** Returns the earliest position at or after the floor at which that was what the key held. */
-  private positionOf(operation: Operation, version: number, content: string | null): number {
+  private findPosition(operation: Operation, version: number, content: string | null): number {
     const ghost = this.ghost(operation.partition);
     const key = toLatin1(userKey('', Buffer.from(operation.key)));
     const states = [INITIAL, ...ghost.history(key)];
     const position =
-      version > 0 ? this.foundAt(operation, version, content, states) : absentAt(states, operation.floor);
+      version > 0
+        ? this.checkFoundAt(operation, version, content, states)
+        : findAbsentPosition(states, operation.floor);
     this.world.check(
       position !== null,
       () =>
-        `invariant 10: ${describe(operation)} returns absent, floor ${operation.floor}, history ${list(states)}`,
+        `invariant 10: ${describe(operation)} returns absent, floor ${operation.floor}, history ${formatStates(states)}`,
     );
     return position;
   }
 
   /** Returns the writes that were acknowledged at `leader` and are not committed; call once everything is. */
-  lost(): Operation[] {
-    return this.early.filter(
+  lostWrites(): Operation[] {
+    return this.leaderAcked.filter(
       ({ partition, request }) => this.ghost(partition).effectOf(request) === undefined,
     );
   }
@@ -344,96 +347,106 @@ export class ClientChecks {
    * ids: a call has another one once its run has fallen apart. Call once everything is committed.
    */
   checkPutsOnce(): void {
-    const times = new Map<string, number>();
+    const applyCounts = new Map<string, number>();
     for (const ghost of this.ghosts) {
       for (let index = 1; index <= ghost.length; index += 1) {
         const { entry, effect } = ghost.at(index)!;
         for (const command of effect === 'applied' ? keyCommands(entry.command) : []) {
           if (command.kind !== 'put') continue;
           const value = toLatin1(command.value);
-          times.set(value, (times.get(value) ?? 0) + 1);
+          applyCounts.set(value, (applyCounts.get(value) ?? 0) + 1);
         }
       }
     }
     for (const operation of this.history) {
       if (operation.kind !== 'put' || operation.once !== '') continue;
-      const found = times.get(operation.input) ?? 0;
-      const told = operation.result?.result;
+      const found = applyCounts.get(operation.input) ?? 0;
+      const outcome = operation.result?.result;
       this.world.check(
-        found <= (told === 'not_applied' ? 0 : 1),
-        () => `invariant 11: ${describe(operation)} is ${told}, and is in the log ${found} times`,
+        found <= (outcome === 'not_applied' ? 0 : 1),
+        () => `invariant 11: ${describe(operation)} is ${outcome}, and is in the log ${found} times`,
       );
     }
   }
 
   /** A node answers a request. Checked when the reply leaves: a later commit is no excuse. */
-  replied(node: string, request: Request, clientId: Uint8Array, reply: Reply): void {
-    this.seenIndex.replied(node, request, reply);
+  onReply(node: string, request: Request, clientId: Uint8Array, reply: Reply): void {
+    this.seenIndex.onReply(node, request, reply);
     if (reply.result !== 'receipt' || reply.receipt == null || request.operation === 'salt') return;
     const { receipt } = reply;
     const ghost = this.ghost(receipt.partition);
     const name = requestName(toLatin1(clientId), request.sequence);
-    const what = `${node} acknowledges ${receipt.durability} ${name} as p${receipt.partition}/${receipt.version}`;
+    const label = `${node} acknowledges ${receipt.durability} ${name} as p${receipt.partition}/${receipt.version}`;
     const partition = request.saltSet ? request.saltIn! - 1 : partitionOf(request.key, this.ghosts.length);
-    this.world.check(receipt.partition === partition, () => `${what}: the key is in p${partition}`);
+    this.world.check(receipt.partition === partition, () => `${label}: the key is in p${partition}`);
     if (receipt.durability === 'leader') {
-      this.checkLeaderAck(node, receipt, request.sequence, what);
+      this.checkLeaderAck(node, receipt, request.sequence, label);
       return;
     }
     const repeat = ghost.repeatOf(name);
     this.world.check(
       receipt.repeated === (repeat !== undefined),
-      () => `invariant 11: ${what} as ${receipt.repeated ? '' : 'not '}repeated`,
+      () => `invariant 11: ${label} as ${receipt.repeated ? '' : 'not '}repeated`,
     );
     if (receipt.conditionFailed) {
       const refusal = repeat ?? ghost.refusalOf(name);
-      const told = versions(receipt.items);
+      const reportedVersions = formatVersions(receipt.items);
       if (request.saltSet) this.world.count('sub-counter was closed');
-      const isSame = request.saltSet ? told === '' : versions(refusal?.items ?? []) === told;
+      const isSame = request.saltSet
+        ? reportedVersions === ''
+        : formatVersions(refusal?.items ?? []) === reportedVersions;
       this.world.check(
         refusal?.version === receipt.version && isSame,
         () =>
-          `invariant 11: ${what} (${told}) as refused, which was ${refusal?.version} at ${refusal?.index}`,
+          `invariant 11: ${label} (${reportedVersions}) as refused, which was ${refusal?.version} at ${refusal?.index}`,
       );
       return;
     }
     const index = repeat?.index ?? ghost.effectOf(name);
-    this.world.check(index === receipt.version, () => `invariant 6: ${what}, committed is ${index}`);
+    this.world.check(index === receipt.version, () => `invariant 6: ${label}, committed is ${index}`);
     const { epoch } = ghost.at(receipt.version)!.entry;
     const epochKnown = receipt.epoch === epoch || (receipt.duplicate && receipt.epoch === 0);
-    this.world.check(epochKnown, () => `${what} in epoch ${receipt.epoch}, committed in ${epoch}`);
-    const counted = (key: Uint8Array, counter: number | bigint): void => {
+    this.world.check(epochKnown, () => `${label} in epoch ${receipt.epoch}, committed in ${epoch}`);
+    const checkCounter = (key: Uint8Array, counter: number | bigint): void => {
       const { content } = ghost.stateAt(toLatin1(userKey(request.keyspace, key)), receipt.version);
-      const told = String(counter);
-      this.world.check(content === told, () => `invariant 11: ${what}: counter ${told}, is ${content}`);
+      const reportedCounter = String(counter);
+      this.world.check(
+        content === reportedCounter,
+        () => `invariant 11: ${label}: counter ${reportedCounter}, is ${content}`,
+      );
     };
     if (request.saltSet) this.world.count('sub-counter incremented');
     if (request.increment?.unread)
-      this.world.check(receipt.counter === 0, () => `${what}: counter ${receipt.counter} is told`);
-    else if (request.operation === 'increment') counted(request.key, receipt.counter);
+      this.world.check(receipt.counter === 0, () => `${label}: counter ${receipt.counter} is told`);
+    else if (request.operation === 'increment') checkCounter(request.key, receipt.counter);
     for (const [at, item] of (request.batch?.items ?? []).entries()) {
-      if (item.operation === 'increment') counted(item.key, receipt.items[at]!.counter);
+      if (item.operation === 'increment') checkCounter(item.key, receipt.items[at]!.counter);
     }
-    if (receipt.durability === 'all') this.checkAll(receipt, epoch, what);
+    if (receipt.durability === 'all') this.checkAckAll(receipt, epoch, label);
   }
 
   /** A stale read shows all that was acknowledged longer before its call than the bound that it tells. */
-  private checkAge(operation: Operation, stalenessMs: number, version: number, content: string | null): void {
+  private checkStaleness(
+    operation: Operation,
+    stalenessMs: number,
+    version: number,
+    content: string | null,
+  ): void {
     const { key, call, maxStalenessMs } = operation;
-    const told = () => `${describe(operation)} is told ${stalenessMs} ms, may be ${maxStalenessMs}`;
-    this.world.check(maxStalenessMs === 0 || stalenessMs <= maxStalenessMs, told);
-    const since = call - stalenessMs / SLOWEST_CLOCK;
-    const floor = this.floors.before(key, since);
-    this.positionOf({ ...operation, floor }, version, content);
+    const message = () => `${describe(operation)} is told ${stalenessMs} ms, may be ${maxStalenessMs}`;
+    this.world.check(maxStalenessMs === 0 || stalenessMs <= maxStalenessMs, message);
+    const since = call - stalenessMs / CLOCK_RATE_MIN;
+    const floor = this.floors.floorBefore(key, since);
+    this.findPosition({ ...operation, floor }, version, content);
   }
 
-  private checkLeaderAck(node: string, receipt: Receipt, sequence: number, what: string): void {
+  private checkLeaderAck(node: string, receipt: Receipt, sequence: number, label: string): void {
     const entry = this.invariants.durableLog(node, receipt.partition)?.at(receipt.version);
     const found = entry === undefined ? null : decodeEntry(entry.payload).requestId;
-    this.world.check(found?.sequence === sequence, () => `${what}, which is not durable there`);
+    this.world.check(found?.sequence === sequence, () => `${label}, which is not durable there`);
   }
 
-  private checkAll(receipt: Receipt, epoch: number, what: string): void {
+  private checkAckAll(receipt: Receipt, epoch: number, label: string): void {
     const record = this.invariants.record(receipt.partition);
     const holders = (record?.voters ?? []).filter(({ node, id }) => {
       const log = this.invariants.durableLog(node, receipt.partition);
@@ -445,11 +458,11 @@ export class ClientChecks {
     const comparable = record?.epoch === epoch && !this.invariants.isBehind(receipt.partition);
     this.world.check(
       !comparable || holders.length === record?.voters.length,
-      () => `${what}, only ${holders.map(({ node }) => node).join(' ')} hold it durably`,
+      () => `${label}, only ${holders.map(({ node }) => node).join(' ')} hold it durably`,
     );
   }
 
-  private foundAt(
+  private checkFoundAt(
     operation: Operation,
     version: number,
     content: string | null,
@@ -459,7 +472,7 @@ export class ClientChecks {
     this.world.check(
       state !== undefined && state.kind !== 'absent' && (content === null || state.content === content),
       () =>
-        `invariant 10: ${describe(operation)} returns ${content} version ${version}, history ${list(states)}`,
+        `invariant 10: ${describe(operation)} returns ${content} version ${version}, history ${formatStates(states)}`,
     );
     const next = states.find(({ index }) => index > version);
     this.world.check(
@@ -483,7 +496,7 @@ export class ClientChecks {
   }
 }
 
-function lossOf({ client, partition }: Operation, epoch: number): string {
+function lossKey({ client, partition }: Operation, epoch: number): string {
   return `${client} p${partition} e${epoch}`;
 }
 
@@ -493,7 +506,7 @@ function contentOf({ codec, value }: Value): string | number {
 }
 
 /** The earliest position at or after `floor` at which the key was absent; null if there is none. */
-function absentAt(states: readonly KeyState[], floor: number): number | null {
+function findAbsentPosition(states: readonly KeyState[], floor: number): number | null {
   for (const [at, state] of states.entries()) {
     const next = states[at + 1];
     if (state.kind === 'absent' && (next === undefined || next.index > floor))
@@ -502,19 +515,20 @@ function absentAt(states: readonly KeyState[], floor: number): number | null {
   return null;
 }
 
-function list(states: readonly KeyState[]): string {
+function formatStates(states: readonly KeyState[]): string {
   return states
     .slice(-12)
     .map((state) => `${state.index}:${state.kind} ${state.content}`)
     .join(', ');
 }
 
-function versions(items: readonly { readonly version: number }[]): string {
+function formatVersions(items: readonly { readonly version: number }[]): string {
   return items.map(({ version }) => version).join(' ');
 }
 
 function describe(operation: Operation): string {
   const { client, kind, key, input, ack, request, call, condition, ttlMs } = operation;
-  const asked = condition === null ? input : `${input} if ${condition.kind.slice(10)} ${condition.version}`;
-  return `${client} ${kind} ${key} ${asked} ${ttlMs === 0 ? '' : `ttl ${ttlMs} `}${kind === 'get' ? `${operation.level} ` : `${ack} ${request} `}(called ${call.toFixed(0)})`;
+  const argument =
+    condition === null ? input : `${input} if ${condition.kind.slice(10)} ${condition.version}`;
+  return `${client} ${kind} ${key} ${argument} ${ttlMs === 0 ? '' : `ttl ${ttlMs} `}${kind === 'get' ? `${operation.level} ` : `${ack} ${request} `}(called ${call.toFixed(0)})`;
 }

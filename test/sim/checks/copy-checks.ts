@@ -13,10 +13,10 @@ import type { GhostPartition } from './ghost.ts';
 import type { Invariants } from './invariants.ts';
 
 /** Time between two looks, ms. */
-const EVERY_MS = 3;
+const CHECK_INTERVAL_MS = 3;
 
 /** What is looked at. */
-export interface CopySurroundings {
+export interface CopyCheckDeps {
   readonly world: World;
   readonly nodes: readonly SimNode[];
   readonly ghosts: readonly GhostPartition[];
@@ -24,40 +24,40 @@ export interface CopySurroundings {
 }
 
 /** Begins to look, and never ends. */
-export function watchCopies(around: CopySurroundings): void {
-  around.world.schedule(EVERY_MS, () => {
-    for (const node of around.nodes) {
-      for (const leadership of node.core?.leaderships() ?? []) check(around, node.id, leadership);
+export function watchCopies(deps: CopyCheckDeps): void {
+  deps.world.schedule(CHECK_INTERVAL_MS, () => {
+    for (const node of deps.nodes) {
+      for (const leadership of node.core?.leaderships() ?? []) checkCopies(deps, node.id, leadership);
     }
-    watchCopies(around);
+    watchCopies(deps);
   });
 }
 
-function check(around: CopySurroundings, node: string, { leader, salting }: Leadership): void {
-  const { ghosts } = around;
-  const world: World = around.world;
+function checkCopies(deps: CopyCheckDeps, node: string, { leader, salting }: Leadership): void {
+  const { ghosts } = deps;
+  const world: World = deps.world;
   const { partition } = leader.replica;
-  for (const [name, value] of salting.held.all()) {
-    if (!mayBeConfirmed(around, leader)) return;
+  for (const [name, value] of salting.heldCopies.all()) {
+    if (!mayBeConfirmed(deps, leader)) return;
     const { key } = splitUserKey(Buffer.from(name, 'latin1'));
     const states = ghosts[partitionOf(key, ghosts.length)]!.history(name);
     const last = states.at(-1);
-    const present = last === undefined || last.kind === 'absent' ? 0 : last.index;
-    const held = value.found ? value.version : 0;
+    const currentVersion = last === undefined || last.kind === 'absent' ? 0 : last.index;
+    const heldVersion = value.found ? value.version : 0;
     world.count('copy looked at');
     world.check(
-      held === present,
+      heldVersion === currentVersion,
       () =>
-        `invariant 12: ${node} holds ${Buffer.from(key)} as of ${held} in p${partition}, it is as of ${present}`,
+        `invariant 12: ${node} holds ${Buffer.from(key)} as of ${heldVersion} in p${partition}, it is as of ${currentVersion}`,
     );
   }
 }
 
 /** Whether a quorum may still answer that it has promised no later epoch. */
-function mayBeConfirmed({ invariants }: CopySurroundings, { replica, epoch, voters }: Leader): boolean {
-  const loyal = voters.filter(({ id, node }) => {
+function mayBeConfirmed({ invariants }: CopyCheckDeps, { replica, epoch, voters }: Leader): boolean {
+  const confirmingVoters = voters.filter(({ id, node }) => {
     const meta = invariants.durableLog(node, replica.partition)?.meta;
     return meta?.replica === id && meta.promiseEpoch <= epoch;
   });
-  return loyal.length >= quorumSize(voters.length);
+  return confirmingVoters.length >= quorumSize(voters.length);
 }

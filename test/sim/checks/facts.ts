@@ -24,7 +24,7 @@ export interface NodeFacts {
   wal: ShadowWal;
   boot: number;
   /** Something of this data directory was damaged on purpose, ever: replicas may be found damaged. */
-  injured: boolean;
+  wasDamaged: boolean;
   /** By partition: commit index reported in this run, and the replica that reported it. */
   commits: Map<number, { replica: string; commit: number }>;
 }
@@ -47,7 +47,7 @@ export interface PartitionFacts {
   /** The topology store was put back, ever: records may be rebuilt. */
   restored: boolean;
   /** The store has forgotten something, and no record of this epoch or a later one is established again; 0: it has not. */
-  forgotten: number;
+  forgottenEpoch: number;
   /** The highest epoch that was ever in a record. */
   epochMax: number;
   readonly epochs: Map<number, EpochFacts>;
@@ -70,7 +70,7 @@ export class Facts {
       ghost,
       record: null,
       restored: false,
-      forgotten: 0,
+      forgottenEpoch: 0,
       epochMax: 0,
       epochs: new Map(),
       commits: [],
@@ -101,7 +101,7 @@ export class Facts {
   }
 
   /** Whether the partition has a record and no replica is lost that it names, or that the promises of those name. */
-  isWhole(partition: number): boolean {
+  isIntact(partition: number): boolean {
     const { record } = this.partition(partition);
     if (record === null) return false;
     const named = [...record.voters, ...record.previousVoters];
@@ -113,7 +113,7 @@ export class Facts {
   }
 
   /** The highest epoch in whose record a leader was named. */
-  ledMax({ epochs }: PartitionFacts): number {
+  highestLedEpoch({ epochs }: PartitionFacts): number {
     let max = 0;
     for (const [epoch, { recorded }] of epochs) if (recorded !== null && epoch > max) max = epoch;
     return max;
@@ -123,7 +123,7 @@ export class Facts {
   isBehind(part: PartitionFacts): boolean {
     const { restored, record } = part;
     if (!restored) return false;
-    const led = this.ledMax(part);
+    const led = this.highestLedEpoch(part);
     return record === null || led > record.epoch || (led === record.epoch && record.leader === null);
   }
 

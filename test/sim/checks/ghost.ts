@@ -6,7 +6,7 @@
  * INVARIANT: the log only grows; a request id takes effect at most once (docs/internals/protocol.md, invariant 11).
  */
 import { toLatin1 } from '../../../src/common/bytes.ts';
-import { SUB_KEPT_MS } from '../../../src/common/limits.ts';
+import { SUB_COUNTER_RETENTION_MS } from '../../../src/common/limits.ts';
 import type { DedupTable } from '../../../src/node/core/state/dedup-table.ts';
 import {
   type Command,
@@ -20,8 +20,8 @@ import {
 import { encodeRecord } from '../../../src/node/core/state/idempotency.ts';
 import type { DueKey } from '../../../src/node/core/state/layout.ts';
 import type { ItemResult, WriteResult } from '../../../src/node/core/state/result.ts';
-import { isSubSet, type SubSet } from '../../../src/node/core/state/salt-sets.ts';
-import { closedSubRow, openSubRow } from '../../../src/node/core/state/sub-rows.ts';
+import { isSubCounterSet, type SubCounterSet } from '../../../src/node/core/state/salt-sets.ts';
+import { closedSubCounterKey, openSubCounterKey } from '../../../src/node/core/state/sub-rows.ts';
 import type { World } from '../world.ts';
 
 /** One state of a key: from `index` on (until the next one) it has this content. */
@@ -50,7 +50,7 @@ export interface GhostChange {
 }
 
 /** What a write has come to that its receipt repeats: where, the version it tells, and those of a batch's operations. */
-export interface Verdict {
+export interface WriteOutcome {
   readonly index: number;
   readonly version: number;
   readonly items: readonly ItemResult[];
@@ -69,7 +69,7 @@ export function requestName(client: string, sequence: number): string {
   return `${client}#${sequence}`;
 }
 
-function holds(command: KeyCommand, current: KeyState): boolean {
+function conditionHolds(command: KeyCommand, current: KeyState): boolean {
   const isPresent = current.kind !== 'absent';
   if (command.kind === 'touch' && !isPresent) return false;
   if (!('condition' in command)) return true;
@@ -87,20 +87,23 @@ export class GhostPartition {
   /** Of the entry that is being committed. */
   private changes: GhostChange[] = [];
   /** Keys that this entry has found expired, and has not written yet. */
-  private hidden = new Set<string>();
+  private expiredKeys = new Set<string>();
   private readonly keys = new Map<string, KeyState[]>();
   private readonly effects = new Map<string, number>();
-  private readonly refusals = new Map<string, Verdict>();
-  private readonly repeats = new Map<string, Verdict>();
+  private readonly refusals = new Map<string, WriteOutcome>();
+  private readonly repeats = new Map<string, WriteOutcome>();
   /** By key of the record: what the write came to that left it. */
-  private readonly records = new Map<string, { readonly fingerprint: string; readonly verdict: Verdict }>();
+  private readonly records = new Map<
+    string,
+    { readonly fingerprint: string; readonly outcome: WriteOutcome }
+  >();
   private readonly sessions: DedupTable;
   /** Told of every entry before it is committed. */
   onEntry: (where: string, entry: Entry) => void = () => {};
   /** Of salted counters. */
-  private readonly subSets = new Map<string, SubSet>();
+  private readonly subSets = new Map<string, SubCounterSet>();
   /** Requests that were told `not_applied`, by name. */
-  private readonly denied = new Set<string>();
+  private readonly notApplied = new Set<string>();
 
   constructor(world: World, partition: number, sessions: DedupTable) {
     this.world = world;
@@ -130,7 +133,7 @@ export class GhostPartition {
     world.check(entry.index === this.log.length + 1, () => `ghost of p${this.partition} grows in order`);
     this.onEntry(`p${this.partition}/${entry.index}`, entry);
     this.changes = [];
-    const effect = this.perform(entry);
+    const effect = this.applyEntry(entry);
     this.log.push({ entry, hash, effect, changes: this.changes });
   }
 
@@ -140,18 +143,18 @@ export class GhostPartition {
   }
 
   /** The place at which a request was found not to hold its condition. */
-  refusalOf(name: string): Verdict | undefined {
+  refusalOf(name: string): WriteOutcome | undefined {
     return this.refusals.get(name);
   }
 
   /** What an earlier write with the same idempotency key came to, where a request was told that. */
-  repeatOf(name: string): Verdict | undefined {
+  repeatOf(name: string): WriteOutcome | undefined {
     return this.repeats.get(name);
   }
 
   /** Takes note that a client was told `not_applied`: it must not be in effect, now or later. */
-  deny(name: string): void {
-    this.denied.add(name);
+  markNotApplied(name: string): void {
+    this.notApplied.add(name);
     this.world.check(
       !this.effects.has(name),
       () =>
@@ -160,7 +163,7 @@ export class GhostPartition {
   }
 
   /** The sub-counters of a key (latin1 user key) after the last entry. */
-  subSetOf(key: string): SubSet | undefined {
+  subSetOf(key: string): SubCounterSet | undefined {
     return this.subSets.get(key);
   }
 
@@ -184,12 +187,12 @@ export class GhostPartition {
   }
 
   /** The keys (latin1 user keys) that are present after the entry at `index`. */
-  present(index: number): string[] {
+  presentKeys(index: number): string[] {
     return [...this.keys.keys()].filter((key) => this.stateAt(key, index).kind !== 'absent');
   }
 
   /** Whether a value is present whose time was before `clock`. */
-  hasOlder(clock: number): boolean {
+  hasExpiredBefore(clock: number): boolean {
     for (const states of this.keys.values()) {
       const { kind, expiresAt } = states.at(-1)!;
       if (kind !== 'absent' && expiresAt > 0 && expiresAt < clock) return true;
@@ -197,7 +200,7 @@ export class GhostPartition {
     return false;
   }
 
-  private perform(entry: Entry): GhostEntry['effect'] {
+  private applyEntry(entry: Entry): GhostEntry['effect'] {
     const { command, requestId } = entry;
     if (command.kind === 'expireSessions') this.sessions.expire(command.before);
     if (command.kind === 'expireKeys') this.expire(entry, command.due);
@@ -214,7 +217,7 @@ export class GhostPartition {
       before === undefined,
       () => `invariant 11: ${name} takes effect twice: ${before} and ${where}`,
     );
-    if (entry.checksExpiry !== true) return this.request(name, entry);
+    if (entry.checksExpiry !== true) return this.applyRequest(name, entry);
     const named = keyCommands(command).map(({ key }) => key);
     const expired = (command.kind === 'once' ? [command.record, ...named] : named)
       .map(toLatin1)
@@ -222,24 +225,24 @@ export class GhostPartition {
         const { kind, expiresAt } = this.lastOf(key);
         return kind !== 'absent' && expiresAt > 0 && expiresAt <= entry.timestamp;
       });
-    this.hidden = new Set(expired);
-    const effect = this.request(name, entry);
+    this.expiredKeys = new Set(expired);
+    const effect = this.applyRequest(name, entry);
     if (expired.length > 0) this.world.count(`write met an expired key: ${effect}`);
     // What the write has not replaced is removed, and watches are told so after its other changes.
-    for (const key of this.hidden) this.push(key, { ...ABSENT, index: entry.index });
+    for (const key of this.expiredKeys) this.push(key, { ...ABSENT, index: entry.index });
     return effect;
   }
 
   /** Carries out a request that is not a duplicate. */
-  private request(name: string, entry: Entry): GhostEntry['effect'] {
+  private applyRequest(name: string, entry: Entry): GhostEntry['effect'] {
     const { command } = entry;
     if (command.kind !== 'once') return this.execute(name, entry, command);
     const record = this.records.get(toLatin1(command.record));
-    if (record === undefined || this.seenBy(command.record, entry.index).kind === 'absent') {
+    if (record === undefined || this.visibleState(command.record, entry.index).kind === 'absent') {
       return this.execute(name, entry, command.write, command);
     }
     if (record.fingerprint !== toLatin1(command.fingerprint)) return 'refused';
-    this.repeats.set(name, record.verdict);
+    this.repeats.set(name, record.outcome);
     return 'repeated';
   }
 
@@ -252,12 +255,12 @@ export class GhostPartition {
   ): GhostEntry['effect'] {
     const { index, epoch } = entry;
     const commands = keyCommands(write);
-    const failed = commands.map((command) => !holds(command, this.stateOf(command, index)));
+    const failed = commands.map((command) => !conditionHolds(command, this.stateOf(command, index)));
     const isFailed = failed.includes(true);
     const versions = commands.map((command) => this.versionOf(command, index));
     if (!isFailed) {
       this.world.check(
-        !this.denied.has(name),
+        !this.notApplied.has(name),
         () => `invariant 11: ${name} was told not_applied, takes effect at p${this.partition}/${index}`,
       );
       this.effects.set(name, index);
@@ -270,36 +273,36 @@ export class GhostPartition {
       return { failed: false, version: this.versionOf(command, index), counter };
     });
     const isBatch = write.kind === 'batch';
-    const told = isBatch && (isFailed || !commands.every(isBlind)) ? items : [];
+    const reportedItems = isBatch && (isFailed || !commands.every(isBlind)) ? items : [];
     const version = isFailed ? (isBatch ? 0 : versions[0]!) : index;
-    const verdict = { index, version, items: told };
-    if (isFailed) this.refusals.set(name, verdict);
+    const outcome = { index, version, items: reportedItems };
+    if (isFailed) this.refusals.set(name, outcome);
     if (once !== null) {
-      const rest = isBatch && told.length > 0 ? { items: told } : {};
+      const rest = isBatch && reportedItems.length > 0 ? { items: reportedItems } : {};
       const counter = isBatch ? null : items[0]!.counter;
       const result: WriteResult = isFailed
         ? { kind: 'condition', index, version, ...rest }
         : { kind: 'applied', index, epoch, counter, ...rest };
-      this.record(once, verdict, result);
+      this.record(once, outcome, result);
     }
     return isFailed ? 'condition' : 'applied';
   }
 
-  private record(once: Once, verdict: Verdict, result: WriteResult): void {
+  private record(once: Once, outcome: WriteOutcome, result: WriteResult): void {
     const key = toLatin1(once.record);
-    this.records.set(key, { fingerprint: toLatin1(once.fingerprint), verdict });
+    this.records.set(key, { fingerprint: toLatin1(once.fingerprint), outcome });
     const content = toLatin1(encodeRecord(once.fingerprint, result));
-    this.push(key, { index: verdict.index, kind: 'value', content, expiresAt: once.keptUntil });
+    this.push(key, { index: outcome.index, kind: 'value', content, expiresAt: once.keptUntil });
   }
 
   private stateOf({ key }: KeyCommand, index: number): KeyState {
-    return this.seenBy(key, index);
+    return this.visibleState(key, index);
   }
 
   /** The state of a key as the write at `index` sees it. */
-  private seenBy(key: Uint8Array, index: number): KeyState {
+  private visibleState(key: Uint8Array, index: number): KeyState {
     const name = toLatin1(key);
-    return this.hidden.has(name) ? ABSENT : this.stateAt(name, index);
+    return this.expiredKeys.has(name) ? ABSENT : this.stateAt(name, index);
   }
 
   /** Version of what a key holds; 0: nothing. */
@@ -317,9 +320,9 @@ export class GhostPartition {
         () => `${where} ends ${name} at ${entry.timestamp}, before its time ${expiresAt}`,
       );
       const state = this.stateAt(name, entry.index);
-      const ends = state.kind !== 'absent' && state.expiresAt === expiresAt;
-      this.world.count(ends ? 'value expired' : 'value overwritten before its time');
-      if (ends) this.push(name, { ...ABSENT, index: entry.index });
+      const isExpired = state.kind !== 'absent' && state.expiresAt === expiresAt;
+      this.world.count(isExpired ? 'value expired' : 'value overwritten before its time');
+      if (isExpired) this.push(name, { ...ABSENT, index: entry.index });
     }
   }
 
@@ -334,7 +337,7 @@ export class GhostPartition {
     });
     const state = this.stateAt(key, index);
     if (command.kind === 'salt') {
-      if (!isSubSet(command.set) || state.kind === 'value' || state.expiresAt > 0) return;
+      if (!isSubCounterSet(command.set) || state.kind === 'value' || state.expiresAt > 0) return;
       this.push(key, counter(state.kind === 'absent' ? '0' : state.content));
       this.subSets.set(key, command.set);
       this.world.count('counter salted');
@@ -345,24 +348,24 @@ export class GhostPartition {
       this.world.count('counter unsalted');
     } else {
       const [open, closed] = [
-        openSubRow(command.counter, command.salted),
-        closedSubRow(command.counter, command.salted),
+        openSubCounterKey(command.counter, command.salted),
+        closedSubCounterKey(command.counter, command.salted),
       ].map(toLatin1);
-      const [counting, ended] = [this.stateAt(open!, index), this.stateAt(closed!, index)];
-      const isOpen = counting.kind === 'counter';
-      const isClosed = ended.kind === 'counter';
+      const [openState, closedState] = [this.stateAt(open!, index), this.stateAt(closed!, index)];
+      const isOpen = openState.kind === 'counter';
+      const isClosed = closedState.kind === 'counter';
       if (command.action === 'open' && !isOpen && !isClosed) this.push(open!, counter('0'));
       if (command.action === 'close' && isOpen) {
         this.push(open!, { ...ABSENT, index });
-        this.push(closed!, counter(counting.content));
+        this.push(closed!, counter(openState.content));
       }
-      if (command.action === 'forget' && isClosed && ended.expiresAt === 0)
-        this.push(closed!, counter(ended.content, timestamp + SUB_KEPT_MS));
+      if (command.action === 'forget' && isClosed && closedState.expiresAt === 0)
+        this.push(closed!, counter(closedState.content, timestamp + SUB_COUNTER_RETENTION_MS));
     }
   }
 
   private push(key: string, state: KeyState): void {
-    this.hidden.delete(key);
+    this.expiredKeys.delete(key);
     this.changes.push({ key, state });
     const states = this.keys.get(key);
     if (states === undefined) this.keys.set(key, [state]);

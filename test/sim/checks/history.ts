@@ -19,7 +19,7 @@ const LIMITS = {
 };
 
 /** Microseconds; what the clock cannot tell apart counts as concurrent. */
-function micros(ms: number): number {
+function toMicros(ms: number): number {
   return Math.floor(ms * 1_000);
 }
 
@@ -38,14 +38,14 @@ export function toEvent(operation: Operation): HistoryEvent {
     // The clocks of simulated nodes are seconds apart, and an expiry comes by those; the ghost checks its log time.
     ...(ttlMs === 0 ? {} : { ttlMs: 1 }),
     ...(kind === 'get' ? { level } : { ack }),
-    call: micros(call),
-    return: end === null ? null : micros(end),
+    call: toMicros(call),
+    return: end === null ? null : toMicros(end),
     output: result,
   };
 }
 
 /** Returns the keys whose history is not linearizable, or could not be decided. */
-export function judge(history: readonly Operation[]): KeyReport[] {
+export function checkHistory(history: readonly Operation[]): KeyReport[] {
   const keys = new Map<string, HistoryEvent[]>();
   for (const operation of history) {
     const events = keys.get(operation.key);

@@ -30,37 +30,37 @@ export class Invariants {
   }
 
   /** A node begins with an empty data directory; whatever it had before is gone for ever. */
-  wiped(node: string): void {
-    this.replaced(node, new ShadowWal());
+  onWiped(node: string): void {
+    this.replaceDirectory(node, new ShadowWal());
   }
 
   /** What the checks know of a node's data directory, for a copy of it that is taken now. */
-  copied(node: string): ShadowWal {
+  copyShadow(node: string): ShadowWal {
     return this.facts.node(node).wal.copy();
   }
 
   /** A copy of a node's data directory takes its place: none of the replicas in either may ever answer again. */
-  putBack(node: string, copy: ShadowWal): void {
-    this.replaced(node, copy.copy());
-    this.facts.node(node).injured = true;
+  onCopyRestored(node: string, copy: ShadowWal): void {
+    this.replaceDirectory(node, copy.copy());
+    this.facts.node(node).wasDamaged = true;
     for (const { meta } of copy.appended.values()) {
       if (meta !== null) this.facts.replica(meta.replica, node).dead = true;
     }
   }
 
-  private replaced(node: string, wal: ShadowWal): void {
+  private replaceDirectory(node: string, wal: ShadowWal): void {
     const before = this.facts.nodes.get(node);
     for (const { meta } of before?.wal.appended.values() ?? []) {
       if (meta !== null) this.facts.replica(meta.replica, node).dead = true;
     }
-    this.facts.nodes.set(node, { wal, boot: 0, injured: false, commits: new Map() });
+    this.facts.nodes.set(node, { wal, boot: 0, wasDamaged: false, commits: new Map() });
   }
 
   /** Something on the node's disk is damaged: until a replica is known to be damaged or intact, it counts as lost. */
-  tainted(node: string): void {
+  markTainted(node: string): void {
     const facts = this.facts.node(node);
     facts.wal.tainted = true;
-    facts.injured = true;
+    facts.wasDamaged = true;
   }
 
   isTainted(node: string): boolean {
@@ -74,13 +74,15 @@ export class Invariants {
 
   /** Whether every set of a partition's record keeps a quorum of intact replicas when this node's replica is lost (G1). */
   toleratesLoss(partition: number, node: string, oneOfTwo = false): boolean {
-    const { record, forgotten } = this.facts.partition(partition);
-    if (forgotten > 0 || record === null) return false;
+    const { record, forgottenEpoch } = this.facts.partition(partition);
+    if (forgottenEpoch > 0 || record === null) return false;
     return [record.voters, record.previousVoters].every((set) => {
       // One that was named and is not made yet is lost if its node starts anew before it is.
-      const isMade = (voter: Replica): boolean =>
+      const isCreated = (voter: Replica): boolean =>
         this.facts.node(voter.node).wal.durable.get(partition)?.meta?.replica === voter.id;
-      const intact = set.filter((voter) => voter.node !== node && isMade(voter) && !this.facts.isLost(voter));
+      const intact = set.filter(
+        (voter) => voter.node !== node && isCreated(voter) && !this.facts.isLost(voter),
+      );
       if (oneOfTwo && set.length === 2 && record.established && record.learners.length === 0)
         return intact.length > 0;
       return set.length === 0 || intact.length >= quorumSize(set.length);
@@ -88,18 +90,18 @@ export class Invariants {
   }
 
   /** Whether the store may forget records of this partition: nothing that they, or the promises, tell of is lost as well. */
-  toleratesForgetting(partition: number): boolean {
-    const { forgotten } = this.facts.partition(partition);
+  toleratesRecordLoss(partition: number): boolean {
+    const { forgottenEpoch } = this.facts.partition(partition);
     // Since the store forgot, nothing else was lost.
-    return forgotten > 0 || this.facts.isWhole(partition);
+    return forgottenEpoch > 0 || this.facts.isIntact(partition);
   }
 
   /** The topology store was put back: this is its record of the partition now. What it was may never be found there again. */
-  storeRestored(partition: number, record: PartitionRecord | null): void {
+  onStoreRestored(partition: number, record: PartitionRecord | null): void {
     const facts = this.facts.partition(partition);
     const { record: before, epochMax } = facts;
     const same = before !== null && record !== null && sameRecord(before, record);
-    if (!same) facts.forgotten = epochMax;
+    if (!same) facts.forgottenEpoch = epochMax;
     facts.restored = true;
     facts.record = record;
   }
@@ -120,9 +122,9 @@ export class Invariants {
   }
 
   /** A node has recovered its WAL under a new boot id. */
-  recovered(node: string, boot: number, found: readonly RecoveredReplica[]): void {
+  onRecovered(node: string, boot: number, found: readonly RecoveredReplica[]): void {
     const facts = this.facts.node(node);
-    const reason = facts.wal.recovered(found);
+    const reason = facts.wal.onRecovered(found);
     this.world.check(
       reason === null,
       () => `invariant 5: ${node} recovered something else than it had: ${reason}`,
@@ -144,7 +146,7 @@ export class Invariants {
   }
 
   /** A record is in the WAL's buffer. */
-  appended(node: string, lsn: number, record: WalAppend): void {
+  onAppended(node: string, lsn: number, record: WalAppend): void {
     const facts = this.facts.node(node);
     // The shadow changes in place: what it was is noted first.
     const before = facts.wal.appended.get(record.partition)?.meta ?? null;
@@ -187,12 +189,12 @@ export class Invariants {
   }
 
   /** The WAL has fsynced up to `lsn`. */
-  synced(node: string, lsn: number): void {
-    for (const partition of this.facts.node(node).wal.synced(lsn)) this.checkHolders(partition);
+  onSynced(node: string, lsn: number): void {
+    for (const partition of this.facts.node(node).wal.onSynced(lsn)) this.checkHolders(partition);
   }
 
   /** The topology store holds a new record. */
-  recordWritten(record: PartitionRecord): void {
+  onRecordWritten(record: PartitionRecord): void {
     const facts = this.facts.partition(record.partition);
     const before = facts.record;
     const world: World = this.world;
@@ -201,10 +203,10 @@ export class Invariants {
     const problem = rebuilt ? rebuiltProblem(before, record) : transitionProblem(before, record);
     world.check(problem === '', () => `${name}: illegal record: ${problem}`);
     if (rebuilt) {
-      const led = this.facts.ledMax(facts);
+      const highestLed = this.facts.highestLedEpoch(facts);
       world.check(
-        record.epoch > led,
-        () => `invariant 1: ${name}: rebuilt for epoch ${record.epoch}, there was a leader in ${led}`,
+        record.epoch > highestLed,
+        () => `invariant 1: ${name}: rebuilt for epoch ${record.epoch}, there was a leader in ${highestLed}`,
       );
     } else if (facts.restored) {
       world.check(before !== null, () => `${name}: a first record, but the partition has been led`);
@@ -232,16 +234,16 @@ export class Invariants {
         () => `invariant 1: ${name} records ${leader}, but ${epoch.appender} leads epoch ${record.epoch}`,
       );
     }
-    if (record.established && record.epoch >= facts.forgotten) facts.forgotten = 0;
+    if (record.established && record.epoch >= facts.forgottenEpoch) facts.forgottenEpoch = 0;
     this.checkHolders(record.partition);
   }
 
   /** A core's reports after an event: commit indexes and what they rest on. */
-  reported(node: string, reports: readonly ReplicaReport[]): void {
+  onReports(node: string, reports: readonly ReplicaReport[]): void {
     const facts = this.facts.node(node);
     for (const report of reports) {
       this.world.check(
-        report.state !== 'damaged' || facts.injured,
+        report.state !== 'damaged' || facts.wasDamaged,
         () => `invariant 9: ${node} p${report.partition} is found damaged, but nothing has damaged it`,
       );
       if (report.state === 'damaged' || report.state === 'removed') continue;
@@ -250,7 +252,7 @@ export class Invariants {
   }
 
   /** A message leaves a replica. */
-  sent(node: string, message: PeerMessage): void {
+  onSent(node: string, message: PeerMessage): void {
     const world: World = this.world;
     const facts = this.facts.replicas.get(message.from);
     const name = `${message.from} (${node}) p${message.partition} epoch ${message.epoch}`;
@@ -272,19 +274,22 @@ export class Invariants {
     const grants = message.confirmReply?.granted === true;
     const reply = message.appendReply?.success === true ? message.appendReply : null;
     if (!grants && reply === null) return;
-    const what = grants ? 'confirms' : 'acknowledges';
-    world.check(facts?.dead !== true, () => `invariant 9: damaged or wiped ${name} ${what}`);
+    const action = grants ? 'confirms' : 'acknowledges';
+    world.check(facts?.dead !== true, () => `invariant 9: damaged or wiped ${name} ${action}`);
     const log = this.durableLog(node, message.partition);
     world.check(
       log?.meta?.replica === message.from,
-      () => `invariant 9: ${name} ${what} before it is durably there`,
+      () => `invariant 9: ${name} ${action} before it is durably there`,
     );
     const sealed = facts?.sealedEpoch ?? 0;
-    world.check(sealed <= message.epoch, () => `invariant 5: ${name} ${what} after its promise of ${sealed}`);
+    world.check(
+      sealed <= message.epoch,
+      () => `invariant 5: ${name} ${action} after its promise of ${sealed}`,
+    );
     world.check(
       log.meta.promiseEpoch >= message.epoch,
       () =>
-        `invariant 5: ${name} ${what} before the fsync of its promise: durable is ${log.meta?.promiseEpoch}`,
+        `invariant 5: ${name} ${action} before the fsync of its promise: durable is ${log.meta?.promiseEpoch}`,
     );
     if (reply === null) return;
     this.checkAcknowledged(name, message, log, reply.matchIndex);
@@ -292,7 +297,7 @@ export class Invariants {
   }
 
   /** A Seal is answered. */
-  sealAnswered(node: string, reply: SealReply): void {
+  onSealReply(node: string, reply: SealReply): void {
     if (!reply.accepted) return;
     const world: World = this.world;
     const facts = this.facts.replica(reply.replica, node);
@@ -345,17 +350,17 @@ export class Invariants {
     }
     part.entries.set(key, shadow);
     const leader = `${log.meta.replica}@${facts.boot}`;
-    const led = this.facts.epoch(part, epoch);
-    if (led.appender === '') {
+    const epochFacts = this.facts.epoch(part, epoch);
+    if (epochFacts.appender === '') {
       this.checkStart(part, epoch, leader, log);
-      led.appender = leader;
+      epochFacts.appender = leader;
       const epochs = log.entries.map((entry) => entry.epoch);
-      led.start = { base: log.base, baseEpoch: log.baseEpoch, epochs };
+      epochFacts.start = { base: log.base, baseEpoch: log.baseEpoch, epochs };
     }
-    led.lastIndex = index;
+    epochFacts.lastIndex = index;
     world.check(
-      led.appender === leader,
-      () => `invariant 1: ${name} by ${leader}, but ${led.appender} leads the epoch`,
+      epochFacts.appender === leader,
+      () => `invariant 1: ${name} by ${leader}, but ${epochFacts.appender} leads the epoch`,
     );
   }
 
@@ -423,10 +428,10 @@ export class Invariants {
     const entry = log.at(commitIndex);
     const ledEpoch = entry?.epoch ?? 0;
     const name = `${node} p${partition} commit ${commitIndex} in epoch ${ledEpoch}`;
-    const led = part.epochs.get(ledEpoch);
-    const recorded = led?.recorded ?? null;
+    const epochFacts = part.epochs.get(ledEpoch);
+    const recorded = epochFacts?.recorded ?? null;
     world.check(
-      recorded !== null && led?.appender === `${replica}@${this.facts.node(node).boot}`,
+      recorded !== null && epochFacts?.appender === `${replica}@${this.facts.node(node).boot}`,
       () => `invariant 4: ${name}: only the leader may commit entries of its epoch`,
     );
     const holders = recorded.voters.filter(
@@ -470,21 +475,21 @@ export class Invariants {
       return without.length < quorumSize(set.length);
     });
     this.world.check(safe, () => {
-      const list = (set: readonly Replica[]): string =>
+      const formatVoters = (set: readonly Replica[]): string =>
         set.map((voter) => `${voter.id}@${voter.node}`).join(' ');
       return (
         `invariant 8: committed ${epoch}:${index} of p${partition} can be missed by a quorum of voters ` +
-        `${list(record.voters)}, previous ${list(record.previousVoters)}`
+        `${formatVoters(record.voters)}, previous ${formatVoters(record.previousVoters)}`
       );
     });
   }
 
   private checkAcknowledged(name: string, message: PeerMessage, log: ShadowLog, matchIndex: number): void {
     const { epochs } = this.facts.partition(message.partition);
-    const led = epochs.get(message.epoch);
-    const start = led?.start ?? null;
+    const epochFacts = epochs.get(message.epoch);
+    const start = epochFacts?.start ?? null;
     this.world.check(
-      start !== null && led !== undefined,
+      start !== null && epochFacts !== undefined,
       () => `invariant 7: ${name} acknowledges an epoch without leader`,
     );
     if (matchIndex < log.base) return;
@@ -493,10 +498,12 @@ export class Invariants {
     const expected = matchIndex === start.base ? start.baseEpoch : own;
     const found = log.epochAt(matchIndex);
     // Below the leader's snapshot everything is committed.
-    const fine =
-      matchIndex < start.base ? found !== undefined : found === expected && matchIndex <= led.lastIndex;
+    const isValid =
+      matchIndex < start.base
+        ? found !== undefined
+        : found === expected && matchIndex <= epochFacts.lastIndex;
     this.world.check(
-      fine,
+      isValid,
       () => `invariant 7: ${name} acknowledges ${matchIndex}: durable ${found}, the leader has ${expected}`,
     );
   }

@@ -16,29 +16,29 @@ import type { World } from '../world.ts';
 interface Send {
   readonly node: string;
   /** The node's last reply, and when it came. */
-  answer: Reply | null;
-  answeredAt: number;
+  nodeReply: Reply | null;
+  repliedAt: number;
 }
 
 /** A get that went for several clients. */
 interface SharedSend extends Send {
-  readonly of: string;
+  readonly shareKey: string;
   readonly sentAt: number;
 }
 
 /** A request that the proxy has been given. */
-interface Taken {
+interface TrackedRequest {
   readonly name: string;
   readonly write: boolean;
   readonly at: number;
   /** Gets of the same key and level have this in common. */
-  readonly of: string;
+  readonly shareKey: string;
   /** Virtual time at which the time that it was given is over. */
   readonly deadline: number;
   readonly sends: Send[];
 }
 
-type Open = Map<number, Taken>;
+type OpenRequests = Map<number, TrackedRequest>;
 
 /** A router answers what no node has at its deadline; what one has, a grace later. It looks every SWEEP_MS (proxy.ts). */
 const SWEEP_MS = 20;
@@ -50,20 +50,20 @@ const READS: ReadonlySet<Request['operation']> = new Set(['get', 'gets', 'scan',
 /** Longer than any request of a simulated client takes, ms. */
 const SHARED_MS = 10_000;
 
-function sharedOf({ get, keyspace, key }: Request): string {
+function shareKeyOf({ get, keyspace, key }: Request): string {
   return `${get?.level} ${keyspace} ${Buffer.from(key).toString('latin1')}`;
 }
 
 /** Whether a send can have had no effect. */
-function isHarmless({ answer }: Send): boolean {
-  return answer?.failure?.outcome === 'not_applied';
+function isNotApplied({ nodeReply }: Send): boolean {
+  return nodeReply?.failure?.outcome === 'not_applied';
 }
 
 export class RouterChecks {
   private readonly world: World;
   private readonly router: string;
   /** By mark. */
-  private readonly taken = new Map<string, Taken>();
+  private readonly tracked = new Map<string, TrackedRequest>();
   private marks = 0;
   private shared: SharedSend[] = [];
 
@@ -74,25 +74,25 @@ export class RouterChecks {
 
   /** Requests that need their last reply. */
   get open(): number {
-    return this.taken.size;
+    return this.tracked.size;
   }
 
   /** Stands in front of the proxy, on the side of the clients. `taken` is called after requests. */
-  handler(proxy: KeyValueHandler, taken: () => void): KeyValueHandler {
+  handler(proxy: KeyValueHandler, afterRequests: () => void): KeyValueHandler {
     return {
       onStream: (peer, connection) => {
-        const open: Open = new Map();
-        const sink = proxy.onStream(peer, this.watched(connection, open));
+        const open: OpenRequests = new Map();
+        const sink = proxy.onStream(peer, this.wrapReplyStream(connection, open));
         return {
           onRequests: (requests) => {
-            for (const request of requests) this.take(open, peer.remote, request);
+            for (const request of requests) this.track(open, peer.remote, request);
             sink.onRequests(requests);
-            taken();
+            afterRequests();
           },
           onCancels: (ids) => sink.onCancels(ids),
           onCredits: (credits) => sink.onCredits(credits),
           onEnd: () => {
-            for (const name of open.values()) this.taken.delete(name.name);
+            for (const name of open.values()) this.tracked.delete(name.name);
             open.clear();
             sink.onEnd();
           },
@@ -106,7 +106,7 @@ export class RouterChecks {
     return {
       openStream: (node, hello, handlers, options) => {
         const sent = new Map<number, Send>();
-        const session = inner.openStream(node, hello, this.listening(handlers, sent), options);
+        const session = inner.openStream(node, hello, this.wrapHandlers(handlers, sent), options);
         return {
           get ready() {
             return session.ready;
@@ -127,11 +127,14 @@ export class RouterChecks {
     };
   }
 
-  private listening(handlers: RequestStreamHandlers, sent: ReadonlyMap<number, Send>): RequestStreamHandlers {
+  private wrapHandlers(
+    handlers: RequestStreamHandlers,
+    sent: ReadonlyMap<number, Send>,
+  ): RequestStreamHandlers {
     return {
       onWelcome: (welcome) => handlers.onWelcome(welcome),
       onReplies: (replies) => {
-        for (const reply of replies) if (reply.end) this.answered(sent.get(reply.id)!, reply);
+        for (const reply of replies) if (reply.end) this.onNodeReply(sent.get(reply.id)!, reply);
         handlers.onReplies(replies);
       },
       onGoaway: () => {
@@ -142,13 +145,13 @@ export class RouterChecks {
     };
   }
 
-  private watched(connection: ReplyStream, open: Open): ReplyStream {
+  private wrapReplyStream(connection: ReplyStream, open: OpenRequests): ReplyStream {
     return {
       get bufferedBytes() {
         return connection.bufferedBytes;
       },
       reply: (replies) => {
-        for (const reply of replies) this.replied(open, reply);
+        for (const reply of replies) this.onClientReply(open, reply);
         connection.reply(replies);
       },
       goaway: () => connection.goaway(),
@@ -157,97 +160,102 @@ export class RouterChecks {
     };
   }
 
-  private take(open: Open, client: string, request: Request): void {
+  private track(open: OpenRequests, client: string, request: Request): void {
     this.marks += 1;
     const name = `${client}'s ${request.operation} ${this.marks}`;
     const deadline = this.world.now + request.timeLeftMs;
     const { now } = this.world;
     const write = !READS.has(request.operation);
-    const taken: Taken = { name, write, at: now, of: sharedOf(request), deadline, sends: [] };
+    const tracked: TrackedRequest = {
+      name,
+      write,
+      at: now,
+      shareKey: shareKeyOf(request),
+      deadline,
+      sends: [],
+    };
     request.traceParent = name;
-    this.taken.set(name, taken);
-    open.set(request.id, taken);
+    this.tracked.set(name, tracked);
+    open.set(request.id, tracked);
   }
 
   private send(node: string, request: Request): Send {
     const { router } = this;
     const world: World = this.world;
-    const send = { node, answer: null, answeredAt: Number.POSITIVE_INFINITY };
+    const send = { node, nodeReply: null, repliedAt: Number.POSITIVE_INFINITY };
     if ((request.sharedReads ?? 0) > 0) return this.sendShared(send, request);
-    const taken = this.taken.get(request.traceParent);
-    world.check(taken !== undefined, () => `${router} sends ${request.traceParent}, which has ended`);
-    for (const earlier of taken.sends) {
+    const tracked = this.tracked.get(request.traceParent);
+    world.check(tracked !== undefined, () => `${router} sends ${request.traceParent}, which has ended`);
+    for (const earlier of tracked.sends) {
       world.check(
-        !taken.write || isHarmless(earlier),
-        () => `invariant 11: ${router} sends ${node} ${taken.name}, which ${earlier.node} may have applied`,
+        !tracked.write || isNotApplied(earlier),
+        () => `invariant 11: ${router} sends ${node} ${tracked.name}, which ${earlier.node} may have applied`,
       );
     }
-    if (taken.sends.length > 0) world.count('router forwarded again');
-    taken.sends.push(send);
+    if (tracked.sends.length > 0) world.count('router forwarded again');
+    tracked.sends.push(send);
     return send;
   }
 
   /** Goes for several, of whom some may have left; each of them must have come before it was sent. */
   private sendShared(send: Send, request: Request): Send {
     const { now } = this.world;
-    const shared = Object.assign(send, { of: sharedOf(request), sentAt: now });
-    this.shared = this.shared.filter(
-      ({ answeredAt, sentAt }) => answeredAt >= now && now - sentAt < SHARED_MS,
-    );
+    const shared = Object.assign(send, { shareKey: shareKeyOf(request), sentAt: now });
+    this.shared = this.shared.filter(({ repliedAt, sentAt }) => repliedAt >= now && now - sentAt < SHARED_MS);
     this.shared.push(shared);
     this.world.count('router sent gets together');
     return shared;
   }
 
-  private answered(send: Send, reply: Reply): void {
-    send.answer = { ...reply };
-    send.answeredAt = this.world.now;
+  private onNodeReply(send: Send, reply: Reply): void {
+    send.nodeReply = { ...reply };
+    send.repliedAt = this.world.now;
   }
 
-  private replied(open: Open, reply: Reply): void {
+  private onClientReply(open: OpenRequests, reply: Reply): void {
     const { router } = this;
     const world: World = this.world;
-    const taken = open.get(reply.id);
-    world.check(taken !== undefined, () => `${router} answers request ${reply.id}, which is not open`);
+    const tracked = open.get(reply.id);
+    world.check(tracked !== undefined, () => `${router} answers request ${reply.id}, which is not open`);
     if (!reply.end) return;
     open.delete(reply.id);
-    this.taken.delete(taken.name);
-    const { name } = taken;
-    const together = this.shared.filter(
-      ({ of, sentAt }) => !taken.write && of === taken.of && sentAt >= taken.at,
+    this.tracked.delete(tracked.name);
+    const { name } = tracked;
+    const sharedSends = this.shared.filter(
+      ({ shareKey, sentAt }) => !tracked.write && shareKey === tracked.shareKey && sentAt >= tracked.at,
     );
-    const sends = [...taken.sends, ...together];
-    this.checkTime(taken);
+    const sends = [...tracked.sends, ...sharedSends];
+    this.checkTime(tracked);
     const { failure } = reply;
     if (failure == null) {
-      const given = sends.some(
-        ({ answer }) => answer?.result === reply.result && same(answer, reply, reply.result),
+      const isFromNode = sends.some(
+        ({ nodeReply }) => nodeReply?.result === reply.result && isSameResult(nodeReply, reply, reply.result),
       );
-      world.check(given, () => `${router} answers ${name} with what no node has said to it`);
+      world.check(isFromNode, () => `${router} answers ${name} with what no node has said to it`);
       world.count('router passed an answer on');
       return;
     }
-    if (failure.outcome === 'not_applied' && taken.write) {
-      const doubtful = sends.find((send) => !isHarmless(send));
+    if (failure.outcome === 'not_applied' && tracked.write) {
+      const maybeApplied = sends.find((send) => !isNotApplied(send));
       world.check(
-        doubtful === undefined,
+        maybeApplied === undefined,
         () =>
-          `invariant 11: ${router} tells ${name} ${failure.code} not_applied, ${doubtful?.node} may have applied it`,
+          `invariant 11: ${router} tells ${name} ${failure.code} not_applied, ${maybeApplied?.node} may have applied it`,
       );
     }
-    const own = sends.every(({ answer }) => answer?.failure !== failure);
-    if (own) world.count(`router said ${failure.code} ${failure.outcome}`);
+    const isRouterError = sends.every(({ nodeReply }) => nodeReply?.failure !== failure);
+    if (isRouterError) world.count(`router said ${failure.code} ${failure.outcome}`);
   }
 
-  private checkTime({ name, sends, deadline }: Taken): void {
+  private checkTime({ name, sends, deadline }: TrackedRequest): void {
     const world: World = this.world;
-    const graceMs = (sends.at(-1)?.answeredAt ?? 0) > deadline ? GRACE_MS : 0;
-    const late = world.now - deadline;
+    const graceMs = (sends.at(-1)?.repliedAt ?? 0) > deadline ? GRACE_MS : 0;
+    const lateMs = world.now - deadline;
     // Virtual time adds up with rounding errors.
-    world.check(late < graceMs + SWEEP_MS + 1, () => `${this.router} answers ${name} ${late} ms late`);
+    world.check(lateMs < graceMs + SWEEP_MS + 1, () => `${this.router} answers ${name} ${lateMs} ms late`);
   }
 }
 
-function same(answer: Reply, reply: Reply, part: Reply['result']): boolean {
-  return part !== 'failure' && answer[part] === reply[part];
+function isSameResult(nodeReply: Reply, reply: Reply, part: Reply['result']): boolean {
+  return part !== 'failure' && nodeReply[part] === reply[part];
 }

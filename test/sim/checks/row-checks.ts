@@ -10,8 +10,8 @@ import {
   decodeApplied,
   decodeValue,
   expiryRow,
-  openRow,
   storeRange,
+  stripRowChecksum,
   TABLE_EXPIRIES,
   TABLE_META,
   TABLE_VALUES,
@@ -55,7 +55,7 @@ export class RowChecks {
     for (const write of batch) {
       const key = parseStoreKey(write.key);
       if (key.table !== TABLE_META || write.value === null) continue;
-      const mark = decodeApplied(openRow(key.row, write.value));
+      const mark = decodeApplied(stripRowChecksum(key.row, write.value));
       this.checkMark(node, key.partition, mark);
       for (const other of batch) {
         const at = parseStoreKey(other.key);
@@ -66,7 +66,7 @@ export class RowChecks {
   }
 
   /** Reads a whole copy of a partition from the store and compares it; `done` is told its applied index. */
-  copy(
+  readAndCheckCopy(
     node: string,
     store: SimStore,
     partition: number,
@@ -86,7 +86,7 @@ export class RowChecks {
     const parsed = rows.map((row) => ({ key: parseStoreKey(row.key), value: row.value }));
     const meta = parsed.find(({ key }) => key.table === TABLE_META);
     if (meta === undefined) return 0;
-    const mark = decodeApplied(openRow(NO_ROW, meta.value));
+    const mark = decodeApplied(stripRowChecksum(NO_ROW, meta.value));
     this.checkMark(node, partition, mark);
     const values = parsed.filter(({ key }) => key.table === TABLE_VALUES);
     for (const { key, value } of values) this.checkValue(node, key, value, mark);
@@ -94,7 +94,7 @@ export class RowChecks {
     const expiries = new Set(
       parsed.filter(({ key }) => key.table === TABLE_EXPIRIES).map(({ key }) => toLatin1(key.row)),
     );
-    const expected = ghost.present(mark.index);
+    const expected = ghost.presentKeys(mark.index);
     for (const name of expected) {
       const { expiresAt } = ghost.stateAt(name, mark.index);
       const row = expiresAt === 0 ? '' : toLatin1(expiryRow(expiresAt, Buffer.from(name, 'latin1')));

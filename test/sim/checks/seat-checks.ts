@@ -2,16 +2,16 @@
  * Invariants 14 to 16, of controllers with a lease: what routers and nodes do is compared with the controller's key as etcd holds it at
  * that moment. Nothing that a router believes counts.
  */
-import type { Authority } from '../servers/obedience.ts';
-import type { SeatKey, SimEtcd } from '../servers/sim-etcd.ts';
+import type { ControllerWelcome } from '../servers/obedience.ts';
+import type { ElectionKey, SimEtcd } from '../servers/sim-etcd.ts';
 import type { SimProcess } from '../servers/sim-process.ts';
 import type { World } from '../world.ts';
 
-export class SeatChecks {
+export class ElectionChecks {
   private readonly world: World;
   private readonly etcd: SimEtcd;
   /** The last key by which a router has acted while etcd held it. */
-  private rightful: SeatKey | null = null;
+  private lastHolder: ElectionKey | null = null;
 
   constructor(world: World, etcd: SimEtcd) {
     this.world = world;
@@ -19,48 +19,56 @@ export class SeatChecks {
   }
 
   /** A write that was made by right of this key has taken effect. */
-  wrote(seat: SeatKey): void {
+  onWrite(electionKey: ElectionKey): void {
     this.world.check(
-      this.isHeld(seat),
-      () => `invariant 14: a write of ${describe(seat)} takes effect in ${describe(this.etcd.keys.seat)}`,
+      this.isHeld(electionKey),
+      () =>
+        `invariant 14: a write of ${describe(electionKey)} takes effect in ${describe(this.etcd.keys.electionKey)}`,
     );
   }
 
   /** A router sends or writes as the controller. There is one key, so those who pass unexcused never act at once. */
-  acts(process: SimProcess, seat: SeatKey): void {
+  onAction(process: SimProcess, electionKey: ElectionKey): void {
     const { etcd } = this;
     const world: World = this.world;
-    if (this.isHeld(seat)) {
-      if (this.rightful !== null && this.rightful.router !== seat.router) world.count('takeover');
-      if (this.rightful !== null && this.rightful.term > seat.term) world.count('term lower than the last');
-      this.rightful = seat;
+    if (this.isHeld(electionKey)) {
+      if (this.lastHolder !== null && this.lastHolder.router !== electionKey.router) world.count('takeover');
+      if (this.lastHolder !== null && this.lastHolder.term > electionKey.term)
+        world.count('term lower than the last');
+      this.lastHolder = electionKey;
       return;
     }
     // A backup knows nothing of the leases that were granted after it.
     const isRestored = world.now - etcd.restoredAt < etcd.leaseMs;
     world.check(
       isRestored || !process.hasTrueClock(etcd.leaseMs),
-      () => `invariant 15: with a true clock, ${describe(seat)} acts in ${describe(etcd.keys.seat)}`,
+      () =>
+        `invariant 15: with a true clock, ${describe(electionKey)} acts in ${describe(etcd.keys.electionKey)}`,
     );
-    if (this.rightful !== null && this.isHeld(this.rightful))
+    if (this.lastHolder !== null && this.isHeld(this.lastHolder))
       world.count(`two controllers at once, ${isRestored ? 'after a restore' : 'by a slow clock'}`);
   }
 
-  private isHeld({ lease, term }: SeatKey): boolean {
-    const { seat } = this.etcd.keys;
-    return seat?.lease === lease && seat.term === term;
+  private isHeld({ lease, term }: ElectionKey): boolean {
+    const { electionKey } = this.etcd.keys;
+    return electionKey?.lease === lease && electionKey.term === term;
   }
 }
 
 /** A node obeys a controller, while it still has streams to those that it has `obeyed` before. */
-export function checkObeyed(world: World, node: string, now: Authority, obeyed: Iterable<Authority>): void {
-  for (const { storeId, term } of obeyed)
+export function checkAcceptedTerm(
+  world: World,
+  node: string,
+  current: ControllerWelcome,
+  previous: Iterable<ControllerWelcome>,
+): void {
+  for (const { storeId, term } of previous)
     world.check(
-      storeId !== now.storeId || term <= now.term,
-      () => `invariant 16: ${node} obeys term ${now.term} while it follows term ${term}`,
+      storeId !== current.storeId || term <= current.term,
+      () => `invariant 16: ${node} obeys term ${current.term} while it follows term ${term}`,
     );
 }
 
-function describe(seat: SeatKey | null): string {
-  return seat === null ? 'no term' : `term ${seat.term} of ${seat.router}`;
+function describe(electionKey: ElectionKey | null): string {
+  return electionKey === null ? 'no term' : `term ${electionKey.term} of ${electionKey.router}`;
 }

@@ -27,7 +27,7 @@ export class SeenIndexChecks {
   }
 
   /** Checks the values in a node's reply, if it has any. */
-  replied(node: string, { keyspace, key, get, gets }: Request, reply: Reply): void {
+  onReply(node: string, { keyspace, key, get, gets }: Request, reply: Reply): void {
     const sessionIndex = get?.level === 'READ_SESSION' ? get.sessionIndex : 0;
     if (reply.value != null) this.check(node, { keyspace, key, sessionIndex }, reply.value);
     for (const [at, value] of (reply.values?.values ?? []).entries())
@@ -35,19 +35,19 @@ export class SeenIndexChecks {
   }
 
   /** Fails the simulation unless `value` is the key's state after exactly the committed entry `value.seenIndex`. */
-  check(place: string, { keyspace, key, sessionIndex }: Get, value: Value): void {
+  check(source: string, { keyspace, key, sessionIndex }: Get, value: Value): void {
     const world: World = this.#world;
     const { found, version, partition, seenIndex, expiresAt } = value;
     const content = toLatin1(value.value);
-    const fails = (reason: string): string =>
-      `invariant 10: ${place} returns ${toLatin1(key)} as ${found ? `${content} version ${version}` : 'absent'} ` +
+    const message = (reason: string): string =>
+      `invariant 10: ${source} returns ${toLatin1(key)} as ${found ? `${content} version ${version}` : 'absent'} ` +
       `with seenIndex p${partition}/${seenIndex}, ${reason}`;
     world.check(partition === partitionOf(key, this.#ghosts.length), () =>
-      fails("not in the key's partition"),
+      message("not in the key's partition"),
     );
     const ghost = this.#ghosts[partition]!;
-    world.check(seenIndex <= ghost.length, () => fails(`but only ${ghost.length} entries are committed`));
-    world.check(seenIndex >= sessionIndex, () => fails(`but the session has seen ${sessionIndex}`));
+    world.check(seenIndex <= ghost.length, () => message(`but only ${ghost.length} entries are committed`));
+    world.check(seenIndex >= sessionIndex, () => message(`but the session has seen ${sessionIndex}`));
     const state = ghost.stateAt(toLatin1(userKey(keyspace, key)), seenIndex);
     let isEqual: boolean;
     if (!found) isEqual = state.kind === 'absent';
@@ -57,6 +57,6 @@ export class SeenIndexChecks {
       const isSameWrite = state.kind !== 'absent' && state.index === version;
       isEqual = isSameWrite && state.content === content && state.expiresAt === expiresAt;
     }
-    world.check(isEqual, () => fails(`where it is ${state.kind} ${state.content} since ${state.index}`));
+    world.check(isEqual, () => message(`where it is ${state.kind} ${state.content} since ${state.index}`));
   }
 }

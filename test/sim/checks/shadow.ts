@@ -108,7 +108,7 @@ export class ShadowWal {
   }
 
   /** Takes note of an fsync up to `lsn` and returns the partitions with new durable records. */
-  synced(lsn: number): Set<number> {
+  onSynced(lsn: number): Set<number> {
     const touched = new Set<number>();
     let count = 0;
     for (const { lsn: at, record, hash } of this.pending) {
@@ -125,7 +125,7 @@ export class ShadowWal {
    * Takes note of what recovery found. Returns null, or why it is not what was fsynced plus a prefix of the rest.
    * Damaged replicas are not compared. In a `tainted` WAL a replica may be missing: its identity is what was damaged.
    */
-  recovered(replicas: readonly RecoveredReplica[]): string | null {
+  onRecovered(replicas: readonly RecoveredReplica[]): string | null {
     const present = new Set(replicas.map(({ partition }) => partition));
     for (const [partition, { meta }] of this.durable) {
       if (this.tainted && meta !== null && !present.has(partition)) this.damaged.add(partition);
@@ -135,18 +135,18 @@ export class ShadowWal {
     }
     this.tainted = false;
     const byPartition = new Map(replicas.map((replica) => [replica.partition, replica]));
-    let reason = this.difference(byPartition);
+    let reason = this.findDifference(byPartition);
     for (const { record, hash } of this.pending) {
       if (reason === null) break;
       logOf(this.durable, record.partition).apply(record, hash);
-      reason = this.difference(byPartition);
+      reason = this.findDifference(byPartition);
     }
     this.pending = [];
     this.appended = new Map([...this.durable].map(([partition, log]) => [partition, log.copy()]));
     return reason;
   }
 
-  private difference(found: ReadonlyMap<number, RecoveredReplica>): string | null {
+  private findDifference(found: ReadonlyMap<number, RecoveredReplica>): string | null {
     for (const [partition, { meta }] of found) {
       if (this.damaged.has(partition) || this.durable.has(partition)) continue;
       return `p${partition}: replica ${meta.replica} was never there`;

@@ -5,7 +5,7 @@
  */
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { userKey } from '../../../src/node/core/state/layout.ts';
-import { closedSubRow, openSubRow } from '../../../src/node/core/state/sub-rows.ts';
+import { closedSubCounterKey, openSubCounterKey } from '../../../src/node/core/state/sub-rows.ts';
 import type { World } from '../world.ts';
 import type { Operation } from './client-checks.ts';
 import type { GhostPartition } from './ghost.ts';
@@ -15,7 +15,7 @@ export const EQUAL_PREFIX = 's';
 export const MIXED_PREFIX = 'm';
 
 /** Whether a key is one of those. */
-export function isSpread(key: string): boolean {
+export function isSaltedCounter(key: string): boolean {
   return key.startsWith(EQUAL_PREFIX) || key.startsWith(MIXED_PREFIX);
 }
 
@@ -26,16 +26,16 @@ export interface Pin {
 }
 
 /** The slowest clock of a node, to the time of the world. */
-const SLOWEST_CLOCK = 0.95;
+const CLOCK_RATE_MIN = 0.95;
 
-interface Add {
+interface Increment {
   readonly operation: Operation;
   readonly delta: number;
   outcome: 'open' | 'applied' | 'not_applied' | 'unknown';
   end: number;
 }
 
-interface Shown {
+interface ObservedRead {
   readonly client: string;
   readonly at: number;
   readonly sum: number;
@@ -43,11 +43,11 @@ interface Shown {
 }
 
 /** The checks of spread counters of one simulation. */
-export class SpreadChecks {
+export class SaltedCounterChecks {
   private readonly world: World;
   private readonly ghosts: readonly GhostPartition[];
-  private readonly adds = new Map<string, Add[]>();
-  private readonly shown = new Map<string, Shown[]>();
+  private readonly increments = new Map<string, Increment[]>();
+  private readonly reads = new Map<string, ObservedRead[]>();
 
   constructor(world: World, ghosts: readonly GhostPartition[]) {
     this.world = world;
@@ -55,23 +55,28 @@ export class SpreadChecks {
   }
 
   /** An operation was called. */
-  called(operation: Operation): void {
+  onCall(operation: Operation): void {
     if (operation.kind !== 'increment') return;
     const delta = Number(operation.input);
-    this.of(operation.key).push({ operation, delta, outcome: 'open', end: Number.POSITIVE_INFINITY });
+    this.incrementsOf(operation.key).push({
+      operation,
+      delta,
+      outcome: 'open',
+      end: Number.POSITIVE_INFINITY,
+    });
   }
 
   /** An increment has ended. */
-  ended(operation: Operation, outcome: 'applied' | 'not_applied' | 'unknown'): void {
-    const add = this.of(operation.key).find((one) => one.operation === operation);
-    if (add === undefined) return;
-    add.outcome = outcome;
-    add.end = this.world.now;
-    this.checkEffects(add);
+  onEnd(operation: Operation, outcome: 'applied' | 'not_applied' | 'unknown'): void {
+    const increment = this.incrementsOf(operation.key).find((entry) => entry.operation === operation);
+    if (increment === undefined) return;
+    increment.outcome = outcome;
+    increment.end = this.world.now;
+    this.checkEffects(increment);
   }
 
   /** A read has ended; `stalenessMs` as it was told. */
-  read(
+  onRead(
     operation: Pick<Operation, 'client' | 'key' | 'level' | 'call'>,
     sum: number,
     stalenessMs: number,
@@ -79,53 +84,56 @@ export class SpreadChecks {
     const { key, level, call, client } = operation;
     const weak = level === 'session' || level === 'stale';
     const isEqual = key.startsWith(EQUAL_PREFIX);
-    const adds = this.of(key).filter(({ outcome }) => outcome !== 'not_applied');
-    const since = level === 'stale' ? call - stalenessMs / SLOWEST_CLOCK : call;
-    const isSeen = ({ outcome, end, operation: { client: other } }: Add): boolean =>
+    const increments = this.incrementsOf(key).filter(({ outcome }) => outcome !== 'not_applied');
+    const since = level === 'stale' ? call - stalenessMs / CLOCK_RATE_MIN : call;
+    const isSeen = ({ outcome, end, operation: { client: other } }: Increment): boolean =>
       outcome === 'applied' && end < since && (level !== 'session' || other === client);
-    const seen = total(adds.filter(isSeen));
-    const open = adds.filter((add) => !isSeen(add));
-    const least = seen + total(open.filter(({ delta }) => delta < 0));
-    const most = seen + total(open.filter(({ delta }) => delta > 0));
-    const before = this.shown.get(key) ?? [];
-    this.shown.set(key, before);
-    const counts = before.filter(
-      (one) => one.at < call && (weak ? level === 'session' && one.client === client : !one.weak),
+    const seen = sumDeltas(increments.filter(isSeen));
+    const open = increments.filter((increment) => !isSeen(increment));
+    const lowerBound = seen + sumDeltas(open.filter(({ delta }) => delta < 0));
+    const upperBound = seen + sumDeltas(open.filter(({ delta }) => delta > 0));
+    const before = this.reads.get(key) ?? [];
+    this.reads.set(key, before);
+    const earlierReads = before.filter(
+      (entry) => entry.at < call && (weak ? level === 'session' && entry.client === client : !entry.weak),
     );
-    const floor = isEqual ? Math.max(least, ...counts.map((one) => one.sum)) : least;
+    const floor = isEqual ? Math.max(lowerBound, ...earlierReads.map((entry) => entry.sum)) : lowerBound;
     this.world.check(
-      sum >= floor && sum <= most,
+      sum >= floor && sum <= upperBound,
       () =>
-        `invariant 10: ${client} reads ${key} at ${level} as ${sum}, called ${call.toFixed(0)}: from ${floor} to ${most}`,
+        `invariant 10: ${client} reads ${key} at ${level} as ${sum}, called ${call.toFixed(0)}: from ${floor} to ${upperBound}`,
     );
     before.push({ client, at: this.world.now, sum, weak });
   }
 
-  private of(key: string): Add[] {
-    const adds = this.adds.get(key) ?? [];
-    this.adds.set(key, adds);
-    return adds;
+  private incrementsOf(key: string): Increment[] {
+    const increments = this.increments.get(key) ?? [];
+    this.increments.set(key, increments);
+    return increments;
   }
 
-  private checkEffects({ operation, outcome }: Add): number {
-    const places = operation.pins.filter(({ partition, request }) => {
+  private checkEffects({ operation, outcome }: Increment): number {
+    const appliedPins = operation.pins.filter(({ partition, request }) => {
       return this.ghosts[partition]!.effectOf(request) !== undefined;
     });
-    const told = `${operation.client} ${operation.key} ${operation.pins.map(({ partition, request }) => `p${partition} ${request}`).join(', ')}`;
-    const most = outcome === 'not_applied' ? 0 : 1;
+    const label = `${operation.client} ${operation.key} ${operation.pins.map(({ partition, request }) => `p${partition} ${request}`).join(', ')}`;
+    const upperBound = outcome === 'not_applied' ? 0 : 1;
     this.world.check(
-      places.length <= most && (outcome !== 'applied' || places.length === 1),
-      () => `invariant 11: ${told} was told ${outcome}, and counts ${places.length} times`,
+      appliedPins.length <= upperBound && (outcome !== 'applied' || appliedPins.length === 1),
+      () => `invariant 11: ${label} was told ${outcome}, and counts ${appliedPins.length} times`,
     );
-    return places.length;
+    return appliedPins.length;
   }
 
   /** Everything has ended: what every counter has come to is what has taken effect. */
   finish(): void {
-    for (const [key, adds] of this.adds) {
-      const [first] = adds;
+    for (const [key, increments] of this.increments) {
+      const [first] = increments;
       if (first === undefined) continue;
-      const expected = adds.reduce((sum, add) => sum + add.delta * this.checkEffects(add), 0);
+      const expected = increments.reduce(
+        (sum, increment) => sum + increment.delta * this.checkEffects(increment),
+        0,
+      );
       const found = this.valueOf(key, first.operation.partition);
       this.world.check(
         found === expected,
@@ -144,12 +152,13 @@ export class SpreadChecks {
     for (const partition of set?.partitions ?? []) {
       const { counter } = set!;
       sum +=
-        contentOf(partition, openSubRow(counter, user)) + contentOf(partition, closedSubRow(counter, user));
+        contentOf(partition, openSubCounterKey(counter, user)) +
+        contentOf(partition, closedSubCounterKey(counter, user));
     }
     return sum;
   }
 }
 
-function total(adds: readonly Add[]): number {
-  return adds.reduce((sum, { delta }) => sum + delta, 0);
+function sumDeltas(increments: readonly Increment[]): number {
+  return increments.reduce((sum, { delta }) => sum + delta, 0);
 }

@@ -14,14 +14,19 @@ import type { RingkeepError } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
 import { userKey } from '../../../src/node/core/state/layout.ts';
 import type { Changes, Value } from '../../../src/wire/protocol/messages.ts';
-import { type ClientChecks, type Operation, SLOWEST_CLOCK, type Wish } from '../checks/client-checks.ts';
+import {
+  CLOCK_RATE_MIN,
+  type ClientChecks,
+  type Operation,
+  type OperationSpec,
+} from '../checks/client-checks.ts';
 import type { GhostPartition } from '../checks/ghost.ts';
 import type { World } from '../world.ts';
-import { RangeClient, type RangeSurroundings } from './range-client.ts';
-import { DEFAULT_READ, SINGLE, type Workload, type WorkloadClient } from './workload.ts';
+import { RangeClient, type RangeClientDeps } from './range-client.ts';
+import { DEFAULT_READ, SINGLE_KEY, type Workload, type WorkloadClient } from './workload.ts';
 
 /** What a cache client works with. */
-export interface CacheClientOptions extends RangeSurroundings {
+export interface CacheClientOptions extends RangeClientDeps {
   readonly checks: ClientChecks;
   readonly ghosts: readonly GhostPartition[];
   readonly workload: Workload;
@@ -41,7 +46,7 @@ const RETRY_MS = 20;
 /** How often the cached results of the quiet keys are checked, in ms. */
 const PROBE_MS = 20;
 
-const PLAIN = { ack: 'quorum', condition: null, ttlMs: 0, ...SINGLE, ...DEFAULT_READ } as const;
+const BASE_SPEC = { ack: 'quorum', condition: null, ttlMs: 0, ...SINGLE_KEY, ...DEFAULT_READ } as const;
 
 /** Returns whether a seed has a cache client: one in four does. */
 export function hasNearCache({ seed }: World): boolean {
@@ -95,7 +100,7 @@ export class CacheClient {
   }
 
   /** Returns a callback that passes a reply on to `handle`, with this probability only after up to `delayMsMax`. */
-  #sometimesLate<T>(probability: number, delayMsMax: number, handle: Callback<T>): Callback<T> {
+  #withRandomDelay<T>(probability: number, delayMsMax: number, handle: Callback<T>): Callback<T> {
     const world = this.#world;
     return (reply, error) => {
       if (!world.chance(probability)) return handle(reply, error);
@@ -119,9 +124,9 @@ export class CacheClient {
 
   #readLater(): void {
     const world = this.#world;
-    const { keys, counters, spread } = this.#options.workload;
+    const { keys, counters, saltedCounters } = this.#options.workload;
     this.#after(world.between(0, 20), () => {
-      const key = world.pick(world.chance(0.8) ? QUIET_KEYS : [...keys, ...counters, ...spread]);
+      const key = world.pick(world.chance(0.8) ? QUIET_KEYS : [...keys, ...counters, ...saltedCounters]);
       this.#read(key, true, () => this.#readLater());
     });
   }
@@ -132,9 +137,9 @@ export class CacheClient {
     const { checks, workload, ghosts } = this.#options;
     const bytes = Buffer.from(key);
     const partition = partitionOf(bytes, workload.partitions);
-    const wish: Wish = { ...PLAIN, kind: 'get', key, level: 'stale' };
+    const spec: OperationSpec = { ...BASE_SPEC, kind: 'get', key, level: 'stale' };
     const operation = checks.call({
-      ...wish,
+      ...spec,
       client: this.id,
       partition,
       input: '',
@@ -152,7 +157,7 @@ export class CacheClient {
     const onReply: Callback<Value> = (value, error) => {
       if (value === null) {
         this.#state.endFetch(fetch, null);
-        checks.failed(operation, error!.outcome, error!.code);
+        checks.onFailed(operation, error!.outcome, error!.code);
         return done();
       }
       checks.seenIndex.check(this.id, { keyspace: '', key: bytes, sessionIndex: 0 }, value);
@@ -162,7 +167,7 @@ export class CacheClient {
       this.#check(operation, value, ownVersion);
       done();
     };
-    this.#client.get(bytes, workload.timeoutMs, this.#sometimesLate(0.5, 80, onReply));
+    this.#client.get(bytes, workload.timeoutMs, this.#withRandomDelay(0.5, 80, onReply));
   }
 
   /** Ends a get. `ownVersion` is the client's last write of the key that was acknowledged before the call. */
@@ -179,7 +184,7 @@ export class CacheClient {
         `invariant 12: ${this.id} gets version ${value.version} of ${key} after its own write ${ownVersion}`,
     );
     // The check of stale reads allows for a slow clock, but this client's clock is exact.
-    checks.readResult(operation, { ...value, stalenessMs: this.#maxStalenessMs * SLOWEST_CLOCK });
+    checks.onReadResult(operation, { ...value, stalenessMs: this.#maxStalenessMs * CLOCK_RATE_MIN });
   }
 
   // ------------------------------------------------------------ writes
@@ -199,10 +204,11 @@ export class CacheClient {
     const ttlMs = kind === 'put' && world.chance(0.2) ? Math.ceil(world.between(1, 300)) : 0;
     const isOwn = world.chance(0.3);
     if (world.chance(0.5)) this.#read(key, false, () => {});
-    const place = checks.history.length;
-    writer.run({ ...PLAIN, kind, key, ttlMs }, () => {
-      const { result, version = 0 } = checks.history[place]!.result!;
-      if (isOwn) this.#state.wrote(Buffer.from(key), result === 'ok' ? { applied: true, version } : null);
+    const historyIndex = checks.history.length;
+    writer.run({ ...BASE_SPEC, kind, key, ttlMs }, () => {
+      const { result, version = 0 } = checks.history[historyIndex]!.result!;
+      if (isOwn)
+        this.#state.recordWrite(Buffer.from(key), result === 'ok' ? { applied: true, version } : null);
       if (isOwn && result === 'ok') this.#ownVersions.set(key, version);
       this.#writeLater(key);
     });
@@ -243,7 +249,7 @@ export class CacheClient {
       if (after === null || error!.code === 'TOO_OLD') return this.#state.watchEnded(subscription);
       this.#after(RETRY_MS, () => this.#poll(subscription, after, done));
     };
-    const late = this.#sometimesLate(0.03, 3 * this.#maxStalenessMs, onReply);
-    this.#client.watch(watch, waitMs + WATCH_TIMEOUT_MS, late);
+    const onDelayedReply = this.#withRandomDelay(0.03, 3 * this.#maxStalenessMs, onReply);
+    this.#client.watch(watch, waitMs + WATCH_TIMEOUT_MS, onDelayedReply);
   }
 }

@@ -14,12 +14,12 @@ import { asChanges } from '../../../src/client/features/watch-feed.ts';
 import { NO_BYTES } from '../../../src/common/bytes.ts';
 import type { RingkeepError } from '../../../src/common/errors.ts';
 import type { Changes, ScanOperation, Value, WatchOperation } from '../../../src/wire/protocol/messages.ts';
-import { guarded, simClock } from '../sim-clock.ts';
+import { runGuarded, simClock } from '../sim-clock.ts';
 import type { World } from '../world.ts';
-import { type DirectSurroundings, directTransport } from './direct-transport.ts';
+import { type DirectDeps, directTransport } from './direct-transport.ts';
 
 /** What such a client works with. */
-export interface RangeSurroundings extends DirectSurroundings {
+export interface RangeClientDeps extends DirectDeps {
   readonly world: World;
   /** Places of the routers that it goes through; none: it goes to the nodes. */
   readonly routers: readonly string[];
@@ -35,13 +35,13 @@ export class RangeClient {
   private readonly world: World;
   private readonly runner: OperationRunner;
 
-  constructor(id: string, around: RangeSurroundings) {
-    const { world, sessions, routers, nodes } = around;
+  constructor(id: string, deps: RangeClientDeps) {
+    const { world, sessions, routers, nodes } = deps;
     this.id = id;
     this.world = world;
     const isRouted = routers.length > 0;
     const options = {
-      transport: isRouted ? sessions.connector(id) : directTransport(id, around),
+      transport: isRouted ? sessions.connector(id) : directTransport(id, deps),
       reporter: new ClientReporter(undefined),
       recorder: null,
       retry: RETRY_DEFAULTS,
@@ -62,7 +62,7 @@ export class RangeClient {
     timeoutMs: number,
     done: (page: ScanPage | null, error: RingkeepError | null) => void,
   ): void {
-    this.ask({ kind: 'scan', resultOf: asPage, scan, watch: null }, timeoutMs, done);
+    this.send({ kind: 'scan', resultOf: asPage, scan, watch: null }, timeoutMs, done);
   }
 
   /** Asks for changes, likewise. */
@@ -71,7 +71,7 @@ export class RangeClient {
     timeoutMs: number,
     done: (changes: Changes | null, error: RingkeepError | null) => void,
   ): void {
-    this.ask({ kind: 'watch', resultOf: asChanges, scan: null, watch }, timeoutMs, done);
+    this.send({ kind: 'watch', resultOf: asChanges, scan: null, watch }, timeoutMs, done);
   }
 
   /** Sends a linearizable get, likewise. */
@@ -80,19 +80,19 @@ export class RangeClient {
     timeoutMs: number,
     done: (value: Value | null, error: RingkeepError | null) => void,
   ): void {
-    this.ask({ kind: 'get', resultOf: asStored, key }, timeoutMs, done);
+    this.send({ kind: 'get', resultOf: asStored, key }, timeoutMs, done);
   }
 
-  private ask<T>(
-    asked: Pick<Operation['spec'], 'kind' | 'resultOf'> & Partial<Operation['spec']>,
+  private send<T>(
+    spec: Pick<Operation['spec'], 'kind' | 'resultOf'> & Partial<Operation['spec']>,
     timeoutMs: number,
     done: (result: T | null, error: RingkeepError | null) => void,
   ): void {
     const { world, id, runner } = this;
     const deadline = world.now + timeoutMs;
     const operation = new Operation({
-      ...createSpec(asked.kind, asked.resultOf, '', NO_BYTES, deadline),
-      ...asked,
+      ...createSpec(spec.kind, spec.resultOf, '', NO_BYTES, deadline),
+      ...spec,
     });
     const end = (result: T | null, error: RingkeepError | null): void => {
       this.open -= 1;
@@ -101,6 +101,6 @@ export class RangeClient {
     operation.resolve = (result) => end(result as T, null);
     operation.reject = (error) => end(null, error);
     this.open += 1;
-    guarded(world, id, () => runner.start(operation));
+    runGuarded(world, id, () => runner.start(operation));
   }
 }

@@ -4,12 +4,12 @@
  */
 import { createRandom } from '../../../src/common/random.ts';
 import type { World } from '../world.ts';
-import { RangeClient, type RangeSurroundings } from './range-client.ts';
-import { type ReaderSurroundings, Scanner } from './scanner.ts';
+import { RangeClient, type RangeClientDeps } from './range-client.ts';
+import { type ReaderDeps, Scanner } from './scanner.ts';
 import { Watcher } from './watcher.ts';
 
 /** Whether ranges are read in a seed: in one of four. */
-export function isRanged({ seed }: World): boolean {
+export function hasRangeReaders({ seed }: World): boolean {
   return seed % 4 === 0;
 }
 
@@ -20,16 +20,16 @@ export class RangeReaders {
   private readonly watchers: Watcher[] = [];
 
   /** Begins to read; the cluster is formed. */
-  start(around: ReaderSurroundings & RangeSurroundings): void {
-    const { world, workload, routers } = around;
-    if (!isRanged(world)) return;
+  start(deps: ReaderDeps & RangeClientDeps): void {
+    const { world, workload, routers } = deps;
+    if (!hasRangeReaders(world)) return;
     const random = createRandom(world.seed * 104_729);
-    for (const [id, places] of [['routed-reader', routers] as const, ['direct-reader', []] as const]) {
-      const client = new RangeClient(id, { ...around, routers: places });
+    for (const [id, routerIds] of [['routed-reader', routers] as const, ['direct-reader', []] as const]) {
+      const client = new RangeClient(id, { ...deps, routers: routerIds });
       this.clients.push(client);
-      this.scanners.push(new Scanner(client, around, random));
+      this.scanners.push(new Scanner(client, deps, random));
       for (let partition = 0; partition < workload.partitions; partition += 1)
-        this.watchers.push(new Watcher(partition, client, around, random));
+        this.watchers.push(new Watcher(partition, client, deps, random));
     }
   }
 
@@ -41,7 +41,7 @@ export class RangeReaders {
 
   /** Questions without an answer, and watches that have not ended. */
   get open(): number {
-    const watching = this.watchers.filter(({ isOver }) => !isOver).length;
+    const watching = this.watchers.filter(({ isDone }) => !isDone).length;
     return this.clients.reduce((sum, client) => sum + client.open, watching);
   }
 }

@@ -11,12 +11,12 @@ import type { World } from '../world.ts';
 import type { Workload } from './workload.ts';
 
 /** Whether the keys of a seed are salted: of one in three. */
-export function isSalted({ seed }: World): boolean {
+export function hasSalting({ seed }: World): boolean {
   return seed % 3 === 0;
 }
 
 /** Time between two orders, ms. */
-const EVERY_MS = 60;
+const INTERVAL_MS = 60;
 /** Most copies that are asked for. */
 const COPIES_MAX = 3;
 
@@ -34,7 +34,7 @@ export class Salter {
     this.nodes = nodes;
     this.workload = workload;
     this.random = createRandom(world.seed * 7_919);
-    if (isSalted(world)) this.later();
+    if (hasSalting(world)) this.scheduleNext();
   }
 
   /** Orders nothing more. What is salted stays. */
@@ -42,11 +42,11 @@ export class Salter {
     this.stopped = true;
   }
 
-  private later(): void {
-    this.world.schedule(2 * EVERY_MS * this.random.next(), () => {
+  private scheduleNext(): void {
+    this.world.schedule(2 * INTERVAL_MS * this.random.next(), () => {
       if (this.stopped) return;
-      this.order();
-      this.later();
+      this.saltKey();
+      this.scheduleNext();
     });
   }
 
@@ -54,8 +54,8 @@ export class Salter {
     return list[Math.floor(this.random.next() * list.length)]!;
   }
 
-  private order(): void {
-    if (this.random.next() < 0.5) return this.orderCounter();
+  private saltKey(): void {
+    if (this.random.next() < 0.5) return this.saltCounter();
     const { keys, counters } = this.workload;
     const [hot] = this.random.next() < 0.7 ? keys : counters;
     const key = this.random.next() < 0.5 ? hot! : this.pick([...keys, ...counters]);
@@ -65,8 +65,8 @@ export class Salter {
   }
 
   /** Counters that increments add anything to are sometimes salted for one delta: then all others are refused. */
-  private orderCounter(): void {
-    const key = this.pick(this.workload.spread);
+  private saltCounter(): void {
+    const key = this.pick(this.workload.saltedCounters);
     const copies = this.random.next() < 0.35 ? 0 : 1 + Math.floor(this.random.next() * COPIES_MAX);
     const isMixed = this.random.next() < (key.startsWith(MIXED_PREFIX) ? 0.7 : 0.1);
     this.send(key, { copies, counter: true, delta: isMixed ? 0 : 1 });
@@ -76,11 +76,11 @@ export class Salter {
     this.world.trace(`salter: ${key} ${salt.copies} ${salt.delta ?? ''}`);
     for (const node of this.nodes) {
       const connection = node.paused ? null : node.accept(NO_BYTES, () => node.closed(connection!));
-      if (connection !== null) node.request(connection, this.request(key, salt));
+      if (connection !== null) node.request(connection, this.buildRequest(key, salt));
     }
   }
 
-  private request(key: string, salt: SaltOperation): Request {
+  private buildRequest(key: string, salt: SaltOperation): Request {
     this.requests += 1;
     return {
       ...{ id: this.requests, timeLeftMs: 1_000, keyspace: '', key: Buffer.from(key), clientId: NO_BYTES },

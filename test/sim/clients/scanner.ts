@@ -7,14 +7,14 @@ import type { RingkeepError } from '../../../src/common/errors.ts';
 import type { Random } from '../../../src/common/random.ts';
 import type { ScanOperation } from '../../../src/wire/protocol/messages.ts';
 import { nodeOfView } from '../../../src/wire/protocol/read-view-id.ts';
-import type { RangeChecks, Walk } from '../checks/range-checks.ts';
+import type { RangeChecks, ScanState } from '../checks/range-checks.ts';
 import type { SimNode } from '../servers/sim-node.ts';
 import type { World } from '../world.ts';
 import type { RangeClient } from './range-client.ts';
 import type { Workload } from './workload.ts';
 
 /** What scanners and watchers work with. */
-export interface ReaderSurroundings {
+export interface ReaderDeps {
   readonly world: World;
   readonly checks: RangeChecks;
   readonly workload: Workload;
@@ -31,7 +31,7 @@ interface View {
   readonly id: string;
   readonly partition: number;
   readonly index: number;
-  readonly keeper: SimNode;
+  readonly owner: SimNode;
   readonly core: SimNode['core'];
   /** How many views the keeper's store had revoked when this one was requested. */
   readonly revokedBefore: number;
@@ -46,11 +46,11 @@ export function pick<T>(random: Random, list: readonly T[]): T {
 /** Draws a range of keys: mostly all, else bounds of which some are keys. */
 export function nextRange(
   random: Random,
-  { keys, counters, spread }: Workload,
+  { keys, counters, saltedCounters }: Workload,
 ): Pick<ScanOperation, 'allKeyspaces'> & { readonly from: Uint8Array; readonly to: Uint8Array } {
   const bound = (): Uint8Array => {
     if (random.next() < 0.4) return NO_BYTES;
-    const key = Buffer.from(pick(random, [...keys, ...counters, ...spread]));
+    const key = Buffer.from(pick(random, [...keys, ...counters, ...saltedCounters]));
     return random.next() < 0.3 ? Buffer.concat([key, Buffer.of(0)]) : key;
   };
   if (random.next() < 0.5) return { allKeyspaces: random.next() < 0.5, from: NO_BYTES, to: NO_BYTES };
@@ -59,15 +59,15 @@ export function nextRange(
 
 export class Scanner {
   private readonly client: RangeClient;
-  private readonly around: ReaderSurroundings;
+  private readonly deps: ReaderDeps;
   private readonly random: Random;
   private stopped = false;
 
-  constructor(client: RangeClient, around: ReaderSurroundings, random: Random) {
+  constructor(client: RangeClient, deps: ReaderDeps, random: Random) {
     this.client = client;
-    this.around = around;
+    this.deps = deps;
     this.random = random;
-    this.rest();
+    this.pause();
   }
 
   /** Asks for nothing more. */
@@ -76,22 +76,22 @@ export class Scanner {
   }
 
   private later(meanMs: number, run: () => void): void {
-    this.around.world.schedule(2 * meanMs * this.random.next(), () => {
+    this.deps.world.schedule(2 * meanMs * this.random.next(), () => {
       if (!this.stopped) run();
     });
   }
 
-  private rest(): void {
-    this.later(PAUSE_MS, () => (this.random.next() < 0.15 ? this.open() : this.scan()));
+  private pause(): void {
+    this.later(PAUSE_MS, () => (this.random.next() < 0.15 ? this.openView() : this.scan()));
   }
 
-  private next(partition: number): ScanOperation {
+  private drawScan(partition: number): ScanOperation {
     const { random } = this;
     return {
       partition,
       cursor: NO_BYTES,
       bytesMax: pick(random, [1, 150, 100_000]),
-      ...nextRange(random, this.around.workload),
+      ...nextRange(random, this.deps.workload),
       reverse: random.next() < 0.5,
       rowsMax: pick(random, [0, 1, 2, 5]),
       content: pick(random, ['SCAN_ROWS', 'SCAN_ROWS', 'SCAN_KEYS', 'SCAN_COUNT'] as const),
@@ -99,82 +99,90 @@ export class Scanner {
   }
 
   private scan(): void {
-    const scan = this.next(Math.floor(this.random.next() * this.around.workload.partitions));
-    this.page({ client: this.client.id, scan, view: null, told: [], first: 0, last: 0 }, NO_BYTES, () =>
-      this.rest(),
+    const scan = this.drawScan(Math.floor(this.random.next() * this.deps.workload.partitions));
+    this.readPages(
+      { client: this.client.id, scan, view: null, seenKeys: [], first: 0, last: 0 },
+      NO_BYTES,
+      () => this.pause(),
     );
   }
 
   /** Asks for pages up to the last one, or an error that no waiting cures. */
-  private page(walk: Walk, cursor: Uint8Array, done: (error: RingkeepError | null) => void): void {
-    const { checks } = this.around;
-    const question = checks.asked(walk.scan.partition);
-    this.client.scan({ ...walk.scan, cursor }, PAGE_MS, (page, error) => {
+  private readPages(
+    scanState: ScanState,
+    cursor: Uint8Array,
+    done: (error: RingkeepError | null) => void,
+  ): void {
+    const { checks } = this.deps;
+    const start = checks.beginRequest(scanState.scan.partition);
+    this.client.scan({ ...scanState.scan, cursor }, PAGE_MS, (page, error) => {
       if (page === null) return done(error);
-      checks.page(walk, question, page);
+      checks.page(scanState, start, page);
       if (page.cursor.length > 0)
-        return this.later(pick(this.random, [0, 0, 5, 100]), () => this.page(walk, page.cursor, done));
-      checks.ended(walk);
+        return this.later(pick(this.random, [0, 0, 5, 100]), () =>
+          this.readPages(scanState, page.cursor, done),
+        );
+      checks.checkScanEnd(scanState);
       done(null);
     });
   }
 
   /** Opens a read view by the first page of a scan. */
-  private open(): void {
-    const { nodes, checks } = this.around;
-    const partition = Math.floor(this.random.next() * this.around.workload.partitions);
-    const scan: ScanOperation = { ...this.next(partition), viewUse: 'VIEW_OPEN' };
+  private openView(): void {
+    const { nodes, checks } = this.deps;
+    const partition = Math.floor(this.random.next() * this.deps.workload.partitions);
+    const scan: ScanOperation = { ...this.drawScan(partition), viewUse: 'VIEW_OPEN' };
     const revoked = new Map(nodes.map((node) => [node, node.store.revokedViews]));
-    const question = checks.asked(partition);
+    const start = checks.beginRequest(partition);
     this.client.scan(scan, PAGE_MS, (page, error) => {
       if (page === null) {
-        this.around.world.count(`view refused: ${error?.code}`);
-        return this.rest();
+        this.deps.world.count(`view refused: ${error?.code}`);
+        return this.pause();
       }
-      checks.page({ client: this.client.id, scan, view: null, told: [], first: 0, last: 0 }, question, page);
-      const keeper = nodes.find(({ id }) => id === nodeOfView(page.view))!;
-      const place = { keeper, core: keeper.core, revokedBefore: revoked.get(keeper) ?? 0 };
-      this.read({ id: page.view, partition, index: page.index, ...place, closed: false });
+      checks.page({ client: this.client.id, scan, view: null, seenKeys: [], first: 0, last: 0 }, start, page);
+      const owner = nodes.find(({ id }) => id === nodeOfView(page.view))!;
+      const ownership = { owner, core: owner.core, revokedBefore: revoked.get(owner) ?? 0 };
+      this.readView({ id: page.view, partition, index: page.index, ...ownership, closed: false });
     });
   }
 
-  private read(view: View): void {
-    const { nodes } = this.around;
-    const world: World = this.around.world;
+  private readView(view: View): void {
+    const { nodes } = this.deps;
+    const world: World = this.deps.world;
     this.later(pick(this.random, [1, 50, 300]), () => {
-      const level = this.random.next();
-      if (!view.closed && level < 0.2) return this.close(view);
-      const scan = { ...this.next(view.partition), view: view.id };
-      const walk = { client: this.client.id, scan, view: view.index, told: [], first: 0, last: 0 };
-      this.page(walk, NO_BYTES, (error) => {
-        if (error?.code === 'VIEW_GONE') return this.gone(view);
+      const roll = this.random.next();
+      if (!view.closed && roll < 0.2) return this.closeView(view);
+      const scan = { ...this.drawScan(view.partition), view: view.id };
+      const scanState = { client: this.client.id, scan, view: view.index, seenKeys: [], first: 0, last: 0 };
+      this.readPages(scanState, NO_BYTES, (error) => {
+        if (error?.code === 'VIEW_GONE') return this.onViewGone(view);
         world.check(!view.closed || error !== null, () => `${view.id} is read, which was given up`);
         if (error === null) {
           world.count('view read');
-          const leads = view.keeper.core?.leadershipOf(view.partition) != null;
+          const leads = view.owner.core?.leadershipOf(view.partition) != null;
           if (!leads && nodes.length > 1) world.count('view read while another leads');
         }
-        this.read(view);
+        this.readView(view);
       });
     });
   }
 
-  private gone({ id, keeper, core, closed, revokedBefore }: View): void {
-    const world: World = this.around.world;
-    const hasStopped = keeper.core !== core;
+  private onViewGone({ id, owner, core, closed, revokedBefore }: View): void {
+    const world: World = this.deps.world;
+    const hasStopped = owner.core !== core;
     world.check(
-      closed || hasStopped || keeper.store.revokedViews > revokedBefore,
+      closed || hasStopped || owner.store.revokedViews > revokedBefore,
       () => `${id} is gone, although its node has neither stopped nor revoked a view`,
     );
     world.count(closed ? 'view given up' : hasStopped ? 'view gone with its node' : 'view revoked');
-    this.rest();
+    this.pause();
   }
 
-  private close(view: View): void {
-    const scan: ScanOperation = { ...this.next(view.partition), view: view.id, viewUse: 'VIEW_CLOSE' };
+  private closeView(view: View): void {
+    const scan: ScanOperation = { ...this.drawScan(view.partition), view: view.id, viewUse: 'VIEW_CLOSE' };
     this.client.scan(scan, PAGE_MS, (page) => {
       if (page !== null) view.closed = true;
-      this.read(view);
+      this.readView(view);
     });
   }
 }

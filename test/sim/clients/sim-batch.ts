@@ -1,6 +1,6 @@
 /** Batches of simulated clients, and idempotency keys: what they ask for, and how it goes on the wire. */
 import type { BatchItem, Condition } from '../../../src/wire/protocol/messages.ts';
-import type { ClientChecks, Item, Wish } from '../checks/client-checks.ts';
+import type { BatchItemSpec, ClientChecks, OperationSpec } from '../checks/client-checks.ts';
 import { CODEC_BYTES } from '../checks/client-checks.ts';
 import type { World } from '../world.ts';
 
@@ -11,7 +11,7 @@ export const TAGGED_COUNTERS = ['{t}n', '{t}m'];
 const ITEMS_MAX = 4;
 
 /** Draws a condition, given that the last version that was shown of the key is `version`. */
-export type NextCondition = (world: World, version: number, kind: Wish['kind']) => Condition;
+export type NextCondition = (world: World, version: number, kind: OperationSpec['kind']) => Condition;
 
 /** Draws a time to live in ms. Many are so short that the key's next write finds it expired before the leader has removed it. */
 export function nextTtl(world: World): number {
@@ -19,21 +19,21 @@ export function nextTtl(world: World): number {
 }
 
 /** Draws the operations of a batch. */
-export function nextItems(world: World, checks: ClientChecks, nextCondition: NextCondition): Item[] {
+export function nextItems(world: World, checks: ClientChecks, nextCondition: NextCondition): BatchItemSpec[] {
   const keys = [...TAGGED_KEYS, ...TAGGED_COUNTERS];
   const count = 1 + Math.floor(world.random.next() * ITEMS_MAX);
-  const items: Item[] = [];
+  const items: BatchItemSpec[] = [];
   while (items.length < count) {
     const key = world.pick(keys);
     keys.splice(keys.indexOf(key), 1);
     const version = checks.versionOf(key);
     const ttlMs = world.chance(0.2) ? nextTtl(world) : 0;
-    const level = world.random.next();
-    if (level < 0.15) {
+    const roll = world.random.next();
+    if (roll < 0.15) {
       items.push({ key, kind: 'check', condition: nextCondition(world, version, 'put'), ttlMs: 0 });
     } else if (TAGGED_COUNTERS.includes(key)) items.push({ key, kind: 'increment', condition: null, ttlMs });
     else {
-      const kind = level < 0.4 ? 'delete' : 'put';
+      const kind = roll < 0.4 ? 'delete' : 'put';
       const condition = world.chance(0.3) ? nextCondition(world, version, kind) : null;
       items.push({ key, kind, condition, ttlMs: kind === 'put' ? ttlMs : 0 });
     }
@@ -42,12 +42,12 @@ export function nextItems(world: World, checks: ClientChecks, nextCondition: Nex
 }
 
 /** Whether nothing of it depends on what is there. */
-export function isBlind(items: readonly Item[]): boolean {
+export function isBlind(items: readonly BatchItemSpec[]): boolean {
   return items.every(({ kind, condition }) => condition === null && kind !== 'increment');
 }
 
 /** The batch as it is sent; `inputs`: what its puts put. */
-export function wireItems(items: readonly Item[], inputs: readonly string[]): BatchItem[] {
+export function toWireItems(items: readonly BatchItemSpec[], inputs: readonly string[]): BatchItem[] {
   return items.map(({ key, kind, condition, ttlMs }, at): BatchItem => {
     const base = { key: Buffer.from(key), condition };
     if (kind === 'put') {
@@ -62,6 +62,6 @@ export function wireItems(items: readonly Item[], inputs: readonly string[]): Ba
 }
 
 /** What the operations of a batch put or add; of one with an idempotency key the same each time. */
-export function inputsOf(items: readonly Item[], value: string): string[] {
+export function inputsOf(items: readonly BatchItemSpec[], value: string): string[] {
   return items.map(({ kind }, at) => (kind === 'put' ? `${value}.${at}` : kind === 'increment' ? '1' : ''));
 }

@@ -29,16 +29,21 @@ import type {
   Value,
 } from '../../../src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET, QUORUM_GET } from '../../../src/wire/protocol/reads.ts';
-import { type ClientChecks, CODEC_BYTES, type Operation, type Wish } from '../checks/client-checks.ts';
+import {
+  type ClientChecks,
+  CODEC_BYTES,
+  type Operation,
+  type OperationSpec,
+} from '../checks/client-checks.ts';
 import { requestName } from '../checks/ghost.ts';
 import type { Connection, Network } from '../network.ts';
 import type { SimNode } from '../servers/sim-node.ts';
 import type { World } from '../world.ts';
-import { inputsOf, isBlind, wireItems } from './sim-batch.ts';
+import { inputsOf, isBlind, toWireItems } from './sim-batch.ts';
 import { inputOf, nextOperation, type Workload, type WorkloadClient } from './workload.ts';
 
 /** What a client that talks to nodes works with. */
-export interface ClientSurroundings {
+export interface ClientDeps {
   readonly world: World;
   readonly network: Network;
   readonly nodes: readonly SimNode[];
@@ -58,7 +63,7 @@ interface Link {
 }
 
 /** A sub-counter, as the home of its counter has told. */
-interface Sub {
+interface SubCounter {
   readonly partition: number;
   readonly set: number;
   readonly delta: number;
@@ -66,12 +71,12 @@ interface Sub {
   readonly index: number;
 }
 
-interface Running extends DedupPin {
+interface PendingOperation extends DedupPin {
   readonly operation: Operation;
   readonly deadline: number;
   sequences: PartitionSequences | null;
   /** Of an increment: the sub-counter that it was pinned to. */
-  sub: Sub | null;
+  sub: SubCounter | null;
   attempt: number;
   /** Partition whose copy of the key the last attempt has asked; null: the key itself. */
   copyIn: number | null;
@@ -82,11 +87,11 @@ interface Running extends DedupPin {
   done: (applied: boolean) => void;
 }
 
-function askedOf({ copyIn, sub, operation }: Running): number {
+function targetPartition({ copyIn, sub, operation }: PendingOperation): number {
   return copyIn ?? sub?.partition ?? operation.partition;
 }
 
-function getOf({ level, seen, maxStalenessMs }: Operation): GetOperation {
+function toGetOperation({ level, seen, maxStalenessMs }: Operation): GetOperation {
   if (level === 'session') return seen!;
   if (level === 'stale') return { ...LINEARIZABLE_GET, level: 'READ_STALE', maxStalenessMs };
   return level === 'quorum' ? QUORUM_GET : LINEARIZABLE_GET;
@@ -96,13 +101,13 @@ function getOf({ level, seen, maxStalenessMs }: Operation): GetOperation {
 export const ACKS = { leader: 'ACK_LEADER', quorum: 'ACK_QUORUM', all: 'ACK_ALL' } as const;
 
 /** Returns the level that a write names: none, if the cluster's default comes to the one it wants. */
-export function ackOf(wish: Wish, { defaultAck }: Workload): AckName {
-  const isEarly = defaultAck === 'leader' && isBlindWish(wish);
+export function ackOf(spec: OperationSpec, { defaultAck }: Workload): AckName {
+  const isEarly = defaultAck === 'leader' && isBlindWrite(spec);
   const byDefault = defaultAck === 'leader' && !isEarly ? 'quorum' : defaultAck;
-  return wish.ack === byDefault ? 'ACK_DEFAULT' : ACKS[wish.ack];
+  return spec.ack === byDefault ? 'ACK_DEFAULT' : ACKS[spec.ack];
 }
 
-function isBlindWish({ kind, condition, once, items }: Wish): boolean {
+function isBlindWrite({ kind, condition, once, items }: OperationSpec): boolean {
   if (once !== '') return false;
   if (kind === 'batch') return isBlind(items);
   return (kind === 'put' || kind === 'delete') && condition === null;
@@ -110,7 +115,7 @@ function isBlindWish({ kind, condition, once, items }: Wish): boolean {
 
 export class SimClient implements WorkloadClient {
   readonly id: string;
-  private readonly around: ClientSurroundings;
+  private readonly deps: ClientDeps;
   private readonly clientId: Uint8Array;
   private readonly routing = new Routing();
   private readonly links = new Map<string, Link>();
@@ -119,20 +124,20 @@ export class SimClient implements WorkloadClient {
   /** Partitions that have held copies of keys. */
   private readonly salted = new Map<string, Set<number>>();
   /** Sub-counters of counters, those of each set together. */
-  private readonly subs = new Map<string, Sub[][]>();
+  private readonly subs = new Map<string, SubCounter[][]>();
   private readonly budget = new RetryBudget(RETRY_DEFAULTS);
   private nextRequest = 1;
-  private values = 0;
+  private valueCount = 0;
   private stopped = false;
   /** Operations that have not ended. */
   open = 0;
 
-  constructor(id: string, around: ClientSurroundings) {
+  constructor(id: string, deps: ClientDeps) {
     this.id = id;
-    this.around = around;
-    this.clientId = Buffer.from(around.world.random.id(), 'latin1');
-    this.refresh();
-    for (let lane = 0; lane < around.workload.concurrency; lane += 1) this.think();
+    this.deps = deps;
+    this.clientId = Buffer.from(deps.world.random.id(), 'latin1');
+    this.refreshTopology();
+    for (let worker = 0; worker < deps.workload.concurrency; worker += 1) this.think();
   }
 
   /** Lets what is under way end and starts nothing more. */
@@ -141,23 +146,23 @@ export class SimClient implements WorkloadClient {
   }
 
   /** Runs one operation to its end, beside the workload; `done` is told whether it was applied (or read). */
-  run(wish: Wish, done: (applied: boolean) => void): void {
-    const { world, checks, workload } = this.around;
-    const { kind, key } = wish;
+  run(spec: OperationSpec, done: (applied: boolean) => void): void {
+    const { world, checks, workload } = this.deps;
+    const { kind, key } = spec;
     const partition = partitionOf(Buffer.from(key), workload.partitions);
-    const sub = this.subFor(wish);
+    const sub = this.subFor(spec);
     const sequences = kind === 'get' ? null : this.sequencesOf(sub?.partition ?? partition);
     const sequence = sequences?.acquire() ?? 0;
-    this.values += 1;
-    const input = inputOf(wish, this.id, this.values);
-    const inputs = inputsOf(wish.items, input);
+    this.valueCount += 1;
+    const input = inputOf(spec, this.id, this.valueCount);
+    const inputs = inputsOf(spec.items, input);
     const request = sequences === null ? '' : requestName(toLatin1(this.clientId), sequence);
-    const seen = wish.level === 'session' ? this.session.get(partition) : null;
-    const operation = checks.call({ ...wish, client: this.id, partition, input, request, seen }, inputs);
+    const seen = spec.level === 'session' ? this.session.get(partition) : null;
+    const operation = checks.call({ ...spec, client: this.id, partition, input, request, seen }, inputs);
     if (sequences !== null) operation.pins.push({ partition: sub?.partition ?? partition, request });
     this.open += 1;
-    this.budget.earn();
-    const running: Running = {
+    this.budget.deposit();
+    const pending: PendingOperation = {
       operation,
       deadline: world.now + workload.timeoutMs,
       sequences,
@@ -173,42 +178,42 @@ export class SimClient implements WorkloadClient {
       inFlight: 0,
       done,
     };
-    world.schedule(workload.timeoutMs, () => this.timedOut(running));
-    this.attempt(running);
+    world.schedule(workload.timeoutMs, () => this.onTimeout(pending));
+    this.attempt(pending);
   }
 
   private think(): void {
-    const { world, workload, checks } = this.around;
+    const { world, workload, checks } = this.deps;
     world.schedule(world.between(0, workload.thinkMs * 2), () => {
       if (!this.stopped) this.run(nextOperation(world, workload, checks), () => this.think());
     });
   }
 
-  private attempt(running: Running): void {
-    const { world } = this.around;
-    if (running.operation.end !== null) return;
-    if (running.sequences !== null && !running.sequences.pin(running)) {
-      this.fail(running, 'unknown', 'SESSION_EXPIRED');
+  private attempt(pending: PendingOperation): void {
+    const { world } = this.deps;
+    if (pending.operation.end !== null) return;
+    if (pending.sequences !== null && !pending.sequences.pin(pending)) {
+      this.fail(pending, 'unknown', 'SESSION_EXPIRED');
       return;
     }
-    running.copyIn = this.copyFor(running);
-    const node = this.route(running);
+    pending.copyIn = this.copyFor(pending);
+    const node = this.route(pending);
     const link = node === null ? null : this.link(node);
     if (link === null) {
-      this.retry(running, 'UNAVAILABLE', 0);
+      this.retry(pending, 'UNAVAILABLE', 0);
       return;
     }
-    running.attempt += 1;
-    running.inFlight += 1;
+    pending.attempt += 1;
+    pending.inFlight += 1;
     const id = this.nextRequest++;
-    const left = running.deadline - world.now;
-    const waitMs = attemptTimeMs(RETRY_DEFAULTS, left, running.operation.ack === 'all');
-    const { sessionTime, sub } = running;
+    const leftMs = pending.deadline - world.now;
+    const waitMs = attemptTimeMs(RETRY_DEFAULTS, leftMs, pending.operation.ack === 'all');
+    const { sessionTime, sub } = pending;
     link.waiting.set(id, (reply) => {
       // What was asked of a sub-counter before it said that it is closed.
-      if (running.sub === sub) this.answered(running, sessionTime, reply);
+      if (pending.sub === sub) this.onReply(pending, sessionTime, reply);
     });
-    link.connection.sendRight({ request: this.build(running, id, waitMs) });
+    link.connection.sendRight({ request: this.buildRequest(pending, id, waitMs) });
     world.schedule(waitMs, () => {
       const waiting = link.waiting.get(id);
       if (waiting === undefined) return;
@@ -218,8 +223,8 @@ export class SimClient implements WorkloadClient {
     });
   }
 
-  private build(running: Running, id: number, waitMs: number): Request {
-    const { kind, key, input, condition, ttlMs, items, parts, once, unread } = running.operation;
+  private buildRequest(pending: PendingOperation, id: number, waitMs: number): Request {
+    const { kind, key, input, condition, ttlMs, items, parts, once, unread } = pending.operation;
     assert(kind !== 'check', 'checks are in batches');
     const base: Request = {
       id,
@@ -227,11 +232,11 @@ export class SimClient implements WorkloadClient {
       keyspace: '',
       key: Buffer.from(key),
       clientId: new Uint8Array(0),
-      sequence: running.sequence,
-      lowWater: running.sequences?.lowWater ?? 0,
-      sessionTime: running.sessionTime,
-      attempt: running.attempt,
-      ack: ackOf(running.operation, this.around.workload),
+      sequence: pending.sequence,
+      lowWater: pending.sequences?.lowWater ?? 0,
+      sessionTime: pending.sessionTime,
+      attempt: pending.attempt,
+      ack: ackOf(pending.operation, this.deps.workload),
       traceParent: '',
       condition,
       operation: kind,
@@ -239,119 +244,123 @@ export class SimClient implements WorkloadClient {
     };
     if (kind === 'batch') {
       const inputs = parts.map((part) => part.input);
-      return { ...base, batch: { items: wireItems(items, inputs) } };
+      return { ...base, batch: { items: toWireItems(items, inputs) } };
     }
     if (kind === 'put') return { ...base, put: { value: Buffer.from(input), codec: CODEC_BYTES, ttlMs } };
     if (kind === 'increment') {
-      const { sub } = running;
+      const { sub } = pending;
       const pinned = sub === null ? {} : { saltIn: sub.partition + 1, saltSet: sub.set };
       return { ...base, ...pinned, increment: { delta: Number(input), ttlMs, unread } };
     }
     if (kind === 'touch') return { ...base, touch: { ttlMs } };
     if (kind === 'delete') return { ...base, delete: {} };
-    const saltIn = running.copyIn === null ? 0 : running.copyIn + 1;
-    return { ...base, saltIn, get: getOf(running.operation) };
+    const saltIn = pending.copyIn === null ? 0 : pending.copyIn + 1;
+    return { ...base, saltIn, get: toGetOperation(pending.operation) };
   }
 
-  private answered(running: Running, sessionTime: number, reply: Reply | null): void {
-    running.inFlight -= 1;
-    const { sequences } = running;
+  private onReply(pending: PendingOperation, sessionTime: number, reply: Reply | null): void {
+    pending.inFlight -= 1;
+    const { sequences } = pending;
     if (reply === null) {
-      running.maybeApplied = true;
-      this.retry(running, 'DEADLINE_EXCEEDED', 0);
+      pending.maybeApplied = true;
+      this.retry(pending, 'DEADLINE_EXCEEDED', 0);
     } else if (reply.result === 'failure' && reply.failure != null) {
-      this.refused(running, sessionTime, reply.failure);
-    } else if (running.operation.end === null) {
+      this.onFailure(pending, sessionTime, reply.failure);
+    } else if (pending.operation.end === null) {
       if (reply.receipt != null) {
         sequences?.observe(reply.receipt.logTime);
-        const { sub, operation } = running;
-        if (sub !== null && reply.receipt.conditionFailed) return this.startOver(running);
+        const { sub, operation } = pending;
+        if (sub !== null && reply.receipt.conditionFailed) return this.startOver(pending);
         if (sub === null) this.session.wrote(reply.receipt);
         else this.session.applied(operation.partition, sub.index);
         this.learnSubs(operation.key, reply.receipt);
-        this.around.checks.acknowledged(running.operation, reply.receipt);
+        this.deps.checks.onAcknowledged(pending.operation, reply.receipt);
       } else if (reply.value != null) {
-        this.session.read(reply.value, running.operation.seen);
-        this.learn(running, reply.value);
-        this.around.checks.read(running.operation, reply.value);
+        this.session.read(reply.value, pending.operation.seen);
+        this.learnCopies(pending, reply.value);
+        this.deps.checks.onRead(pending.operation, reply.value);
       }
-      this.finish(running, true);
+      this.finish(pending, true);
     }
   }
 
-  private refused(running: Running, sessionTime: number, failure: Failure): void {
+  private onFailure(pending: PendingOperation, sessionTime: number, failure: Failure): void {
     const error = fromFailure(failure);
-    if (error.outcome === 'unknown') running.maybeApplied = true;
-    if (running.operation.end !== null) return;
+    if (error.outcome === 'unknown') pending.maybeApplied = true;
+    if (pending.operation.end !== null) return;
     if (error.code === 'SESSION_TIME') {
-      running.sequences?.observe(failure.logTime);
+      pending.sequences?.observe(failure.logTime);
       if (sessionTime === 0) {
-        this.attempt(running);
+        this.attempt(pending);
         return;
       }
     }
-    if (error.code === 'WRITE_LOST') this.lost(running.operation, error.epoch ?? 0);
-    if (error.code === 'SESSION_EXPIRED') running.sequences?.forget(sessionTime);
+    if (error.code === 'WRITE_LOST') this.onWriteLost(pending.operation, error.epoch ?? 0);
+    if (error.code === 'SESSION_EXPIRED') pending.sequences?.forgetLogTime(sessionTime);
     if (error.outcome === 'applied') {
-      const { sub, operation } = running;
+      const { sub, operation } = pending;
       if (sub !== null) this.session.applied(operation.partition, sub.index);
       else if (error.version !== undefined) this.session.applied(operation.partition, error.version);
-      this.fail(running, 'applied', error.code);
+      this.fail(pending, 'applied', error.code);
       return;
     }
     if (error.code === 'NOT_LEADER' && error.leader !== undefined && error.epoch !== undefined) {
-      this.routing.hint(askedOf(running), error.leader, error.epoch);
+      this.routing.hint(targetPartition(pending), error.leader, error.epoch);
     }
-    this.retry(running, error.code, error.retryAfterMs ?? 0);
+    this.retry(pending, error.code, error.retryAfterMs ?? 0);
   }
 
-  private lost(operation: Operation, epoch: number): void {
+  private onWriteLost(operation: Operation, epoch: number): void {
     this.session.lost(operation.partition, epoch, operation.seen);
-    this.around.checks.lossTold(operation, epoch, operation.seen);
+    this.deps.checks.onWriteLost(operation, epoch, operation.seen);
   }
 
-  private retry(running: Running, code: Parameters<typeof retryClass>[0], retryAfterMs: number): void {
-    const { world } = this.around;
-    if (running.operation.end !== null) return;
+  private retry(
+    pending: PendingOperation,
+    code: Parameters<typeof retryClass>[0],
+    retryAfterMs: number,
+  ): void {
+    const { world } = this.deps;
+    if (pending.operation.end !== null) return;
     const action = retryClass(code);
     if (action === 'never') {
-      this.fail(running, running.maybeApplied || running.inFlight > 0 ? 'unknown' : 'not_applied', code);
+      this.fail(pending, pending.maybeApplied || pending.inFlight > 0 ? 'unknown' : 'not_applied', code);
       return;
     }
-    running.failures += 1;
-    this.refresh();
-    if (action === 'redirect' && !running.redirected) {
-      running.redirected = true;
-      world.schedule(0, () => this.attempt(running));
+    pending.failures += 1;
+    this.refreshTopology();
+    if (action === 'redirect' && !pending.redirected) {
+      pending.redirected = true;
+      world.schedule(0, () => this.attempt(pending));
       return;
     }
-    const delayMs = backoffDelayMs(RETRY_DEFAULTS, running.failures, world.random.next(), retryAfterMs);
-    world.schedule(Math.max(delayMs, this.budget.take(world.now)), () => this.attempt(running));
+    const delayMs = backoffDelayMs(RETRY_DEFAULTS, pending.failures, world.random.next(), retryAfterMs);
+    world.schedule(Math.max(delayMs, this.budget.withdraw(world.now)), () => this.attempt(pending));
   }
 
-  private timedOut(running: Running): void {
-    if (running.operation.end !== null) return;
-    const unknown = running.maybeApplied || running.inFlight > 0;
-    this.fail(running, unknown ? 'unknown' : 'not_applied', 'DEADLINE_EXCEEDED');
+  private onTimeout(pending: PendingOperation): void {
+    if (pending.operation.end !== null) return;
+    const unknown = pending.maybeApplied || pending.inFlight > 0;
+    this.fail(pending, unknown ? 'unknown' : 'not_applied', 'DEADLINE_EXCEEDED');
   }
 
-  private fail(running: Running, outcome: Outcome, code: ErrorCode): void {
-    this.around.checks.failed(running.operation, outcome, code);
-    this.finish(running, outcome === 'applied');
+  private fail(pending: PendingOperation, outcome: Outcome, code: ErrorCode): void {
+    this.deps.checks.onFailed(pending.operation, outcome, code);
+    this.finish(pending, outcome === 'applied');
   }
 
-  private finish(running: Running, applied: boolean): void {
-    running.sequences?.end(running.sequence);
+  private finish(pending: PendingOperation, applied: boolean): void {
+    pending.sequences?.end(pending.sequence);
     this.open -= 1;
-    running.done(applied);
+    pending.done(applied);
   }
 
   /**
    * Remembers for good where a key has had copies: whoever asks there later, as an outdated client would, must not be shown what was there
    * then.
    */
-  private learn({ operation, copyIn }: Running, { salts }: Value): void {
-    const { world } = this.around;
+  private learnCopies({ operation, copyIn }: PendingOperation, { salts }: Value): void {
+    const { world } = this.deps;
     if (copyIn !== null) world.count('copy read');
     if (salts == null) return;
     const known = this.salted.get(operation.key) ?? new Set();
@@ -365,16 +374,16 @@ export class SimClient implements WorkloadClient {
     const known = this.subs.get(key) ?? [];
     this.subs.set(key, known);
     const { set, partitions, delta = 0 } = salts;
-    const subs = partitions.map((partition): Sub => ({ partition, set, delta: Number(delta), index }));
+    const subs = partitions.map((partition): SubCounter => ({ partition, set, delta: Number(delta), index }));
     if (known.at(-1)?.[0]?.set === set) known.pop();
     known.push(subs);
   }
 
   /** Where an increment goes that was never sent; null: home. Mostly by what was heard last. */
-  private subFor({ key, kind, unread, delta }: Wish): Sub | null {
+  private subFor({ key, kind, unread, delta }: OperationSpec): SubCounter | null {
     const known = this.subs.get(key);
     if (known === undefined || kind !== 'increment' || !unread) return null;
-    const { world } = this.around;
+    const { world } = this.deps;
     if (world.chance(0.3)) return null;
     const subs = world.chance(0.15) ? world.pick(known) : known.at(-1)!;
     const sub = world.pick(subs);
@@ -382,35 +391,35 @@ export class SimClient implements WorkloadClient {
   }
 
   /** The sub-counter has not taken it, and never will: it begins anew at home. */
-  private startOver(running: Running): void {
-    const { operation } = running;
-    running.sequences!.end(running.sequence);
-    running.sequences = this.sequencesOf(operation.partition);
-    running.sub = null;
-    running.sequence = running.sequences.acquire();
-    running.sessionTime = 0;
-    running.sessionGeneration = 0;
-    running.maybeApplied = false;
-    running.attempt = 0;
-    running.inFlight = 0;
-    operation.request = requestName(toLatin1(this.clientId), running.sequence);
+  private startOver(pending: PendingOperation): void {
+    const { operation } = pending;
+    pending.sequences!.end(pending.sequence);
+    pending.sequences = this.sequencesOf(operation.partition);
+    pending.sub = null;
+    pending.sequence = pending.sequences.acquire();
+    pending.sessionTime = 0;
+    pending.sessionGeneration = 0;
+    pending.maybeApplied = false;
+    pending.attempt = 0;
+    pending.inFlight = 0;
+    operation.request = requestName(toLatin1(this.clientId), pending.sequence);
     operation.pins.push({ partition: operation.partition, request: operation.request });
-    this.attempt(running);
+    this.attempt(pending);
   }
 
   /** The partition whose copy is asked; null: the key itself. */
-  private copyFor({ operation, attempt }: Running): number | null {
-    const { world } = this.around;
+  private copyFor({ operation, attempt }: PendingOperation): number | null {
+    const { world } = this.deps;
     const known = operation.level === 'linearizable' ? this.salted.get(operation.key) : undefined;
     if (operation.kind !== 'get' || known === undefined || attempt > 1 || world.chance(0.2)) return null;
     return world.pick([...known]);
   }
 
   /** The node to ask: the leader if one is known, else any; of quorum reads any. */
-  private route(running: Running): SimNode | null {
-    const { nodes, world } = this.around;
-    const { level } = running.operation;
-    const partition = askedOf(running);
+  private route(pending: PendingOperation): SimNode | null {
+    const { nodes, world } = this.deps;
+    const { level } = pending.operation;
+    const partition = targetPartition(pending);
     if (level !== 'linearizable') return world.pick(nodes);
     const route = this.routing.ready ? this.routing.leader(partition) : null;
     const known = nodes.find((node) => node.id === route?.node);
@@ -420,11 +429,11 @@ export class SimClient implements WorkloadClient {
   private link(node: SimNode): Link | null {
     const existing = this.links.get(node.id);
     if (existing !== undefined) return existing;
-    const { network } = this.around;
+    const { network } = this.deps;
     if (!node.running || !network.reachable(this.id, node.id)) return null;
     const waiting = new Map<number, (reply: Reply | null) => void>();
-    const number = node.accept(this.clientId, (reply) => connection.sendLeft(reply));
-    if (number === null) return null;
+    const connectionId = node.accept(this.clientId, (reply) => connection.sendLeft(reply));
+    if (connectionId === null) return null;
     const connection: Connection<ToNode, Reply> = network.connect(
       this.id,
       node.id,
@@ -443,10 +452,10 @@ export class SimClient implements WorkloadClient {
       },
       {
         message: ({ request, cancel }) => {
-          if (request !== undefined) node.request(number, request);
-          if (cancel !== undefined) node.cancel(number, cancel);
+          if (request !== undefined) node.request(connectionId, request);
+          if (cancel !== undefined) node.cancel(connectionId, cancel);
         },
-        closed: () => node.closed(number),
+        closed: () => node.closed(connectionId),
       },
     );
     const link = { connection, waiting };
@@ -461,8 +470,8 @@ export class SimClient implements WorkloadClient {
   }
 
   /** Reads the topology from some node, as a subscription would have brought it. */
-  private refresh(): void {
-    const { world, nodes, network } = this.around;
+  private refreshTopology(): void {
+    const { world, nodes, network } = this.deps;
     const node = world.pick(nodes);
     if (!network.reachable(this.id, node.id)) return;
     const topology = node.knownTopology();

@@ -14,17 +14,17 @@ import { OperationRunner } from '../../../src/client/engine/runner.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { assert } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
-import type { ClientChecks, Operation, Wish } from '../checks/client-checks.ts';
+import type { ClientChecks, Operation, OperationSpec } from '../checks/client-checks.ts';
 import { requestName } from '../checks/ghost.ts';
-import { guarded, simClock } from '../sim-clock.ts';
+import { runGuarded, simClock } from '../sim-clock.ts';
 import type { World } from '../world.ts';
-import { type DirectSurroundings, directTransport } from './direct-transport.ts';
-import { inputsOf, wireItems } from './sim-batch.ts';
+import { type DirectDeps, directTransport } from './direct-transport.ts';
+import { inputsOf, toWireItems } from './sim-batch.ts';
 import { ackOf } from './sim-client.ts';
 import { inputOf, nextBurst, nextOperation, type Workload, type WorkloadClient } from './workload.ts';
 
 /** What a routed client works with. */
-export interface RoutedSurroundings extends DirectSurroundings {
+export interface RoutedClientDeps extends DirectDeps {
   readonly world: World;
   /** Places of the routers that it knows of; none: it goes to the nodes. */
   readonly routers: readonly string[];
@@ -32,7 +32,7 @@ export interface RoutedSurroundings extends DirectSurroundings {
   readonly workload: Workload;
 }
 
-interface Running {
+interface PendingOperation {
   readonly operation: Operation;
   readonly done: (applied: boolean) => void;
 }
@@ -47,27 +47,27 @@ const LEVELS = {
 const CONNECT_MS = 500;
 const BYTES_CODEC = 1;
 /** Part of its turns in which it makes several calls. */
-const BURSTS = 0.3;
+const BURST_CHANCE = 0.3;
 
 export class SimRoutedClient implements WorkloadClient {
   readonly id: string;
   open = 0;
-  private readonly around: RoutedSurroundings;
+  private readonly deps: RoutedClientDeps;
   private readonly clientId: Uint8Array;
   private readonly runner: OperationRunner;
-  private readonly running = new Map<Call, Running>();
+  private readonly pending = new Map<Call, PendingOperation>();
   private readonly session = new Session();
-  private values = 0;
+  private valueCount = 0;
   private stopped = false;
 
-  constructor(id: string, around: RoutedSurroundings) {
-    const { world, sessions, nodes, routers, workload } = around;
+  constructor(id: string, deps: RoutedClientDeps) {
+    const { world, sessions, nodes, routers, workload } = deps;
     const isRouted = routers.length > 0;
     this.id = id;
-    this.around = around;
+    this.deps = deps;
     this.clientId = Buffer.from(world.random.id(), 'latin1');
     const options = {
-      transport: isRouted ? sessions.connector(id) : directTransport(id, around),
+      transport: isRouted ? sessions.connector(id) : directTransport(id, deps),
       reporter: new ClientReporter(undefined),
       recorder: this.recorder(),
       retry: RETRY_DEFAULTS,
@@ -76,12 +76,12 @@ export class SimRoutedClient implements WorkloadClient {
       connectTimeoutMs: CONNECT_MS,
       operationsMax: 1_000,
       operationBytesMax: 1_000_000,
-      gatherFrom: world.pick([1, 1, 2, 8]),
+      coalesceFrom: world.pick([1, 1, 2, 8]),
       clock: simClock(world, id),
     };
     const endpoints = isRouted ? routers : nodes.map((node) => node.id);
     this.runner = new OperationRunner({ ...options, mode: isRouted ? 'routed' : 'direct', endpoints });
-    for (let lane = 0; lane < workload.concurrency; lane += 1) this.think();
+    for (let worker = 0; worker < workload.concurrency; worker += 1) this.think();
   }
 
   stop(): void {
@@ -91,70 +91,70 @@ export class SimRoutedClient implements WorkloadClient {
   /** Its sessions hear of that by themselves. */
   nodeStopped(): void {}
 
-  run(wish: Wish, done: (applied: boolean) => void): void {
-    const { world, checks, workload } = this.around;
-    const { kind, key, condition, ttlMs, items } = wish;
+  run(spec: OperationSpec, done: (applied: boolean) => void): void {
+    const { world, checks, workload } = this.deps;
+    const { kind, key, condition, ttlMs, items } = spec;
     assert(kind !== 'check', 'checks are in batches');
     const partition = partitionOf(Buffer.from(key), workload.partitions);
-    this.values += 1;
-    const input = inputOf(wish, this.id, this.values);
+    this.valueCount += 1;
+    const input = inputOf(spec, this.id, this.valueCount);
     const inputs = inputsOf(items, input);
-    const seen = wish.level === 'session' ? this.session.get(partition) : null;
-    const operation = checks.call({ ...wish, client: this.id, partition, input, request: '', seen }, inputs);
+    const seen = spec.level === 'session' ? this.session.get(partition) : null;
+    const operation = checks.call({ ...spec, client: this.id, partition, input, request: '', seen }, inputs);
     const call = new Call({
       kind,
       resultOf: kind === 'get' ? asEntry : kind === 'batch' ? asBatchReceipt : asReceipt,
       keyspace: '',
       key: Buffer.from(key),
       deadline: world.now + workload.timeoutMs,
-      ack: ackOf(wish, workload),
+      ack: ackOf(spec, workload),
       condition,
       put: kind === 'put' ? { value: Buffer.from(input), codec: BYTES_CODEC, ttlMs } : null,
-      delta: kind === 'increment' ? wish.delta : 0,
+      delta: kind === 'increment' ? spec.delta : 0,
       ttlMs: kind === 'put' ? 0 : ttlMs,
-      batch: kind === 'batch' ? wireItems(items, inputs) : null,
+      batch: kind === 'batch' ? toWireItems(items, inputs) : null,
       slidingMs: 0,
-      isRun: false,
-      idempotencyKey: Buffer.from(wish.once),
+      isCoalesced: false,
+      idempotencyKey: Buffer.from(spec.once),
       salt: null,
-      unread: wish.unread,
+      unread: spec.unread,
       scan: null,
       watch: null,
-      level: LEVELS[wish.level],
-      maxStalenessMs: wish.maxStalenessMs,
+      level: LEVELS[spec.level],
+      maxStalenessMs: spec.maxStalenessMs,
       session: this.session,
       signal: null,
     });
     call.resolve = () => {};
     // Under which id it went where it has not counted.
-    const startOver = call.startOver.bind(call);
-    call.startOver = () => {
-      this.name(call, operation);
+    const startOver = call.restartAtHome.bind(call);
+    call.restartAtHome = () => {
+      this.assignRequestId(call, operation);
       startOver();
     };
     call.reject = (error) => {
-      this.name(call, operation);
-      if (error.code === 'WRITE_LOST') checks.lossTold(operation, error.epoch ?? 0, call.get);
-      checks.failed(operation, error.outcome, error.code);
+      this.assignRequestId(call, operation);
+      if (error.code === 'WRITE_LOST') checks.onWriteLost(operation, error.epoch ?? 0, call.get);
+      checks.onFailed(operation, error.outcome, error.code);
       this.finish(call, error.outcome === 'applied');
     };
     this.open += 1;
-    this.running.set(call, { operation, done });
-    guarded(world, this.id, () => this.runner.start(call));
+    this.pending.set(call, { operation, done });
+    runGuarded(world, this.id, () => this.runner.start(call));
   }
 
   private think(): void {
-    const { world, workload, checks } = this.around;
+    const { world, workload, checks } = this.deps;
     world.schedule(world.between(0, workload.thinkMs * 2), () => {
       if (this.stopped) return;
-      const wishes = world.chance(BURSTS)
+      const specs = world.chance(BURST_CHANCE)
         ? nextBurst(world, workload)
         : [nextOperation(world, workload, checks)];
-      let open = wishes.length;
+      let open = specs.length;
       const done = (): void => {
         if (--open === 0) this.think();
       };
-      for (const wish of wishes) this.run(wish, done);
+      for (const spec of specs) this.run(spec, done);
     });
   }
 
@@ -163,12 +163,12 @@ export class SimRoutedClient implements WorkloadClient {
     return {
       clock: () => 0,
       succeeded: (call, _result, { receipt, value }) => {
-        const { operation } = this.running.get(call)!;
-        const { checks } = this.around;
-        this.name(call, operation);
-        if (call.run?.isInquiry) this.around.world.count('run found by an inquiry');
-        if (receipt != null) checks.acknowledged(operation, receipt);
-        else if (value != null) checks.read(operation, value);
+        const { operation } = this.pending.get(call)!;
+        const { checks } = this.deps;
+        this.assignRequestId(call, operation);
+        if (call.coalescedInto?.isProbe) this.deps.world.count('run found by an inquiry');
+        if (receipt != null) checks.onAcknowledged(operation, receipt);
+        else if (value != null) checks.onRead(operation, value);
         this.finish(call, true);
       },
       failed: () => {},
@@ -176,17 +176,17 @@ export class SimRoutedClient implements WorkloadClient {
   }
 
   /** The request id that all attempts had: known only now, since the engine takes a sequence when it first has a route. It is that of its run, if it has one. */
-  private name(carried: Call, operation: Operation): void {
-    if (!carried.isWrite) return;
-    const call = carried.run ?? carried;
+  private assignRequestId(original: Call, operation: Operation): void {
+    if (!original.isWrite) return;
+    const call = original.coalescedInto ?? original;
     const own = call.sequences?.clientId ?? this.clientId;
     operation.request = requestName(toLatin1(own.length > 0 ? own : this.clientId), call.sequence);
     if (call.partition >= 0) operation.pins.push({ partition: call.partition, request: operation.request });
   }
 
   private finish(call: Call, applied: boolean): void {
-    const { done } = this.running.get(call)!;
-    this.running.delete(call);
+    const { done } = this.pending.get(call)!;
+    this.pending.delete(call);
     this.open -= 1;
     done(applied);
   }

@@ -2,7 +2,7 @@
 
 import { partitionOf } from '../../../src/common/hash.ts';
 import type { Condition } from '../../../src/wire/protocol/messages.ts';
-import type { ClientChecks, Wish } from '../checks/client-checks.ts';
+import type { ClientChecks, OperationSpec } from '../checks/client-checks.ts';
 import { MIXED_PREFIX } from '../checks/spread-checks.ts';
 import type { World } from '../world.ts';
 import { isBlind, nextItems, nextTtl } from './sim-batch.ts';
@@ -13,7 +13,7 @@ export interface Workload {
   readonly keys: readonly string[];
   readonly counters: readonly string[];
   /** Counters that are salted as such. */
-  readonly spread: readonly string[];
+  readonly saltedCounters: readonly string[];
   /** Operations in flight per client. */
   readonly concurrency: number;
   /** Pause between two operations, mean, ms. */
@@ -27,7 +27,7 @@ export interface Workload {
   /** Time of one operation, ms. */
   readonly timeoutMs: number;
   /** The cluster's default acknowledgement. Writes that want what it comes to name no level. */
-  readonly defaultAck: Wish['ack'];
+  readonly defaultAck: OperationSpec['ack'];
 }
 
 /** A client as the run sees it, however it reaches the cluster. */
@@ -38,62 +38,62 @@ export interface WorkloadClient {
   /** Lets what is under way end and starts nothing more. */
   stop(): void;
   /** Runs one operation to its end, beside the workload; `done` is told whether it was applied (or read). */
-  run(wish: Wish, done: (applied: boolean) => void): void;
+  run(spec: OperationSpec, done: (applied: boolean) => void): void;
   /** A node has crashed: connections to it break. */
   nodeStopped(node: string): void;
 }
 
 /** Draws the condition of a write; `version` is the one that was last shown of its key. */
-function nextCondition(world: World, version: number, kind: Wish['kind']): Condition {
-  const level = world.random.next();
-  if (level < 0.3 && kind !== 'touch') return { kind: 'CONDITION_ABSENT', version: 0 };
-  if (level < 0.5) return { kind: 'CONDITION_EXISTS', version: 0 };
+function nextCondition(world: World, version: number, kind: OperationSpec['kind']): Condition {
+  const roll = world.random.next();
+  if (roll < 0.3 && kind !== 'touch') return { kind: 'CONDITION_ABSENT', version: 0 };
+  if (roll < 0.5) return { kind: 'CONDITION_EXISTS', version: 0 };
   return { kind: 'CONDITION_VERSION', version: Math.max(1, version - (world.chance(0.15) ? 1 : 0)) };
 }
 
 function nextWrite(world: World): 'delete' | 'touch' | 'put' {
-  const level = world.random.next();
-  return level < 0.2 ? 'delete' : level < 0.3 ? 'touch' : 'put';
+  const roll = world.random.next();
+  return roll < 0.2 ? 'delete' : roll < 0.3 ? 'touch' : 'put';
 }
 
 /** What a wish has that is no batch. */
-export const SINGLE = { items: [], once: '', delta: 1, unread: false } as const;
+export const SINGLE_KEY = { items: [], once: '', delta: 1, unread: false } as const;
 
 /** How a wish that is no read reads. */
 export const DEFAULT_READ = { level: 'linearizable', maxStalenessMs: 0 } as const;
 
-function nextRead(world: World, { linearizable }: Workload): Pick<Wish, 'level' | 'maxStalenessMs'> {
-  const level = world.random.next();
-  if (level < linearizable) return DEFAULT_READ;
-  if (level < 0.7) return { level: 'quorum', maxStalenessMs: 0 };
-  if (level < 0.9) return { level: 'session', maxStalenessMs: 0 };
+function nextRead(world: World, { linearizable }: Workload): Pick<OperationSpec, 'level' | 'maxStalenessMs'> {
+  const roll = world.random.next();
+  if (roll < linearizable) return DEFAULT_READ;
+  if (roll < 0.7) return { level: 'quorum', maxStalenessMs: 0 };
+  if (roll < 0.9) return { level: 'session', maxStalenessMs: 0 };
   return { level: 'stale', maxStalenessMs: world.chance(0.5) ? Math.ceil(world.between(1, 500)) : 0 };
 }
 
 /** Draws what a client does next. */
-export function nextOperation(world: World, workload: Workload, checks: ClientChecks): Wish {
-  if (workload.spread.length > 0 && world.chance(0.25)) return nextSpread(world, workload);
+export function nextOperation(world: World, workload: Workload, checks: ClientChecks): OperationSpec {
+  if (workload.saltedCounters.length > 0 && world.chance(0.25)) return nextCounterOperation(world, workload);
   if (world.chance(0.08)) return nextBatch(world, checks);
   const counter = world.chance(0.25);
   const read = world.chance(workload.reads);
   const keys = counter ? workload.counters : workload.keys;
   const key = workload.hot > 0 && world.chance(workload.hot) ? keys[0]! : world.pick(keys);
   const kind = read ? 'get' : counter ? 'increment' : nextWrite(world);
-  const level = world.random.next();
-  const early = kind === 'put' || kind === 'delete';
-  const ack = level < 0.7 || counter ? 'quorum' : level < 0.85 && early ? 'leader' : 'all';
+  const roll = world.random.next();
+  const mayAckEarly = kind === 'put' || kind === 'delete';
+  const ack = roll < 0.7 || counter ? 'quorum' : roll < 0.85 && mayAckEarly ? 'leader' : 'all';
   const conditional = !read && !counter && ack !== 'leader' && world.chance(0.3);
-  const lives =
+  const hasTtl =
     kind === 'put' || kind === 'increment' ? world.chance(0.2) : kind === 'touch' && world.chance(0.7);
-  const ttlMs = lives ? nextTtl(world) : 0;
-  const once = !read && ack !== 'leader' && world.chance(0.1) ? nextOnce(world) : '';
+  const ttlMs = hasTtl ? nextTtl(world) : 0;
+  const once = !read && ack !== 'leader' && world.chance(0.1) ? nextIdempotencyKey(world) : '';
   return {
     kind,
     key,
     ack,
     condition: conditional && once === '' ? nextCondition(world, checks.versionOf(key), kind) : null,
     ttlMs: once === '' || world.chance(0.1) ? ttlMs : 0,
-    ...SINGLE,
+    ...SINGLE_KEY,
     once,
     ...(read ? nextRead(world, workload) : DEFAULT_READ),
   };
@@ -102,26 +102,26 @@ export function nextOperation(world: World, workload: Workload, checks: ClientCh
 const BURST_MAX = 6;
 
 /** Draws plain calls that are made at once, in one partition, so that they go as a run. A key may come twice. */
-export function nextBurst(world: World, workload: Workload): Wish[] {
+export function nextBurst(world: World, workload: Workload): OperationSpec[] {
   const read = world.chance(workload.reads * 0.8);
   const ack = read ? 'quorum' : world.pick(['quorum', 'quorum', 'quorum', 'leader', 'all'] as const);
   // A salted counter cuts the answer to a run of gets short.
-  const spread = workload.spread.filter((key) => !key.startsWith(MIXED_PREFIX));
-  const all = read ? [...workload.keys, ...workload.counters, ...spread] : workload.keys;
+  const saltedCounters = workload.saltedCounters.filter((key) => !key.startsWith(MIXED_PREFIX));
+  const all = read ? [...workload.keys, ...workload.counters, ...saltedCounters] : workload.keys;
   const homeOf = (key: string): number => partitionOf(Buffer.from(key), workload.partitions);
   const home = homeOf(world.pick(all));
   const keys = all.filter((key) => homeOf(key) === home);
-  return Array.from({ length: Math.floor(world.between(2, BURST_MAX + 1)) }, (): Wish => {
+  return Array.from({ length: Math.floor(world.between(2, BURST_MAX + 1)) }, (): OperationSpec => {
     const kind = read ? 'get' : world.chance(0.2) ? 'delete' : 'put';
     const ttlMs = kind === 'put' && world.chance(0.2) ? nextTtl(world) : 0;
-    return { kind, key: world.pick(keys), ack, condition: null, ttlMs, ...SINGLE, ...DEFAULT_READ };
+    return { kind, key: world.pick(keys), ack, condition: null, ttlMs, ...SINGLE_KEY, ...DEFAULT_READ };
   });
 }
 
 /** Draws what is done with a counter that is salted and unsalted. */
-function nextSpread(world: World, workload: Workload): Wish {
-  const key = world.pick(workload.spread);
-  const base = { key, condition: null, ttlMs: 0, ack: 'quorum', ...SINGLE, ...DEFAULT_READ } as const;
+function nextCounterOperation(world: World, workload: Workload): OperationSpec {
+  const key = world.pick(workload.saltedCounters);
+  const base = { key, condition: null, ttlMs: 0, ack: 'quorum', ...SINGLE_KEY, ...DEFAULT_READ } as const;
   if (world.chance(0.3)) return { ...base, kind: 'get', ...nextRead(world, workload) };
   const delta = key.startsWith(MIXED_PREFIX) ? world.pick([1, 1, 2, -1, 30]) : 1;
   const ack = world.chance(0.15) ? 'all' : 'quorum';
@@ -129,22 +129,22 @@ function nextSpread(world: World, workload: Workload): Wish {
 }
 
 /** Few keys, so that some are used again. */
-function nextOnce(world: World): string {
+function nextIdempotencyKey(world: World): string {
   return world.pick(['i1', 'i2', 'i3']);
 }
 
-function nextBatch(world: World, checks: ClientChecks): Wish {
+function nextBatch(world: World, checks: ClientChecks): OperationSpec {
   const items = nextItems(world, checks, nextCondition);
-  const once = world.chance(0.15) ? nextOnce(world) : '';
-  const level = world.random.next();
-  const early = isBlind(items) && once === '';
-  const ack = level < 0.7 ? 'quorum' : level < 0.85 && early ? 'leader' : 'all';
+  const once = world.chance(0.15) ? nextIdempotencyKey(world) : '';
+  const roll = world.random.next();
+  const mayAckEarly = isBlind(items) && once === '';
+  const ack = roll < 0.7 ? 'quorum' : roll < 0.85 && mayAckEarly ? 'leader' : 'all';
   const key = items[0]!.key;
-  return { kind: 'batch', key, ack, condition: null, ttlMs: 0, ...SINGLE, items, once, ...DEFAULT_READ };
+  return { kind: 'batch', key, ack, condition: null, ttlMs: 0, ...SINGLE_KEY, items, once, ...DEFAULT_READ };
 }
 
 /** The input of a write: each another one, unless it has an idempotency key. */
-export function inputOf({ kind, once, delta }: Wish, client: string, values: number): string {
+export function inputOf({ kind, once, delta }: OperationSpec, client: string, values: number): string {
   if (kind === 'increment') return String(delta);
   if (kind !== 'put' && kind !== 'batch') return '';
   return once === '' ? `${client}.${values}` : `once.${once}`;

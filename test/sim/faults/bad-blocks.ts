@@ -29,8 +29,8 @@ export function spanOf(keys: readonly Uint8Array[]): KeyRange {
 }
 
 /** Whether two half-open ranges share a key. */
-export function overlap(one: KeyRange, other: KeyRange): boolean {
-  return Buffer.compare(one.from, other.to) < 0 && Buffer.compare(other.from, one.to) < 0;
+export function overlaps(span: KeyRange, other: KeyRange): boolean {
+  return Buffer.compare(span.from, other.to) < 0 && Buffer.compare(other.from, span.to) < 0;
 }
 
 /** What is damaged in one store. Both lists are replaced, never changed: copies of a directory share them. */
@@ -40,43 +40,43 @@ export class BadBlocks {
   lost: readonly KeyRange[] = [];
 
   /** The error of a read of these keys, or null. */
-  ofKeys(keys: readonly Uint8Array[]): DiskError | null {
-    return this.bad.length === 0 ? null : this.of(keys.map((key) => spanOf([key])));
+  errorForKeys(keys: readonly Uint8Array[]): DiskError | null {
+    return this.bad.length === 0 ? null : this.errorFor(keys.map((key) => spanOf([key])));
   }
 
   /** The error of the read that would give `page`, or null: blocks beyond the end of a page are not needed. */
-  ofPage({ from, to, reverse }: PageRange, page: Page): DiskError | null {
+  errorForPage({ from, to, reverse }: PageRange, page: Page): DiskError | null {
     if (this.bad.length === 0) return null;
-    if (!page.more) return this.of([{ from, to }]);
+    if (!page.more) return this.errorFor([{ from, to }]);
     const last = spanOf([page.rows.at(-1)!.key]);
-    return this.of([reverse ? { from: last.from, to } : { from, to: last.to }]);
+    return this.errorFor([reverse ? { from: last.from, to } : { from, to: last.to }]);
   }
 
   /** Takes the blocks that a start finds off the list, and tells them as lost from now on. */
   takeFound(): BadBlock[] {
     const found = this.bad.filter(({ late }) => !late);
     this.bad = this.bad.filter(({ late }) => late);
-    this.age();
+    this.makeAllDetectable();
     this.lost = [...this.lost, ...found.map(({ keys }) => spanOf(keys))];
     return found;
   }
 
   /** Lets the next start find every block. */
-  age(): void {
+  makeAllDetectable(): void {
     this.bad = this.bad.map((block) => ({ ...block, late: false }));
   }
 
-  private of(ranges: readonly KeyRange[]): DiskError | null {
-    const isMet = ranges.some((range) => this.bad.some((block) => needs(range, block)));
-    return isMet ? new DiskError('EIO', 'a block failed its checksum') : null;
+  private errorFor(ranges: readonly KeyRange[]): DiskError | null {
+    const isHit = ranges.some((range) => this.bad.some((block) => readsBlock(range, block)));
+    return isHit ? new DiskError('EIO', 'a block failed its checksum') : null;
   }
 }
 
 /** A copy that was made later lies in other blocks, also where its keys sort between those of this one. */
-function needs(range: KeyRange, { keys }: BadBlock): boolean {
+function readsBlock(range: KeyRange, { keys }: BadBlock): boolean {
   const copy = range.from.subarray(0, COPY_BYTES);
   return (
-    overlap(range, spanOf(keys)) &&
+    overlaps(range, spanOf(keys)) &&
     keys.some((key) => Buffer.compare(key.subarray(0, COPY_BYTES), copy) === 0)
   );
 }

@@ -3,7 +3,7 @@ import { type PartitionRecord, quorumSize } from '../../../src/common/topology.t
 import type { StoreState } from '../../../src/router/store/topology-store.ts';
 import type { SimNode } from '../servers/sim-node.ts';
 import type { Injection } from './injection.ts';
-import { both, cutFor } from './network-faults.ts';
+import { bothWays, cutFor } from './network-faults.ts';
 
 /** Crashes a controller, unless it is needed to find out an old copy, or starts one that is down. */
 export function controller(injection: Injection): boolean {
@@ -13,7 +13,7 @@ export function controller(injection: Injection): boolean {
     chosen.start();
     return true;
   }
-  if (nodes.some(({ directory }) => directory.needsWitness)) return false;
+  if (nodes.some(({ directory }) => directory.needsLiveController)) return false;
   chosen.crash();
   injection.later(injection.between(50, 1_500), () => {
     if (!chosen.running && (!injection.healed || chosen === controllers[0])) chosen.start();
@@ -25,7 +25,7 @@ export function controller(injection: Injection): boolean {
 export function store(injection: Injection): boolean {
   const { cluster } = injection;
   if (injection.chance(0.5)) cluster.store.unavailable = true;
-  else cluster.storeUnsure = true;
+  else cluster.isStoreFlaky = true;
   injection.later(injection.between(50, 1_000), () => cluster.healStore());
   return true;
 }
@@ -40,12 +40,12 @@ export function restored(injection: Injection): boolean {
   const { controllers, world, etcd } = cluster;
   // There it is `staleEtcd`.
   if (etcd !== null) return false;
-  whenMayForget(injection, () => {
+  whenMayLoseRecords(injection, () => {
     const backup = pickBackup(injection);
-    const what = backup.entries.size === 0 ? 'emptied' : 'put back';
-    injection.trace(`the topology store is ${what}, to commit ${backup.revision}`);
-    world.count(`store ${what}`);
-    injection.bites();
+    const action = backup.entries.size === 0 ? 'emptied' : 'put back';
+    injection.trace(`the topology store is ${action}, to commit ${backup.revision}`);
+    world.count(`store ${action}`);
+    injection.markEffective();
     cluster.restoreStore(backup);
     for (const each of controllers) {
       injection.later(injection.between(10, 400), () => {
@@ -57,9 +57,9 @@ export function restored(injection: Injection): boolean {
 }
 
 /** Runs something as soon as the topology store may lose records, if that is within a second. */
-export function whenMayForget(injection: Injection, run: () => void, triesLeft = 50): void {
-  if (injection.mayForget()) run();
-  else if (triesLeft > 0) injection.unlessHealed(20, () => whenMayForget(injection, run, triesLeft - 1));
+export function whenMayLoseRecords(injection: Injection, run: () => void, triesLeft = 50): void {
+  if (injection.mayLoseRecords()) run();
+  else if (triesLeft > 0) injection.unlessHealed(20, () => whenMayLoseRecords(injection, run, triesLeft - 1));
 }
 
 /** What the store held at some moment since the cluster was formed; often a recent one, sometimes nothing. */
@@ -79,28 +79,28 @@ export function move(injection: Injection): boolean {
   const { invariants, ghosts } = injection.cluster;
   const { partition } = injection.pick(ghosts);
   const record = invariants.record(partition);
-  const node = moveAway(injection, partition);
+  const node = requestMove(injection, partition);
   if (node === null || record === null) return false;
-  whenNamed(injection, partition, node);
-  if (!injection.patient && injection.chance(0.3)) silenceOnceReserved(injection, record);
+  markEffectiveOnMove(injection, partition, node);
+  if (!injection.isGraceful && injection.chance(0.3)) cutLeaderOnReserve(injection, record);
   return false;
 }
 
 /** A move bites when the record names the node it goes to. */
-function whenNamed(injection: Injection, partition: number, node: SimNode): void {
+function markEffectiveOnMove(injection: Injection, partition: number, node: SimNode): void {
   const { recordListeners } = injection.cluster;
   const listener = (record: PartitionRecord): void => {
     const named = [...record.voters, ...record.learners].some((replica) => replica.node === node.id);
     if (record.partition !== partition || !named) return;
     recordListeners.delete(listener);
-    injection.bites();
+    injection.markEffective();
   };
   recordListeners.add(listener);
   injection.later(3_000, () => recordListeners.delete(listener));
 }
 
 /** Cuts the leader of a partition off from the controllers when other voters are reserved. */
-function silenceOnceReserved(
+function cutLeaderOnReserve(
   injection: Injection,
   { partition, configuration, leader }: PartitionRecord,
 ): void {
@@ -112,7 +112,7 @@ function silenceOnceReserved(
     if (record.configuration === configuration || last === null) return;
     recordListeners.delete(listener);
     const { node } = last;
-    const links = controllers.flatMap(({ id }) => both(node, id));
+    const links = controllers.flatMap(({ id }) => bothWays(node, id));
     cutFor(injection, `silences ${node}`, links, injection.between(200, 1_500));
   };
   recordListeners.add(listener);
@@ -127,7 +127,7 @@ export function strand(injection: Injection): boolean {
   const { cluster } = injection;
   const { partition } = injection.pick(cluster.ghosts);
   const { world } = cluster;
-  moveAway(injection, partition);
+  requestMove(injection, partition);
   const listener = (record: PartitionRecord): void => {
     if (record.leader === null || record.previousVoters.length === 0) return;
     const inside = quorumAround(injection, record);
@@ -135,12 +135,12 @@ export function strand(injection: Injection): boolean {
     cluster.recordListeners.delete(listener);
     const outside = cluster.nodes.map(({ id }) => id).filter((id) => !inside.includes(id));
     const links = inside.flatMap((node) => [
-      ...outside.flatMap((other) => both(node, other)),
+      ...outside.flatMap((other) => bothWays(node, other)),
       // The other way stays open, or its leader would not hear that it is one.
       ...cluster.controllers.map(({ id }) => [node, id] as const),
     ]);
     cutFor(injection, `strands ${inside.join(' ')}`, links, injection.between(500, 2_500));
-    injection.bites();
+    injection.markEffective();
   };
   cluster.recordListeners.add(listener);
   world.schedule(injection.between(500, 3_000), () => cluster.recordListeners.delete(listener));
@@ -154,7 +154,7 @@ export function strand(injection: Injection): boolean {
 export function overtake(injection: Injection): boolean {
   const { cluster } = injection;
   const { partition } = injection.pick(cluster.ghosts);
-  const node = moveAway(injection, partition);
+  const node = requestMove(injection, partition);
   if (node === null) return false;
   const { store } = node;
   store.slowDown(injection.between(100, 400));
@@ -165,11 +165,11 @@ export function overtake(injection: Injection): boolean {
     if (record.partition !== partition || leader === null) return;
     if (epoch === 0 && record.learners.some((learner) => learner.node === node.id)) {
       epoch = record.epoch;
-      const links = cluster.controllers.flatMap(({ id }) => both(leader.node, id));
+      const links = cluster.controllers.flatMap(({ id }) => bothWays(leader.node, id));
       injection.unlessHealed(injection.between(0, 150), () => cutFor(injection, 'deposes', links, 2_000));
     } else if (epoch > 0 && record.epoch > epoch) {
       cluster.recordListeners.delete(listener);
-      if (leader.node !== node.id) silenceOnceHeard(injection, node, record, leader.node);
+      if (leader.node !== node.id) cutLeaderOnPromise(injection, node, record, leader.node);
     }
   };
   cluster.recordListeners.add(listener);
@@ -178,21 +178,21 @@ export function overtake(injection: Injection): boolean {
 }
 
 /** Cuts a leader off from a node as soon as that one has promised its epoch. */
-function silenceOnceHeard(
+function cutLeaderOnPromise(
   injection: Injection,
   node: SimNode,
   record: PartitionRecord,
   leader: string,
 ): void {
   const { partition, epoch } = record;
-  let left = 300;
+  let attemptsLeft = 300;
   const poll = (): void => {
     const report = node.core?.reportAll().find((found) => found.partition === partition);
     if (report !== undefined && report.promiseEpoch >= epoch) {
-      cutFor(injection, 'overtakes', both(leader, node.id), injection.between(300, 1_000));
-      injection.bites();
-    } else if (left > 0) {
-      left -= 1;
+      cutFor(injection, 'overtakes', bothWays(leader, node.id), injection.between(300, 1_000));
+      injection.markEffective();
+    } else if (attemptsLeft > 0) {
+      attemptsLeft -= 1;
       injection.unlessHealed(1, poll);
     }
   };
@@ -203,20 +203,20 @@ function silenceOnceHeard(
  * Asks the controllers to move a voter to a node that has none of that partition, again and again because they forget it
  * when they crash. Returns the node; null if there is none.
  */
-function moveAway(injection: Injection, partition: number): SimNode | null {
+function requestMove(injection: Injection, partition: number): SimNode | null {
   const { controllers, invariants, nodes } = injection.cluster;
   const record = invariants.record(partition);
   const free = nodes.filter(({ id }) => record?.voters.every(({ node }) => node !== id));
   if (record === null || free.length === 0) return null;
   const voter = injection.pick(record.voters);
   const node = injection.pick(free);
-  let left = 20;
-  const ask = (): void => {
+  let attemptsLeft = 20;
+  const attempt = (): void => {
     for (const each of controllers) each.moveVoter(partition, voter.id, node.id);
-    left -= 1;
-    if (left > 0) injection.unlessHealed(100, ask);
+    attemptsLeft -= 1;
+    if (attemptsLeft > 0) injection.unlessHealed(100, attempt);
   };
-  ask();
+  attempt();
   return node;
 }
 

@@ -11,7 +11,7 @@ import type { SimNode } from '../servers/sim-node.ts';
 export interface InjectionHost {
   readonly cluster: Cluster;
   /** Without crashes, processes end gracefully only: then nothing at all may be lost (G7). */
-  readonly patient: boolean;
+  readonly isGraceful: boolean;
   /** Every fault has ended; none may begin or go on. */
   readonly healed: boolean;
 }
@@ -27,7 +27,7 @@ export class Injection {
   private readonly host: InjectionHost;
   private readonly random: Random;
   private readonly kind: string;
-  private bit = false;
+  private isEffective = false;
 
   constructor(host: InjectionHost, kind: string, seed: number) {
     this.host = host;
@@ -37,14 +37,14 @@ export class Injection {
   }
 
   /** The fault has hurt something; counted once. */
-  bites(): void {
-    if (this.bit) return;
-    this.bit = true;
+  markEffective(): void {
+    if (this.isEffective) return;
+    this.isEffective = true;
     this.cluster.world.count(`fault ${this.kind}`);
   }
 
-  get patient(): boolean {
-    return this.host.patient;
+  get isGraceful(): boolean {
+    return this.host.isGraceful;
   }
 
   get healed(): boolean {
@@ -92,7 +92,7 @@ export class Injection {
   }
 
   /** A node to hurt: leaders have most to lose. */
-  victim(): SimNode {
+  pickVictim(): SimNode {
     const { nodes, invariants, ghosts } = this.cluster;
     const leader = invariants.record(this.pick(ghosts).partition)?.leader?.node;
     const led = nodes.find(({ id }) => id === leader);
@@ -100,17 +100,17 @@ export class Injection {
   }
 
   /** Whether the loss of what a node holds leaves every partition its quorum of intact replicas, or with `oneOfTwo` one of two steady voters. */
-  mayInjure(node: SimNode, oneOfTwo = false): boolean {
+  mayDamage(node: SimNode, oneOfTwo = false): boolean {
     const { invariants, ghosts } = this.cluster;
     if (!node.running || node.paused || ghosts.some(({ length }) => length === 0)) return false;
     return ghosts.every(({ partition }) => invariants.toleratesLoss(partition, node.id, oneOfTwo));
   }
 
   /** Whether the topology store may lose records: no replica that they name is lost, or may turn out to be. */
-  mayForget(): boolean {
+  mayLoseRecords(): boolean {
     const { invariants, ghosts, nodes } = this.cluster;
     if (nodes.some(({ directory }) => directory.isOldCopy)) return false;
-    return ghosts.every(({ partition }) => invariants.toleratesForgetting(partition));
+    return ghosts.every(({ partition }) => invariants.toleratesRecordLoss(partition));
   }
 
   /** Ends a process and starts it again, unless something else has happened to the node by then. */

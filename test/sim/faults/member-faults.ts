@@ -4,14 +4,16 @@ import type { Controller } from '../../../src/router/controller/controller.ts';
 import type { Injection } from './injection.ts';
 
 /** Controllers forget what they were asked for when they crash: they are asked again. */
-const ASKED_TIMES = 20;
-const ASK_EVERY_MS = 100;
+const ATTEMPTS_MAX = 20;
+const RETRY_MS = 100;
 
 /** What an operator asks for may be refused: by a store that was put back there is no such node, or there are fewer. */
-function politely(what: (core: Controller, now: number) => void): (core: Controller, now: number) => void {
+function ignoreRejections(
+  command: (core: Controller, now: number) => void,
+): (core: Controller, now: number) => void {
   return (core, now) => {
     try {
-      what(core, now);
+      command(core, now);
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
     }
@@ -19,19 +21,19 @@ function politely(what: (core: Controller, now: number) => void): (core: Control
 }
 
 /** Asks the controllers until one has stored it. */
-function order(
+function sendCommand(
   injection: Injection,
-  what: (core: Controller, now: number) => void,
+  command: (core: Controller, now: number) => void,
   isDone: () => boolean,
 ): void {
-  let left = ASKED_TIMES;
-  const ask = (): void => {
+  let attemptsLeft = ATTEMPTS_MAX;
+  const attempt = (): void => {
     if (isDone()) return;
-    for (const each of injection.cluster.controllers) each.order(politely(what));
-    left -= 1;
-    if (left > 0) injection.unlessHealed(ASK_EVERY_MS, ask);
+    for (const each of injection.cluster.controllers) each.command(ignoreRejections(command));
+    attemptsLeft -= 1;
+    if (attemptsLeft > 0) injection.unlessHealed(RETRY_MS, attempt);
   };
-  ask();
+  attempt();
 }
 
 /** Starts a node that was not there yet. */
@@ -55,7 +57,7 @@ export function leave(injection: Injection): boolean {
   const members = known.filter((node) => node.membership !== 'NODE_LEAVING').length;
   if (next === 'NODE_LEAVING' && (factor === 0 || members <= factor)) return false;
   injection.trace(`${id} becomes ${next}`);
-  order(
+  sendCommand(
     injection,
     (core, now) => core.moves.setMembership(now, id, next),
     () => nodeRecords.get(id)?.membership === next,
@@ -66,14 +68,16 @@ export function leave(injection: Injection): boolean {
 /** Asks for more or fewer voters of each partition; not fewer than bear what the nemesis does to them. */
 export function factor(injection: Injection): boolean {
   const { nodeRecords, shape } = injection.cluster;
-  const now = injection.cluster.controller?.topology()?.replicationFactor ?? 0;
+  const current = injection.cluster.controller?.topology()?.replicationFactor ?? 0;
   const members = [...nodeRecords.values()].filter((node) => node.membership !== 'NODE_LEAVING').length;
   const least = Math.min(3, shape.replicationFactor);
-  const factors = [least, least + 1, least + 2].filter((one) => one !== now && one <= Math.min(5, members));
-  if (now === 0 || factors.length === 0) return false;
+  const factors = [least, least + 1, least + 2].filter(
+    (candidate) => candidate !== current && candidate <= Math.min(5, members),
+  );
+  if (current === 0 || factors.length === 0) return false;
   const wanted = injection.pick(factors);
-  injection.trace(`replication factor ${now} to ${wanted}`);
-  order(
+  injection.trace(`replication factor ${current} to ${wanted}`);
+  sendCommand(
     injection,
     (core) => core.moves.configure({ replicationFactor: wanted }),
     () => injection.cluster.controller?.topology()?.replicationFactor === wanted,
@@ -85,8 +89,8 @@ export function factor(injection: Injection): boolean {
 export function rebalance(injection: Injection): boolean {
   const abort = injection.chance(0.5);
   injection.trace(abort ? 'aborts the moves' : 'asks for moves');
-  const asked = injection.cluster.controllers.map((each) =>
-    each.order((core) => (abort ? core.moves.abort() : core.moves.run())),
+  const accepted = injection.cluster.controllers.map((each) =>
+    each.command((core) => (abort ? core.moves.abort() : core.moves.run())),
   );
-  return asked.includes(true);
+  return accepted.includes(true);
 }

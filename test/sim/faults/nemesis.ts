@@ -17,7 +17,7 @@ import * as seats from './seat-faults.ts';
 import * as storage from './storage-faults.ts';
 
 /** The kinds that need a lease. */
-const SEAT_FAULTS = {
+const ELECTION_FAULTS = {
   killController: { weight: 4, inject: seats.killController },
   pauseController: { weight: 5, inject: seats.pauseController },
   slowClock: { weight: 5, inject: seats.slowClock },
@@ -63,7 +63,7 @@ const FAULTS = {
   rot: { weight: 6, inject: storage.rot },
   cleanStop: { weight: 8, inject: storage.cleanStop },
   revokeViews: { weight: 10, inject: storage.revokeViews },
-  ...SEAT_FAULTS,
+  ...ELECTION_FAULTS,
 } as const satisfies Record<string, { readonly weight: number; readonly inject: Fault }>;
 
 /** Name of a kind of fault. */
@@ -74,7 +74,7 @@ export type FaultWeights = Readonly<Record<FaultKind, number>>;
 
 export const FAULT_KINDS = Object.keys(FAULTS) as FaultKind[];
 
-export const SEAT_FAULT_KINDS = Object.keys(SEAT_FAULTS) as FaultKind[];
+export const ELECTION_FAULT_KINDS = Object.keys(ELECTION_FAULTS) as FaultKind[];
 
 export const FAULT_WEIGHTS = Object.fromEntries(
   FAULT_KINDS.map((kind) => [kind, FAULTS[kind].weight]),
@@ -85,13 +85,13 @@ const PLAIN_SEEDS = 500;
 
 /** The weights of a seed for which no others are asked. */
 export function weightsOf(seed: number, leased = isLeased(seed)): FaultWeights {
-  const without = [
+  const disabled = [
     ...(seed > PLAIN_SEEDS ? [] : ['rot', 'cleanStop']),
     // These seeds are among those whose clients open read views.
     ...(seed > PLAIN_SEEDS && seed % 16 === 12 ? [] : ['revokeViews']),
-    ...(leased ? ['restored'] : SEAT_FAULT_KINDS),
+    ...(leased ? ['restored'] : ELECTION_FAULT_KINDS),
   ];
-  return { ...FAULT_WEIGHTS, ...Object.fromEntries(without.map((kind) => [kind, 0])) };
+  return { ...FAULT_WEIGHTS, ...Object.fromEntries(disabled.map((kind) => [kind, 0])) };
 }
 
 /** A fault to come: its place in the plan, when (ms after the start), what, and the seed of its own numbers. */
@@ -127,12 +127,12 @@ export function planFaults(
 
 export class Nemesis implements InjectionHost {
   readonly cluster: Cluster;
-  readonly patient: boolean;
+  readonly isGraceful: boolean;
   healed = false;
 
   constructor(cluster: Cluster, weights: FaultWeights) {
     this.cluster = cluster;
-    this.patient = [
+    this.isGraceful = [
       weights.crash,
       weights.wipe,
       weights.oldCopy,
@@ -151,7 +151,7 @@ export class Nemesis implements InjectionHost {
         world.count(`planned ${kind}`);
         world.trace(`nemesis: fault ${index}, ${kind}`);
         const injection = new Injection(this, kind, seed);
-        if (FAULTS[kind].inject(injection)) injection.bites();
+        if (FAULTS[kind].inject(injection)) injection.markEffective();
       });
     }
   }
@@ -163,7 +163,7 @@ export class Nemesis implements InjectionHost {
     this.healed = true;
     world.trace('nemesis: heals');
     links.heal();
-    links.profile = { ...cluster.calm, breakChance: 0, dropChance: 0, duplicateChance: 0 };
+    links.profile = { ...cluster.baseProfile, breakChance: 0, dropChance: 0, duplicateChance: 0 };
     cluster.healStore();
     cluster.recordListeners.clear();
     for (const node of nodes) {
@@ -171,10 +171,10 @@ export class Nemesis implements InjectionHost {
       node.disk.slowSyncs(0);
       node.store.slowDown(0);
       // Bad blocks that nobody has met are found now.
-      node.store.blocks.age();
+      node.store.blocks.makeAllDetectable();
       if (node.running && node.store.blocks.bad.length > 0) cluster.stopNode(node, 'process');
       if (!node.running) node.start();
-      else if (node.draining && !this.patient) this.end(node);
+      else if (node.draining && !this.isGraceful) this.restartDraining(node);
       else if (node.paused) node.resume();
     }
     this.healControllers();
@@ -197,7 +197,7 @@ export class Nemesis implements InjectionHost {
     }
   }
 
-  private end(node: Cluster['nodes'][number]): void {
+  private restartDraining(node: Cluster['nodes'][number]): void {
     new Injection(this, 'drain', 1).restart(node, 'process', 1);
   }
 }

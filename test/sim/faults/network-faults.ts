@@ -11,21 +11,21 @@ export type Link = readonly [from: string, to: string];
 /** Cuts directions; they are mended after a while or when the nemesis heals. Returns false if there are none. */
 export function cutFor(
   injection: Injection,
-  what: string,
+  label: string,
   links: readonly Link[],
   durationMs: number,
 ): boolean {
   const { network } = injection.cluster;
-  injection.trace(`${what}: cuts ${links.map(([from, to]) => `${from}>${to}`).join(' ')}`);
+  injection.trace(`${label}: cuts ${links.map(([from, to]) => `${from}>${to}`).join(' ')}`);
   for (const [from, to] of links) network.cut(from, to);
   injection.unlessHealed(durationMs, () => {
-    for (const [from, to] of links) network.mend(from, to);
+    for (const [from, to] of links) network.repair(from, to);
   });
   return links.length > 0;
 }
 
 /** Both directions between two places. */
-export function both(left: string, right: string): Link[] {
+export function bothWays(left: string, right: string): Link[] {
   return [
     [left, right],
     [right, left],
@@ -33,33 +33,33 @@ export function both(left: string, right: string): Link[] {
 }
 
 /** Nodes, controllers, routers, and etcd if it is there. */
-function servers(injection: Injection): string[] {
+function serverIds(injection: Injection): string[] {
   const { nodes, controllers, routers, etcd } = injection.cluster;
   return [...[...nodes, ...controllers, ...routers].map(({ id }) => id), ...(etcd === null ? [] : [ETCD])];
 }
 
 /** Cuts a node off: one way or both, from some places or all; often its clients go on reaching it. */
 export function split(injection: Injection): boolean {
-  const node = injection.victim();
+  const node = injection.pickVictim();
   const inward = injection.chance(0.7);
   const outward = !inward || injection.chance(0.6);
   const reach = injection.between(0.3, 1.5);
   const clients = injection.chance(0.5) ? injection.cluster.clients.map(({ id }) => id) : [];
   const links: Link[] = [];
-  for (const place of [...servers(injection), ...clients]) {
-    if (place === node.id || !injection.chance(reach)) continue;
-    if (inward) links.push([place, node.id]);
-    if (outward) links.push([node.id, place]);
+  for (const host of [...serverIds(injection), ...clients]) {
+    if (host === node.id || !injection.chance(reach)) continue;
+    if (inward) links.push([host, node.id]);
+    if (outward) links.push([node.id, host]);
   }
   return cutFor(injection, `split of ${node.id}`, links, injection.between(50, 2_000));
 }
 
 /** Cuts a node off from everybody but the clients: a leader that does not know that it is none any more. */
 export function isolate(injection: Injection): boolean {
-  const node = injection.victim();
-  const links = servers(injection)
-    .filter((place) => place !== node.id)
-    .flatMap((place) => both(place, node.id));
+  const node = injection.pickVictim();
+  const links = serverIds(injection)
+    .filter((host) => host !== node.id)
+    .flatMap((host) => bothWays(host, node.id));
   return cutFor(injection, `isolation of ${node.id}`, links, injection.between(800, 2_500));
 }
 
@@ -76,9 +76,9 @@ export function minority(injection: Injection): boolean {
   const leader = before.leader.node;
   const others = before.voters.map(({ node }) => node).filter((node) => node !== leader);
   const inside = [leader, ...injection.shuffle(others).slice(0, Math.ceil(others.length / 2) - 1)];
-  const links = servers(injection)
-    .filter((place) => !inside.includes(place))
-    .flatMap((place) => inside.flatMap((cut) => both(cut, place)));
+  const links = serverIds(injection)
+    .filter((host) => !inside.includes(host))
+    .flatMap((host) => inside.flatMap((cut) => bothWays(cut, host)));
   const durationMs = injection.between(400, 2_500);
   cutFor(injection, `minority of ${inside.join(' ')}`, links, durationMs);
   if (injection.chance(0.3)) return true;
@@ -96,11 +96,11 @@ export function minority(injection: Injection): boolean {
 
 /** Divides nodes, controllers and routers into two groups that do not hear each other. */
 export function halves(injection: Injection): boolean {
-  const places = injection.shuffle(servers(injection));
-  const size = 1 + Math.floor(injection.between(0, places.length - 1));
-  const links = places
+  const hosts = injection.shuffle(serverIds(injection));
+  const size = 1 + Math.floor(injection.between(0, hosts.length - 1));
+  const links = hosts
     .slice(0, size)
-    .flatMap((left) => places.slice(size).flatMap((right) => both(left, right)));
+    .flatMap((left) => hosts.slice(size).flatMap((right) => bothWays(left, right)));
   return cutFor(injection, 'two halves', links, injection.between(100, 2_000));
 }
 
@@ -125,30 +125,30 @@ export function bridge(injection: Injection): boolean {
   const size = Math.floor(others.length / 2);
   const links = others
     .slice(0, size)
-    .flatMap((left) => others.slice(size).flatMap((right) => both(left, right)));
+    .flatMap((left) => others.slice(size).flatMap((right) => bothWays(left, right)));
   return cutFor(injection, 'bridge', links, injection.between(100, 2_000));
 }
 
 /** A link that breaks and comes back, again and again. */
 export function flap(injection: Injection): boolean {
-  const [left, right] = injection.shuffle(servers(injection));
-  const links = injection.chance(0.5) ? both(left!, right!) : [[left!, right!] as const];
+  const [left, right] = injection.shuffle(serverIds(injection));
+  const links = injection.chance(0.5) ? bothWays(left!, right!) : [[left!, right!] as const];
   const times = 2 + Math.floor(injection.between(0, 8));
-  const again = (count: number): void => {
+  const repeat = (count: number): void => {
     if (count === 0 || injection.healed) return;
     cutFor(injection, 'flap', links, injection.between(10, 200));
-    injection.later(injection.between(20, 400), () => again(count - 1));
+    injection.later(injection.between(20, 400), () => repeat(count - 1));
   };
-  again(times);
+  repeat(times);
   return true;
 }
 
 /** Stops links one by one, and opens them again in another order (swizzle-clogging, FoundationDB). */
 export function swizzle(injection: Injection): boolean {
   const { network } = injection.cluster;
-  const places = servers(injection);
-  const links: Link[] = places.flatMap((from) =>
-    places.filter((to) => to !== from && injection.chance(0.5)).map((to) => [from, to] as const),
+  const hosts = serverIds(injection);
+  const links: Link[] = hosts.flatMap((from) =>
+    hosts.filter((to) => to !== from && injection.chance(0.5)).map((to) => [from, to] as const),
   );
   injection.trace(`swizzles ${links.length} links`);
   let at = 0;
@@ -159,14 +159,14 @@ export function swizzle(injection: Injection): boolean {
   at += injection.between(20, 500);
   for (const [from, to] of injection.shuffle(links)) {
     at += injection.between(1, 60);
-    injection.unlessHealed(at, () => network.mend(from, to));
+    injection.unlessHealed(at, () => network.repair(from, to));
   }
   return links.length > 0;
 }
 
 /** Makes all links slow and lossy. */
 export function loss(injection: Injection): boolean {
-  const { network, calm } = injection.cluster;
+  const { network, baseProfile: calm } = injection.cluster;
   network.profile = {
     ...calm,
     delayMsMax: calm.delayMsMax * injection.between(1, 20),

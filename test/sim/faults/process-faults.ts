@@ -4,7 +4,7 @@ import type { Injection } from './injection.ts';
 /** Crashes a node; now and then everything loses power at once. */
 export function crash(injection: Injection): boolean {
   const { nodes } = injection.cluster;
-  const node = injection.victim();
+  const node = injection.pickVictim();
   const chosen = injection.chance(0.1) ? nodes : [node];
   const kind = injection.chance(0.7) ? 'power' : 'process';
   const victims = chosen.filter(({ running }) => running);
@@ -15,7 +15,7 @@ export function crash(injection: Injection): boolean {
 /** Stops a process from running for a while. */
 export function pause(injection: Injection): boolean {
   const { world } = injection.cluster;
-  const node = injection.victim();
+  const node = injection.pickVictim();
   if (!node.running || node.paused) return false;
   world.trace(`${node.id}: paused`);
   node.pause();
@@ -31,12 +31,12 @@ export function pause(injection: Injection): boolean {
 /** A graceful restart: the process ends when it leads nothing, or when somebody loses patience. */
 export function drain(injection: Injection): boolean {
   const { world } = injection.cluster;
-  const node = injection.victim();
+  const node = injection.pickVictim();
   if (!node.running || node.paused || node.draining) return false;
   world.trace(`${node.id}: drains`);
   node.drain();
   const { boot, incarnation } = node;
-  const limit = injection.patient ? Number.POSITIVE_INFINITY : world.now + injection.between(200, 2_500);
+  const limit = injection.isGraceful ? Number.POSITIVE_INFINITY : world.now + injection.between(200, 2_500);
   const poll = (): void => {
     if (!node.running || node.boot !== boot || node.incarnation !== incarnation) return;
     if (node.core?.leaderCount() === 0 || world.now >= limit) {
@@ -45,7 +45,7 @@ export function drain(injection: Injection): boolean {
         if (node.running && node.boot === boot && node.incarnation === incarnation)
           injection.restart(node, 'process', 300);
       });
-    } else if (injection.patient || !injection.healed) injection.later(20, poll);
+    } else if (injection.isGraceful || !injection.healed) injection.later(20, poll);
   };
   injection.later(20, poll);
   return true;
@@ -54,8 +54,8 @@ export function drain(injection: Injection): boolean {
 /** Takes everything that a node has stored. */
 export function wipe(injection: Injection): boolean {
   const { world } = injection.cluster;
-  const node = injection.victim();
-  if (!injection.mayInjure(node)) return false;
+  const node = injection.pickVictim();
+  if (!injection.mayDamage(node)) return false;
   world.trace(`${node.id}: wiped`);
   world.count('wiped');
   injection.cluster.stopNode(node, 'power');

@@ -4,24 +4,24 @@
  */
 import type { SimController } from '../servers/sim-controller.ts';
 import { ETCD, type SimEtcd } from '../servers/sim-etcd.ts';
-import { whenMayForget } from './control-faults.ts';
+import { whenMayLoseRecords } from './control-faults.ts';
 import type { Fault, Injection } from './injection.ts';
-import { both, cutFor } from './network-faults.ts';
+import { bothWays, cutFor } from './network-faults.ts';
 
 /** A fault that needs etcd. */
-function ofEtcd(inject: (injection: Injection, etcd: SimEtcd) => boolean): Fault {
+function etcdFault(inject: (injection: Injection, etcd: SimEtcd) => boolean): Fault {
   return (injection) => injection.cluster.etcd !== null && inject(injection, injection.cluster.etcd);
 }
 
 /** A fault of the router that has the seat and runs a controller; it waits a second for one. */
-function ofController(
+function controllerFault(
   inject: (injection: Injection, chosen: SimController, etcd: SimEtcd) => boolean,
 ): Fault {
-  return ofEtcd((injection, etcd) => {
+  return etcdFault((injection, etcd) => {
     const poll = (triesLeft: number): void => {
-      const chosen = injection.cluster.controllers.find(({ id }) => id === etcd.keys.seat?.router);
+      const chosen = injection.cluster.controllers.find(({ id }) => id === etcd.keys.electionKey?.router);
       if (chosen?.isActive === true && !chosen.process.paused) {
-        if (inject(injection, chosen, etcd)) injection.bites();
+        if (inject(injection, chosen, etcd)) injection.markEffective();
       } else if (triesLeft > 0) injection.unlessHealed(50, () => poll(triesLeft - 1));
     };
     poll(20);
@@ -30,23 +30,23 @@ function ofController(
 }
 
 /** Kills the controller, or stops it so that it gives its lease up; then kills a node, before or soon after another takes over. */
-export const killController = ofController((injection, chosen, { leaseMs }) => {
-  if (injection.chance(0.25)) chosen.seat!.leave();
+export const killController = controllerFault((injection, chosen, { leaseMs }) => {
+  if (injection.chance(0.25)) chosen.election!.leave();
   chosen.crash();
   injection.later(injection.between(1, 4) * leaseMs, () => chosen.running || chosen.start());
   injection.unlessHealed(injection.between(0, 1.5) * leaseMs, () => {
-    const node = injection.victim();
+    const node = injection.pickVictim();
     if (!node.running) return;
     injection.restart(node, 'power', 3_000);
-    injection.bites();
+    injection.markEffective();
   });
   return false;
 });
 
 /** Pauses the controller, mostly beyond its lease, and often while etcd's word that it has the seat is on its way. */
-export const pauseController = ofController((injection, chosen, etcd) => {
+export const pauseController = controllerFault((injection, chosen, etcd) => {
   const { world, controllers } = injection.cluster;
-  const { process, seat } = chosen;
+  const { process, election } = chosen;
   const awaitsRead = injection.chance(0.5);
   const durationMs = injection.between(0.7, 2.5) * etcd.leaseMs;
   const wake = (): void => {
@@ -58,12 +58,12 @@ export const pauseController = ofController((injection, chosen, etcd) => {
   };
   const pause = (): void => {
     if (chosen.process !== process || !chosen.isActive || process.paused) return;
-    if (awaitsRead && !seat!.isReading) return injection.unlessHealed(1, pause);
+    if (awaitsRead && !election!.isReading) return injection.unlessHealed(1, pause);
     world.trace(`${chosen.id}: paused`);
     process.paused = true;
-    injection.bites();
+    injection.markEffective();
     // Its proxy cannot be paused: it is as silent.
-    cutOff(injection, 'pause', [routerOf(injection, chosen)], durationMs);
+    isolateHosts(injection, 'pause', [routerOf(injection, chosen)], durationMs);
     injection.later(durationMs, wake);
   };
   pause();
@@ -71,13 +71,13 @@ export const pauseController = ofController((injection, chosen, etcd) => {
 });
 
 /** Slows the controller's clock, so that it renews too late and does not know; often it cannot learn it from etcd either. */
-export const slowClock = ofController((injection, { id, process }, { leaseMs }) => {
+export const slowClock = controllerFault((injection, { id, process }, { leaseMs }) => {
   const rate = injection.between(0.05, 0.4);
   const durationMs = injection.between(1.5, 4) * leaseMs;
   injection.trace(`the clock of ${id} runs at ${rate.toFixed(2)}`);
   process.setRate(rate);
   injection.later(durationMs, () => process.setRate(1));
-  if (injection.chance(0.7)) cutFor(injection, 'slow clock', both(id, ETCD), durationMs);
+  if (injection.chance(0.7)) cutFor(injection, 'slow clock', bothWays(id, ETCD), durationMs);
   // Without etcd it has little to say, but to a node that attaches.
   for (const node of injection.cluster.nodes)
     injection.unlessHealed(injection.between(leaseMs, durationMs), () =>
@@ -87,15 +87,15 @@ export const slowClock = ofController((injection, { id, process }, { leaseMs }) 
 });
 
 /** Cuts the controller off from all nodes, or most, but not from etcd. */
-export const deafController = ofController((injection, { id }) => {
+export const deafController = controllerFault((injection, { id }) => {
   const { nodes } = injection.cluster;
   const spared = injection.chance(0.3) ? injection.pick(nodes) : null;
-  const links = nodes.filter((node) => node !== spared).flatMap((node) => both(node.id, id));
+  const links = nodes.filter((node) => node !== spared).flatMap((node) => bothWays(node.id, id));
   return cutFor(injection, `deafness of ${id}`, links, injection.between(2_200, 4_000));
 });
 
 /** Lets etcd take its time: sometimes more than a call waits. */
-export const slowEtcd = ofEtcd((injection, etcd) => {
+export const slowEtcd = etcdFault((injection, etcd) => {
   etcd.slowMs = injection.between(0.05, 0.6) * etcd.leaseMs;
   injection.trace(`etcd takes up to ${etcd.slowMs.toFixed(0)} ms each way`);
   injection.later(injection.between(200, 2_000), () => {
@@ -105,7 +105,7 @@ export const slowEtcd = ofEtcd((injection, etcd) => {
 });
 
 /** Takes etcd's quorum away for longer than a lease. */
-export const noQuorum = ofEtcd((injection, etcd) => {
+export const noQuorum = etcdFault((injection, etcd) => {
   loseQuorum(injection, etcd, injection.between(1, 4) * etcd.leaseMs);
   return true;
 });
@@ -119,34 +119,34 @@ function loseQuorum(injection: Injection, etcd: SimEtcd, durationMs: number): vo
 }
 
 /** Restores etcd from a backup, with its leases, terms and revision, or empties it, while all routers run. */
-export const staleEtcd = ofEtcd((injection, etcd) => {
+export const staleEtcd = etcdFault((injection, etcd) => {
   const { cluster } = injection;
-  whenMayForget(injection, () => {
+  whenMayLoseRecords(injection, () => {
     const formed = etcd.backups.filter(({ topology }) => topology.entries.has('cluster'));
     const isEmptied = injection.chance(0.1);
     const backup = isEmptied
-      ? etcd.blank(`store-${etcd.newId()}`)
+      ? etcd.emptyBackup(`store-${etcd.newId()}`)
       : injection.pick(injection.chance(0.5) ? formed : formed.slice(-12));
-    const what = isEmptied ? 'emptied' : 'restored';
-    injection.trace(`etcd is ${what}, from revision ${etcd.keys.revision} to ${backup.keys.revision}`);
-    cluster.world.count(`etcd ${what}`);
-    injection.bites();
+    const action = isEmptied ? 'emptied' : 'restored';
+    injection.trace(`etcd is ${action}, from revision ${etcd.keys.revision} to ${backup.keys.revision}`);
+    cluster.world.count(`etcd ${action}`);
+    injection.markEffective();
     etcd.restore(backup);
-    cluster.putStoreBack(backup.topology);
+    cluster.restoreEntries(backup.topology);
     if (injection.chance(0.3)) loseQuorum(injection, etcd, injection.between(0, 1.5) * etcd.leaseMs);
   });
   return false;
 });
 
 /** Cuts a zone off: its nodes, and a router that loses etcd too. If etcd's leader was there, the others have to elect one. */
-export const zone = ofEtcd((injection, etcd) => {
+export const zone = etcdFault((injection, etcd) => {
   const { nodes, controllers, shape, world } = injection.cluster;
-  const victim = injection.victim();
+  const victim = injection.pickVictim();
   const within = shape.zones === 1 ? [victim] : nodes.filter(({ place }) => place.zone === victim.place.zone);
   const chosen = injection.pick(controllers);
   if (chosen.isActive) world.count('zone of the controller cut off');
   const inside = [...within.map(({ id }) => id), chosen.id, routerOf(injection, chosen)];
-  cutOff(injection, 'loss of a zone', inside, injection.between(1, 3) * etcd.leaseMs + 500);
+  isolateHosts(injection, 'loss of a zone', inside, injection.between(1, 3) * etcd.leaseMs + 500);
   if (injection.chance(0.33)) loseQuorum(injection, etcd, injection.between(0.5, 1) * etcd.leaseMs);
   return true;
 });
@@ -157,10 +157,15 @@ function routerOf({ cluster }: Injection, controller: SimController): string {
 }
 
 /** Cuts places off from all others, clients and etcd included. */
-function cutOff(injection: Injection, what: string, inside: readonly string[], durationMs: number): void {
+function isolateHosts(
+  injection: Injection,
+  label: string,
+  inside: readonly string[],
+  durationMs: number,
+): void {
   const { nodes, controllers, routers, clients } = injection.cluster;
   const links = [ETCD, ...[...nodes, ...controllers, ...routers, ...clients].map(({ id }) => id)]
-    .filter((place) => !inside.includes(place))
-    .flatMap((place) => inside.flatMap((cut) => both(cut, place)));
-  cutFor(injection, what, links, durationMs);
+    .filter((host) => !inside.includes(host))
+    .flatMap((host) => inside.flatMap((cut) => bothWays(cut, host)));
+  cutFor(injection, label, links, durationMs);
 }

@@ -3,13 +3,13 @@ import { relativeKey } from '../../../src/node/core/state/layout.ts';
 import type { StoreRow } from '../../../src/node/store/contract.ts';
 import type { DirectoryCopy } from '../servers/sim-directory.ts';
 import type { SimNode } from '../servers/sim-node.ts';
-import { overlap, spanOf } from './bad-blocks.ts';
+import { overlaps, spanOf } from './bad-blocks.ts';
 import type { Injection } from './injection.ts';
 
 /** Flips a bit in a node's WAL, and restarts it at once or lets it find out. */
 export function damage(injection: Injection): boolean {
-  const node = injection.victim();
-  if (!injection.mayInjure(node) || node.directory.needsWitness || !node.flipWalBit()) return false;
+  const node = injection.pickVictim();
+  if (!injection.mayDamage(node) || node.directory.needsLiveController || !node.flipWalBit()) return false;
   injection.cluster.world.count('damaged');
   if (injection.chance(0.7)) injection.restart(node, 'process', 300);
   return true;
@@ -17,28 +17,29 @@ export function damage(injection: Injection): boolean {
 
 /** Damages a block of a node's store, at rest or while it runs. It waits a little first, so that rows have older versions. */
 export function rot(injection: Injection): boolean {
-  const node = injection.victim();
+  const node = injection.pickVictim();
   const { store } = node;
   const earlier = store.allRows();
   injection.unlessHealed(injection.between(0, 200), () => {
-    if (node.store !== store || !injection.mayInjure(node, true) || node.directory.needsWitness) return;
+    if (node.store !== store || !injection.mayDamage(node, true) || node.directory.needsLiveController)
+      return;
     // One of two voters must be found out before voters change: lost amid that, it is not mended.
-    const isOneOfTwo = !injection.mayInjure(node);
-    const atRest = injection.chance(0.3) || isOneOfTwo;
-    if (atRest) injection.restart(node, injection.pick(['power', 'process']), 300);
-    spoilBlock(injection, node, earlier, atRest);
+    const isOneOfTwo = !injection.mayDamage(node);
+    const whileStopped = injection.chance(0.3) || isOneOfTwo;
+    if (whileStopped) injection.restart(node, injection.pick(['power', 'process']), 300);
+    corruptBlock(injection, node, earlier, whileStopped);
     if (!isOneOfTwo) return;
-    store.blocks.age();
+    store.blocks.makeAllDetectable();
     injection.cluster.world.count('rot in one of two voters');
   });
   return false;
 }
 
-function spoilBlock(
+function corruptBlock(
   injection: Injection,
   node: SimNode,
   earlier: readonly StoreRow[],
-  atRest: boolean,
+  whileStopped: boolean,
 ): void {
   const { world, invariants } = injection.cluster;
   const { blocks } = node.store;
@@ -50,14 +51,14 @@ function spoilBlock(
   const at = all.indexOf(injection.pick(all.filter((key) => tableOf(key) === table)));
   const keys = all.slice(at, at + injection.pick([1, 1, 4, 30]));
   const older = injection.chance(0.5)
-    ? earlier.filter(({ key }) => overlap(spanOf([key]), spanOf(keys)))
+    ? earlier.filter(({ key }) => overlaps(spanOf([key]), spanOf(keys)))
     : [];
   const stops = injection.chance(0.5);
-  blocks.bad = [...blocks.bad, { keys, older, stops, late: atRest && !stops }];
-  invariants.tainted(node.id);
+  blocks.bad = [...blocks.bad, { keys, older, stops, late: whileStopped && !stops }];
+  invariants.markTainted(node.id);
   injection.trace(`${keys.length} rows of ${node.id} rot, from ${Buffer.from(keys[0]!).toString('hex')} on`);
-  injection.bites();
-  world.count(atRest ? 'rot at rest' : 'rot while running');
+  injection.markEffective();
+  world.count(whileStopped ? 'rot at rest' : 'rot while running');
   world.count(`rot in table ${table}`);
   // What nobody reads is found by the node's own rounds over its blocks.
   injection.unlessHealed(injection.between(300, 2_000), () => {
@@ -72,9 +73,9 @@ function spoilBlock(
  */
 export function oldCopy(injection: Injection): boolean {
   const { cluster } = injection;
-  const node = injection.victim();
+  const node = injection.pickVictim();
   if (!node.running || node.paused) return false;
-  if (injection.chance(0.4)) return copyOfThisRun(injection, node);
+  if (injection.chance(0.4)) return oldCopyOfSameBoot(injection, node);
   cluster.stopNode(node, 'process');
   const copy = node.directory.copy();
   injection.restart(node, 'process', 100);
@@ -84,8 +85,8 @@ export function oldCopy(injection: Injection): boolean {
     return runs.some(({ incarnation, boot }) => incarnation === copy.incarnation && boot > copy.boot);
   };
   const poll = (): void => {
-    if (!isLater() || !injection.mayInjure(node)) return injection.unlessHealed(20, poll);
-    putBack(injection, node, copy);
+    if (!isLater() || !injection.mayDamage(node)) return injection.unlessHealed(20, poll);
+    restoreOldCopy(injection, node, copy);
   };
   injection.unlessHealed(injection.between(20, 300), poll);
   return false;
@@ -95,51 +96,51 @@ export function oldCopy(injection: Injection): boolean {
  * Copies the directory of a running node, and puts it back when every controller has heard that the log of the same
  * directory is durable beyond what is in the copy. While they run it is found out, whatever runs the copy knows.
  */
-function copyOfThisRun(injection: Injection, node: SimNode): boolean {
+function oldCopyOfSameBoot(injection: Injection, node: SimNode): boolean {
   const { cluster } = injection;
   // With a lease, no controller is sure to go on.
   if (node.core === null || cluster.etcd !== null) return false;
   const copy = node.directory.copy(node.core.appendedLsn);
-  const isHeard = (): boolean => cluster.controllers.every((each) => each.hasHeard(node, copy.lsn));
+  const isReported = (): boolean => cluster.controllers.every((each) => each.hasSeenLsn(node, copy.lsn));
   const poll = (): void => {
     const { incarnation, boot } = node;
     if (incarnation !== copy.incarnation || boot !== copy.boot) return;
-    if (!isHeard() || !injection.mayInjure(node)) return injection.unlessHealed(20, poll);
+    if (!isReported() || !injection.mayDamage(node)) return injection.unlessHealed(20, poll);
     cluster.world.count('old copy of the same run put back');
-    putBack(injection, node, copy);
-    node.directory.needsWitness = true;
+    restoreOldCopy(injection, node, copy);
+    node.directory.needsLiveController = true;
   };
   injection.unlessHealed(injection.between(20, 300), poll);
   return false;
 }
 
-function putBack(injection: Injection, node: SimNode, copy: DirectoryCopy): void {
+function restoreOldCopy(injection: Injection, node: SimNode, copy: DirectoryCopy): void {
   const { cluster } = injection;
   injection.trace(`${node.id} gets back its directory of boot ${copy.boot}`);
   cluster.world.count('old copy put back');
-  injection.bites();
+  injection.markEffective();
   cluster.stopNode(node, 'power');
-  node.directory.putBack(copy);
+  node.directory.restoreCopy(copy);
   injection.restart(node, 'process', 300);
 }
 
 /** Leaves a node little room on its disk for a while. */
 export function diskFull(injection: Injection): boolean {
-  const node = injection.victim();
+  const node = injection.pickVictim();
   const bytes = Math.floor(injection.between(0, 4_000));
   injection.trace(`${node.id} has ${bytes} bytes left on its disk`);
-  const { disk, fullTimes } = node;
+  const { disk, diskFullCount } = node;
   disk.limitFreeBytes(bytes);
   injection.later(injection.between(50, 1_500), () => {
     disk.limitFreeBytes(Number.POSITIVE_INFINITY);
-    if (node.fullTimes > fullTimes) injection.bites();
+    if (node.diskFullCount > diskFullCount) injection.markEffective();
   });
   return false;
 }
 
 /** Makes fsyncs slow for a while. */
 export function slowDisk(injection: Injection): boolean {
-  const node = injection.victim();
+  const node = injection.pickVictim();
   const ms = injection.between(2, 120);
   injection.trace(`${node.id} syncs ${ms.toFixed(0)} ms slower`);
   const { disk } = node;
@@ -150,7 +151,7 @@ export function slowDisk(injection: Injection): boolean {
 
 /** Makes a node's store slow for a while: decisions and installs wait for it, while the log and the promise go on. */
 export function slowStore(injection: Injection): boolean {
-  const node = injection.victim();
+  const node = injection.pickVictim();
   const ms = injection.between(5, 300);
   injection.trace(`${node.id} has a store that is ${ms.toFixed(0)} ms slower`);
   const { store } = node;
@@ -165,7 +166,7 @@ export function revokeViews(injection: Injection): boolean {
     for (const { id, store } of injection.cluster.nodes) {
       if (store.revokeViews() === 0) continue;
       injection.trace(`${id} revokes its views`);
-      injection.bites();
+      injection.markEffective();
     }
   };
   const durationMs = injection.between(200, 2_000);
@@ -176,7 +177,7 @@ export function revokeViews(injection: Injection): boolean {
 
 /** The next fsync of a node fails and loses what it should have written: the process must end and recover. */
 export function failedSync(injection: Injection): boolean {
-  const node = injection.victim();
+  const node = injection.pickVictim();
   if (!node.running || node.paused) return false;
   injection.trace(`the next sync of ${node.id} fails`);
   const { boot, incarnation } = node;
@@ -189,7 +190,7 @@ export function failedSync(injection: Injection): boolean {
       return;
     }
     injection.cluster.world.count('sync failed');
-    injection.bites();
+    injection.markEffective();
     injection.restart(node, 'process', 300);
   };
   injection.later(10, poll);
@@ -202,7 +203,7 @@ export function failedSync(injection: Injection): boolean {
  */
 export function cleanStop(injection: Injection): boolean {
   const { world } = injection.cluster;
-  const node = injection.victim();
+  const node = injection.pickVictim();
   if (node.core === null || node.paused || node.draining) return false;
   const earlier = node.directory.summaries();
   const { boot, incarnation } = node;
@@ -212,17 +213,17 @@ export function cleanStop(injection: Injection): boolean {
     injection.restart(node, injection.chance(0.2) ? 'power' : 'process', 300);
     const now = node.directory.summaries();
     if (now.size === 0) return;
-    const fate = injection.pick(['true', 'torn', 'old'] as const);
-    injection.trace(`${node.id} has stopped; its summaries are ${fate}`);
-    if (fate === 'torn') tear(injection, node, now);
-    if (fate === 'old') {
+    const outcome = injection.pick(['true', 'torn', 'old'] as const);
+    injection.trace(`${node.id} has stopped; its summaries are ${outcome}`);
+    if (outcome === 'torn') tearSummaries(injection, node, now);
+    if (outcome === 'old') {
       // Under their own names, and under those of later segments.
       const others = [...now.keys()].filter((path) => !earlier.has(path) && earlier.size > 0);
       const misplaced = others.map((path) => [path, injection.pick([...earlier.values()])] as const);
       node.directory.replaceSummaries(new Map([...earlier, ...misplaced]));
     }
-    world.count(`summaries ${fate}`);
-    injection.bites();
+    world.count(`summaries ${outcome}`);
+    injection.markEffective();
   };
   injection.later(injection.between(0, 400), () => {
     if (!isSame() || injection.healed) return;
@@ -234,7 +235,7 @@ export function cleanStop(injection: Injection): boolean {
   return false;
 }
 
-function tear(injection: Injection, node: SimNode, summaries: Map<string, Uint8Array>): void {
+function tearSummaries(injection: Injection, node: SimNode, summaries: Map<string, Uint8Array>): void {
   for (const [path, bytes] of summaries) {
     const at = Math.floor(injection.between(0, bytes.length));
     if (injection.chance(0.3)) summaries.set(path, bytes.subarray(0, at));

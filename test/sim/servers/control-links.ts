@@ -13,7 +13,7 @@ import type {
   SealReply,
 } from '../../../src/wire/protocol/messages.ts';
 import type { Connection, ConnectionEnd, Network } from '../network.ts';
-import { type Authority, Obedience } from './obedience.ts';
+import { type ControllerWelcome, TermFilter } from './obedience.ts';
 import type { SimProcess } from './sim-process.ts';
 
 /** From a node: one of the fields is set. */
@@ -34,8 +34,8 @@ export interface ToNode {
   /** The node is refused because it speaks less than the protocol gate. */
   readonly belowGate?: boolean;
   /** The first message of a router with a lease, and the last one of a stream that it ends. */
-  readonly welcome?: Authority;
-  readonly dismissed?: true;
+  readonly welcome?: ControllerWelcome;
+  readonly goaway?: true;
 }
 
 /** What a link needs of a node. */
@@ -53,7 +53,7 @@ export interface ControllerEnd {
   readonly listening: boolean;
   readonly process: SimProcess;
   /** Null: it has no lease. */
-  welcome(): Authority | null;
+  welcome(): ControllerWelcome | null;
   nodeMessage(node: string, message: ToController): void;
   nodeClosed(node: string): void;
 }
@@ -74,9 +74,9 @@ export class ControlLinks {
   private readonly network: Network;
   private readonly links: Link[] = [];
   /** By node, of its present run. */
-  private readonly obedience = new Map<string, Obedience>();
+  private readonly termFilters = new Map<string, TermFilter>();
   /** Streams that their router has ended, and listens to no more. */
-  private readonly dismissed = new WeakSet<Stream>();
+  private readonly closedStreams = new WeakSet<Stream>();
 
   constructor(network: Network) {
     this.network = network;
@@ -91,13 +91,13 @@ export class ControlLinks {
 
   /** A node or controller has started. */
   started(id: string): void {
-    this.obedience.delete(id);
-    for (const link of this.of(id)) this.dial(link);
+    this.termFilters.delete(id);
+    for (const link of this.linksOf(id)) this.dial(link);
   }
 
   /** A node or controller has crashed. */
   stopped(id: string): void {
-    for (const link of this.of(id)) {
+    for (const link of this.linksOf(id)) {
       link.connection?.break();
       link.connection = null;
     }
@@ -105,37 +105,37 @@ export class ControlLinks {
 
   /** Sends from a node to every controller it is connected to. */
   toControllers(node: string, message: ToController): void {
-    for (const link of this.of(node)) if (link.node.id === node) link.connection?.sendRight(message);
+    for (const link of this.linksOf(node)) if (link.node.id === node) link.connection?.sendRight(message);
   }
 
   /** Sends from a controller to a node, or to all of them. */
   toNode(controller: string, node: string | null, message: ToNode): void {
-    for (const link of this.of(controller)) {
+    for (const link of this.linksOf(controller)) {
       if (link.accepted && (node === null || link.node.id === node)) link.connection?.sendLeft(message);
     }
   }
 
   /** A controller ends its stream with a node, which attaches again. */
   close(controller: string, node: string): void {
-    for (const link of this.of(controller)) {
+    for (const link of this.linksOf(controller)) {
       if (link.accepted && link.node.id === node) link.connection?.break();
     }
   }
 
   /** A router ends all its streams in good order: what it has sent still arrives. */
-  dismiss(controller: string): void {
-    for (const link of this.of(controller)) {
-      if (link.accepted && link.connection !== null) this.end(link.connection);
+  closeAll(controller: string): void {
+    for (const link of this.linksOf(controller)) {
+      if (link.accepted && link.connection !== null) this.closeStream(link.connection);
       link.accepted = false;
     }
   }
 
-  private end(stream: Stream): void {
-    stream.sendLeft({ dismissed: true });
-    this.dismissed.add(stream);
+  private closeStream(stream: Stream): void {
+    stream.sendLeft({ goaway: true });
+    this.closedStreams.add(stream);
   }
 
-  private of(id: string): Link[] {
+  private linksOf(id: string): Link[] {
     return this.links.filter((link) => link.node.id === id || link.controller.id === id);
   }
 
@@ -159,36 +159,37 @@ export class ControlLinks {
       return;
     }
     link.dialing = false;
-    const obedience = this.obedience.get(node.id) ?? new Obedience(world, node.id);
-    this.obedience.set(node.id, obedience);
+    const termFilter = this.termFilters.get(node.id) ?? new TermFilter(world, node.id);
+    this.termFilters.set(node.id, termFilter);
     const stream: Stream = this.network.connect(
       node.id,
       controller.id,
-      this.nodeEnd(link, () => stream, obedience),
-      this.controllerEnd(link, () => stream, obedience.storeId),
+      this.nodeEnd(link, () => stream, termFilter),
+      this.controllerEnd(link, () => stream, termFilter.storeId),
     );
     link.connection = stream;
     link.accepted = false;
     stream.sendRight({ attachment });
   }
 
-  private nodeEnd(link: Link, stream: () => Stream, obedience: Obedience): ConnectionEnd<ToNode> {
-    let welcome: Authority | null = null;
-    const leave = (): void => {
-      if (welcome !== null) obedience.ended(welcome);
+  private nodeEnd(link: Link, stream: () => Stream, termFilter: TermFilter): ConnectionEnd<ToNode> {
+    let welcome: ControllerWelcome | null = null;
+    const disconnect = (): void => {
+      if (welcome !== null) termFilter.onEnd(welcome);
       stream().break();
     };
     return {
       message: (message) => {
         if (message.welcome !== undefined) {
           welcome = message.welcome;
-          obedience.welcomed(welcome);
-        } else if (message.dismissed) leave();
-        else if (welcome !== null && !obedience.obeys(welcome, message.topology !== undefined)) leave();
+          termFilter.onWelcome(welcome);
+        } else if (message.goaway) disconnect();
+        else if (welcome !== null && !termFilter.accepts(welcome, message.topology !== undefined))
+          disconnect();
         else link.node.controllerMessage(message);
       },
       closed: () => {
-        leave();
+        disconnect();
         if (link.connection === stream()) link.connection = null;
         this.dial(link);
       },
@@ -198,13 +199,13 @@ export class ControlLinks {
   /** `storeId`: the store that the node follows. */
   private controllerEnd(link: Link, stream: () => Stream, storeId: string): ConnectionEnd<ToController> {
     const { node, controller } = link;
-    const take = (message: ToController): void => {
-      if (this.dismissed.has(stream())) return;
+    const receive = (message: ToController): void => {
+      if (this.closedStreams.has(stream())) return;
       const welcome = message.attachment === undefined ? null : controller.welcome();
       if (welcome !== null) {
         if (storeId !== '' && welcome.storeId !== '' && storeId !== welcome.storeId) {
           this.network.world.count('node of another store sent away');
-          return this.end(stream());
+          return this.closeStream(stream());
         }
         stream().sendLeft({ welcome });
       }
@@ -212,7 +213,7 @@ export class ControlLinks {
       controller.nodeMessage(node.id, message);
     };
     return {
-      message: (message) => controller.process.enter(() => take(message)),
+      message: (message) => controller.process.enter(() => receive(message)),
       closed: () =>
         controller.process.enter(() => {
           if (link.connection === null || link.connection === stream()) controller.nodeClosed(node.id);

@@ -24,25 +24,25 @@ export function* call<T>(timeoutMs: number, effect: () => T, isLocal = false): T
 
 /** Begins a task. */
 export function launch(etcd: SimEtcd, process: SimProcess, task: Task): void {
-  const follow = (step: IteratorResult<Call, void>): void => {
+  const advance = (step: IteratorResult<Call, void>): void => {
     if (step.done) return;
     const { timeoutMs, effect, isLocal } = step.value;
     let isOpen = true;
     const cancel = process.after(timeoutMs, () => {
       isOpen = false;
-      follow(task.throw(new RingkeepError('UNAVAILABLE', 'etcd does not answer', 'unknown')));
+      advance(task.throw(new RingkeepError('UNAVAILABLE', 'etcd does not answer', 'unknown')));
     });
-    const take = (result: unknown): void => {
+    const onResult = (result: unknown): void => {
       cancel();
-      if (isOpen) follow(task.next(result));
+      if (isOpen) advance(task.next(result));
     };
-    etcd.carry(process.id, effect, (result) => process.enter(() => take(result)), isLocal);
+    etcd.deliverCall(process.id, effect, (result) => process.enter(() => onResult(result)), isLocal);
   };
-  follow(task.next());
+  advance(task.next());
 }
 
 /** Returns what a task has caught if it is an expected failure; throws it otherwise. */
-export function expected(error: unknown): RingkeepError {
+export function requireExpected(error: unknown): RingkeepError {
   if (error instanceof RingkeepError) return error;
   throw error;
 }

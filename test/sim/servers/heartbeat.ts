@@ -4,16 +4,21 @@ import type { NodeCore } from '../../../src/node/core/node-core.ts';
 import type { Heartbeat } from '../../../src/wire/protocol/messages.ts';
 
 /** Returns a heartbeat; a simulated disk has no size. */
-export function heartbeatOf(
+export function buildHeartbeat(
   core: NodeCore,
-  told: Pick<Heartbeat, 'sequence' | 'draining' | 'durableLsn'>,
+  fields: Pick<Heartbeat, 'sequence' | 'draining' | 'durableLsn'>,
 ): Heartbeat {
-  const figures = [...core.replicas.byPartition.values()].map((replica) => ({
+  const stats = [...core.replicas.byPartition.values()].map((replica) => ({
     partition: replica.partition,
     bytes: 0,
     copied: replica.copiedBytes,
     // In all, not per second: at these speeds it makes leaders move now and then.
     load: replica.leading?.requests ?? 0,
   }));
-  return { ...told, diskBytes: 0, diskFull: core.diskFull || core.room.full, figures };
+  return {
+    ...fields,
+    diskBytes: 0,
+    diskFull: core.diskFull || core.diskHeadroom.isExhausted,
+    figures: stats,
+  };
 }

@@ -9,9 +9,9 @@ import { storeRange } from '../../../src/node/core/state/layout.ts';
 import type { StoreEffect } from '../../../src/node/core/state/store-queue.ts';
 import type { RecoveredReplica } from '../../../src/node/wal/contract.ts';
 import type { RowChecks } from '../checks/row-checks.ts';
-import { overlap } from '../faults/bad-blocks.ts';
+import { overlaps } from '../faults/bad-blocks.ts';
 import type { World } from '../world.ts';
-import type { DirectorySurroundings, SimDirectory } from './sim-directory.ts';
+import type { DirectoryDeps, SimDirectory } from './sim-directory.ts';
 
 /** What it needs of its node's process. */
 export interface StoreProcess {
@@ -21,69 +21,73 @@ export interface StoreProcess {
   restart(): void;
 }
 
-type Surroundings = DirectorySurroundings & { readonly rows: RowChecks };
+type NodeStoreDeps = DirectoryDeps & { readonly rows: RowChecks };
 type Read = Extract<StoreEffect, { kind: 'get' | 'readView' }>;
 
 /** See the head of this file. */
 export class NodeStore {
   private readonly node: string;
   private readonly directory: SimDirectory;
-  private readonly around: Surroundings;
+  private readonly deps: NodeStoreDeps;
   private readonly process: StoreProcess;
   /** The record of the WAL with which all that this start has found lost is noted. */
-  private notedLsn = Number.POSITIVE_INFINITY;
+  private damageRecordedLsn = Number.POSITIVE_INFINITY;
 
-  constructor(node: string, directory: SimDirectory, around: Surroundings, process: StoreProcess) {
+  constructor(node: string, directory: SimDirectory, deps: NodeStoreDeps, process: StoreProcess) {
     this.node = node;
     this.directory = directory;
-    this.around = around;
+    this.deps = deps;
     this.process = process;
   }
 
   /** Opens the store at a start and tells the checks; returns the WAL's replicas as the core is to get them. */
   open(boot: number, found: readonly RecoveredReplica[]): RecoveredReplica[] {
-    const { world, invariants } = this.around;
+    const { world, invariants } = this.deps;
     const { store } = this.directory;
-    this.notedLsn = Number.POSITIVE_INFINITY;
-    store.cutOut();
+    this.damageRecordedLsn = Number.POSITIVE_INFINITY;
+    store.dropBadBlocks();
     const replicas = found.map((replica) => {
       const own = storeRange(replica.partition, replica.meta.generation);
-      if (!store.blocks.lost.some((range) => overlap(range, own))) return replica;
+      if (!store.blocks.lost.some((range) => overlaps(range, own))) return replica;
       world.count('rows lost at a start');
       return { ...replica, damage: replica.damage ?? 'rows of it were in a damaged block' };
     });
-    invariants.recovered(this.node, boot, replicas);
-    if (store.blocks.bad.length > 0) invariants.tainted(this.node);
+    invariants.onRecovered(this.node, boot, replicas);
+    if (store.blocks.bad.length > 0) invariants.markTainted(this.node);
     return replicas;
   }
 
   /** The core has restored its replicas. */
-  restored(core: NodeCore): void {
-    this.notedLsn = core.appendedLsn;
-    this.durable(core.durableLsn);
+  onRestored(core: NodeCore): void {
+    this.damageRecordedLsn = core.appendedLsn;
+    this.onDurable(core.durableLsn);
   }
 
   /** The WAL has fsynced up to `lsn`. */
-  durable(lsn: number): void {
-    if (lsn >= this.notedLsn) this.directory.store.blocks.lost = [];
+  onDurable(lsn: number): void {
+    if (lsn >= this.damageRecordedLsn) this.directory.store.blocks.lost = [];
   }
 
-  carryOut(effect: StoreEffect): void {
+  executeEffect(effect: StoreEffect): void {
     const { store } = this.directory;
     const { event } = this.process;
     switch (effect.kind) {
       case 'write':
-        this.around.rows.batch(this.node, effect.batch);
+        this.deps.rows.batch(this.node, effect.batch);
         store.write(effect.batch, (error) => event(() => effect.done(error)));
         break;
       case 'get':
-        store.get(effect.key, (error, value) => this.read(effect, error, () => effect.done(error, value)));
+        store.get(effect.key, (error, value) =>
+          this.onReadDone(effect, error, () => effect.done(error, value)),
+        );
         break;
       case 'openView':
         store.openView((error, view) => event(() => effect.done(error, view)), effect.scope);
         break;
       case 'readView':
-        effect.view.read(effect, (error, page) => this.read(effect, error, () => effect.done(error, page)));
+        effect.view.read(effect, (error, page) =>
+          this.onReadDone(effect, error, () => effect.done(error, page)),
+        );
         break;
       case 'closeView':
         effect.view.close();
@@ -96,9 +100,9 @@ export class NodeStore {
     }
   }
 
-  private read(effect: Read, error: DiskError | null, done: () => void): void {
+  private onReadDone(effect: Read, error: DiskError | null, done: () => void): void {
     if (error?.code !== 'EIO') return this.process.event(done);
-    const { world } = this.around;
+    const { world } = this.deps;
     world.trace(`${this.node}: ${effect.kind} meets a bad block`);
     if (this.directory.store.blocks.bad.some(({ stops }) => stops)) {
       world.count('bad block stopped a node');
@@ -107,14 +111,14 @@ export class NodeStore {
     world.count(`bad block failed a ${effect.kind}`);
     this.process.event((core) => {
       done();
-      this.checkGivenUp(core, effect);
+      this.checkMarkedDamaged(core, effect);
     });
   }
 
   /** Of pages, only those of scans (they name a direction): a scrub, a sweep or a snapshot may have ended while it read. */
-  private checkGivenUp(core: NodeCore, effect: Read): void {
+  private checkMarkedDamaged(core: NodeCore, effect: Read): void {
     if (effect.kind === 'readView' && effect.reverse === undefined) return;
-    const world: World = this.around.world;
+    const world: World = this.deps.world;
     const key = Buffer.from(effect.kind === 'get' ? effect.key : effect.from);
     const replica = core.replicas.byPartition.get(key.readUInt32BE(0));
     if (replica?.meta.generation !== key.readUInt32BE(4)) return;

@@ -57,22 +57,22 @@ export class NodeSessions {
   }
 
   /** Checks and sends a reply, unless nobody waits for it any more. `wal`: that of the node. */
-  answer(connection: number, reply: Reply, wal: Wal): void {
+  sendReply(connection: number, reply: Reply, wal: Wal): void {
     const session = this.sessions.get(connection);
     const request = session?.open.get(reply.id);
     if (session === undefined || request === undefined) return;
     session.open.delete(reply.id);
     // A router passes on whose request it is.
     const clientId = request.clientId.length > 0 ? request.clientId : session.clientId;
-    this.checks.replied(this.node, request, clientId, reply);
+    this.checks.onReply(this.node, request, clientId, reply);
     if (reply.failure?.code === 'TOO_OLD') this.checkTooOld(request, wal);
     this.world.count(`reply ${reply.failure?.code ?? reply.receipt?.durability ?? reply.result}`);
-    if (request.gets || request.batch?.run) this.countRun(request, reply);
+    if (request.gets || request.batch?.run) this.countCoalesced(request, reply);
     if (reply.receipt?.duplicate === true) this.world.count('reply duplicate');
     session.reply(reply);
   }
 
-  private countRun({ gets }: Request, { failure, receipt, values }: Reply): void {
+  private countCoalesced({ gets }: Request, { failure, receipt, values }: Reply): void {
     // Its client would take it apart, and nobody would notice.
     const isMalformed = failure?.code === 'INVALID_ARGUMENT' || failure?.code === 'CROSS_PARTITION';
     this.world.check(!isMalformed, () => `${this.node} is sent a malformed run: ${failure!.message}`);

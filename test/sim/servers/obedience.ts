@@ -4,22 +4,22 @@
  * INVARIANT: whatever it lets through has been shown to the checks.
  */
 import { FollowedStore, isSuperseded } from '../../../src/node/shell/followed-store.ts';
-import { checkObeyed } from '../checks/seat-checks.ts';
+import { checkAcceptedTerm } from '../checks/seat-checks.ts';
 import type { World } from '../world.ts';
 
 /** What a router says first on a control stream; one that stands by has no store and the term 0. */
-export interface Authority {
+export interface ControllerWelcome {
   readonly storeId: string;
   readonly term: number;
 }
 
-export class Obedience {
+export class TermFilter {
   private readonly world: World;
   private readonly node: string;
   private readonly followed = new FollowedStore();
   /** Of the streams that are up, and of those among them that have told a topology. */
-  private readonly present = new Set<Authority>();
-  private readonly following = new Set<Authority>();
+  private readonly connected = new Set<ControllerWelcome>();
+  private readonly following = new Set<ControllerWelcome>();
 
   constructor(world: World, node: string) {
     this.world = world;
@@ -32,20 +32,20 @@ export class Obedience {
   }
 
   /** `welcome` stands for its stream from now on. */
-  welcomed(welcome: Authority): void {
-    this.present.add(welcome);
+  onWelcome(welcome: ControllerWelcome): void {
+    this.connected.add(welcome);
   }
 
   /** Whether a message of a stream counts; if not, the stream is to be closed. */
-  obeys(welcome: Authority, hasTopology: boolean): boolean {
+  accepts(welcome: ControllerWelcome, hasTopology: boolean): boolean {
     const { world, followed, following } = this;
     if (!followed.allows(welcome.storeId, world.now)) return false;
-    if (isSuperseded(welcome, [...this.present])) {
+    if (isSuperseded(welcome, [...this.connected])) {
       world.count('superseded controller refused');
       world.trace(`${this.node}: refuses term ${welcome.term}`);
       return false;
     }
-    checkObeyed(world, this.node, welcome, following);
+    checkAcceptedTerm(world, this.node, welcome, following);
     if (hasTopology && !following.has(welcome)) {
       following.add(welcome);
       followed.joined(welcome.storeId);
@@ -53,8 +53,8 @@ export class Obedience {
     return true;
   }
 
-  ended(welcome: Authority): void {
-    this.present.delete(welcome);
+  onEnd(welcome: ControllerWelcome): void {
+    this.connected.delete(welcome);
     if (this.following.delete(welcome)) this.followed.left(welcome.storeId, this.world.now);
   }
 }

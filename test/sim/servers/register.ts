@@ -3,17 +3,17 @@ import type { Register } from '../../../src/wire/protocol/messages.ts';
 import type { SimNode } from './sim-node.ts';
 
 /** Where a node stands, and whether it was started to join a cluster that exists. */
-export type NodePlace = Pick<Register, 'zone' | 'joins'>;
+export type NodePlacement = Pick<Register, 'zone' | 'joins'>;
 
 /** What its directory remembers of its runs. */
-interface Remembered extends Pick<Register, 'admittedBoot' | 'runs'> {
-  toldLogEnd(durableLsn: number): number;
+interface FormatState extends Pick<Register, 'admittedBoot' | 'runs'> {
+  reportedLogEnd(durableLsn: number): number;
 }
 
 /** Returns the register of a node that runs; `durableLsn`: where its WAL durably ends. */
-export function registerOf(
+export function buildRegister(
   { id, place, boot }: Pick<SimNode, 'id' | 'place' | 'boot'>,
-  format: Remembered,
+  format: FormatState,
   durableLsn: number,
 ): Register {
   const { admittedBoot, runs } = format;
@@ -24,6 +24,6 @@ export function registerOf(
     pid: boot,
     admittedBoot,
     runs,
-    durableLsn: format.toldLogEnd(durableLsn),
+    durableLsn: format.reportedLogEnd(durableLsn),
   };
 }

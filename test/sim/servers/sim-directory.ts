@@ -31,7 +31,7 @@ export interface DirectoryCopy {
 }
 
 /** What a directory needs of its surroundings. */
-export interface DirectorySurroundings {
+export interface DirectoryDeps {
   readonly world: World;
   readonly invariants: Invariants;
   /** Mean time of a read of the store, ms. */
@@ -47,46 +47,42 @@ export class SimDirectory {
   /** An old copy was put in its place, and has not been found out. */
   isOldCopy = false;
   /** Only the controllers that have heard the end of its log can find it out: they have to go on. */
-  needsWitness = false;
+  needsLiveController = false;
   private readonly node: string;
-  private readonly around: DirectorySurroundings;
+  private readonly deps: DirectoryDeps;
   private readonly later: (delayMs: number, run: () => void) => void;
 
   /** `later` runs something in the node's process, unless that has ended by then. */
-  constructor(
-    node: string,
-    around: DirectorySurroundings,
-    later: (delayMs: number, run: () => void) => void,
-  ) {
+  constructor(node: string, deps: DirectoryDeps, later: (delayMs: number, run: () => void) => void) {
     this.node = node;
-    this.around = around;
+    this.deps = deps;
     this.later = later;
     this.wipe();
   }
 
   /** Counts a start of a process, as production does. Throws a DiskError when the disk refuses. */
   open(): Format {
-    this.format = openFormat(this.disk, { nodeId: this.node, newId: () => this.around.world.random.id() });
+    this.format = openFormat(this.disk, { nodeId: this.node, newId: () => this.deps.world.random.id() });
     return this.format;
   }
 
   /** Empties it. */
   wipe(): void {
-    const { world, invariants, storeReadMs } = this.around;
+    const { world, invariants, storeReadMs } = this.deps;
     const random = (): number => world.random.next();
     this.format = null;
     this.topology = null;
     this.isOldCopy = false;
-    this.needsWitness = false;
+    this.needsLiveController = false;
     this.disk = new SimDisk(this.later, random);
     this.store = new SimStore({ schedule: this.later, random, clearRowsMax: 20, readMs: storeReadMs });
-    invariants.wiped(this.node);
+    invariants.onWiped(this.node);
   }
 
   /** Copies it in one moment. `lsn` is that of the last record a running process has appended. */
   copy(lsn = Number.POSITIVE_INFINITY): DirectoryCopy {
     const { disk, store, format, topology } = this;
-    const shadow = this.around.invariants.copied(this.node);
+    const shadow = this.deps.invariants.copyShadow(this.node);
     const { incarnation, boot } = { incarnation: '', boot: 0, ...format };
     const blocks = { bad: store.blocks.bad, lost: store.blocks.lost };
     return {
@@ -102,15 +98,15 @@ export class SimDirectory {
   }
 
   /** Puts a copy in its place, while no process runs on it. */
-  putBack(copy: DirectoryCopy): void {
+  restoreCopy(copy: DirectoryCopy): void {
     this.format = null;
     this.topology = copy.topology;
-    this.disk.putBack(copy.files);
-    this.store.putBack(copy.rows);
+    this.disk.restore(copy.files);
+    this.store.restoreContents(copy.rows);
     Object.assign(this.store.blocks, copy.blocks);
-    this.around.invariants.putBack(this.node, copy.shadow);
+    this.deps.invariants.onCopyRestored(this.node, copy.shadow);
     this.isOldCopy = true;
-    this.needsWitness = false;
+    this.needsLiveController = false;
   }
 
   /**
@@ -119,13 +115,13 @@ export class SimDirectory {
    * tells its damage from a torn tail (docs/GUARANTEES.md, G1), and a power cut can still take what has followed.
    */
   flipWalBit(durableLsn: number): boolean {
-    const { world, invariants } = this.around;
+    const { world, invariants } = this.deps;
     const { segment, bytes, provenBytes } = this.firstSegment(durableLsn);
     if (bytes < 256) return false;
     const path = `${WAL_DIRECTORY}/${segmentName(segment)}`;
     const offset = world.random.integer(Math.min(Math.floor(bytes / 2), provenBytes));
     world.trace(`${this.node}: a bit flips in ${path} at ${offset}`);
-    invariants.tainted(this.node);
+    invariants.markTainted(this.node);
     this.disk.flipBit(path, offset, world.random.integer(8));
     return true;
   }
@@ -140,7 +136,7 @@ export class SimDirectory {
   /** Puts others in their place, while no process runs. */
   replaceSummaries(summaries: ReadonlyMap<string, Uint8Array>): void {
     for (const path of this.summaries().keys()) this.disk.removeSync(path);
-    for (const [path, bytes] of summaries) this.disk.plant(path, bytes);
+    for (const [path, bytes] of summaries) this.disk.createFile(path, bytes);
   }
 
   /** The first segment, and how many of its bytes something durable proves to have been durable. */
@@ -162,8 +158,8 @@ export class SimDirectory {
 
   /** It was found to be an old copy, and goes on as another directory. */
   renew(): void {
-    this.format?.renew(this.around.world.random.id());
+    this.format?.renewIncarnation(this.deps.world.random.id());
     this.isOldCopy = false;
-    this.needsWitness = false;
+    this.needsLiveController = false;
   }
 }

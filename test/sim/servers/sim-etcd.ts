@@ -18,7 +18,7 @@ const SWEEP_MS = 25;
 const DELAY_MS = 4;
 
 /** The controller's key; the term is the revision that has made it. */
-export interface SeatKey {
+export interface ElectionKey {
   readonly router: string;
   readonly lease: number;
   readonly term: number;
@@ -27,9 +27,9 @@ export interface SeatKey {
 /** What a read shows. */
 export interface EtcdKeys {
   readonly revision: number;
-  readonly seat: SeatKey | null;
+  readonly electionKey: ElectionKey | null;
   /** By lease: how many nodes each router hears. */
-  readonly listings: ReadonlyMap<number, number>;
+  readonly routerKeys: ReadonlyMap<number, number>;
   /** `text` is another one after every write of entries, and never comes again. */
   readonly head: Pick<StoreState, 'storeId' | 'revision'> & { readonly text: number };
 }
@@ -56,20 +56,20 @@ export class SimEtcd {
   restoredAt = Number.NEGATIVE_INFINITY;
   private readonly world: World;
   private readonly network: Network;
-  private readonly isUnsure: () => boolean;
+  private readonly isFlaky: () => boolean;
   /** When each ends. */
   private leases = new Map<number, number>();
   private hadQuorum = true;
   private lastId = 0;
 
   /** While `isUnsure`, many calls and answers are lost or late. */
-  constructor(network: Network, topology: SimTopologyStore, leaseMs: number, isUnsure: () => boolean) {
+  constructor(network: Network, topology: SimTopologyStore, leaseMs: number, isFlaky: () => boolean) {
     this.network = network;
     this.world = network.world;
     this.topology = topology;
     this.leaseMs = leaseMs;
-    this.isUnsure = isUnsure;
-    this.keys = this.blank(topology.state().storeId).keys;
+    this.isFlaky = isFlaky;
+    this.keys = this.emptyBackup(topology.state().storeId).keys;
     const sweep = (): void => {
       this.sweep();
       this.world.schedule(SWEEP_MS, sweep);
@@ -91,13 +91,13 @@ export class SimEtcd {
    * Carries a call here and its answer back; either may be lost. `isLocal`: a member that still takes itself for the leader answers it
    * without a quorum, as it does a renewal.
    */
-  carry<T>(from: string, effect: () => T, answer: (result: T) => void, isLocal = false): void {
+  deliverCall<T>(from: string, effect: () => T, respond: (result: T) => void, isLocal = false): void {
     const { world, network, restoredAt } = this;
-    const isUnlucky = (): boolean => this.isUnsure() && world.chance(0.2);
+    const isDropped = (): boolean => this.isFlaky() && world.chance(0.2);
     const arrive = (): void => {
       if (restoredAt !== this.restoredAt) return;
       const isTaken = this.hasQuorum || (isLocal && world.chance(0.3));
-      if (network.isCut(from, ETCD) || !isTaken || isUnlucky()) {
+      if (network.isCut(from, ETCD) || !isTaken || isDropped()) {
         // Sent again by TCP, or committed by the next leader.
         if (world.chance(0.6)) world.schedule(world.between(0, this.leaseMs), arrive);
         return;
@@ -105,7 +105,7 @@ export class SimEtcd {
       this.sweep();
       const result = effect();
       world.schedule(this.delay(), () => {
-        if (!network.isCut(ETCD, from) && !isUnlucky()) answer(result);
+        if (!network.isCut(ETCD, from) && !isDropped()) respond(result);
       });
     };
     world.schedule(this.delay(), arrive);
@@ -123,24 +123,26 @@ export class SimEtcd {
 
   /** Ends a lease, and with it its keys. */
   revoke(lease: number): void {
-    const { seat, listings } = this.keys;
-    if (!this.leases.delete(lease) || (seat?.lease !== lease && !listings.has(lease))) return;
-    if (seat?.lease === lease) this.world.trace(`etcd: term ${seat.term} of ${seat.router} is over`);
-    const others = new Map([...listings].filter(([other]) => other !== lease));
-    this.write({ seat: seat?.lease === lease ? null : seat, listings: others });
+    const { electionKey, routerKeys } = this.keys;
+    if (!this.leases.delete(lease) || (electionKey?.lease !== lease && !routerKeys.has(lease))) return;
+    if (electionKey?.lease === lease)
+      this.world.trace(`etcd: term ${electionKey.term} of ${electionKey.router} is over`);
+    const others = new Map([...routerKeys].filter(([other]) => other !== lease));
+    this.write({ electionKey: electionKey?.lease === lease ? null : electionKey, routerKeys: others });
   }
 
-  list(lease: number, hears: number): void {
-    if (this.leases.has(lease)) this.write({ listings: new Map(this.keys.listings).set(lease, hears) });
+  putRouterKey(lease: number, liveNodes: number): void {
+    if (this.leases.has(lease))
+      this.write({ routerKeys: new Map(this.keys.routerKeys).set(lease, liveNodes) });
   }
 
   /** Writes the controller's key if there is none. */
   claim(router: string, lease: number): void {
-    if (this.keys.seat !== null || !this.leases.has(lease)) return;
+    if (this.keys.electionKey !== null || !this.leases.has(lease)) return;
     const term = this.keys.revision + 1;
     this.world.trace(`etcd: term ${term} of ${router} begins`);
     this.world.count('term begun');
-    this.write({ seat: { router, lease, term } });
+    this.write({ electionKey: { router, lease, term } });
   }
 
   /** Ends a transaction that has written entries of the topology store. */
@@ -150,9 +152,9 @@ export class SimEtcd {
   }
 
   /** What an etcd holds that has never been written to. */
-  blank(storeId: string): EtcdBackup {
+  emptyBackup(storeId: string): EtcdBackup {
     const head = { storeId, revision: 0, text: this.newId() };
-    const keys = { revision: 1, seat: null, listings: new Map(), head };
+    const keys = { revision: 1, electionKey: null, routerKeys: new Map(), head };
     return { keys, leases: [], topology: { storeId, revision: 0, entries: new Map() } };
   }
 
@@ -169,20 +171,20 @@ export class SimEtcd {
     this.keys = { ...this.keys, ...change, revision: this.keys.revision + 1 };
     this.backups.push({ keys: this.keys, leases: [...this.leases.keys()], topology: this.topology.state() });
     if (change.head !== undefined) return;
-    for (const [place, hint] of this.watchers)
-      world.schedule(this.delay(), () => network.isCut(ETCD, place) || hint());
+    for (const [host, notify] of this.watchers)
+      world.schedule(this.delay(), () => network.isCut(ETCD, host) || notify());
   }
 
   private sweep(): void {
     const { world, hadQuorum, hasQuorum } = this;
     this.hadQuorum = hasQuorum;
     if (!hasQuorum) return;
-    for (const [lease, endsAt] of this.leases) {
-      const isOver = endsAt <= world.now;
+    for (const [lease, expiresAt] of this.leases) {
+      const isExpired = expiresAt <= world.now;
       if (!hadQuorum) {
-        if (isOver) world.count('lease extended after a time without quorum');
+        if (isExpired) world.count('lease extended after a time without quorum');
         this.grant(lease);
-      } else if (isOver) this.revoke(lease);
+      } else if (isExpired) this.revoke(lease);
     }
   }
 

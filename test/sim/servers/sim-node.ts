@@ -12,9 +12,9 @@ import type { Topology } from '../../../src/common/topology.ts';
 import type { Effects } from '../../../src/node/core/host/effects.ts';
 import type { NodeCoreOptions } from '../../../src/node/core/host/options.ts';
 import { NodeCore } from '../../../src/node/core/node-core.ts';
-import { storedCheckpoint } from '../../../src/node/core/state/recovery.ts';
+import { readCheckpointIndex } from '../../../src/node/core/state/recovery.ts';
 import type { Wal } from '../../../src/node/wal/contract.ts';
-import { type OpenedWal, type OpenWal, openWal } from '../../../src/node/wal/wal.ts';
+import { type OpenedWal, type OpenWalOptions, openWal } from '../../../src/node/wal/wal.ts';
 import type { NodeAttachment } from '../../../src/router/controller/state/nodes.ts';
 import type { PeerMessage, Reply, Request } from '../../../src/wire/protocol/messages.ts';
 import type { ClientChecks } from '../checks/client-checks.ts';
@@ -22,12 +22,12 @@ import type { RowChecks } from '../checks/row-checks.ts';
 import type { Versions } from '../versions.ts';
 import { SimulationFailure, type World } from '../world.ts';
 import type { ControlLinks, ToNode } from './control-links.ts';
-import { heartbeatOf } from './heartbeat.ts';
+import { buildHeartbeat } from './heartbeat.ts';
 import { NodeStore } from './node-store.ts';
 import { NodeSessions } from './node-streams.ts';
 import { describeMessage, type PeerLinks } from './peer-links.ts';
-import { type NodePlace, registerOf } from './register.ts';
-import { type DirectorySurroundings, SimDirectory, WAL_DIRECTORY } from './sim-directory.ts';
+import { buildRegister, type NodePlacement } from './register.ts';
+import { type DirectoryDeps, SimDirectory, WAL_DIRECTORY } from './sim-directory.ts';
 
 /** Ticks are up to so much late now and then, so that copies give way. */
 const LATE_MS_MAX = 100;
@@ -37,7 +37,7 @@ const CHECKPOINT_MS = 200;
 const WALL_START_MS = 1_700_000_000_000;
 
 /** What a node works with. */
-export interface NodeSurroundings extends DirectorySurroundings {
+export interface NodeDeps extends DirectoryDeps {
   readonly rows: RowChecks;
   readonly clients: ClientChecks;
   readonly peers: PeerLinks;
@@ -46,7 +46,7 @@ export interface NodeSurroundings extends DirectorySurroundings {
   readonly versions: Versions;
   readonly segmentBytes: number;
   /** Between the ticks, and so the heartbeats, of a node at rest. */
-  readonly pulseMs: number;
+  readonly slowTickMs: number;
   /** Undefined: the node draws one. */
   readonly clockRate: number | undefined;
   /** Ends a process together with all connections to it. */
@@ -55,7 +55,7 @@ export interface NodeSurroundings extends DirectorySurroundings {
 
 export class SimNode {
   readonly id: string;
-  readonly place: NodePlace;
+  readonly place: NodePlacement;
   running = false;
   paused = false;
   draining = false;
@@ -63,13 +63,13 @@ export class SimNode {
   failure: DiskError | null = null;
   core: NodeCore | null = null;
   /** How often its disk was found full. */
-  fullTimes = 0;
+  diskFullCount = 0;
   readonly directory: SimDirectory;
   private wal: Wal | null = null;
-  private readonly around: NodeSurroundings;
+  private readonly deps: NodeDeps;
   /** The highest protocol version of this process, as the controller is told. */
   private protocol = 0;
-  private life = 0;
+  private startId = 0;
   private startedAt = 0;
   private inbox: (() => void)[] = [];
   private busy = false;
@@ -77,9 +77,9 @@ export class SimNode {
   private heartbeats = 0;
   private heartbeatAt = 0;
   /** While the core is at rest, its next tick is not before this; 0: it is awake. */
-  private restsUntil = 0;
+  private quiescentUntil = 0;
   /** By heartbeat of this run: the core's own last durable record, as the checks know it. */
-  private told: number[] = [];
+  private reportedLsns: number[] = [];
   private readonly sessions: NodeSessions;
   private readonly storage: NodeStore;
   /** This machine's clock rate and wall clock offset. */
@@ -89,20 +89,20 @@ export class SimNode {
   /** Of its own, so that what does not copy goes the same way with it and without it. */
   private readonly lateness: Random;
 
-  constructor(id: string, place: NodePlace, around: NodeSurroundings) {
-    const { world } = around;
+  constructor(id: string, place: NodePlacement, deps: NodeDeps) {
+    const { world } = deps;
     this.id = id;
     this.place = place;
-    this.around = around;
-    this.clockRate = around.clockRate ?? world.between(0.95, 1.05);
+    this.deps = deps;
+    this.clockRate = deps.clockRate ?? world.between(0.95, 1.05);
     this.wallOffsetMs = Math.floor(world.between(-2_000, 2_000));
     this.tickMs = TICK_MS * world.between(0.7, 2);
     this.lateness = createRandom(world.seed * 1_000 + Buffer.from(id).reduce((sum, byte) => sum + byte));
-    this.sessions = new NodeSessions(id, world, around.clients);
+    this.sessions = new NodeSessions(id, world, deps.clients);
     const later = (delayMs: number, run: () => void): void => this.later(delayMs, run);
-    this.directory = new SimDirectory(id, around, later);
-    this.storage = new NodeStore(id, this.directory, around, {
-      event: (run) => this.event(run),
+    this.directory = new SimDirectory(id, deps, later);
+    this.storage = new NodeStore(id, this.directory, deps, {
+      event: (run) => this.dispatch(run),
       restart: () => this.restart(),
     });
   }
@@ -126,28 +126,28 @@ export class SimNode {
 
   /** Starts the process: recovers the WAL, restores the core, connects. */
   start(): void {
-    const { world, peers, control } = this.around;
+    const { world, peers, control } = this.deps;
     this.running = true;
     this.paused = false;
     this.draining = false;
     this.failure = null;
-    this.life += 1;
+    this.startId += 1;
     this.startedAt = world.now;
-    this.protocol = this.around.versions.startNode(this.id, this.place.joins);
+    this.protocol = this.deps.versions.startNode(this.id, this.place.joins);
     this.heartbeats = 0;
-    this.told = [];
-    this.guard(() => this.recover());
+    this.reportedLsns = [];
+    this.runGuarded(() => this.recover());
     if (!this.running) return;
-    const life = this.life;
-    this.every(this.tickMs, life, () => {
-      if (this.restsUntil > this.around.world.now) return;
-      this.event((core) => {
-        if (this.restsUntil > 0 || this.around.world.now - this.heartbeatAt >= HEARTBEAT_MS - TICK_MS / 2)
+    const startId = this.startId;
+    this.every(this.tickMs, startId, () => {
+      if (this.quiescentUntil > this.deps.world.now) return;
+      this.dispatch((core) => {
+        if (this.quiescentUntil > 0 || this.deps.world.now - this.heartbeatAt >= HEARTBEAT_MS - TICK_MS / 2)
           this.heartbeat();
-        this.restsUntil = this.around.world.now + this.around.pulseMs;
+        this.quiescentUntil = this.deps.world.now + this.deps.slowTickMs;
         const wal = this.wal!;
-        core.walSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
-        core.diskSpace(this.disk.freeBytesSync());
+        core.onWalSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
+        core.onDiskSpace(this.disk.freeBytesSync());
         core.tick(this.lateness.next() < 0.1 ? this.lateness.next() * LATE_MS_MAX : 0);
       });
     });
@@ -158,10 +158,10 @@ export class SimNode {
   /** Kills the process; `power` also loses what was not fsynced. */
   crash(kind: 'power' | 'process'): void {
     if (!this.running) return;
-    this.around.world.trace(`${this.id}: crashes (${kind})`);
+    this.deps.world.trace(`${this.id}: crashes (${kind})`);
     this.running = false;
     this.paused = false;
-    this.life += 1;
+    this.startId += 1;
     this.inbox = [];
     this.scheduled = false;
     this.core = null;
@@ -169,8 +169,8 @@ export class SimNode {
     this.sessions.clear();
     this.disk.crash(kind);
     this.store.crash();
-    this.around.peers.stopped(this.id);
-    this.around.control.stopped(this.id);
+    this.deps.peers.stopped(this.id);
+    this.deps.control.stopped(this.id);
   }
 
   /** Stops the process from running without ending it. */
@@ -191,27 +191,27 @@ export class SimNode {
   }
 
   /** Which record was the last durable one when this run sent a heartbeat; 0 for one that it has not sent. */
-  toldLsn(sequence: number): number {
-    return this.told[sequence] ?? 0;
+  reportedLsn(sequence: number): number {
+    return this.reportedLsns[sequence] ?? 0;
   }
 
   /** Asks the core to hand its leaderships over before a stop. */
   drain(): void {
     this.draining = true;
-    this.event((core) => core.drain());
+    this.dispatch((core) => core.drain());
   }
 
   /** Closes its files as a graceful stop does, and is silent from then on. `closed` is not called if the process ends before. */
   close(closed: () => void): void {
-    this.event((core) => core.checkpointBeforeStop());
-    const until = this.around.world.now + CHECKPOINT_MS;
+    this.dispatch((core) => core.checkpointBeforeStop());
+    const until = this.deps.world.now + CHECKPOINT_MS;
     const poll = (): void => {
       const { core, wal } = this;
       if (core === null || wal === null) return;
-      if (core.isCheckpointing && this.around.world.now < until) return this.later(TICK_MS, poll);
+      if (core.isCheckpointing && this.deps.world.now < until) return this.later(TICK_MS, poll);
       this.core = null;
       this.wal = null;
-      wal.close(() => this.store.sync(() => this.around.world.schedule(0, closed)));
+      wal.close(() => this.store.sync(() => this.deps.world.schedule(0, closed)));
     };
     this.later(0, poll);
   }
@@ -223,70 +223,70 @@ export class SimNode {
 
   request(connection: number, request: Request): void {
     if (!this.sessions.has(connection)) return;
-    this.event((core) => core.request(connection, request, this.sessions.begin(connection, request)));
+    this.dispatch((core) => core.request(connection, request, this.sessions.begin(connection, request)));
   }
 
   cancel(connection: number, id: number): void {
-    this.event((core) => core.cancel(connection, id));
+    this.dispatch((core) => core.cancel(connection, id));
   }
 
   closed(connection: number): void {
-    if (this.sessions.close(connection)) this.event((core) => core.connectionClosed(connection));
+    if (this.sessions.close(connection)) this.dispatch((core) => core.onConnectionClosed(connection));
   }
 
   peerConnected(node: string): void {
-    this.event((core) => core.peerConnected(node));
+    this.dispatch((core) => core.onPeerConnected(node));
   }
 
   peerMessages(node: string, messages: readonly PeerMessage[]): void {
-    this.event((core) => {
-      core.peerSpeaks(node, PROTOCOL_MAX);
-      core.peerMessages(node, messages);
+    this.dispatch((core) => {
+      core.setPeerProtocol(node, PROTOCOL_MAX);
+      core.onPeerMessages(node, messages);
     });
   }
 
   controllerMessage(message: ToNode): void {
     const { topology, seals, prepares, rolledBack } = message;
-    if (rolledBack !== undefined) return this.rejected(rolledBack);
+    if (rolledBack !== undefined) return this.onRejected(rolledBack);
     // Its operator upgrades it.
     if (message.belowGate === true) return this.restart();
     if (topology !== undefined) this.topologyPushed(topology);
-    for (const seal of seals ?? []) this.event((core) => core.seal(seal));
-    for (const prepare of prepares ?? []) this.event((core) => core.prepare(prepare));
+    for (const seal of seals ?? []) this.dispatch((core) => core.seal(seal));
+    for (const prepare of prepares ?? []) this.dispatch((core) => core.prepare(prepare));
   }
 
   private topologyPushed(topology: Topology): void {
-    this.event((core) => {
-      if (core.isAdmittedBy(topology)) this.write(() => this.directory.format?.admit());
-      core.topologyPushed(topology);
+    this.dispatch((core) => {
+      if (core.isAdmittedBy(topology)) this.writeFormat(() => this.directory.format?.markAdmitted());
+      core.onTopology(topology);
     });
   }
 
   /** Writes to FORMAT while the process runs: without room it may be left for later, a failed fsync ends the process. */
-  private write(run: () => void): void {
+  private writeFormat(run: () => void): void {
     try {
       run();
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      if (error.code !== 'ENOSPC') this.walFailed(this.life, error);
+      if (error.code !== 'ENOSPC') this.walFailed(this.startId, error);
     }
   }
 
   /** Nothing in the directory counts any more: it gets a new incarnation, and the process starts again. */
-  private rejected(reason: string): void {
-    const world: World = this.around.world;
+  private onRejected(reason: string): void {
+    const world: World = this.deps.world;
     world.check(this.directory.isOldCopy, () => `${this.id} is rejected: ${reason}`);
     world.trace(`${this.id}: has found out that its directory is an old copy`);
-    this.write(() => this.directory.renew());
+    this.writeFormat(() => this.directory.renew());
     this.restart();
   }
 
   /** The process ends by itself, and is started again. */
   private restart(): void {
-    if (this.core !== null) this.around.stopNode(this);
-    const { life } = this;
-    this.around.world.schedule(20, () => {
-      if (!this.running && life === this.life) this.start();
+    if (this.core !== null) this.deps.stopNode(this);
+    const { startId } = this;
+    this.deps.world.schedule(20, () => {
+      if (!this.running && startId === this.startId) this.start();
     });
   }
 
@@ -294,9 +294,9 @@ export class SimNode {
   attachment(): NodeAttachment | null {
     const { format, topology } = this.directory;
     if (this.core === null || format === null || this.paused) return null;
-    const register = registerOf(this, format, this.wal?.durableLsn() ?? 0);
+    const register = buildRegister(this, format, this.wal?.durableLsn() ?? 0);
     const { incarnation, boot } = this;
-    const reports = this.core.openingReports();
+    const reports = this.core.initialReports();
     const clusterId = topology?.clusterId ?? '';
     return {
       incarnation,
@@ -316,11 +316,11 @@ export class SimNode {
 
   /** A process that cannot start, for want of room or a failed fsync, is started again until it can. */
   private startLater(error: Error): void {
-    const { world } = this.around;
+    const { world } = this.deps;
     const { boot, incarnation } = this;
     world.trace(`${this.id}: cannot start: ${error.message}`);
     world.count('start refused');
-    this.fullTimes += 1;
+    this.diskFullCount += 1;
     this.running = false;
     this.disk.crash('process');
     world.schedule(world.between(50, 200), () => {
@@ -329,7 +329,7 @@ export class SimNode {
   }
 
   private recover(): void {
-    const { world, core: options } = this.around;
+    const { world, core: options } = this.deps;
     let opened: OpenedWal;
     try {
       this.directory.open();
@@ -339,15 +339,15 @@ export class SimNode {
       if (!endsProcess(error)) throw error;
       return this.startLater(error);
     }
-    const { wal, replicas: found, lastLsn, entries, problems, summarized } = opened;
+    const { wal, replicas: found, lastLsn, entries, problems, summarizedSegments: summarized } = opened;
     if (summarized > 0) world.count('start from summaries');
     for (const { damage, meta } of found) if (damage !== null || meta.damaged) world.count('damage found');
     for (const problem of problems) world.trace(`${this.id}: WAL: ${problem}`);
     this.wal = wal;
-    const wasTainted = this.around.invariants.isTainted(this.id);
+    const wasTainted = this.deps.invariants.isTainted(this.id);
     const replicas = this.storage.open(this.boot, found);
     // The damage may be in what was not read.
-    if (wasTainted && summarized > 0) this.around.invariants.tainted(this.id);
+    if (wasTainted && summarized > 0) this.deps.invariants.markTainted(this.id);
     this.core = new NodeCore({
       ...options,
       nodeId: this.id,
@@ -357,56 +357,56 @@ export class SimNode {
       random: () => world.random.next(),
     });
     const { store, topology } = this.directory;
-    this.event((core) => {
+    this.dispatch((core) => {
       core.restore({ replicas, entries, store, lastLsn, topology });
-      this.storage.restored(core);
+      this.storage.onRestored(core);
     });
   }
 
   private openWal(): OpenedWal {
-    const world: World = this.around.world;
-    const { invariants, segmentBytes } = this.around;
-    const { life, store } = this;
-    const checkpointOf: OpenWal['checkpointOf'] = (partition, { generation, damaged }) =>
-      damaged ? 0 : storedCheckpoint(store, partition, generation);
-    const isSound = store.blocks.bad.length + store.blocks.lost.length === 0;
+    const world: World = this.deps.world;
+    const { invariants, segmentBytes } = this.deps;
+    const { startId, store } = this;
+    const checkpointOf: OpenWalOptions['checkpointOf'] = (partition, { generation, damaged }) =>
+      damaged ? 0 : readCheckpointIndex(store, partition, generation);
+    const isIntact = store.blocks.bad.length + store.blocks.lost.length === 0;
     return openWal({
-      ...(isSound && { checkpointOf }),
+      ...(isIntact && { checkpointOf }),
       disk: this.disk,
       directory: WAL_DIRECTORY,
-      found: (lastLsn) => this.directory.format?.noteLogEnd(lastLsn),
+      onLogEnd: (lastLsn) => this.directory.format?.recordLogEnd(lastLsn),
       schedule: (delayMs, run) => this.later(delayMs, run),
       options: { segmentBytes, reserveBytes: 4 * segmentBytes, aheadBytes: segmentBytes / 8, startMs: 100 },
       newSalt: () => Uint8Array.from({ length: 8 }, () => world.random.integer(256)),
       listener: {
         durable: (lsn) => {
-          if (life !== this.life) return;
-          this.guard(() => invariants.synced(this.id, lsn));
-          this.storage.durable(lsn);
-          this.event((core) => core.durable(lsn));
+          if (startId !== this.startId) return;
+          this.runGuarded(() => invariants.onSynced(this.id, lsn));
+          this.storage.onDurable(lsn);
+          this.dispatch((core) => core.onDurable(lsn));
         },
         full: (full) => {
-          if (full) this.fullTimes += 1;
-          this.event((core) => core.diskFullChanged(full));
+          if (full) this.diskFullCount += 1;
+          this.dispatch((core) => core.setDiskFull(full));
         },
-        failed: (error) => this.walFailed(life, error),
+        failed: (error) => this.walFailed(startId, error),
         damaged: (problem) => {
           world.check(
             invariants.isTainted(this.id),
             () => `${this.id}: ${problem}, but nothing has damaged it`,
           );
           world.count('damage found behind a summary');
-          world.schedule(0, () => life === this.life && this.restart());
+          world.schedule(0, () => startId === this.startId && this.restart());
         },
       },
     });
   }
 
   /** A failed fsync ends the process; anything else that ends the WAL is a bug. */
-  private walFailed(life: number, error: DiskError): void {
-    const world: World = this.around.world;
+  private walFailed(startId: number, error: DiskError): void {
+    const world: World = this.deps.world;
     world.check(error.code === 'EIO', () => `${this.id}: the WAL failed: ${error.message}`);
-    if (life !== this.life) return;
+    if (startId !== this.startId) return;
     world.trace(`${this.id}: the WAL failed, the process ends`);
     this.failure = error;
     this.paused = true;
@@ -416,21 +416,21 @@ export class SimNode {
     this.enter(() => {
       if (this.core === null) return;
       this.heartbeats += 1;
-      this.heartbeatAt = this.around.world.now;
+      this.heartbeatAt = this.deps.world.now;
       const { heartbeats: sequence, draining } = this;
       const walLsn = this.wal?.durableLsn() ?? 0;
-      const durableLsn = this.directory.format?.toldLogEnd(walLsn) ?? 0;
+      const durableLsn = this.directory.format?.reportedLogEnd(walLsn) ?? 0;
       // Before it is admitted, a run tells what it has found, and nothing of what it has added.
-      this.told[this.heartbeats] = durableLsn === walLsn ? this.core.durableLsn : 0;
-      const heartbeat = heartbeatOf(this.core, { sequence, draining, durableLsn });
-      this.around.control.toControllers(this.id, { heartbeat });
+      this.reportedLsns[this.heartbeats] = durableLsn === walLsn ? this.core.durableLsn : 0;
+      const heartbeat = buildHeartbeat(this.core, { sequence, draining, durableLsn });
+      this.deps.control.toControllers(this.id, { heartbeat });
     });
   }
 
-  private every(periodMs: number, life: number, run: () => void): void {
-    const { world } = this.around;
+  private every(periodMs: number, startId: number, run: () => void): void {
+    const { world } = this.deps;
     const next = (): void => {
-      if (life !== this.life) return;
+      if (startId !== this.startId) return;
       if (!this.paused) run();
       world.schedule(periodMs, next);
     };
@@ -439,29 +439,29 @@ export class SimNode {
 
   /** The time of day by this machine's clock. */
   get wallMs(): number {
-    return Math.floor(WALL_START_MS + this.wallOffsetMs + this.around.world.now * this.clockRate);
+    return Math.floor(WALL_START_MS + this.wallOffsetMs + this.deps.world.now * this.clockRate);
   }
 
   /** Feeds one event to the core, at the times of this machine's clocks. */
-  private event(run: (core: NodeCore) => void): void {
+  private dispatch(run: (core: NodeCore) => void): void {
     this.enter(() => {
       const { core } = this;
       if (core === null) return;
-      const { now } = this.around.world;
-      core.advance((now - this.startedAt) * this.clockRate, this.wallMs);
+      const { now } = this.deps.world;
+      core.advanceClock((now - this.startedAt) * this.clockRate, this.wallMs);
       run(core);
-      this.scheduleCarryOut();
+      this.scheduleEffects();
     });
   }
 
   /** Effects are taken at the end of the event loop's turn: several events may share them. */
-  private scheduleCarryOut(): void {
+  private scheduleEffects(): void {
     if (this.scheduled) return;
     this.scheduled = true;
-    const { world } = this.around;
+    const { world } = this.deps;
     this.later(world.chance(0.5) ? 0 : world.between(0, 0.5), () => {
       this.scheduled = false;
-      if (this.core !== null) this.carryOut(this.core, this.core.take());
+      if (this.core !== null) this.executeEffects(this.core, this.core.takeEffects());
     });
   }
 
@@ -475,52 +475,54 @@ export class SimNode {
   private drainInbox(): void {
     if (this.busy || this.paused) return;
     this.busy = true;
-    this.guard(() => {
+    this.runGuarded(() => {
       for (let run = this.inbox.shift(); run !== undefined; run = this.inbox.shift()) run();
     });
     this.busy = false;
   }
 
   private later(delayMs: number, run: () => void): void {
-    const { life } = this;
-    this.around.world.schedule(delayMs, () => {
-      if (life === this.life) this.enter(run);
+    const { startId } = this;
+    this.deps.world.schedule(delayMs, () => {
+      if (startId === this.startId) this.enter(run);
     });
   }
 
   /** Turns what production code throws into a failure of the simulation. */
-  private guard(run: () => void): void {
+  private runGuarded(run: () => void): void {
     try {
       run();
     } catch (error) {
       if (error instanceof SimulationFailure) throw error;
       const message = error instanceof Error ? (error.stack ?? error.message) : String(error);
-      throw this.around.world.failure(`${this.id} threw: ${message}`, error);
+      throw this.deps.world.failure(`${this.id} threw: ${message}`, error);
     }
   }
 
-  private carryOut(core: NodeCore, effects: Effects): void {
-    const { invariants, control, world } = this.around;
+  private executeEffects(core: NodeCore, effects: Effects): void {
+    const { invariants, control, world } = this.deps;
     const { wal } = this;
     if (wal === null) return;
-    if (this.restsUntil > 0 && core.isAtRest) world.count('turns at rest');
-    else this.restsUntil = 0;
+    if (this.quiescentUntil > 0 && core.isQuiescent) world.count('turns at rest');
+    else this.quiescentUntil = 0;
     for (const record of effects.wal) {
       world.count(`wal ${record.type}`);
-      invariants.appended(this.id, wal.append(record), record);
+      invariants.onAppended(this.id, wal.append(record), record);
     }
     if (effects.wal.length > 0) wal.flush();
-    invariants.reported(this.id, core.reportAll());
+    invariants.onReports(this.id, core.reportAll());
     for (const { partition, from, countMax, bytesMax, done } of effects.walReads) {
-      wal.read(partition, from, countMax, bytesMax, (error, result) => this.event(() => done(error, result)));
+      wal.read(partition, from, countMax, bytesMax, (error, result) =>
+        this.dispatch(() => done(error, result)),
+      );
     }
     if (effects.walFloors !== null) wal.truncateHead(effects.walFloors.floors, effects.walFloors.keepBytes);
-    for (const effect of effects.store) this.storage.carryOut(effect);
+    for (const effect of effects.store) this.storage.executeEffect(effect);
     this.sendPeers(effects.peers);
-    for (const reply of effects.sealReplies) invariants.sealAnswered(this.id, reply);
+    for (const reply of effects.sealReplies) invariants.onSealReply(this.id, reply);
     if (effects.sealReplies.length > 0) control.toControllers(this.id, { sealReplies: effects.sealReplies });
     if (effects.reports.length > 0) control.toControllers(this.id, { reports: effects.reports });
-    for (const { connection, reply } of effects.replies) this.sessions.answer(connection, reply, wal);
+    for (const { connection, reply } of effects.replies) this.sessions.sendReply(connection, reply, wal);
     for (const { event, level, ...fields } of effects.events) {
       world.count(`node ${event}`);
       world.trace(`${this.id}: ${level} ${event} ${JSON.stringify(fields)}`);
@@ -529,10 +531,10 @@ export class SimNode {
   }
 
   private sendPeers(sent: Effects['peers']): void {
-    const { invariants, peers, world } = this.around;
+    const { invariants, peers, world } = this.deps;
     const batches = new Map<string, PeerMessage[]>();
     for (const { node, message } of sent) {
-      invariants.sent(this.id, message);
+      invariants.onSent(this.id, message);
       world.count(`peer ${message.body}`);
       const batch = batches.get(node);
       if (batch === undefined) batches.set(node, [message]);

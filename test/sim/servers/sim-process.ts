@@ -3,7 +3,7 @@
  * and pauses.
  * INVARIANT: a paused process runs nothing, and all that it has missed when it wakes; one that has ended runs nothing ever again.
  */
-import { guarded } from '../sim-clock.ts';
+import { runGuarded } from '../sim-clock.ts';
 import type { World } from '../world.ts';
 
 /** A timer is due within this, ms: sums of times are not exact. */
@@ -47,22 +47,22 @@ export class SimProcess {
   enter(run: () => void): void {
     if (this.ended) return;
     if (this.paused) this.inbox.push(run);
-    else guarded(this.world, this.id, run);
+    else runGuarded(this.world, this.id, run);
   }
 
   /** Runs something later by its own clock. The function that it returns prevents that. */
   after(delayMs: number, run: () => void): () => void {
     const dueAt = this.now() + delayMs;
-    let wanted = true;
-    const look = (): void => {
-      if (this.ended || !wanted) return;
+    let isActive = true;
+    const check = (): void => {
+      if (this.ended || !isActive) return;
       const leftMs = dueAt - this.now();
-      if (leftMs > DUE_MS) this.world.schedule(Math.max(1, leftMs), look);
-      else this.enter(() => wanted && run());
+      if (leftMs > DUE_MS) this.world.schedule(Math.max(1, leftMs), check);
+      else this.enter(() => isActive && run());
     };
-    this.world.schedule(delayMs, look);
+    this.world.schedule(delayMs, check);
     return () => {
-      wanted = false;
+      isActive = false;
     };
   }
 

@@ -16,14 +16,14 @@ import { RouterChecks } from '../checks/router-checks.ts';
 import { simClock } from '../sim-clock.ts';
 import type { SessionServer, SimSessions } from '../sim-streams.ts';
 import type { World } from '../world.ts';
-import type { Housemate, SimController } from './sim-controller.ts';
+import type { ColocatedRouter, SimController } from './sim-controller.ts';
 import type { SimNode } from './sim-node.ts';
 
 /** How often a router that stands by looks for news of the topology, ms. */
 const FOLLOW_MS = 20;
 
 /** What a router works with. */
-export interface RouterSurroundings {
+export interface RouterDeps {
   readonly world: World;
   readonly sessions: SimSessions;
   readonly limits: Partial<ProxyLimits>;
@@ -32,15 +32,15 @@ export interface RouterSurroundings {
   routers(): readonly SimRouter[];
 }
 
-export class SimRouter implements SessionServer, Housemate {
+export class SimRouter implements SessionServer, ColocatedRouter {
   readonly id: string;
   readonly paused = false;
   readonly inFlightMax: number;
   /** Takes no new sessions, and waits for open requests to end. */
   stopping = false;
-  private readonly around: RouterSurroundings;
+  private readonly deps: RouterDeps;
   private readonly controller: SimController;
-  private life = 0;
+  private startId = 0;
   private proxy: RequestProxy | null = null;
   private checks: RouterChecks | null = null;
   private serving: KeyValueHandler | null = null;
@@ -48,11 +48,11 @@ export class SimRouter implements SessionServer, Housemate {
   /** Null without a lease. */
   private known: KnownTopology | null = null;
 
-  constructor(id: string, controller: SimController, around: RouterSurroundings) {
+  constructor(id: string, controller: SimController, deps: RouterDeps) {
     this.id = id;
     this.controller = controller;
-    this.around = around;
-    this.inFlightMax = around.inFlightMax;
+    this.deps = deps;
+    this.inFlightMax = deps.inFlightMax;
   }
 
   get running(): boolean {
@@ -73,12 +73,12 @@ export class SimRouter implements SessionServer, Housemate {
   /** Starts the process, if its controller is there to tell it where everything is. */
   start(): void {
     if (this.running || !this.controller.listening) return;
-    const { world, sessions, limits } = this.around;
+    const { world, sessions, limits } = this.deps;
     world.trace(`${this.id}: starts`);
-    this.life += 1;
+    this.startId += 1;
     this.stopping = false;
     this.topology = null;
-    const { life } = this;
+    const { startId } = this;
     const checks = new RouterChecks(world, this.id);
     const proxy = new RequestProxy({
       connector: checks.connector(sessions.connector(this.id)),
@@ -87,7 +87,7 @@ export class SimRouter implements SessionServer, Housemate {
       waitingFor: () => 'the cluster to be formed',
       log: silentLog,
       limits,
-      clock: simClock(world, this.id, () => life === this.life),
+      clock: simClock(world, this.id, () => startId === this.startId),
     });
     this.checks = checks;
     this.proxy = proxy;
@@ -98,7 +98,7 @@ export class SimRouter implements SessionServer, Housemate {
       held = now;
       if (this.known !== null && !this.hasController()) world.count('router served without a controller');
     });
-    this.known = this.controller.seat === null ? null : new KnownTopology();
+    this.known = this.controller.election === null ? null : new KnownTopology();
     if (this.known !== null) this.follow(null);
     const known = this.controller.topology();
     if (known !== null) this.topologyPushed(known);
@@ -107,22 +107,22 @@ export class SimRouter implements SessionServer, Housemate {
   /** Kills the process. */
   crash(): void {
     if (!this.running) return;
-    this.around.world.trace(`${this.id}: crashes`);
-    this.life += 1;
+    this.deps.world.trace(`${this.id}: crashes`);
+    this.startId += 1;
     this.proxy = null;
     this.checks = null;
     this.serving = null;
-    this.around.sessions.stopped(this.id);
+    this.deps.sessions.stopped(this.id);
   }
 
   /** Ends the process as production does: no new requests, those that are open get some time, then all are answered. */
   stop(graceMs: number): void {
     if (!this.running || this.stopping) return;
-    const { world, sessions } = this.around;
+    const { world, sessions } = this.deps;
     world.trace(`${this.id}: stops`);
     this.stopping = true;
     sessions.goaway(this.id);
-    const clock = simClock(world, this.id, this.aliveNow());
+    const clock = simClock(world, this.id, this.aliveCheck());
     const deadline = world.now + graceMs;
     const poll = (): void => {
       const { proxy } = this;
@@ -139,41 +139,41 @@ export class SimRouter implements SessionServer, Housemate {
   /** The controller's change; the first one that a life hears of is the whole topology. */
   topologyPushed(change: Topology): void {
     if (this.proxy === null) return;
-    const told = this.topology === null ? this.controller.topology() : change;
-    if (told !== null) this.take(told);
+    const update = this.topology === null ? this.controller.topology() : change;
+    if (update !== null) this.applyTopology(update);
   }
 
-  private take(told: Topology): void {
-    this.proxy!.applyTopology(this.known?.take(told) ?? told);
-    this.topology = this.known?.snapshot() ?? told;
+  private applyTopology(update: Topology): void {
+    this.proxy!.applyTopology(this.known?.apply(update) ?? update);
+    this.topology = this.known?.snapshot() ?? update;
   }
 
   /** Takes what its source knows, unless that is what it took `last`. */
   private follow(last: Topology | null): void {
-    const { world } = this.around;
-    simClock(world, this.id, this.aliveNow()).after(FOLLOW_MS, () => {
-      const told = this.controller.isActive ? null : this.source();
-      if (told !== null && told !== last) this.take(told);
-      this.follow(told);
+    const { world } = this.deps;
+    simClock(world, this.id, this.aliveCheck()).after(FOLLOW_MS, () => {
+      const update = this.controller.isActive ? null : this.pollTopology();
+      if (update !== null && update !== last) this.applyTopology(update);
+      this.follow(update);
     });
   }
 
-  private source(): Topology | null {
-    const { world, sessions, nodes, routers } = this.around;
-    const reached = ({ id }: { id: string }): boolean => sessions.network.reachable(this.id, id);
-    const holder = routers().find(({ controller }) => controller.id === this.controller.seat?.holder);
-    if (holder !== undefined && holder !== this && holder.running && reached(holder)) {
-      holder.controller.inquire(this.known!);
+  private pollTopology(): Topology | null {
+    const { world, sessions, nodes, routers } = this.deps;
+    const isReachable = ({ id }: { id: string }): boolean => sessions.network.reachable(this.id, id);
+    const holder = routers().find(({ controller }) => controller.id === this.controller.election?.holder);
+    if (holder !== undefined && holder !== this && holder.running && isReachable(holder)) {
+      holder.controller.learnFromRouter(this.known!);
       return holder.topology;
     }
-    const told =
-      nodes.find((node) => node.knownTopology() !== null && reached(node))?.knownTopology() ?? null;
-    if (told !== null && this.topology === null) world.count('router learnt the topology from a node');
-    return told;
+    const update =
+      nodes.find((node) => node.knownTopology() !== null && isReachable(node))?.knownTopology() ?? null;
+    if (update !== null && this.topology === null) world.count('router learnt the topology from a node');
+    return update;
   }
 
   private hasController(): boolean {
-    return this.around.routers().some(({ controller }) => controller.isActive);
+    return this.deps.routers().some(({ controller }) => controller.isActive);
   }
 
   identity(): ServerIdentity {
@@ -200,8 +200,8 @@ export class SimRouter implements SessionServer, Housemate {
     return `${this.id}: ${JSON.stringify(this.proxy?.stats() ?? 'down')}, ${this.checks?.open ?? 0} to be answered`;
   }
 
-  private aliveNow(): () => boolean {
-    const { life } = this;
-    return () => life === this.life;
+  private aliveCheck(): () => boolean {
+    const { startId } = this;
+    return () => startId === this.startId;
   }
 }

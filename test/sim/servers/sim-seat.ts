@@ -3,15 +3,15 @@
  * `candidacy.ts` and `hearing.ts`. Moves of the topology to another store are not simulated.
  * INVARIANT: a controller run ends with the certainty of its term, and where etcd has gone back in time. The next one loads anew.
  */
-import { Candidacy, setbackOf, timesOf } from '../../../src/router/seat/candidacy.ts';
-import { Hearing } from '../../../src/router/shell/hearing.ts';
+import { Candidacy, detectRollback, electionTimings } from '../../../src/router/seat/candidacy.ts';
+import { NodeLiveness } from '../../../src/router/shell/hearing.ts';
 import type { StoreState, TopologyStore } from '../../../src/router/store/topology-store.ts';
-import { call, expected, launch, type Task } from './etcd-caller.ts';
-import type { EtcdKeys, SeatKey } from './sim-etcd.ts';
-import { type EtcdSurroundings, TermStore } from './term-store.ts';
+import { call, launch, requireExpected, type Task } from './etcd-caller.ts';
+import type { ElectionKey, EtcdKeys } from './sim-etcd.ts';
+import { type EtcdDeps, TermStore } from './term-store.ts';
 
 /** By what right a router is the controller. */
-export interface Mandate {
+export interface ControllerTerm {
   readonly store: Pick<TopologyStore, 'read' | 'compareAndSwap'>;
   readonly state: StoreState;
   /** 0: there is no lease. */
@@ -23,181 +23,190 @@ export interface Mandate {
 }
 
 /** What begins and ends controller runs. */
-export interface Desk {
-  open(mandate: Mandate): void;
+export interface ControlService {
+  open(controllerTerm: ControllerTerm): void;
   close(): void;
 }
 
-export class SimSeat {
+export class SimElection {
   /** The router that had the seat at the last look. */
   holder: string | null = null;
   /** A look waits for the answer to its read. */
   isReading = false;
-  private readonly around: EtcdSurroundings;
-  private readonly desk: Desk;
+  private readonly deps: EtcdDeps;
+  private readonly service: ControlService;
   private readonly candidacy = new Candidacy();
-  private readonly hearing = new Hearing(0);
-  private readonly times: ReturnType<typeof timesOf>;
+  private readonly liveness = new NodeLiveness(0);
+  private readonly times: ReturnType<typeof electionTimings>;
   private lease = 0;
   private head: EtcdKeys['head'] | null = null;
   /** From when a controller run is being opened; its store, from when it is open. */
-  private run: { readonly seat: SeatKey; store: TermStore | null } | null = null;
+  private tenure: { readonly electionKey: ElectionKey; store: TermStore | null } | null = null;
   private lastTerm = 0;
   private lastStore: TermStore | null = null;
-  private isLooking = false;
-  private looksAgain = false;
-  private cancelLook = (): void => {};
+  private isPolling = false;
+  private pollsAgain = false;
+  private cancelPoll = (): void => {};
 
-  constructor(around: EtcdSurroundings, desk: Desk) {
-    this.around = around;
-    this.desk = desk;
-    const { etcd, process } = around;
-    this.times = timesOf(etcd.leaseMs);
-    etcd.watchers.set(process.id, () => process.enter(() => this.lookNow()));
-    this.lookNow();
+  constructor(deps: EtcdDeps, service: ControlService) {
+    this.deps = deps;
+    this.service = service;
+    const { etcd, process } = deps;
+    this.times = electionTimings(etcd.leaseMs);
+    etcd.watchers.set(process.id, () => process.enter(() => this.pollNow()));
+    this.pollNow();
   }
 
   /** A node has said something on its control stream. */
-  hear(node: string): void {
-    this.hearing.hear(node, this.around.process.now());
+  onNodeMessage(node: string): void {
+    this.liveness.markSeen(node, this.deps.process.now());
   }
 
   /** Gives the lease up, as the last thing that its process does. */
   leave(): void {
-    const { etcd, process } = this.around;
-    this.endRun('it leaves');
+    const { etcd, process } = this.deps;
+    this.endTenure('it leaves');
     launch(etcd, process, this.resign());
   }
 
-  private hears(): number {
-    return this.hearing.count(this.around.process.now());
+  private liveNodeCount(): number {
+    return this.liveness.countReachable(this.deps.process.now());
   }
 
-  private lookNow(): void {
-    this.looksAgain = this.isLooking;
-    if (this.isLooking) return;
-    this.isLooking = true;
-    this.cancelLook();
-    launch(this.around.etcd, this.around.process, this.lookAndPlan());
+  private pollNow(): void {
+    this.pollsAgain = this.isPolling;
+    if (this.isPolling) return;
+    this.isPolling = true;
+    this.cancelPoll();
+    launch(this.deps.etcd, this.deps.process, this.pollAndReschedule());
   }
 
-  private *lookAndPlan(): Task {
-    const { etcd, process } = this.around;
-    let pauseMs = this.times.lookMs;
+  private *pollAndReschedule(): Task {
+    const { etcd, process } = this.deps;
+    let pauseMs = this.times.pollMs;
     try {
-      yield* this.look();
+      yield* this.poll();
     } catch (error) {
-      expected(error);
+      requireExpected(error);
       pauseMs = etcd.leaseMs / 20;
     }
-    this.isLooking = false;
+    this.isPolling = false;
     this.isReading = false;
-    this.cancelLook = process.after(this.looksAgain ? 0 : pauseMs, () => this.lookNow());
+    this.cancelPoll = process.after(this.pollsAgain ? 0 : pauseMs, () => this.pollNow());
   }
 
-  private *look(): Task {
-    const { etcd, process } = this.around;
+  private *poll(): Task {
+    const { etcd, process } = this.deps;
     const { leaseMs } = etcd;
-    const askedAt = process.now();
+    const requestedAt = process.now();
     yield* this.renew();
     const { lease } = this;
-    const known = [this.head, this.run?.store?.head];
+    const known = [this.head, this.tenure?.store?.head];
     this.isReading = true;
-    const { seat, listings, head } = yield* call(this.times.callMs, () => etcd.keys);
+    const { electionKey, routerKeys, head } = yield* call(this.times.callMs, () => etcd.keys);
     this.isReading = false;
-    if (setbackOf(head, known) !== null) this.endRun('etcd has gone back');
+    if (detectRollback(head, known) !== null) this.endTenure('etcd has gone back');
     this.head = head;
-    this.holder = seat?.router ?? null;
+    this.holder = electionKey?.router ?? null;
     const step = this.candidacy.observe(process.now(), {
-      askedAt,
+      renewSentAt: requestedAt,
       leaseMs,
-      holder: seat === null ? 'nobody' : seat.lease === lease ? seat.term : 'another',
+      holder: electionKey === null ? 'nobody' : electionKey.lease === lease ? electionKey.term : 'another',
       isOpen: true,
-      hears: this.hears(),
-      othersHear: Math.max(0, ...[...listings].map(([other, hears]) => (other === lease ? 0 : hears))),
+      reachableNodes: this.liveNodeCount(),
+      reachableByOthers: Math.max(
+        0,
+        ...[...routerKeys].map(([other, liveNodes]) => (other === lease ? 0 : liveNodes)),
+      ),
     });
-    if (step !== 'hold') this.endRun(step === 'resign' ? 'it resigns' : 'it has lost the seat');
-    else if (this.mayAct() && head.storeId !== (this.run?.store ?? head).storeId)
-      this.endRun('etcd holds another topology');
-    else if (this.run === null) launch(etcd, process, this.beginRun(seat!));
+    if (step !== 'hold') this.endTenure(step === 'resign' ? 'it resigns' : 'it has lost the seat');
+    else if (this.mayAct() && head.storeId !== (this.tenure?.store ?? head).storeId)
+      this.endTenure('etcd holds another topology');
+    else if (this.tenure === null) launch(etcd, process, this.beginTenure(electionKey!));
     if (step === 'resign') return yield* this.resign();
-    const hears = this.hears();
-    if (listings.get(lease) !== hears) yield* call(this.times.callMs, () => etcd.list(lease, hears));
+    const liveNodes = this.liveNodeCount();
+    if (routerKeys.get(lease) !== liveNodes)
+      yield* call(this.times.callMs, () => etcd.putRouterKey(lease, liveNodes));
     if (step !== 'claim') return;
     yield* call(this.times.callMs, () => etcd.claim(process.id, lease));
-    this.looksAgain = true;
+    this.pollsAgain = true;
   }
 
   private *resign(): Task {
-    const { etcd } = this.around;
+    const { etcd } = this.deps;
     const { lease } = this;
     this.lease = 0;
     yield* call(this.times.callMs, () => etcd.revoke(lease));
   }
 
   private *renew(): Task {
-    const { etcd } = this.around;
+    const { etcd } = this.deps;
     const { lease } = this;
     if (lease !== 0 && (yield* call(this.times.callMs, () => etcd.renew(lease), true))) return;
-    this.candidacy.forget();
-    this.endRun('its lease has run out');
+    this.candidacy.clearTerm();
+    this.endTenure('its lease has run out');
     const next = etcd.newId();
     this.lease = next;
     yield* call(this.times.callMs, () => etcd.grant(next));
   }
 
   private mayAct(): boolean {
-    if (this.candidacy.term(this.around.process.now()) === this.run?.seat.term) return true;
-    this.endRun('its lease was not renewed in time');
+    if (this.candidacy.term(this.deps.process.now()) === this.tenure?.electionKey.term) return true;
+    this.endTenure('its lease was not renewed in time');
     return false;
   }
 
-  private *beginRun(seat: SeatKey): Task {
-    const { etcd, checks, process } = this.around;
-    const run = { seat, store: null as TermStore | null };
-    const isPresent = (): boolean => this.run === run;
+  private *beginTenure(electionKey: ElectionKey): Task {
+    const { etcd, checks, process } = this.deps;
+    const tenure = { electionKey, store: null as TermStore | null };
+    const isCurrent = (): boolean => this.tenure === tenure;
     const mayAct = (): boolean => {
-      if (!isPresent() || !this.mayAct()) return false;
-      checks.acts(process, seat);
+      if (!isCurrent() || !this.mayAct()) return false;
+      checks.onAction(process, electionKey);
       return true;
     };
-    this.run = run;
+    this.tenure = tenure;
     try {
       const head = yield* call(this.times.storeCallMs, () => etcd.keys.head);
-      const store = new TermStore(this.around, seat, head, (why) => isPresent() && this.endRun(why));
-      if (!isPresent()) return;
+      const store = new TermStore(
+        this.deps,
+        electionKey,
+        head,
+        (reason) => isCurrent() && this.endTenure(reason),
+      );
+      if (!isCurrent()) return;
       this.lastStore?.abandon();
       const state = yield* store.transact(() => {
-        if (seat.term === this.lastTerm) etcd.moveHead();
+        if (electionKey.term === this.lastTerm) etcd.moveHead();
         return etcd.topology.state();
       });
       if (!mayAct()) return;
-      run.store = store;
-      this.candidacy.began();
-      this.note(seat.term === this.lastTerm ? 'begun again in its term' : 'begun', seat);
-      this.lastTerm = seat.term;
+      tenure.store = store;
+      this.candidacy.onStarted();
+      this.traceTenure(electionKey.term === this.lastTerm ? 'begun again in its term' : 'begun', electionKey);
+      this.lastTerm = electionKey.term;
       this.lastStore = store;
-      const waitedMs = this.hearing.waited(process.now());
-      this.desk.open({ store, state, term: seat.term, mayAct, ...(waitedMs && { waitedMs }) });
+      const waitedMs = this.liveness.waitedMsByNode(process.now());
+      this.service.open({ store, state, term: electionKey.term, mayAct, ...(waitedMs && { waitedMs }) });
     } catch (error) {
-      expected(error);
-      if (!isPresent()) return;
-      this.run = null;
-      this.candidacy.failed(process.now(), etcd.leaseMs);
+      requireExpected(error);
+      if (!isCurrent()) return;
+      this.tenure = null;
+      this.candidacy.onStartFailed(process.now(), etcd.leaseMs);
     }
   }
 
-  private endRun(reason: string): void {
-    const { run } = this;
-    this.run = null;
-    if (run?.store == null) return;
-    this.note(`ended: ${reason}`, run.seat);
-    this.desk.close();
+  private endTenure(reason: string): void {
+    const { tenure } = this;
+    this.tenure = null;
+    if (tenure?.store == null) return;
+    this.traceTenure(`ended: ${reason}`, tenure.electionKey);
+    this.service.close();
   }
 
-  private note(what: string, { router, term }: SeatKey): void {
-    const { world } = this.around;
-    world.count(`controller run ${what}`);
-    world.trace(`${router}: term ${term}, run ${what}`);
+  private traceTenure(event: string, { router, term }: ElectionKey): void {
+    const { world } = this.deps;
+    world.count(`controller run ${event}`);
+    world.trace(`${router}: term ${term}, run ${event}`);
   }
 }

@@ -18,7 +18,7 @@ import type {
   StoreWrite,
   ViewScope,
 } from '../../../src/node/store/contract.ts';
-import { contains, revokedError } from '../../../src/node/store/contract.ts';
+import { rangeContains, revokedError } from '../../../src/node/store/contract.ts';
 import { BadBlocks, spanOf } from '../faults/bad-blocks.ts';
 
 /** What the store needs from the simulator, and its speeds in virtual ms. */
@@ -132,7 +132,7 @@ export class SimStore implements Store {
   #log: LoggedBatch[] = [];
   /** Writes and barriers in call order; the first one is running. */
   #queue: Job[] = [];
-  #life = 0;
+  #startId = 0;
   #closing = false;
   #closed = false;
   #failure: DiskErrorCode | null = null;
@@ -161,7 +161,7 @@ export class SimStore implements Store {
 
   getSync(key: Uint8Array): Uint8Array | undefined {
     if (this.#closed) throw closedError();
-    const error = this.blocks.ofKeys([key]);
+    const error = this.blocks.errorForKeys([key]);
     if (error !== null) throw error;
     return copyOf(this.#rows.get(key));
   }
@@ -261,7 +261,7 @@ export class SimStore implements Store {
   }
 
   /** Replaces everything by what `contents` has returned, after `crash`. */
-  putBack(rows: Rows): void {
+  restoreContents(rows: Rows): void {
     this.#durable = rows.clone();
     this.#restart();
   }
@@ -283,7 +283,7 @@ export class SimStore implements Store {
     const bit = Math.floor(this.#options.random() * damaged.length * 8);
     damaged[bit >>> 3]! ^= 1 << (bit & 7);
     const isKey = (write: StoreWrite): boolean => Buffer.compare(write.key, key) === 0;
-    this.#own().apply([{ key, value: damaged }]);
+    this.#writableRows().apply([{ key, value: damaged }]);
     // And wherever a crash could find it again.
     if (this.#durable.get(key) !== undefined) this.#durable.apply([{ key, value: damaged }]);
     const logged = this.#log.findLast(({ batch, finished }) => finished && batch.some(isKey));
@@ -300,11 +300,11 @@ export class SimStore implements Store {
   }
 
   /** Cuts bad blocks out, as a start does: their rows are gone, or what they had overwritten is back. */
-  cutOut(): void {
+  dropBadBlocks(): void {
     for (const { keys, older } of this.blocks.takeFound()) {
       const { rows } = this.#rows.read({ ...spanOf(keys), bytesMax: Number.POSITIVE_INFINITY });
       const batch = [...rows.map(({ key }) => ({ key, value: null })), ...older];
-      this.#own().apply(batch);
+      this.#writableRows().apply(batch);
       this.#durable.apply(batch);
     }
   }
@@ -338,14 +338,14 @@ export class SimStore implements Store {
         done(new DiskError(this.#failure, 'injected'));
         return;
       }
-      this.#own().apply(logged.batch);
+      this.#writableRows().apply(logged.batch);
       logged.finished = true;
       done(null);
     });
   }
 
   /** Returns the current rows for changing them. */
-  #own(): Rows {
+  #writableRows(): Rows {
     if (this.#shared) {
       this.#rows = this.#rows.clone();
       this.#shared = false;
@@ -354,18 +354,18 @@ export class SimStore implements Store {
   }
 
   #viewOf(rows: Rows, scope: ViewScope | undefined): StoreView {
-    const life = this.#life;
+    const startId = this.#startId;
     let open = true;
     const view: RevocableView = {
       isRevoked: false,
       read: (range, done) => {
-        assert(life === this.#life, 'a view is not used after a crash');
-        assert(scope === undefined || contains(scope.range, range), 'a view is read within its scope');
+        assert(startId === this.#startId, 'a view is not used after a crash');
+        assert(scope === undefined || rangeContains(scope.range, range), 'a view is read within its scope');
         if (view.isRevoked) return this.#later(this.#delay(this.#options.readMs), () => done(revokedError()));
         this.#later(this.#delay(this.#options.readMs), () => {
           if (!open || this.#closed) return done(new DiskError('EOTHER', 'the view is closed'));
           const page = rows.read(range);
-          const error = this.blocks.ofPage(range, page);
+          const error = this.blocks.errorForPage(range, page);
           if (error !== null) done(error);
           else done(null, page);
         });
@@ -389,7 +389,7 @@ export class SimStore implements Store {
     const rows = this.#rows;
     if (early) this.#shared = true;
     this.#later(this.#delay(this.#options.readMs + this.#slowMs), () => {
-      const error = this.#closed ? closedError() : this.blocks.ofKeys(keys);
+      const error = this.#closed ? closedError() : this.blocks.errorForKeys(keys);
       if (error !== null) failed(error);
       else read(early ? rows : this.#rows);
     });
@@ -412,9 +412,9 @@ export class SimStore implements Store {
   }
 
   #later(delayMs: number, fn: () => void): void {
-    const life = this.#life;
+    const startId = this.#startId;
     this.#options.schedule(delayMs, () => {
-      if (life === this.#life) fn();
+      if (startId === this.#startId) fn();
     });
   }
 
@@ -423,7 +423,7 @@ export class SimStore implements Store {
   }
 
   #restart(): void {
-    this.#life += 1;
+    this.#startId += 1;
     this.#rows = this.#durable.clone();
     this.#shared = false;
     this.#log = [];

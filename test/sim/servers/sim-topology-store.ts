@@ -11,7 +11,7 @@ import type {
   StoreKey,
 } from '../../../src/router/controller/state/store-entries.ts';
 import {
-  type CasAnswer,
+  type CasResult,
   checkChanges,
   type StoreCommit,
   type StoreState,
@@ -21,7 +21,7 @@ import {
 } from '../../../src/router/store/topology-store.ts';
 
 /** What becomes of one compare-and-swap. All but `normal` are answered `unknown`. */
-export type Fate = 'normal' | 'lost' | 'applied' | 'applied-late';
+export type CasOutcome = 'normal' | 'lost' | 'applied' | 'applied-late';
 
 /** What the store needs from the simulator, and how it is to behave. */
 export interface SimTopologyStoreOptions {
@@ -33,7 +33,7 @@ export interface SimTopologyStoreOptions {
   /** Mean time of each of the two ways, in virtual ms. */
   readonly delayMs?: number;
   /** Decides at the call; without it every one is `normal`. */
-  fate?(changes: readonly StoreChange[]): Fate;
+  chooseOutcome?(changes: readonly StoreChange[]): CasOutcome;
   /** Told at the moment of every commit, before anybody else: for invariants. */
   committed?(commit: StoreCommit): void;
 }
@@ -53,7 +53,7 @@ export class SimTopologyStore implements TopologyStore {
   readonly #options: SimTopologyStoreOptions;
   readonly #delayMs: number;
   #table: TopologyTable;
-  #life = 0;
+  #startId = 0;
   #closed = false;
   /**
    * Effects of calls in call order: an earlier call never takes effect after a later one, save when `applied-
@@ -77,23 +77,23 @@ export class SimTopologyStore implements TopologyStore {
     this.#read(() => this.#table.read(keys), done);
   }
 
-  compareAndSwap(changes: readonly StoreChange[], done: (answer: CasAnswer) => void): void {
+  compareAndSwap(changes: readonly StoreChange[], done: (answer: CasResult) => void): void {
     checkChanges(changes);
     // Copied as by encoding, so that nobody can change an entry of the store through what was handed in.
     const own = structuredClone(changes);
-    const fate = this.#options.fate?.(changes) ?? 'normal';
-    const answer = (value: CasAnswer): void => this.#later(this.#delay(), () => done(value));
+    const injected = this.#options.chooseOutcome?.(changes) ?? 'normal';
+    const answer = (value: CasResult): void => this.#later(this.#delay(), () => done(value));
     this.#inOrder(() => {
       if (this.#closed) {
         answer(unknown('SHUTTING_DOWN', 'the topology store is closed'));
-      } else if (this.unavailable || fate === 'lost') {
+      } else if (this.unavailable || injected === 'lost') {
         answer(unknown('UNAVAILABLE', UNAVAILABLE));
-      } else if (fate === 'applied-late') {
+      } else if (injected === 'applied-late') {
         this.#later(LATE_FACTOR * this.#delay(), () => this.apply(own));
         answer(unknown('DEADLINE_EXCEEDED', 'no answer in time'));
       } else {
         const outcome = this.apply(own);
-        answer(fate === 'normal' ? outcome : unknown('DEADLINE_EXCEEDED', 'no answer in time'));
+        answer(injected === 'normal' ? outcome : unknown('DEADLINE_EXCEEDED', 'no answer in time'));
       }
     });
   }
@@ -134,7 +134,7 @@ export class SimTopologyStore implements TopologyStore {
    * end.
    */
   restore(backup: StoreState): void {
-    this.#life += 1;
+    this.#startId += 1;
     this.#table = new TopologyTable(backup);
     this.#effects.length = 0;
     this.#watches.clear();
@@ -156,7 +156,7 @@ export class SimTopologyStore implements TopologyStore {
   }
 
   /** Decides a compare-and-swap at once: for what carries calls here in its own way. */
-  apply(changes: readonly StoreChange[]): CasAnswer {
+  apply(changes: readonly StoreChange[]): CasResult {
     const { answer, commit } = this.#table.compareAndSwap(changes);
     if (commit !== null) {
       this.#options.committed?.(commit);
@@ -171,9 +171,9 @@ export class SimTopologyStore implements TopologyStore {
   }
 
   #later(delayMs: number, fn: () => void): void {
-    const life = this.#life;
+    const startId = this.#startId;
     this.#options.schedule(delayMs, () => {
-      if (life === this.#life) fn();
+      if (startId === this.#startId) fn();
     });
   }
 
@@ -182,6 +182,6 @@ export class SimTopologyStore implements TopologyStore {
   }
 }
 
-function unknown(code: 'UNAVAILABLE' | 'DEADLINE_EXCEEDED' | 'SHUTTING_DOWN', text: string): CasAnswer {
+function unknown(code: 'UNAVAILABLE' | 'DEADLINE_EXCEEDED' | 'SHUTTING_DOWN', text: string): CasResult {
   return { status: 'unknown', error: new RingkeepError(code, text, 'unknown') };
 }

@@ -6,18 +6,18 @@
  */
 import { RingkeepError } from '../../../src/common/errors.ts';
 import type { StoreChange, StoreEntry, StoreKey } from '../../../src/router/controller/index.ts';
-import type { CasAnswer, TopologyCallback } from '../../../src/router/store/topology-store.ts';
-import type { SeatChecks } from '../checks/seat-checks.ts';
+import type { CasResult, TopologyCallback } from '../../../src/router/store/topology-store.ts';
+import type { ElectionChecks } from '../checks/seat-checks.ts';
 import type { World } from '../world.ts';
-import { call, expected, launch, type Task } from './etcd-caller.ts';
-import type { EtcdKeys, SeatKey, SimEtcd } from './sim-etcd.ts';
+import { call, launch, requireExpected, type Task } from './etcd-caller.ts';
+import type { ElectionKey, EtcdKeys, SimEtcd } from './sim-etcd.ts';
 import type { SimProcess } from './sim-process.ts';
 
 /** What a seat and its stores work with. */
-export interface EtcdSurroundings {
+export interface EtcdDeps {
   readonly world: World;
   readonly etcd: SimEtcd;
-  readonly checks: SeatChecks;
+  readonly checks: ElectionChecks;
   readonly process: SimProcess;
 }
 
@@ -30,21 +30,21 @@ interface Job {
 export class TermStore {
   /** As it was read or written last. */
   head: EtcdKeys['head'];
-  private readonly around: EtcdSurroundings;
-  private readonly seat: SeatKey;
-  private readonly onLost: (why: string) => void;
+  private readonly deps: EtcdDeps;
+  private readonly electionKey: ElectionKey;
+  private readonly onLost: (reason: string) => void;
   private readonly waiting: Job[] = [];
   private isBusy = false;
   private lost: RingkeepError | null = null;
 
   constructor(
-    around: EtcdSurroundings,
-    seat: SeatKey,
+    deps: EtcdDeps,
+    electionKey: ElectionKey,
     head: EtcdKeys['head'],
-    onLost: (why: string) => void,
+    onLost: (reason: string) => void,
   ) {
-    this.around = around;
-    this.seat = seat;
+    this.deps = deps;
+    this.electionKey = electionKey;
     this.head = head;
     this.onLost = onLost;
   }
@@ -55,7 +55,7 @@ export class TermStore {
 
   read(keys: readonly StoreKey[], done: TopologyCallback<readonly StoreEntry[]>): void {
     const decide = (): (() => void) => {
-      const { entries } = this.around.etcd.topology.state();
+      const { entries } = this.deps.etcd.topology.state();
       return () =>
         done(
           null,
@@ -65,12 +65,12 @@ export class TermStore {
     this.enqueue({ decide, fail: done });
   }
 
-  compareAndSwap(changes: readonly StoreChange[], done: (answer: CasAnswer) => void): void {
-    const { etcd, checks } = this.around;
+  compareAndSwap(changes: readonly StoreChange[], done: (answer: CasResult) => void): void {
+    const { etcd, checks } = this.deps;
     const own = structuredClone(changes);
     const decide = (): (() => void) => {
       const answer = etcd.topology.apply(own);
-      if (answer.status === 'ok') checks.wrote(this.seat);
+      if (answer.status === 'ok') checks.onWrite(this.electionKey);
       return () => done(answer);
     };
     this.enqueue({ decide, fail: (error) => done({ status: 'unknown', error }) });
@@ -78,7 +78,7 @@ export class TermStore {
 
   /** Has `effect` run in etcd under both conditions, and returns its result. Throws RingkeepError. */
   *transact<T>(effect: () => T): Task<T> {
-    const { etcd, world } = this.around;
+    const { etcd, world } = this.deps;
     for (;;) {
       if (this.lost !== null) throw this.lost;
       const { head } = this;
@@ -100,25 +100,25 @@ export class TermStore {
   }
 
   /** The fence. */
-  isInTerm({ seat }: EtcdKeys): boolean {
-    return seat?.term === this.seat.term && seat.lease === this.seat.lease;
+  isInTerm({ electionKey }: EtcdKeys): boolean {
+    return electionKey?.term === this.electionKey.term && electionKey.lease === this.electionKey.lease;
   }
 
   private catchUp(keys: EtcdKeys): void {
     if (!this.isInTerm(keys)) this.lose('its term is over');
     if (keys.head.storeId !== this.storeId) this.lose('etcd holds another topology');
     if (keys.head.revision < this.head.revision) this.lose('the topology has gone back');
-    this.around.world.count('write without an answer found in etcd');
+    this.deps.world.count('write without an answer found in etcd');
   }
 
-  private lose(why: string): never {
-    this.lost = new RingkeepError('UNAVAILABLE', why);
-    this.onLost(why);
+  private lose(reason: string): never {
+    this.lost = new RingkeepError('UNAVAILABLE', reason);
+    this.onLost(reason);
     throw this.lost;
   }
 
   private enqueue(job: Job): void {
-    const { etcd, process } = this.around;
+    const { etcd, process } = this.deps;
     this.waiting.push(job);
     if (this.isBusy) return;
     this.isBusy = true;
@@ -129,14 +129,14 @@ export class TermStore {
   private *work(): Task {
     while (this.waiting.length > 0) {
       const group = this.waiting.splice(0);
-      let answers: (() => void)[];
+      let callbacks: (() => void)[];
       try {
-        answers = yield* this.transact(() => group.map((job) => job.decide()));
+        callbacks = yield* this.transact(() => group.map((job) => job.decide()));
       } catch (error) {
-        const failure = expected(error);
-        answers = group.map((job) => () => job.fail(failure));
+        const failure = requireExpected(error);
+        callbacks = group.map((job) => () => job.fail(failure));
       }
-      for (const answer of answers) answer();
+      for (const callback of callbacks) callback();
     }
     this.isBusy = false;
   }

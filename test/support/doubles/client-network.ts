@@ -7,7 +7,7 @@
 
 import { assert, RingkeepError } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
-import { PROTOCOL_MAX, RUN_OPERATIONS_MAX } from '../../../src/common/limits.ts';
+import { COALESCED_OPERATIONS_MAX, PROTOCOL_MAX } from '../../../src/common/limits.ts';
 import type {
   AckLevel,
   NodeRecord,
@@ -46,7 +46,7 @@ export interface ScriptedSession {
   readonly hello: Hello;
   readonly clientId: string;
   reply(...replies: Reply[]): void;
-  tellRouters(routers: readonly RouterRecord[]): void;
+  sendRouters(routers: readonly RouterRecord[]): void;
   goaway(): void;
   /** Breaks the connection. */
   cut(): void;
@@ -94,9 +94,9 @@ export class ScriptedServer {
   }
 
   /** Tells all sessions the routers, present and future. */
-  tellRouters(routers: readonly RouterRecord[]): void {
+  sendRouters(routers: readonly RouterRecord[]): void {
     this.routers = routers;
-    for (const session of this.sessions) session.tellRouters(routers);
+    for (const session of this.sessions) session.sendRouters(routers);
   }
 
   /** Pushes a topology to all watchers, present and future. */
@@ -122,7 +122,7 @@ export class ScriptedNetwork {
 }
 
 /** Runs every event in a turn of its own, in order, and none after the end. */
-class Line {
+class ScriptedConnection {
   #ended = false;
   readonly #onEnd: (error: RingkeepError) => void;
   welcomed = false;
@@ -151,48 +151,48 @@ class Line {
 }
 
 function openStream(server: ScriptedServer | undefined, hello: Hello, handlers: RequestStreamHandlers) {
-  const line = new Line((error) => handlers.onEnd(error));
+  const connection = new ScriptedConnection((error) => handlers.onEnd(error));
   const open = new Set<number>();
   const session: ScriptedSession = {
     hello,
     clientId: toHex(hello.clientId),
     reply: (...replies) => {
-      line.later(() => {
+      connection.later(() => {
         for (const reply of replies) if (reply.end) open.delete(reply.id);
         handlers.onReplies(replies);
       });
     },
-    tellRouters: (routers) => line.later(() => handlers.onRouters?.(routers)),
-    goaway: () => line.later(() => handlers.onGoaway()),
+    sendRouters: (routers) => connection.later(() => handlers.onRouters?.(routers)),
+    goaway: () => connection.later(() => handlers.onGoaway()),
     cut: () => {
       server?.sessions.delete(session);
-      line.end('UNAVAILABLE');
+      connection.end('UNAVAILABLE');
     },
   };
   if (server !== undefined) server.dials += 1;
-  line.later(() => welcome(server, hello, handlers, session, line));
+  connection.later(() => welcome(server, hello, handlers, session, connection));
   return {
     get ready() {
-      return line.welcomed && !line.ended;
+      return connection.welcomed && !connection.ended;
     },
     bufferedBytes: 0,
     send: (request: Request) => {
-      if (line.ended || server === undefined) return false;
-      assert(line.welcomed, 'the client waits for its welcome');
+      if (connection.ended || server === undefined) return false;
+      assert(connection.welcomed, 'the client waits for its welcome');
       assert(!open.has(request.id), 'request ids are fresh');
       open.add(request.id);
       assert(open.size <= server.maxInFlight, 'the client keeps to its credit');
-      line.later(() => {
+      connection.later(() => {
         server.requests.push(request);
         server.script(request, session);
       });
       return true;
     },
-    cancel: (id: number) => line.later(() => server?.cancels.push(id)),
+    cancel: (id: number) => connection.later(() => server?.cancels.push(id)),
     credit: () => {},
     close: () => {
       server?.sessions.delete(session);
-      line.end('CLOSED');
+      connection.end('CLOSED');
     },
   };
 }
@@ -202,20 +202,20 @@ function welcome(
   hello: Hello,
   handlers: RequestStreamHandlers,
   session: ScriptedSession,
-  line: Line,
+  connection: ScriptedConnection,
 ): void {
-  if (server === undefined || server.state === 'down') return line.end('UNAVAILABLE');
+  if (server === undefined || server.state === 'down') return connection.end('UNAVAILABLE');
   if (server.state === 'silent') return;
   try {
     if (server.refuse !== null) throw server.refuse;
     const answer = answerHello(hello, { ...identity(server) }, server.maxInFlight);
-    line.welcomed = true;
+    connection.welcomed = true;
     server.sessions.add(session);
     handlers.onWelcome(answer);
-    if (server.routers.length > 0) session.tellRouters(server.routers);
+    if (server.routers.length > 0) session.sendRouters(server.routers);
   } catch (error) {
     assert(error instanceof RingkeepError, `a handshake threw ${String(error)}`);
-    line.end(error);
+    connection.end(error);
   }
 }
 
@@ -225,36 +225,36 @@ function identity(server: ScriptedServer) {
 }
 
 function watch(server: ScriptedServer | undefined, hello: Hello, handlers: WatchHandlers) {
-  const line = new Line((error) => handlers.onEnd(error));
+  const connection = new ScriptedConnection((error) => handlers.onEnd(error));
   const watcher = {
-    push: (topology: Topology) => line.later(() => handlers.onTopology(topology)),
+    push: (topology: Topology) => connection.later(() => handlers.onTopology(topology)),
     cut: () => {
       server?.watchers.delete(watcher);
-      line.end('UNAVAILABLE');
+      connection.end('UNAVAILABLE');
     },
   };
   if (server !== undefined) server.dials += 1;
-  line.later(() => {
-    if (server === undefined || server.state === 'down') return line.end('UNAVAILABLE');
+  connection.later(() => {
+    if (server === undefined || server.state === 'down') return connection.end('UNAVAILABLE');
     if (server.state === 'silent') return;
     try {
       if (server.refuse !== null) throw server.refuse;
       answerHello(hello, identity(server));
     } catch (error) {
       assert(error instanceof RingkeepError, `a handshake threw ${String(error)}`);
-      return line.end(error);
+      return connection.end(error);
     }
-    line.welcomed = true;
+    connection.welcomed = true;
     server.watchers.add(watcher);
     if (server.topology !== null) handlers.onTopology(server.topology);
   });
   return {
     get ready() {
-      return line.welcomed && !line.ended;
+      return connection.welcomed && !connection.ended;
     },
     close: () => {
       server?.watchers.delete(watcher);
-      line.end('CLOSED');
+      connection.end('CLOSED');
     },
   };
 }
@@ -305,7 +305,7 @@ export class StoreModel {
         return this.#get(request);
       case 'gets': {
         const { keys } = request.gets!;
-        this.#checkRun(request, keys);
+        this.#checkCoalesced(request, keys);
         const values = keys.map((key) => this.#get({ ...request, key }).value!);
         return { id: request.id, end: true, result: 'values', values: { values } };
       }
@@ -316,8 +316,8 @@ export class StoreModel {
     }
   }
 
-  #checkRun(request: Request, keys: readonly Uint8Array[]): void {
-    assert(keys.length <= RUN_OPERATIONS_MAX, 'a run is bounded');
+  #checkCoalesced(request: Request, keys: readonly Uint8Array[]): void {
+    assert(keys.length <= COALESCED_OPERATIONS_MAX, 'a run is bounded');
     const isHome = (key: Uint8Array) => partitionOf(key, this.partitions) === this.#partition(request);
     assert(keys.every(isHome), 'the keys of a run have one partition');
   }
@@ -384,7 +384,7 @@ export class StoreModel {
   }
 
   #apply(request: Request): Reply {
-    if (request.batch?.run) return this.#applyRun(request, request.batch.items);
+    if (request.batch?.run) return this.#applyCoalesced(request, request.batch.items);
     if (request.batch) return this.#applyBatch(request, request.batch.items);
     const name = this.#name(request, request.key);
     const current = this.values.get(name)?.version ?? 0;
@@ -397,9 +397,9 @@ export class StoreModel {
   }
 
   /** Each call of a run counts as a write. Its receipt has no items. */
-  #applyRun(request: Request, items: readonly BatchItem[]): Reply {
+  #applyCoalesced(request: Request, items: readonly BatchItem[]): Reply {
     const keys = items.map(({ key }) => key);
-    this.#checkRun(request, keys);
+    this.#checkCoalesced(request, keys);
     if (new Set(keys.map(toHex)).size < keys.length) return refusal(request, 'INVALID_ARGUMENT');
     this.logTime += 1;
     this.#version += 1;

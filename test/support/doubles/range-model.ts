@@ -50,7 +50,7 @@ export class RangeModel {
   /** Entries that are still to be written between requests. */
   writes: number;
   /** Part of the requests that are refused, or whose connection ends. */
-  trouble = 0;
+  failureRate = 0;
   /** Requests that were answered, by kind. */
   readonly answered = { scan: 0, watch: 0 };
   private readonly random: Random;
@@ -70,7 +70,7 @@ export class RangeModel {
   write(changes: ModelEntry): void {
     const partition = partitionOf(Buffer.from(changes[0]!.key), this.partitions);
     this.logs[partition]!.push(changes);
-    for (const tell of this.waiting.splice(0)) tell();
+    for (const wake of this.waiting.splice(0)) wake();
   }
 
   /** Appends an entry of some changes: puts and deletes of a few keys of one partition, or none at all. */
@@ -115,11 +115,11 @@ export class RangeModel {
       this.writes -= 1;
       this.writeSome();
     }
-    if (random.next() < this.trouble) {
+    if (random.next() < this.failureRate) {
       if (random.next() < 0.3) return session.cut();
       return session.reply(refusal(request, REFUSALS[random.integer(REFUSALS.length)]!));
     }
-    if (request.watch) this.tell(request, (reply) => session.reply(reply));
+    if (request.watch) this.serveWatch(request, (reply) => session.reply(reply));
     else session.reply(this.page(request));
   };
 
@@ -134,22 +134,22 @@ export class RangeModel {
     if (reverse) rows.reverse();
     // The cursor of this model is the last key that was told.
     const last = Buffer.from(cursor).toString();
-    const left = rows.filter(([key]) => cursor.length === 0 || isBehind(key, last, reverse === true));
-    const told = left.slice(0, Math.min(rowsMax || 100, 1 + this.random.integer(3)));
-    const page: Row[] = told.map(([key, { value, version }]) => ({
+    const left = rows.filter(([key]) => cursor.length === 0 || isAfter(key, last, reverse === true));
+    const selected = left.slice(0, Math.min(rowsMax || 100, 1 + this.random.integer(3)));
+    const page: Row[] = selected.map(([key, { value, version }]) => ({
       ...{ keyspace: '', key: Buffer.from(key), version, expiresAt: 0 },
       ...(content === 'SCAN_KEYS'
         ? { value: NO_BYTES, codec: 0 }
         : { value: Buffer.from(value), codec: STRING_CODEC }),
     }));
     const isCount = content === 'SCAN_COUNT';
-    const next = left.length > told.length ? Buffer.from(told.at(-1)![0]) : NO_BYTES;
+    const next = left.length > selected.length ? Buffer.from(selected.at(-1)![0]) : NO_BYTES;
     const found = { rows: isCount ? [] : page, count: isCount ? page.length : 0 };
     return { id, end: true, result: 'rows', rows: { ...found, cursor: next, index, view: name } };
   }
 
   /** Tells what is behind an index, up to some entry; or waits for news, if that may come. */
-  private tell(request: Request, reply: (reply: Reply) => void): void {
+  private serveWatch(request: Request, reply: (reply: Reply) => void): void {
     const { partition, after, now, from, to, keysOnly, waitMs } = request.watch!;
     const log = this.logs[partition]!;
     const answer = (changes: Change[], index: number): void => {
@@ -184,11 +184,11 @@ export class RangeModel {
       }
     }
     if (changes.length > 0 || waitMs === 0) return answer(changes, index);
-    this.waiting.push(() => this.tell(request, reply));
+    this.waiting.push(() => this.serveWatch(request, reply));
   }
 }
 
-function isBehind(key: string, last: string, reverse: boolean): boolean {
+function isAfter(key: string, last: string, reverse: boolean): boolean {
   return reverse ? nameOf(key) < nameOf(last) : nameOf(key) > nameOf(last);
 }
 

@@ -4,7 +4,7 @@
  * missing from an established leader's log, and no entry is truncated at or below a commit index.
  */
 import { assert } from '../../../src/common/errors.ts';
-import { PULSE_MS } from '../../../src/common/limits.ts';
+import { SLOW_TICK_MS } from '../../../src/common/limits.ts';
 import { createRandom } from '../../../src/common/random.ts';
 import { type AckLevel, type PartitionRecord, quorumSize } from '../../../src/common/topology.ts';
 import { Controller } from '../../../src/router/controller/controller.ts';
@@ -16,7 +16,7 @@ import { ScriptedStore } from './scripted-store.ts';
 const STEP_MS = 20;
 const HEARTBEAT_EVERY = 5;
 
-interface Run {
+interface ControllerInstance {
   readonly controller: Controller;
   readonly attached: Set<string>;
   readonly reported: Map<string, string>;
@@ -27,7 +27,7 @@ export class ScriptedCluster {
   now = 1_000;
   readonly store = new ScriptedStore();
   readonly nodes = new Map<string, ScriptedNode>();
-  readonly runs: Run[] = [];
+  readonly instances: ControllerInstance[] = [];
   readonly events: ControllerEvent[] = [];
   /** Whether two nodes can replicate to each other. */
   linked: (a: string, b: string) => boolean = () => true;
@@ -57,7 +57,7 @@ export class ScriptedCluster {
   }
 
   /** Starts a controller with the store as it is. */
-  start(options: Partial<ControllerOptions> = {}, seed = 1 + this.runs.length): Run {
+  start(options: Partial<ControllerOptions> = {}, seed = 1 + this.instances.length): ControllerInstance {
     const controller = new Controller({
       random: createRandom(seed),
       bootstrap: {
@@ -68,15 +68,20 @@ export class ScriptedCluster {
       },
       options,
     });
-    const run: Run = { controller, attached: new Set(), reported: new Map(), paused: false };
+    const instance: ControllerInstance = {
+      controller,
+      attached: new Set(),
+      reported: new Map(),
+      paused: false,
+    };
     controller.load(this.now, this.store.all());
-    this.runs.push(run);
-    return run;
+    this.instances.push(instance);
+    return instance;
   }
 
   /** Forgets all controllers, as when their processes die. */
   stopControllers(): void {
-    this.runs.length = 0;
+    this.instances.length = 0;
   }
 
   node(id: string): ScriptedNode {
@@ -104,14 +109,14 @@ export class ScriptedCluster {
   }
 
   /** Lets time pass until `condition` holds; fails after `limitMs`. */
-  until(what: string, condition: () => boolean, limitMs = 20_000): void {
+  until(description: string, condition: () => boolean, limitMs = 20_000): void {
     for (const end = this.now + limitMs; !condition(); this.step()) {
       if (this.now < end) continue;
-      const states = this.runs.map(({ controller }) => JSON.stringify(controller.status().partitions));
+      const states = this.instances.map(({ controller }) => JSON.stringify(controller.status().partitions));
       const trace = this.events.slice(-40).map((event) => JSON.stringify(event));
       assert(
         false,
-        `${what} within ${limitMs} ms\n${JSON.stringify(this.store.records())}\n${states.join('\n')}\n${trace.join('\n')}`,
+        `${description} within ${limitMs} ms\n${JSON.stringify(this.store.records())}\n${states.join('\n')}\n${trace.join('\n')}`,
       );
     }
   }
@@ -135,12 +140,12 @@ export class ScriptedCluster {
 
   /** Whether no planned change is under way. */
   isQuiet(): boolean {
-    return this.runs.every(({ controller }) =>
+    return this.instances.every(({ controller }) =>
       controller.status().partitions.every(({ phase }) => phase === 'established'),
     );
   }
 
-  named(event: string): ControllerEvent[] {
+  eventsNamed(event: string): ControllerEvent[] {
     return this.events.filter((one) => one.event === event);
   }
 
@@ -148,26 +153,27 @@ export class ScriptedCluster {
     this.now += STEP_MS;
     this.steps += 1;
     this.replicate();
-    for (const run of this.runs) {
-      if (run.paused) continue;
-      this.connect(run);
-      for (const node of this.nodes.values()) if (node.up && !node.stalled) this.speak(run, node);
-      if (!run.controller.isAtRest || this.now % PULSE_MS < STEP_MS) run.controller.tick(this.now);
-      this.deliver(run);
+    for (const instance of this.instances) {
+      if (instance.paused) continue;
+      this.connect(instance);
+      for (const node of this.nodes.values()) if (node.up && !node.stalled) this.sendReports(instance, node);
+      if (!instance.controller.isQuiescent || this.now % SLOW_TICK_MS < STEP_MS)
+        instance.controller.tick(this.now);
+      this.deliver(instance);
     }
   }
 
-  private connect(run: Run): void {
+  private connect(instance: ControllerInstance): void {
     for (const node of this.nodes.values()) {
       const key = `${node.id}/${node.incarnation}/${node.boot}`;
-      for (const old of run.attached) {
+      for (const old of instance.attached) {
         if (!old.startsWith(`${node.id}/`) || (old === key && node.up)) continue;
-        run.attached.delete(old);
-        run.controller.nodeDetached(this.now, node.id);
-        this.deliver(run);
+        instance.attached.delete(old);
+        instance.controller.nodeDetached(this.now, node.id);
+        this.deliver(instance);
       }
-      if (!node.up || node.stalled || run.attached.has(key)) continue;
-      run.attached.add(key);
+      if (!node.up || node.stalled || instance.attached.has(key)) continue;
+      instance.attached.add(key);
       const { incarnation, boot, clusterId, known, zone } = node;
       const register = {
         address: `${node.id}:1`,
@@ -180,17 +186,18 @@ export class ScriptedCluster {
         joins: node.joins,
       };
       const reports = node.reports();
-      run.controller.nodeAttached(this.now, node.id, {
+      instance.controller.nodeAttached(this.now, node.id, {
         ...{ incarnation, boot, protocol: node.protocol, clusterId, register, reports },
         knownTopology: known,
       });
-      run.reported.set(node.id, JSON.stringify(reports));
-      if (run.controller.formed && this.passes('push', node.id)) node.push(run.controller.topology());
-      this.deliver(run);
+      instance.reported.set(node.id, JSON.stringify(reports));
+      if (instance.controller.formed && this.passes('push', node.id))
+        node.push(instance.controller.topology());
+      this.deliver(instance);
     }
   }
 
-  private speak(run: Run, node: ScriptedNode): void {
+  private sendReports(instance: ControllerInstance, node: ScriptedNode): void {
     if (this.steps % HEARTBEAT_EVERY === 0) {
       const heartbeat = {
         sequence: this.steps,
@@ -205,27 +212,31 @@ export class ScriptedCluster {
           load: ledEpoch === 0 ? 0 : node.loadOf(partition),
         })),
       };
-      run.controller.nodeMessage(this.now, node.id, { heartbeat });
+      instance.controller.nodeMessage(this.now, node.id, { heartbeat });
     }
     const reports = node.reports();
     const text = JSON.stringify(reports);
-    if (run.reported.get(node.id) === text) return;
-    run.reported.set(node.id, text);
-    run.controller.nodeMessage(this.now, node.id, { reports });
+    if (instance.reported.get(node.id) === text) return;
+    instance.reported.set(node.id, text);
+    instance.controller.nodeMessage(this.now, node.id, { reports });
   }
 
   /** Carries effects out until there are none. */
-  private deliver(run: Run): void {
-    for (let effects = run.controller.take(); !isEmpty(effects); effects = run.controller.take()) {
+  private deliver(instance: ControllerInstance): void {
+    for (
+      let effects = instance.controller.takeEffects();
+      !isEmpty(effects);
+      effects = instance.controller.takeEffects()
+    ) {
       this.events.push(...effects.events);
       if (effects.push !== null) {
         for (const node of this.nodes.values()) {
           if (node.up && !node.stalled && this.passes('push', node.id)) node.push(effects.push);
         }
       }
-      for (const cas of effects.cas) run.controller.casResult(this.now, cas.tag, this.store.cas(cas));
+      for (const cas of effects.cas) instance.controller.casResult(this.now, cas.tag, this.store.cas(cas));
       for (const read of effects.reads)
-        run.controller.readResult(this.now, read.tag, this.store.read(read.keys));
+        instance.controller.readResult(this.now, read.tag, this.store.read(read.keys));
       for (const { node, prepare } of effects.prepares) {
         if (this.node(node).up && this.passes('prepare', node)) this.node(node).prepare(prepare);
       }
@@ -233,7 +244,8 @@ export class ScriptedCluster {
         const node = this.node(id);
         if (!node.up || node.stalled || !this.passes('seal', id)) continue;
         const reply = node.seal(seal);
-        if (reply !== null && !node.deaf) run.controller.nodeMessage(this.now, id, { sealReplies: [reply] });
+        if (reply !== null && !node.dropsSealReplies)
+          instance.controller.nodeMessage(this.now, id, { sealReplies: [reply] });
       }
     }
   }

@@ -60,7 +60,7 @@ export class ScriptedNode {
   /** Dropped by this run. */
   removed: FakeReplica[] = [];
   /** Seals are heard but not answered. */
-  deaf = false;
+  dropsSealReplies = false;
   /** Neither heartbeats nor anything else leaves, but the stream stays up. */
   stalled = false;
   private used = new Set<string>();
@@ -113,7 +113,7 @@ export class ScriptedNode {
     for (const { id } of creatable) {
       const present = this.replicas.get(record.partition);
       if (present !== undefined && !present.damaged) continue;
-      if (this.used.has(id) || !mayCreateReplica(id, { node: this.id, ...this.run() })) continue;
+      if (this.used.has(id) || !mayCreateReplica(id, { node: this.id, ...this.bootIdentity() })) continue;
       this.used.add(id);
       if (present !== undefined) this.removed.push(present);
       this.replicas.set(record.partition, emptyReplica(id, record.partition));
@@ -124,7 +124,7 @@ export class ScriptedNode {
     else if (replica.ledEpoch !== 0 && record.epoch > replica.ledEpoch) stopLeading(replica);
   }
 
-  private run(): { incarnation: string; boot: number } {
+  private bootIdentity(): { incarnation: string; boot: number } {
     return { incarnation: this.incarnation, boot: this.boot };
   }
 
@@ -141,11 +141,11 @@ export class ScriptedNode {
     const replica = this.replicas.get(seal.partition);
     if (replica === undefined || replica.id !== seal.replica || replica.damaged) return null;
     const last = replica.log.at(-1);
-    const again =
+    const isRepeat =
       seal.epoch === replica.promiseEpoch &&
       seal.reservationId === replica.reservationId &&
       last?.epoch !== seal.epoch;
-    const accepted = seal.epoch > replica.promiseEpoch || again;
+    const accepted = seal.epoch > replica.promiseEpoch || isRepeat;
     if (accepted) {
       const { epoch: promiseEpoch, reservationId, configuration, voters, previousVoters } = seal;
       Object.assign(replica, { promiseEpoch, reservationId, configuration, voters, previousVoters });

@@ -44,7 +44,7 @@ export class SimDisk implements Disk {
   #durableNames = new Map<string, SimFile>();
   #changes: NameChange[] = [];
   readonly #directories = new Set<string>(['']);
-  #life = 0;
+  #generation = 0;
   #capacityBytes = Number.POSITIVE_INFINITY;
   #failingSyncs = 0;
   #extraSyncMs = 0;
@@ -67,7 +67,7 @@ export class SimDisk implements Disk {
 
   /** Ends the process that uses the disk: no pending callback runs, every handle is dead. */
   crash(kind: CrashKind = 'power'): void {
-    this.#life++;
+    this.#generation++;
     this.onStep = () => {};
     this.#failingSyncs = 0;
     if (kind === 'process') return;
@@ -105,7 +105,7 @@ export class SimDisk implements Disk {
   }
 
   /** Replaces everything, durably, by what `contents` has returned. */
-  putBack(contents: ReadonlyMap<string, Uint8Array>): void {
+  restore(contents: ReadonlyMap<string, Uint8Array>): void {
     this.#names = new Map();
     for (const [path, bytes] of contents) {
       const file = new SimFile();
@@ -118,14 +118,14 @@ export class SimDisk implements Disk {
   }
 
   /** Makes a file with these bytes, whatever room there is. */
-  plant(path: string, bytes: Uint8Array): void {
+  createFile(path: string, bytes: Uint8Array): void {
     const file = this.#create(path);
     file.write(0, bytes);
     file.endSync(file.beginSync());
   }
 
   /** Cuts a file, durably, as damage does. */
-  cut(path: string, length: number): void {
+  truncate(path: string, length: number): void {
     const file = this.#file(path);
     file.truncate(length);
     file.endSync(file.beginSync());
@@ -172,23 +172,23 @@ export class SimDisk implements Disk {
   }
 
   replaceSync(path: string, contents: Uint8Array): void {
-    const beside = `${path}.tmp`;
+    const temporary = `${path}.tmp`;
     this.#step('replace: create', path);
-    const file = this.#names.get(beside) ?? this.#create(beside);
+    const file = this.#names.get(temporary) ?? this.#create(temporary);
     file.truncate(0);
     if (this.#writeWithin(file, 0, contents) !== null) {
-      this.#rename(beside, null);
+      this.#rename(temporary, null);
       throw new DiskError('ENOSPC', path);
     }
     this.#step('replace: sync', path);
     if (this.#failingSyncs > 0) {
       this.#failingSyncs--;
       file.failSync(file.beginSync());
-      throw new DiskError('EIO', `sync of ${beside}`);
+      throw new DiskError('EIO', `sync of ${temporary}`);
     }
     file.endSync(file.beginSync());
     this.#step('replace: rename', path);
-    this.#rename(beside, path);
+    this.#rename(temporary, path);
     this.syncDirectorySync(directoryOf(path));
   }
 
@@ -266,16 +266,16 @@ export class SimDisk implements Disk {
 
   /** Runs `finish` after a latency unless the process is gone by then. */
   #later(range: readonly [number, number], finish: () => void): void {
-    const life = this.#life;
+    const generation = this.#generation;
     this.#schedule(range[0] + this.#random() * (range[1] - range[0]), () => {
-      if (life === this.#life) finish();
+      if (generation === this.#generation) finish();
     });
   }
 
   #handle(file: SimFile): DiskFile {
-    const life = this.#life;
+    const generation = this.#generation;
     let open = true;
-    const alive = (): boolean => open && life === this.#life;
+    const alive = (): boolean => open && generation === this.#generation;
     const requireAlive = (): void => {
       if (!alive()) throw new DiskError('EOTHER', 'the handle is dead');
     };

@@ -19,7 +19,7 @@ export function useVirtualTime(): void {
 }
 
 /** The same, but it passes by itself: a millisecond whenever all has come to rest. So a stall of the process takes no time. */
-export function useSteadyTime(): void {
+export function useAutoAdvancingTime(): void {
   useVirtualTime();
   beforeEach(() => {
     let isOn = true;
@@ -39,7 +39,7 @@ export async function settle(): Promise<void> {
 }
 
 /** Lets time pass. */
-export async function pass(ms: number): Promise<void> {
+export async function advanceTime(ms: number): Promise<void> {
   for (let passed = 0; passed < ms; passed += STEP_MS) {
     vi.advanceTimersByTime(Math.min(STEP_MS, ms - passed));
     await settle();
@@ -47,7 +47,7 @@ export async function pass(ms: number): Promise<void> {
 }
 
 /** Resolves with what a promise comes to, letting as much time pass as that takes; fails after `limitMs`. */
-export async function inTime<T>(promise: Promise<T>, limitMs = 60_000): Promise<T> {
+export async function advanceUntilSettled<T>(promise: Promise<T>, limitMs = 60_000): Promise<T> {
   let ended = false;
   const end = (): void => {
     ended = true;
@@ -56,7 +56,7 @@ export async function inTime<T>(promise: Promise<T>, limitMs = 60_000): Promise<
   await settle();
   for (let passed = 0; !ended; passed += STEP_MS) {
     if (passed > limitMs) throw new Error(`not ended within ${limitMs} ms`);
-    await pass(STEP_MS);
+    await advanceTime(STEP_MS);
   }
   return promise;
 }

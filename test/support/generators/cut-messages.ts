@@ -54,7 +54,7 @@ function prefixesOf(label: string, bytes: Buffer): Sample[] {
 }
 
 /** Wraps samples in a field whose own length is right: last in its parent, and followed by bytes that a decoder could run into. */
-function enclosed(field: protobuf.Field, samples: Sample[]): Sample[] {
+function wrapSamples(field: protobuf.Field, samples: Sample[]): Sample[] {
   return samples.flatMap(({ label, bytes, isComplete }) => {
     const last = delimited(field.id, bytes);
     const followed = Buffer.concat([last, UNKNOWN_FIELDS['unknown fixed64']!]);
@@ -68,11 +68,11 @@ function enclosed(field: protobuf.Field, samples: Sample[]): Sample[] {
 function samplesOfField(field: protobuf.Field): Sample[] {
   const own = prefixesOf(field.name, encodeField(field));
   if (field.resolvedType instanceof protobuf.Type)
-    return [...own, ...enclosed(field, samplesOf(field.resolvedType))];
+    return [...own, ...wrapSamples(field, samplesOf(field.resolvedType))];
   const [wireType, value] = scalarOf(field);
   if (!field.repeated || wireType === LENGTH_DELIMITED) return own;
   const packed = prefixesOf(`${field.name}, packed,`, delimited(field.id, Buffer.concat([value, value])));
-  return [...own, ...packed, ...enclosed(field, prefixesOf('element', value))];
+  return [...own, ...packed, ...wrapSamples(field, prefixesOf('element', value))];
 }
 
 /** Returns messages with every field set. Each field, known or unknown and at any depth, comes last in turn and is cut at each byte. */
@@ -87,7 +87,7 @@ export function samplesOf(type: protobuf.Type): Sample[] {
 }
 
 /** Returns what `decode` gets wrong: complete samples that it refuses, and cut ones that it does not refuse as malformed. */
-export function misjudged(samples: readonly Sample[], decode: (bytes: Buffer) => unknown): string[] {
+export function findDecodeErrors(samples: readonly Sample[], decode: (bytes: Buffer) => unknown): string[] {
   return samples.flatMap(({ label, bytes, isComplete }) => {
     try {
       decode(bytes);

@@ -18,8 +18,8 @@ export interface StreamResult {
 }
 
 /** Fails when `end` has not been called in time. */
-function deadline(what: string, reject: (error: Error) => void): () => void {
-  const timer = setTimeout(() => reject(new Error(`not ended within ${END_MS} ms: ${what}`)), END_MS);
+function deadline(description: string, reject: (error: Error) => void): () => void {
+  const timer = setTimeout(() => reject(new Error(`not ended within ${END_MS} ms: ${description}`)), END_MS);
   return () => clearTimeout(timer);
 }
 
@@ -36,11 +36,11 @@ export function sendTcp(address: string, bytes: Uint8Array): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const socket = connectTcp(hostPort(address));
     const received: Buffer[] = [];
-    const met = deadline(`TCP to ${address}`, reject);
+    const clearDeadline = deadline(`TCP to ${address}`, reject);
     socket.on('error', () => {});
     socket.on('data', (chunk: Buffer) => received.push(chunk));
     socket.on('close', () => {
-      met();
+      clearDeadline();
       resolve(Buffer.concat(received));
     });
     socket.end(bytes);
@@ -51,10 +51,10 @@ export function sendTcp(address: string, bytes: Uint8Array): Promise<Buffer> {
 export function sendTcpAndReset(address: string, bytes: Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => {
     const socket = connectTcp(hostPort(address));
-    const met = deadline(`TCP to ${address}`, reject);
+    const clearDeadline = deadline(`TCP to ${address}`, reject);
     socket.on('error', () => {});
     socket.on('close', () => {
-      met();
+      clearDeadline();
       resolve();
     });
     socket.write(bytes, () => socket.resetAndDestroy());
@@ -109,14 +109,14 @@ export class BrokenClient {
         if (headers['grpc-status'] !== undefined) grpcStatus = String(headers['grpc-status']);
         if (headers[':status'] !== undefined) httpStatus = Number(headers[':status']);
       };
-      const met = deadline(`${path} on ${this.#address}`, reject);
+      const clearDeadline = deadline(`${path} on ${this.#address}`, reject);
       stream.on('response', note);
       stream.on('trailers', note);
       stream.on('error', () => {});
       const received: Buffer[] = [];
       stream.on('data', (chunk: Buffer) => received.push(chunk));
       stream.on('close', () => {
-        met();
+        clearDeadline();
         resolve({ grpcStatus, httpStatus, rstCode: stream.rstCode ?? 0, body: Buffer.concat(received) });
       });
       if (!endStream) stream.end(body);

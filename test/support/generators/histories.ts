@@ -50,8 +50,8 @@ export function delIf(
 
 /** An increment that returned `value`. */
 export function increment(client: string, delta: number, value: number, times: Times, version?: number) {
-  const told = version === undefined ? {} : { version };
-  return event(client, 'increment', times, { result: 'ok', value, ...told }, { input: delta });
+  const fields = version === undefined ? {} : { version };
+  return event(client, 'increment', times, { result: 'ok', value, ...fields }, { input: delta });
 }
 
 /** An increment that ended otherwise. */
@@ -62,14 +62,14 @@ export function lostIncrement(client: string, delta: number, times: Times, outpu
 /** A read that returned `value`; undefined: absent. */
 export function get(client: string, value: unknown, times: Times, version?: number) {
   if (value === undefined) return event(client, 'get', times, { result: 'ok', found: false });
-  const told = version === undefined ? {} : { version };
-  return event(client, 'get', times, { result: 'ok', found: true, value, ...told });
+  const fields = version === undefined ? {} : { version };
+  return event(client, 'get', times, { result: 'ok', found: true, value, ...fields });
 }
 
 /** What a watch told at a time: a value, null for a key that is gone, undefined for another time to live. */
 export function watched(watch: string, value: unknown, version: number, at: number) {
-  const told = value === null || value === undefined ? {} : { value };
-  return event(watch, 'watch', [at, at], { result: 'ok', found: value !== null, version, ...told });
+  const fields = value === null || value === undefined ? {} : { value };
+  return event(watch, 'watch', [at, at], { result: 'ok', found: value !== null, version, ...fields });
 }
 
 /** A write that had not ended when the recording did. */
@@ -103,7 +103,7 @@ interface Planned {
   readonly end: number;
   /** When it takes effect; null: never. */
   readonly point: number | null;
-  readonly fate: 'ok' | 'unknown' | 'not_applied' | 'open' | 'applied';
+  readonly outcome: 'ok' | 'unknown' | 'not_applied' | 'open' | 'applied';
 }
 
 interface Atomic {
@@ -118,15 +118,17 @@ function planOne(random: Random, recipe: Recipe, client: string, call: number): 
   const op = recipe.kinds[random.integer(recipe.kinds.length)]!;
   const end = call + 1 + random.integer(recipe.durationMax);
   const at = call + random.next() * (end - call);
-  if (op === 'expire') return { client, op, call, end, point: random.next() < 0.3 ? null : at, fate: 'open' };
-  if (op === 'get') return { client, op, call, end, point: at, fate: 'ok' };
-  if (random.next() < recipe.notApplied) return { client, op, call, end, point: null, fate: 'not_applied' };
+  if (op === 'expire')
+    return { client, op, call, end, point: random.next() < 0.3 ? null : at, outcome: 'open' };
+  if (op === 'get') return { client, op, call, end, point: at, outcome: 'ok' };
+  if (random.next() < recipe.notApplied)
+    return { client, op, call, end, point: null, outcome: 'not_applied' };
   if (random.next() < recipe.unknown) {
     const late = random.next() < 0.5 ? at + random.next() * 4 * recipe.durationMax : at;
     const point = random.next() < 0.4 ? null : late;
-    return { client, op, call, end, point, fate: random.next() < 0.5 ? 'unknown' : 'open' };
+    return { client, op, call, end, point, outcome: random.next() < 0.5 ? 'unknown' : 'open' };
   }
-  return { client, op, call, end, point: at, fate: random.next() < 0.1 ? 'applied' : 'ok' };
+  return { client, op, call, end, point: at, outcome: random.next() < 0.1 ? 'applied' : 'ok' };
 }
 
 function makeCondition(random: Random, key: Atomic, op: HistoryEvent['op']): HistoryCondition {
@@ -187,7 +189,7 @@ export function makeHistory(random: Random, recipe: Recipe): HistoryEvent[] {
   const key: Atomic = { value: null, counter: false, present: false, version: 0, lastVersion: 0 };
   const events: HistoryEvent[] = [];
   const inOrder = [...planned].sort((a, b) => (a.point ?? a.call) - (b.point ?? b.call));
-  for (const [number, { client, op, call, end, point, fate }] of inOrder.entries()) {
+  for (const [number, { client, op, call, end, point, outcome }] of inOrder.entries()) {
     const value = recipe.distinct ? `v${number}` : random.integer(recipe.values);
     const named = op === 'put' || (op === 'expire' && random.next() < 0.7);
     const input = named ? value : op === 'increment' ? 1 + random.integer(2) : undefined;
@@ -195,10 +197,10 @@ export function makeHistory(random: Random, recipe: Recipe): HistoryEvent[] {
     const condition = conditional ? { condition: makeCondition(random, key, op) } : {};
     const done =
       point === null ? null : op === 'get' ? readFrom(key) : writeTo(key, op, input, condition.condition);
-    const output = answer(random, recipe, fate, done);
+    const output = answer(random, recipe, outcome, done);
     const given = input === undefined ? {} : { input };
-    const asked = { client, keyspace: '', key: 'k', op, ...given, ...condition, call };
-    events.push({ ...asked, return: output === null ? null : end, output });
+    const invocation = { client, keyspace: '', key: 'k', op, ...given, ...condition, call };
+    events.push({ ...invocation, return: output === null ? null : end, output });
   }
   return events;
 }
@@ -206,12 +208,12 @@ export function makeHistory(random: Random, recipe: Recipe): HistoryEvent[] {
 function answer(
   random: Random,
   recipe: Recipe,
-  fate: Planned['fate'],
+  outcome: Planned['outcome'],
   done: HistoryOutput | null,
 ): HistoryOutput | null {
-  if (fate === 'open') return null;
-  if (done === null || fate === 'unknown' || fate === 'not_applied') return { result: fate };
-  if (fate === 'applied' && done.result === 'ok' && done.applied !== false) return { result: 'applied' };
+  if (outcome === 'open') return null;
+  if (done === null || outcome === 'unknown' || outcome === 'not_applied') return { result: outcome };
+  if (outcome === 'applied' && done.result === 'ok' && done.applied !== false) return { result: 'applied' };
   if (done.version === undefined || done.applied === false || random.next() < recipe.versions) return done;
   const { version: _, ...rest } = done;
   return rest;

@@ -35,7 +35,7 @@ export interface LoadOptions {
   /** Clients; the partitions' lanes are dealt out to them. */
   readonly writers?: number;
   readonly readers?: number;
-  readonly keysPerLane?: number;
+  readonly keysPerWorker?: number;
   readonly sharedKeys?: number;
   /** Pause of a lane between two operations. */
   readonly paceMs?: number;
@@ -54,7 +54,7 @@ export interface Acknowledged {
 }
 
 /** What is known of one key. */
-interface KeyBook {
+interface KeyState {
   readonly key: string;
   readonly shared: boolean;
   /** Highest version known to be in effect: acknowledged at quorum or above, or read. */
@@ -74,7 +74,7 @@ interface KeyBook {
 }
 
 /** What a read must show at least. */
-type Known = Pick<KeyBook, 'floor' | 'acknowledged'>;
+type Known = Pick<KeyState, 'floor' | 'acknowledged'>;
 
 /** How operations failed: `CODE outcome` → times. */
 export type Failures = Map<string, number>;
@@ -90,17 +90,17 @@ export class Load {
   readonly failures: Failures = new Map();
   readonly readFailures: Failures = new Map();
   /** Breaches of the rules above; empty is what a test expects. */
-  readonly breaches: string[] = [];
+  readonly violations: string[] = [];
   writes = 0;
   reads = 0;
   onAck: (write: Acknowledged) => void = () => {};
-  readonly #books = new Map<string, KeyBook>();
+  readonly #keys = new Map<string, KeyState>();
   readonly #history: HistoryEvent[] = [];
   readonly #recorder = (event: HistoryEvent): void => {
     this.#history.push(event);
   };
   readonly #clients: RingkeepClient[] = [];
-  readonly #lanes: Promise<void>[] = [];
+  readonly #workers: Promise<void>[] = [];
   #running = false;
   #count = 0;
 
@@ -108,7 +108,7 @@ export class Load {
     this.options = {
       writers: 16,
       readers: 2,
-      keysPerLane: 3,
+      keysPerWorker: 3,
       sharedKeys: 8,
       paceMs: 20,
       acks: ['quorum'],
@@ -121,28 +121,28 @@ export class Load {
 
   /** Starts the lanes; resolves once all clients are connected. */
   async start(): Promise<void> {
-    const { partitions, writers, readers, keysPerLane, sharedKeys, acks } = this.options;
+    const { partitions, writers, readers, keysPerWorker, sharedKeys, acks } = this.options;
     this.#running = true;
-    const shared = Array.from({ length: sharedKeys }, (_, index) => this.#book(`shared-${index}`, true));
+    const shared = Array.from({ length: sharedKeys }, (_, index) => this.#addKey(`shared-${index}`, true));
     for (let index = 0; index < writers + readers; index += 1) this.#clients.push(this.#connect(index));
     await Promise.all(this.#clients.map((client) => client.ready({ timeoutMs: 30_000 })));
     for (let partition = 0; partition < partitions; partition += 1) {
-      const own = keysOf(partition, partitions, keysPerLane).map((key) => this.#book(key, false));
+      const own = keysOf(partition, partitions, keysPerWorker).map((key) => this.#addKey(key, false));
       const client = this.#clients[partition % writers]!;
-      this.#lanes.push(this.#writeLane(client, own, acks[partition % acks.length]!));
+      this.#workers.push(this.#writeLoop(client, own, acks[partition % acks.length]!));
     }
     for (let writer = 0; sharedKeys > 0 && writer < writers; writer += 1) {
-      this.#lanes.push(this.#writeLane(this.#clients[writer]!, shared, acks[writer % acks.length]!));
+      this.#workers.push(this.#writeLoop(this.#clients[writer]!, shared, acks[writer % acks.length]!));
     }
     for (let reader = 0; reader < readers; reader += 1) {
-      this.#lanes.push(this.#readLane(this.#clients[writers + reader]!));
+      this.#workers.push(this.#readLoop(this.#clients[writers + reader]!));
     }
   }
 
   /** Lets the open operations end, then ends the clients. */
   async stop(): Promise<void> {
     this.#running = false;
-    await Promise.all(this.#lanes.splice(0));
+    await Promise.all(this.#workers.splice(0));
     await Promise.all(this.#clients.splice(0).map((client) => client.close()));
   }
 
@@ -154,29 +154,29 @@ export class Load {
   async verify({ leaderWrites = false } = {}): Promise<void> {
     const client = connect(this.options.url, { requestTimeoutMs: 30_000, recorder: this.#recorder });
     try {
-      const books = [...this.#books.values()];
+      const states = [...this.#keys.values()];
       const entries = await Promise.all(
-        books.map(async (book) => {
+        states.map(async (state) => {
           const known = leaderWrites
-            ? { floor: book.leaderFloor, acknowledged: book.leaderAcknowledged }
-            : knownOf(book);
-          return { book, known, entry: await client.getEntry<string>(book.key) };
+            ? { floor: state.leaderFloor, acknowledged: state.leaderAcknowledged }
+            : knownOf(state);
+          return { book: state, known, entry: await client.getEntry<string>(state.key) };
         }),
       );
-      for (const { book, known, entry } of entries) this.#checkRead(book, entry, known);
+      for (const { book: state, known, entry } of entries) this.#checkRead(state, entry, known);
     } finally {
       client.destroy();
     }
-    if (!this.#running) await this.#judge();
+    if (!this.#running) await this.#checkHistory();
   }
 
-  async #judge(): Promise<void> {
+  async #checkHistory(): Promise<void> {
     const { result, operations, elapsedMs, keys } = await checkHistory(this.#history);
     for (const { key, result: found, illegal, unknown } of keys) {
       if (found !== 'ok')
-        this.breaches.push(`${key}: the history is ${found}: ${illegal?.reason ?? unknown}`);
+        this.violations.push(`${key}: the history is ${found}: ${illegal?.reason ?? unknown}`);
     }
-    if (operations === 0) this.breaches.push('nothing was recorded');
+    if (operations === 0) this.violations.push('nothing was recorded');
     console.log(
       `history: ${operations} operations on ${keys.length} keys are ${result}, ${elapsedMs.toFixed(0)} ms`,
     );
@@ -199,8 +199,8 @@ export class Load {
       : connect(url, { requestTimeoutMs, recorder: this.#recorder });
   }
 
-  #book(key: string, shared: boolean): KeyBook {
-    const book: KeyBook = {
+  #addKey(key: string, shared: boolean): KeyState {
+    const state: KeyState = {
       key,
       shared,
       floor: 0,
@@ -212,127 +212,130 @@ export class Load {
       possible: new Set(),
       refused: new Set(),
     };
-    this.#books.set(key, book);
-    return book;
+    this.#keys.set(key, state);
+    return state;
   }
 
-  async #writeLane(client: RingkeepClient, books: readonly KeyBook[], ack: Ack): Promise<void> {
+  async #writeLoop(client: RingkeepClient, states: readonly KeyState[], ack: Ack): Promise<void> {
     for (let turn = 0; this.#running; turn += 1) {
-      await this.#write(client, books[turn % books.length]!, ack);
+      await this.#write(client, states[turn % states.length]!, ack);
       await delay(this.options.paceMs * (0.5 + Math.random()));
     }
   }
 
-  async #write(client: RingkeepClient, book: KeyBook, ack: Ack): Promise<void> {
+  async #write(client: RingkeepClient, state: KeyState, ack: Ack): Promise<void> {
     this.#count += 1;
     const count = this.#count;
-    const value = `${book.key}#${count}#${'x'.repeat(this.options.valueBytes)}`;
-    book.possible.add(value);
+    const value = `${state.key}#${count}#${'x'.repeat(this.options.valueBytes)}`;
+    state.possible.add(value);
     try {
-      const receipt = await client.put(book.key, value, { ack });
+      const receipt = await client.put(state.key, value, { ack });
       this.writes += 1;
-      this.#acknowledged(book, receipt, count, value);
+      this.#acknowledged(state, receipt, count, value);
       this.onAck({ receipt, at: performance.now() });
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      note(this.failures, error);
+      countFailure(this.failures, error);
       if (error.outcome !== 'not_applied') return;
-      book.possible.delete(value);
-      book.refused.add(value);
+      state.possible.delete(value);
+      state.refused.add(value);
     }
   }
 
-  #acknowledged(book: KeyBook, receipt: Receipt, count: number, value: string): void {
+  #acknowledged(state: KeyState, receipt: Receipt, count: number, value: string): void {
     const { version, durability } = receipt;
-    const known = book.values.get(version);
+    const known = state.values.get(version);
     if (durability !== 'leader') {
       if (known !== undefined && known !== value)
-        this.#breach(book, `version ${version} is acknowledged for ${value} and was ${known}`);
-      this.#remember(book, version, value);
-      raise(book, version);
-      if (!book.shared) book.acknowledged = Math.max(book.acknowledged, count);
+        this.#addViolation(state, `version ${version} is acknowledged for ${value} and was ${known}`);
+      this.#remember(state, version, value);
+      raise(state, version);
+      if (!state.shared) state.acknowledged = Math.max(state.acknowledged, count);
     }
     // An own key has one write at a time: one below what was known before it began has gone back in time.
-    if (!book.shared && version <= book.leaderFloor && known !== value)
-      this.#breach(book, `write ${count} is acknowledged at version ${version}, below ${book.leaderFloor}`);
-    book.leaderFloor = Math.max(book.leaderFloor, version);
-    if (!book.shared) book.leaderAcknowledged = Math.max(book.leaderAcknowledged, count);
+    if (!state.shared && version <= state.leaderFloor && known !== value)
+      this.#addViolation(
+        state,
+        `write ${count} is acknowledged at version ${version}, below ${state.leaderFloor}`,
+      );
+    state.leaderFloor = Math.max(state.leaderFloor, version);
+    if (!state.shared) state.leaderAcknowledged = Math.max(state.leaderAcknowledged, count);
   }
 
-  async #readLane(client: RingkeepClient): Promise<void> {
-    const books = [...this.#books.values()];
+  async #readLoop(client: RingkeepClient): Promise<void> {
+    const states = [...this.#keys.values()];
     /** What this client has been shown, by key. */
-    const seen = new Map<KeyBook, number>();
+    const seen = new Map<KeyState, number>();
     for (let turn = 0; this.#running; turn += 1) {
-      const book = books[Math.floor(Math.random() * books.length)]!;
+      const state = states[Math.floor(Math.random() * states.length)]!;
       const read = READ_LEVELS[turn % READ_LEVELS.length]!;
-      const known = knownOf(book);
-      const shown = seen.get(book) ?? 0;
+      const known = knownOf(state);
+      const seenVersion = seen.get(state) ?? 0;
       const calledAt = performance.now();
       try {
-        const entry = await client.getEntry<string>(book.key, { read });
+        const entry = await client.getEntry<string>(state.key, { read });
         this.reads += 1;
-        if (read === 'session') this.#checkRead(book, entry, { floor: shown, acknowledged: 0 });
-        else if (read !== 'stale') this.#checkRead(book, entry, known);
-        else this.#checkRead(book, entry, { floor: floorBefore(book, calledAt, entry), acknowledged: 0 });
-        seen.set(book, Math.max(shown, entry?.version ?? 0));
+        if (read === 'session') this.#checkRead(state, entry, { floor: seenVersion, acknowledged: 0 });
+        else if (read !== 'stale') this.#checkRead(state, entry, known);
+        else this.#checkRead(state, entry, { floor: floorBefore(state, calledAt, entry), acknowledged: 0 });
+        seen.set(state, Math.max(seenVersion, entry?.version ?? 0));
       } catch (error) {
         if (!(error instanceof RingkeepError)) throw error;
-        note(this.readFailures, error);
+        countFailure(this.readFailures, error);
       }
       await delay(this.options.paceMs / 4);
     }
   }
 
   /** Holds a read against what was known when it began. */
-  #checkRead(book: KeyBook, entry: Entry<string> | undefined, { floor, acknowledged }: Known): void {
+  #checkRead(state: KeyState, entry: Entry<string> | undefined, { floor, acknowledged }: Known): void {
     if (entry === undefined) {
-      if (floor > 0) this.#breach(book, `is absent; version ${floor} was acknowledged`);
+      if (floor > 0) this.#addViolation(state, `is absent; version ${floor} was acknowledged`);
       return;
     }
     const { version, value } = entry;
-    if (version < floor) this.#breach(book, `version ${version} is read; ${floor} was acknowledged`);
-    if (book.refused.has(value)) this.#breach(book, `${value} is read; it was reported not_applied`);
-    else if (!book.possible.has(value)) this.#breach(book, `${value} is read; nobody wrote it`);
-    const known = book.values.get(version);
+    if (version < floor) this.#addViolation(state, `version ${version} is read; ${floor} was acknowledged`);
+    if (state.refused.has(value)) this.#addViolation(state, `${value} is read; it was reported not_applied`);
+    else if (!state.possible.has(value)) this.#addViolation(state, `${value} is read; nobody wrote it`);
+    const known = state.values.get(version);
     if (known !== undefined && known !== value)
-      this.#breach(book, `version ${version} was ${known}, now ${value}`);
-    if (!book.shared && countOf(value) < acknowledged)
-      this.#breach(book, `${value} is read; write ${acknowledged} was acknowledged after it`);
-    this.#remember(book, version, value);
-    raise(book, version);
-    book.leaderFloor = Math.max(book.leaderFloor, version);
+      this.#addViolation(state, `version ${version} was ${known}, now ${value}`);
+    if (!state.shared && countOf(value) < acknowledged)
+      this.#addViolation(state, `${value} is read; write ${acknowledged} was acknowledged after it`);
+    this.#remember(state, version, value);
+    raise(state, version);
+    state.leaderFloor = Math.max(state.leaderFloor, version);
   }
 
-  #remember(book: KeyBook, version: number, value: string): void {
-    book.values.set(version, value);
-    if (book.values.size > VALUES_KEPT) book.values.delete(book.values.keys().next().value!);
+  #remember(state: KeyState, version: number, value: string): void {
+    state.values.set(version, value);
+    if (state.values.size > VALUES_KEPT) state.values.delete(state.values.keys().next().value!);
   }
 
-  #breach(book: KeyBook, text: string): void {
-    this.breaches.push(`${book.key}: ${text}`);
+  #addViolation(state: KeyState, text: string): void {
+    this.violations.push(`${state.key}: ${text}`);
   }
 }
 
-function raise(book: KeyBook, version: number): void {
-  if (version <= book.floor) return;
-  book.floor = version;
-  book.rises.push({ at: performance.now(), floor: version });
-  if (book.rises.length > RISES_KEPT) book.rises.shift();
+function raise(state: KeyState, version: number): void {
+  if (version <= state.floor) return;
+  state.floor = version;
+  state.rises.push({ at: performance.now(), floor: version });
+  if (state.rises.length > RISES_KEPT) state.rises.shift();
 }
 
 /** What was known longer before a stale read's call than the bound that it was told. Of nothing, no bound is told. */
-function floorBefore({ rises }: KeyBook, calledAt: number, entry: Entry<string> | undefined): number {
+function floorBefore({ rises }: KeyState, calledAt: number, entry: Entry<string> | undefined): number {
   const since = calledAt - (entry?.stalenessMs ?? Number.POSITIVE_INFINITY);
   return rises.findLast(({ at }) => at < since)?.floor ?? 0;
 }
 
-function note(failures: Failures, error: RingkeepError): void {
+function countFailure(failures: Failures, error: RingkeepError): void {
   const name = `${error.code} ${error.outcome}`;
   failures.set(name, (failures.get(name) ?? 0) + 1);
 }
 
-function knownOf({ floor, acknowledged }: KeyBook): Known {
+function knownOf({ floor, acknowledged }: KeyState): Known {
   return { floor, acknowledged };
 }
 

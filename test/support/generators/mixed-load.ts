@@ -35,13 +35,13 @@ function pickTwo<T>(list: readonly T[]): [T, T] {
 /** Runs the load from `start` to `stop`. */
 export class MixedLoad {
   /** Breaches of the rules above; empty is what a test expects. */
-  readonly breaches: string[] = [];
+  readonly violations: string[] = [];
   /** Operations that succeeded, by kind. */
   readonly counts = new Map<string, number>();
   readonly #url: string;
   readonly #history: HistoryEvent[] = [];
   readonly #clients: RingkeepClient[] = [];
-  readonly #lanes: Promise<void>[] = [];
+  readonly #workers: Promise<void>[] = [];
   readonly #orders: Order[] = [];
   #running = false;
   #count = 0;
@@ -56,33 +56,33 @@ export class MixedLoad {
     const recorder = (event: HistoryEvent): void => void this.#history.push(event);
     for (let at = 0; at < clients; at++) this.#clients.push(connect(this.#url, { recorder }));
     await Promise.all(this.#clients.map((client) => client.ready({ timeoutMs: 30_000 })));
-    for (const client of this.#clients) this.#lanes.push(this.#lane(client));
+    for (const client of this.#clients) this.#workers.push(this.#runWorker(client));
   }
 
   /** Lets the open operations end, and judges what there was. */
   async stop(): Promise<void> {
     this.#running = false;
-    await Promise.all(this.#lanes.splice(0));
+    await Promise.all(this.#workers.splice(0));
     const [client] = this.#clients;
-    await this.#addUp(client!);
+    await this.#checkSum(client!);
     for (const order of this.#orders) await this.#order(client!, order);
     await Promise.all(this.#clients.splice(0).map((one) => one.close()));
     const { result, operations, keys } = await checkHistory(this.#history);
     for (const { key, result: found, illegal, unknown } of keys) {
       if (found !== 'ok')
-        this.breaches.push(`${key}: the history is ${found}: ${illegal?.reason ?? unknown}`);
+        this.violations.push(`${key}: the history is ${found}: ${illegal?.reason ?? unknown}`);
     }
     const counts = [...this.counts].map(([kind, count]) => `${count} ${kind}`).join(', ');
     console.log(`mixed: ${counts}; ${operations} recorded, ${result}`);
   }
 
-  async #lane(client: RingkeepClient): Promise<void> {
+  async #runWorker(client: RingkeepClient): Promise<void> {
     const kinds: Readonly<Record<string, () => Promise<unknown>>> = {
       transfers: () => this.#transfer(client),
-      sums: () => this.#addUp(client),
+      sums: () => this.#checkSum(client),
       orders: () => this.#order(client, this.#nextOrder()),
       conditions: () => this.#conditional(client),
-      'times to live': () => this.#living(client),
+      'times to live': () => this.#writeWithTtl(client),
       batches: () => this.#batch(client),
       counters: () => client.increment('{shelf}n'),
       'linearizable reads': () => client.get(pick(KEYS)),
@@ -117,10 +117,11 @@ export class MixedLoad {
   }
 
   /** Reads all accounts at one moment. */
-  async #addUp(client: RingkeepClient): Promise<void> {
+  async #checkSum(client: RingkeepClient): Promise<void> {
     const { results } = await client.batch(ACCOUNTS.map((key) => ({ type: 'increment', key, delta: 0 })));
     const sum = results.reduce((total, { value }) => total + (value ?? Number.NaN), 0);
-    if (sum !== 0) this.breaches.push(`the accounts add up to ${sum}: ${results.map(({ value }) => value)}`);
+    if (sum !== 0)
+      this.violations.push(`the accounts add up to ${sum}: ${results.map(({ value }) => value)}`);
   }
 
   #nextOrder(): Order {
@@ -134,7 +135,7 @@ export class MixedLoad {
   async #order(client: RingkeepClient, { name, versions }: Order): Promise<void> {
     const { version } = await client.put(`order-${name}`, name, { idempotencyKey: name });
     versions.add(version);
-    if (versions.size > 1) this.breaches.push(`order ${name} was taken at ${[...versions].join(' and ')}`);
+    if (versions.size > 1) this.violations.push(`order ${name} was taken at ${[...versions].join(' and ')}`);
   }
 
   async #conditional(client: RingkeepClient): Promise<void> {
@@ -145,7 +146,7 @@ export class MixedLoad {
     else await client.put(key, this.#value(), condition);
   }
 
-  async #living(client: RingkeepClient): Promise<void> {
+  async #writeWithTtl(client: RingkeepClient): Promise<void> {
     const key = pick(KEYS);
     if (Math.random() < 0.7) await client.put(key, this.#value(), { ttlMs: TTL_MS });
     else if (Math.random() < 0.5) await client.expire(key, TTL_MS);

@@ -7,7 +7,7 @@ import type { AckLevel, PartitionRecord, Replica as ReplicaName } from '../../..
 import type { PeerMessage, Receipt, Reply, SealReply } from '../../../wire/protocol/index.ts';
 import type { WalAppend } from '../../wal/index.ts';
 import type { StoreEffect, StoreRead } from '../state/index.ts';
-import type { DiskRoom, TransferBudget, WalHolds } from '../transfers/index.ts';
+import type { DiskHeadroom, TransferBudget, WalHolds } from '../transfers/index.ts';
 import type { CoreEvent, WalReadEffect } from './effects.ts';
 import type { NodeCoreOptions } from './options.ts';
 import type { PeerProtocols } from './peer-protocols.ts';
@@ -21,7 +21,7 @@ export interface RequestHandle {
   /** On the core's monotonic clock, ms. */
   readonly deadline: number;
   /** When it came, on the same clock; null for a watch, whose waiting is no delay. */
-  readonly cameAt: number | null;
+  readonly receivedAt: number | null;
   /** Of the client that it stands for: several, if it is a run. */
   readonly calls: number;
 }
@@ -34,9 +34,9 @@ export interface Host {
   readonly options: NodeCoreOptions;
   /** Monotonic and wall time of the current event, ms. */
   readonly now: number;
-  readonly wall: number;
+  readonly wallMs: number;
   /** The last tick was a beat: one of those, BEAT_MS apart, at which replicas at rest do what is due. */
-  readonly isBeat: boolean;
+  readonly isIdleHeartbeatTick: boolean;
   /** Every record up to this lsn is fsynced. */
   readonly durableLsn: number;
   /** The disk takes no further entries; promises still go through. */
@@ -59,15 +59,15 @@ export interface Host {
   readWal(effect: WalReadEffect): void;
   store(effect: StoreEffect): void;
   /** Reads a value in its turn, if it is still `wanted` then; without `wanted`, before those (store-queue.ts). */
-  read(read: StoreRead, wanted?: () => boolean): void;
+  read(read: StoreRead, isWanted?: () => boolean): void;
   send(partition: number, epoch: number, from: string, to: ReplicaName, body: PeerBody): void;
   /** Passes a message of another replica on to a node. */
   relay(node: string, message: PeerMessage): void;
-  sealReply(reply: SealReply): void;
+  sendSealReply(reply: SealReply): void;
   /** Counts the bytes of a client's write that took effect here. */
-  wrote(bytes: number): void;
+  countClientBytes(bytes: number): void;
   /** Asks for `flush` of a replica before the effects are taken. */
-  touch(partition: number): void;
+  markDirty(partition: number): void;
   event(event: CoreEvent): void;
   /** A generation number that no copy of a partition on this node ever had. */
   nextGeneration(): number;
@@ -76,11 +76,11 @@ export interface Host {
   /** What may be sent and taken to fill replicas. */
   readonly transfers: TransferBudget;
   /** Whether there is room for those. */
-  readonly room: DiskRoom;
+  readonly diskHeadroom: DiskHeadroom;
   /** What of the WAL is kept for those who are sent a snapshot from here. */
-  readonly holds: WalHolds;
+  readonly walHolds: WalHolds;
   /** A replica does not need what was held for it any more. */
-  endHold(replica: string): void;
+  releaseWalHold(replica: string): void;
   /** The records of all partitions that this node has heard of. */
   records(): Iterable<PartitionRecord>;
   /** Partitions of the cluster. */

@@ -3,41 +3,41 @@
  * answered, by whoever leads the partition by then. It decides nothing (home-counters.ts, counter-sums.ts).
  */
 
-import { narrow } from '../../../common/text.ts';
+import { narrowBigInt } from '../../../common/text.ts';
 import type { CounterOrder, CounterOrderKind, CounterReply } from '../../../wire/protocol/index.ts';
 import type { Host } from '../host/index.ts';
 import type { Leader, Replica } from '../replication/index.ts';
 import type { CounterSet } from '../state/index.ts';
-import { targetOf } from './relay.ts';
+import { chooseTarget } from './relay.ts';
 
 /** An order that is not answered is repeated after this, ms. */
 const RETRY_MS = 100;
 
 /** What the leader of a sub-counter has answered. */
-export interface CounterAnswer {
+export interface CounterResult {
   readonly closed: boolean;
   readonly value: bigint;
 }
 
 /** An order on its way. */
-export interface PendingOrder {
+export interface PendingCounterRequest {
   /** Partition of the sub-counter. */
   readonly partition: number;
-  readonly order: CounterOrder;
-  readonly done: (answer: CounterAnswer) => void;
+  readonly message: CounterOrder;
+  readonly done: (result: CounterResult) => void;
   sentAt: number;
   /** How often it was sent. */
-  tries: number;
+  attempts: number;
 }
 
 /** The orders of one leadership. */
-export class CounterOrders {
+export class CounterRequests {
   readonly #host: Host;
   readonly #replica: Replica;
   readonly #leader: Leader;
-  #last = 0;
+  #lastRequestId = 0;
   /** Those that are not answered yet, by number. */
-  readonly #pendingOrders = new Map<number, PendingOrder>();
+  readonly #pending = new Map<number, PendingCounterRequest>();
 
   constructor(replica: Replica, leader: Leader) {
     this.#host = replica.host;
@@ -46,55 +46,55 @@ export class CounterOrders {
   }
 
   /** Has something done with one sub-counter of a set, and tells the answer once, unless it is called off. */
-  order(
+  send(
     kind: CounterOrderKind,
     key: Uint8Array,
     counter: CounterSet,
     partition: number,
-    done: (answer: CounterAnswer) => void,
-  ): PendingOrder {
-    this.#last += 1;
-    const order = {
+    done: (result: CounterResult) => void,
+  ): PendingCounterRequest {
+    this.#lastRequestId += 1;
+    const message = {
       kind,
       home: this.#replica.partition,
-      number: this.#last,
+      number: this.#lastRequestId,
       key,
       set: counter.id,
-      delta: narrow(counter.delta),
+      delta: narrowBigInt(counter.delta),
     };
-    const pending: PendingOrder = { partition, order, done, sentAt: this.#host.now, tries: 0 };
-    this.#pendingOrders.set(order.number, pending);
+    const pending: PendingCounterRequest = { partition, message, done, sentAt: this.#host.now, attempts: 0 };
+    this.#pending.set(message.number, pending);
     this.#send(pending);
     return pending;
   }
 
   /** Its answer is not wanted any more. */
-  callOff({ order }: PendingOrder): void {
-    this.#pendingOrders.delete(order.number);
+  cancel({ message }: PendingCounterRequest): void {
+    this.#pending.delete(message.number);
   }
 
-  #send(pending: PendingOrder): void {
-    const { partition, order } = pending;
+  #send(pending: PendingCounterRequest): void {
+    const { partition, message } = pending;
     pending.sentAt = this.#host.now;
-    const to = targetOf(this.#host.recordOf(partition), this.#host.options.nodeId, pending.tries);
-    pending.tries += 1;
+    const to = chooseTarget(this.#host.recordOf(partition), this.#host.options.nodeId, pending.attempts);
+    pending.attempts += 1;
     if (to === null) return;
-    this.#leader.send(to, { body: 'counterOrder', counterOrder: order }, partition);
+    this.#leader.send(to, { body: 'counterOrder', counterOrder: message }, partition);
   }
 
   onReply({ number, homeEpoch, closed, value }: CounterReply): void {
-    const pending = this.#pendingOrders.get(number);
+    const pending = this.#pending.get(number);
     if (homeEpoch !== this.#leader.epoch || pending === undefined) return;
-    this.#pendingOrders.delete(number);
+    this.#pending.delete(number);
     pending.done({ closed, value: BigInt(value) });
   }
 
   tick(): void {
     const before = this.#host.now - RETRY_MS;
-    for (const pending of this.#pendingOrders.values()) if (pending.sentAt <= before) this.#send(pending);
+    for (const pending of this.#pending.values()) if (pending.sentAt <= before) this.#send(pending);
   }
 
   end(): void {
-    this.#pendingOrders.clear();
+    this.#pending.clear();
   }
 }

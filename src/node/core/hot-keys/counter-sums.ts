@@ -13,43 +13,43 @@ import type { Value } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Leader, Replica } from '../replication/index.ts';
 import {
-  answerOf,
-  counterOf,
-  countOf,
-  failedRead,
+  buildGetReply,
+  encodeCounter,
   type Machine,
+  readCounter,
+  readError,
   type StoredValue,
-  type SubSet,
+  type SubCounterSet,
 } from '../state/index.ts';
-import type { CounterAnswer, CounterOrders, PendingOrder } from './counter-orders.ts';
+import type { CounterRequests, CounterResult, PendingCounterRequest } from './counter-orders.ts';
 
 /** A read of a sum waits for so long at the most, ms, until a partition has failed over; then it asks again: its place is for others. */
-const WAIT_MS = 5_000;
+const WAIT_MS_MAX = 5_000;
 /** Reads of sums that may wait, of all counters of a partition. */
 const READERS_MAX = 1_024;
 
 /** Is told a sum; null: the counter is not salted any more, or anew, and is to be read again. */
-export type SumDone = (sum: Value | null) => void;
+export type SumCallback = (sum: Value | null) => void;
 
-interface Waiting {
+interface Reader {
   readonly handle: RequestHandle;
-  readonly done: SumDone;
+  readonly done: SumCallback;
   /** Until then it waits. */
-  readonly until: number;
+  readonly deadline: number;
 }
 
 interface Round {
-  readonly set: SubSet;
-  readers: Waiting[];
-  readonly pendingOrders: PendingOrder[];
+  readonly set: SubCounterSet;
+  readers: Reader[];
+  readonly pendingRequests: PendingCounterRequest[];
   sum: bigint;
   missing: number;
 }
 
-interface Summed {
+interface SumState {
   readonly key: Uint8Array;
   /** They came while a round was under way. */
-  waiting: Waiting[];
+  waiting: Reader[];
   round: Round | null;
 }
 
@@ -59,103 +59,105 @@ export class CounterSums {
   readonly #machine: Machine;
   readonly #replica: Replica;
   readonly #leader: Leader;
-  readonly #orders: CounterOrders;
-  readonly #foundClosed: (key: Uint8Array, set: SubSet) => void;
+  readonly #requests: CounterRequests;
+  readonly #onClosedFound: (key: Uint8Array, set: SubCounterSet) => void;
   /** By user key (latin1). */
-  readonly #summed = new Map<string, Summed>();
+  readonly #states = new Map<string, SumState>();
   /** Those that wait. */
-  #readers = 0;
+  #readerCount = 0;
 
   /** `foundClosed` is told of sets of which a sub-counter is closed. */
   constructor(
     replica: Replica,
     leader: Leader,
-    orders: CounterOrders,
-    foundClosed: (key: Uint8Array, set: SubSet) => void,
+    requests: CounterRequests,
+    onClosedFound: (key: Uint8Array, set: SubCounterSet) => void,
   ) {
     this.#host = replica.host;
     this.#machine = replica.machine;
     this.#replica = replica;
     this.#leader = leader;
-    this.#orders = orders;
-    this.#foundClosed = foundClosed;
+    this.#requests = requests;
+    this.#onClosedFound = onClosedFound;
   }
 
   /** Takes a read of a counter that has these sub-counters. `weak`: it need not be linearizable. */
-  add(handle: RequestHandle, key: Uint8Array, set: SubSet, weak: boolean, done: SumDone): void {
+  add(handle: RequestHandle, key: Uint8Array, set: SubCounterSet, weak: boolean, done: SumCallback): void {
     if (!weak && set.counter.delta === 0n) {
       const message =
         'the sub-counters of this key take increments of any size, so that no sum of them is linearizable: read it at `session`, or unsalt it';
       return this.#replica.refuse(handle, 'COUNTER_SALTED', message);
     }
-    if (this.#readers >= READERS_MAX)
+    if (this.#readerCount >= READERS_MAX)
       return this.#replica.refuse(
         handle,
         'OVERLOADED',
         'too many reads of salted counters wait for their sums',
         50,
       );
-    const summed = this.#of(key);
-    this.#readers++;
+    const state = this.#getOrCreate(key);
+    this.#readerCount++;
     const { now } = this.#host;
-    summed.waiting.push({ handle, done, until: Math.min(handle.deadline, now + WAIT_MS) });
-    this.#begin(summed);
+    state.waiting.push({ handle, done, deadline: Math.min(handle.deadline, now + WAIT_MS_MAX) });
+    this.#startRound(state);
   }
 
   /** Asks all sub-counters of a key once, so that one that is closed is found. */
-  look(key: Uint8Array): void {
-    this.#begin(this.#of(key), true);
+  poll(key: Uint8Array): void {
+    this.#startRound(this.#getOrCreate(key), true);
   }
 
-  #of(key: Uint8Array): Summed {
+  #getOrCreate(key: Uint8Array): SumState {
     const name = toLatin1(key);
-    const known = this.#summed.get(name);
+    const known = this.#states.get(name);
     if (known !== undefined) return known;
-    const summed: Summed = { key: Buffer.from(key), waiting: [], round: null };
-    this.#summed.set(name, summed);
-    return summed;
+    const state: SumState = { key: Buffer.from(key), waiting: [], round: null };
+    this.#states.set(name, state);
+    return state;
   }
 
-  #begin(summed: Summed, always = false): void {
-    if (summed.round !== null || (summed.waiting.length === 0 && !always)) return;
-    const readers = summed.waiting;
-    summed.waiting = [];
-    const set = this.#machine.salts.subSetOf(summed.key);
+  #startRound(state: SumState, force = false): void {
+    if (state.round !== null || (state.waiting.length === 0 && !force)) return;
+    const readers = state.waiting;
+    state.waiting = [];
+    const set = this.#machine.salts.subCounterSetOf(state.key);
     if (set === null) {
-      this.#readers -= readers.length;
+      this.#readerCount -= readers.length;
       for (const { done } of readers) done(null);
       return;
     }
-    const round: Round = { set, readers, pendingOrders: [], sum: 0n, missing: set.partitions.length };
-    summed.round = round;
+    const round: Round = { set, readers, pendingRequests: [], sum: 0n, missing: set.partitions.length };
+    state.round = round;
     for (const partition of set.partitions) {
-      const told = ({ closed, value }: CounterAnswer): void => {
+      const onResult = ({ closed, value }: CounterResult): void => {
         round.sum += value;
         round.missing--;
-        if (closed) this.#foundClosed(summed.key, set);
-        if (round.missing === 0) this.#readHome(summed, round);
+        if (closed) this.#onClosedFound(state.key, set);
+        if (round.missing === 0) this.#readHome(state, round);
       };
-      round.pendingOrders.push(this.#orders.order('COUNTER_LOOK', summed.key, set.counter, partition, told));
+      round.pendingRequests.push(
+        this.#requests.send('COUNTER_LOOK', state.key, set.counter, partition, onResult),
+      );
     }
   }
 
   /** The home's own part is read last. */
-  #readHome(summed: Summed, round: Round): void {
+  #readHome(state: SumState, round: Round): void {
     const isWanted = (): boolean => this.#leader.isCurrent;
-    this.#machine.read(summed.key, isWanted, (error, stored, index) => {
-      if (summed.round !== round) return;
-      summed.round = null;
-      this.#readers -= round.readers.length;
+    this.#machine.read(state.key, isWanted, (error, stored, index) => {
+      if (state.round !== round) return;
+      state.round = null;
+      this.#readerCount -= round.readers.length;
       for (const reader of round.readers) {
-        if (error === null) this.#tell(reader, summed.key, round, stored, index);
-        else this.#host.fail(reader.handle, failedRead(this.#replica.partition, error));
+        if (error === null) this.#completeRead(reader, state.key, round, stored, index);
+        else this.#host.fail(reader.handle, readError(this.#replica.partition, error));
       }
-      this.#begin(summed);
+      this.#startRound(state);
     });
   }
 
-  #tell(
-    { handle, done }: Waiting,
+  #completeRead(
+    { handle, done }: Reader,
     key: Uint8Array,
     { set, sum }: Round,
     stored: StoredValue | null,
@@ -163,43 +165,43 @@ export class CounterSums {
   ): void {
     const { salts, partition } = this.#machine;
     // What was read belongs to this set only if that is in effect still.
-    if (salts.subSetOf(key)?.counter.id !== set.counter.id) return done(null);
-    const total = sum + countOf(stored);
+    if (salts.subCounterSetOf(key)?.counter.id !== set.counter.id) return done(null);
+    const total = sum + readCounter(stored);
     if (stored === null || !isInt64(total)) {
       const message = 'the sum of the sub-counters does not fit into 64 bits';
       return this.#replica.refuse(handle, 'COUNTER_OVERFLOW', message);
     }
     // It is of no single write.
-    done(answerOf({ ...stored, ...counterOf(total), version: 0, epoch: 0 }, partition, index));
+    done(buildGetReply({ ...stored, ...encodeCounter(total), version: 0, epoch: 0 }, partition, index));
   }
 
   /** Ends what is past its deadline. */
   tick(): void {
-    if (this.#summed.size === 0) return;
-    for (const [name, summed] of this.#summed) {
-      const { round } = summed;
-      summed.waiting = summed.waiting.filter((waiting) => this.#isWanted(waiting, null));
+    if (this.#states.size === 0) return;
+    for (const [name, state] of this.#states) {
+      const { round } = state;
+      state.waiting = state.waiting.filter((waiting) => this.#keepOrExpire(waiting, null));
       if (round !== null) {
-        const wanted = round.readers.filter((waiting) => this.#isWanted(waiting, round));
-        const isGivenUp = wanted.length === 0 && round.readers.length > 0;
-        round.readers = wanted;
-        if (isGivenUp) this.#giveUp(summed, round);
+        const remaining = round.readers.filter((waiting) => this.#keepOrExpire(waiting, round));
+        const isAbandoned = remaining.length === 0 && round.readers.length > 0;
+        round.readers = remaining;
+        if (isAbandoned) this.#abortRound(state, round);
       }
-      this.#begin(summed);
-      if (summed.round === null && summed.waiting.length === 0) this.#summed.delete(name);
+      this.#startRound(state);
+      if (state.round === null && state.waiting.length === 0) this.#states.delete(name);
     }
   }
 
-  #giveUp(summed: Summed, round: Round): void {
-    for (const pending of round.pendingOrders) this.#orders.callOff(pending);
-    summed.round = null;
+  #abortRound(state: SumState, round: Round): void {
+    for (const pending of round.pendingRequests) this.#requests.cancel(pending);
+    state.round = null;
   }
 
   /** Whether somebody still waits; tells who has waited for too long. */
-  #isWanted({ handle, until }: Waiting, round: Round | null): boolean {
+  #keepOrExpire({ handle, deadline }: Reader, round: Round | null): boolean {
     const { now } = this.#host;
-    if (this.#host.isOpen(handle) && until > now) return true;
-    this.#readers--;
+    if (this.#host.isOpen(handle) && deadline > now) return true;
+    this.#readerCount--;
     if (!this.#host.isOpen(handle)) return false;
     const where = round === null ? '' : ` of partitions ${round.set.partitions.join(', ')}`;
     const message = `the leaders${where}, which have sub-counters of the key, have not all told them in time`;
@@ -210,10 +212,10 @@ export class CounterSums {
 
   /** The leadership ends: nothing that waits may be answered. */
   end(): void {
-    for (const { waiting, round } of this.#summed.values())
+    for (const { waiting, round } of this.#states.values())
       for (const { handle } of [...waiting, ...(round?.readers ?? [])])
         this.#replica.refuse(handle, 'NOT_LEADER', 'deposed');
-    this.#summed.clear();
-    this.#readers = 0;
+    this.#states.clear();
+    this.#readerCount = 0;
   }
 }

@@ -31,9 +31,9 @@ function run(
 it('tells rates that stay as they are while the load does, and halve with each half-life after it', () => {
   const hot = new HotKeyFinder(1);
   hot.tick(1_000);
-  let now = run(hot, 1_000, 5, () => hot.note(7, rawRequest(GET)));
+  let now = run(hot, 1_000, 5, () => hot.record(7, rawRequest(GET)));
   expect(hot.report(10)).toMatchObject({ reads: 100, writes: 0, keys: [{ reads: 100, error: 0 }] });
-  now = run(hot, now, 55, (step) => hot.note(7, rawRequest(step % 4 === 0 ? PUT : GET)));
+  now = run(hot, now, 55, (step) => hot.record(7, rawRequest(step % 4 === 0 ? PUT : GET)));
   const told = hot.report(10);
   expect(told.keys).toHaveLength(1);
   expect(told.keys[0]!.key).toEqual(Buffer.from('k'));
@@ -60,12 +60,12 @@ it('counts every key of a batch, and each keyspace by itself; scans are of no ke
     delta: 0n,
     touch: null,
   }));
-  hot.note(
+  hot.record(
     0,
     rawRequest({ ...PART, key: Buffer.from('a'), operation: 'batch', get: null, batch: { items } } as never),
   );
-  hot.note(0, rawRequest({ ...GET, keyspace: 'other', key: Buffer.from('a') }));
-  hot.note(0, rawRequest({ ...PART, operation: 'scan', get: null } as never));
+  hot.record(0, rawRequest({ ...GET, keyspace: 'other', key: Buffer.from('a') }));
+  hot.record(0, rawRequest({ ...PART, operation: 'scan', get: null } as never));
   hot.tick(1_001);
   const told = hot.report(10);
   expect(told.keys.map(({ keyspace, key }) => `${keyspace}/${key}`).sort()).toEqual(['/a', '/b', 'other/a']);
@@ -85,7 +85,7 @@ it('looks at a sample where there are many, and tells the same rates', () => {
     20,
     () => {
       at += 1;
-      hot.note(at % 2, at % 2 === 0 ? rawRequest(GET) : others[at % 9]!);
+      hot.record(at % 2, at % 2 === 0 ? rawRequest(GET) : others[at % 9]!);
     },
     20_000,
   );
@@ -101,7 +101,7 @@ it('looks at a sample where there are many, and tells the same rates', () => {
 it('forgets partitions that are asked for no more', () => {
   const hot = new HotKeyFinder(1);
   hot.tick(1);
-  hot.note(5, rawRequest(GET));
+  hot.record(5, rawRequest(GET));
   run(hot, 1, 100, () => {});
   expect(hot.report(10)).toMatchObject({ reads: 0, keys: expect.anything(), partitions: [] });
 });

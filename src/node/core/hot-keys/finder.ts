@@ -17,7 +17,7 @@ export const HALF_LIFE_MS = 10_000;
 /** With more operations than twice that per second, samples are looked at: that many, up to twice as many, per second. */
 const SAMPLES_PER_SECOND = 1_000;
 /** How often it is looked how to sample, ms. */
-const RATE_MS = 1_000;
+const RATE_WINDOW_MS = 1_000;
 
 /** Operations per second. */
 export interface Rates {
@@ -59,31 +59,31 @@ interface Sample extends Rates {
 }
 
 /** Samples that are counted together. */
-const SAMPLES_TOGETHER = 256;
+const SAMPLE_BATCH_SIZE = 256;
 
 /** Counts for one node. Times are monotonic ms. */
 export class HotKeyFinder {
   readonly #sketch = new TopKeys(HOT_KEYS_MAX);
   readonly #partitions = new Map<number, Counts>();
   /** Time that the counts are of, ms; halved as they are. */
-  #span = 0;
+  #spanMs = 0;
   #now = 0;
   #halvedAt = 0;
-  #rateAt = 0;
-  #sinceRate = 0;
-  #interval = 1;
+  #rateWindowStart = 0;
+  #rateWindowCount = 0;
+  #sampleInterval = 1;
   /** Operations until the next one that is looked at. */
   #skip = 1;
-  #state: number;
+  #randomState: number;
   #samples: Sample[] = [];
 
   /** `seed` chooses which operations are looked at. */
   constructor(seed: number) {
-    this.#state = (seed ^ 0x2545f491) | 1;
+    this.#randomState = (seed ^ 0x2545f491) | 1;
   }
 
   /** Counts a request that is carried out here. */
-  note(partition: number, request: Request): void {
+  record(partition: number, request: Request): void {
     const { operation, keyspace, batch, gets } = request;
     if (operation === 'scan' || operation === 'watch' || operation === 'salt') return;
     if (operation === 'get') {
@@ -110,18 +110,18 @@ export class HotKeyFinder {
     }
     counts.reads += reads;
     counts.writes += writes;
-    this.#sinceRate += 1;
+    this.#rateWindowCount += 1;
     this.#skip -= 1;
     if (this.#skip > 0) return;
-    this.#skip = this.#draw();
-    const weight = this.#interval;
+    this.#skip = this.#drawSkip();
+    const weight = this.#sampleInterval;
     const name = toLatin1(userKey(keyspace, key));
     this.#samples.push({ name, reads: reads * weight, writes: writes * weight, led: led * weight });
-    if (this.#samples.length >= SAMPLES_TOGETHER) this.#counted();
+    if (this.#samples.length >= SAMPLE_BATCH_SIZE) this.#flushSamples();
   }
 
   /** Returns the sketch with everything counted that was looked at. */
-  #counted(): TopKeys {
+  #flushSamples(): TopKeys {
     const sketch = this.#sketch;
     for (const { name, reads, writes, led } of this.#samples) sketch.add(name, reads, writes, led);
     this.#samples = [];
@@ -129,28 +129,28 @@ export class HotKeyFinder {
   }
 
   /** Returns 1 to 2 * interval - 1, each as probable as the others (xorshift32). */
-  #draw(): number {
-    if (this.#interval === 1) return 1;
-    let x = this.#state;
+  #drawSkip(): number {
+    if (this.#sampleInterval === 1) return 1;
+    let x = this.#randomState;
     x ^= x << 13;
     x ^= x >>> 17;
     x ^= x << 5;
-    this.#state = x;
-    return 1 + ((x >>> 0) % (2 * this.#interval - 1));
+    this.#randomState = x;
+    return 1 + ((x >>> 0) % (2 * this.#sampleInterval - 1));
   }
 
   /** Time has passed. */
   tick(now: number): void {
     if (this.#now === 0) {
       this.#halvedAt = now;
-      this.#rateAt = now;
-    } else this.#span += now - this.#now;
+      this.#rateWindowStart = now;
+    } else this.#spanMs += now - this.#now;
     this.#now = now;
-    if (now - this.#rateAt >= RATE_MS) {
-      const perSecond = (this.#sinceRate * 1_000) / (now - this.#rateAt);
-      this.#interval = intervalAt(perSecond);
-      this.#rateAt = now;
-      this.#sinceRate = 0;
+    if (now - this.#rateWindowStart >= RATE_WINDOW_MS) {
+      const perSecond = (this.#rateWindowCount * 1_000) / (now - this.#rateWindowStart);
+      this.#sampleInterval = sampleIntervalFor(perSecond);
+      this.#rateWindowStart = now;
+      this.#rateWindowCount = 0;
     }
     if (now - this.#halvedAt < HALF_LIFE_MS) return;
     this.#halvedAt = now;
@@ -158,8 +158,8 @@ export class HotKeyFinder {
   }
 
   #halve(): void {
-    this.#span /= 2;
-    this.#counted().halve();
+    this.#spanMs /= 2;
+    this.#flushSamples().halve();
     for (const [partition, counts] of this.#partitions) {
       counts.reads /= 2;
       counts.writes /= 2;
@@ -169,25 +169,25 @@ export class HotKeyFinder {
 
   /** Shares of all operations that the hottest key and the hottest partition have, 0 to 1. */
   shares(): { hottestKeyShare: number; hottestPartitionShare: number } {
-    let all = 0;
-    let most = 0;
+    let total = 0;
+    let max = 0;
     for (const { reads, writes } of this.#partitions.values()) {
-      all += reads + writes;
-      most = Math.max(most, reads + writes);
+      total += reads + writes;
+      max = Math.max(max, reads + writes);
     }
-    const share = (count: number): number => (all === 0 ? 0 : Math.min(1, count / all));
-    return { hottestKeyShare: share(this.#counted().most()), hottestPartitionShare: share(most) };
+    const share = (count: number): number => (total === 0 ? 0 : Math.min(1, count / total));
+    return { hottestKeyShare: share(this.#flushSamples().maxCount()), hottestPartitionShare: share(max) };
   }
 
   /** The requests per second that only the leader answers of the key that has the most of them. */
-  mostLed(): number {
-    return this.#span === 0 ? 0 : (this.#counted().mostLed() * 1_000) / this.#span;
+  maxLeaderReads(): number {
+    return this.#spanMs === 0 ? 0 : (this.#flushSamples().maxLeaderReads() * 1_000) / this.#spanMs;
   }
 
   /** What is counted of one key, per second; nothing where it is not among those that are. */
   ratesOf(keyspace: string, key: Uint8Array): Rates & { readonly led: number } {
-    const seconds = this.#span / 1_000;
-    const counted = this.#counted().of(toLatin1(userKey(keyspace, key)));
+    const seconds = this.#spanMs / 1_000;
+    const counted = this.#flushSamples().get(toLatin1(userKey(keyspace, key)));
     if (counted === null || seconds === 0) return { reads: 0, writes: 0, led: 0 };
     const { reads, writes, led } = counted;
     return { reads: reads / seconds, writes: writes / seconds, led: led / seconds };
@@ -195,20 +195,21 @@ export class HotKeyFinder {
 
   /** Tells what is asked for most: at most `limit` keys and as many partitions, the most asked one first. */
   report(limit: number): HotReport {
-    const seconds = this.#span / 1_000;
+    const seconds = this.#spanMs / 1_000;
     const rate = (count: number): number => (seconds === 0 ? 0 : count / seconds);
-    const keys = this.#counted()
+    const keys = this.#flushSamples()
       .top(limit)
       .map(({ key, reads, writes, led, error }): HotKey => {
-        const named = splitUserKey(Buffer.from(key, 'latin1'));
+        const parts = splitUserKey(Buffer.from(key, 'latin1'));
         const rates = { reads: rate(reads), writes: rate(writes), led: rate(led) };
-        return { ...named, ...rates, error: rate(error) };
+        return { ...parts, ...rates, error: rate(error) };
       });
     const partitions = [...this.#partitions].map(([partition, { reads, writes }]) => ({
       ...{ partition, reads: rate(reads), writes: rate(writes) },
     }));
     partitions.sort((a, b) => b.reads + b.writes - (a.reads + a.writes));
-    const sum = (of: 'reads' | 'writes'): number => partitions.reduce((total, each) => total + each[of], 0);
+    const sum = (field: 'reads' | 'writes'): number =>
+      partitions.reduce((total, rates) => total + rates[field], 0);
     return {
       ...{ seconds, keys: keys.filter(({ reads, writes }) => reads + writes > 0) },
       ...{ partitions: partitions.slice(0, limit), reads: sum('reads'), writes: sum('writes') },
@@ -217,7 +218,7 @@ export class HotKeyFinder {
 }
 
 /** One of how many operations is looked at: a power of two. */
-function intervalAt(perSecond: number): number {
+function sampleIntervalFor(perSecond: number): number {
   return Math.max(1, 2 ** Math.floor(Math.log2(Math.max(1, perSecond) / SAMPLES_PER_SECOND)));
 }
 
@@ -246,7 +247,7 @@ export class TopKeys {
   readonly #keys: string[] = [];
   readonly #reads: Float64Array;
   readonly #writes: Float64Array;
-  readonly #led: Float64Array;
+  readonly #leaderReads: Float64Array;
   readonly #errors: Float64Array;
   /** Slots, a heap by `ranks`. */
   readonly #heap: Int32Array;
@@ -258,7 +259,7 @@ export class TopKeys {
     assert(capacity >= 1, 'keys are counted');
     this.#reads = new Float64Array(capacity);
     this.#writes = new Float64Array(capacity);
-    this.#led = new Float64Array(capacity);
+    this.#leaderReads = new Float64Array(capacity);
     this.#errors = new Float64Array(capacity);
     this.#heap = new Int32Array(capacity);
     this.#ranks = new Float64Array(capacity);
@@ -269,12 +270,12 @@ export class TopKeys {
     const slot = this.#slots.get(key) ?? this.#admit(key);
     this.#reads[slot]! += reads;
     this.#writes[slot]! += writes;
-    this.#led[slot]! += led;
+    this.#leaderReads[slot]! += led;
   }
 
   /** Time passes: everything counts half from now on. */
   halve(): void {
-    for (const counts of [this.#reads, this.#writes, this.#led, this.#errors, this.#ranks])
+    for (const counts of [this.#reads, this.#writes, this.#leaderReads, this.#errors, this.#ranks])
       for (let slot = 0; slot < this.#keys.length; slot += 1) counts[slot]! /= 2;
   }
 
@@ -286,31 +287,31 @@ export class TopKeys {
   }
 
   /** Returns what was counted of a key; null: it is not among those that are. */
-  of(key: string): KeyCount | null {
+  get(key: string): KeyCount | null {
     const slot = this.#slots.get(key);
     if (slot === undefined) return null;
     return this.#countOf(slot);
   }
 
   /** Returns the operations of the key with the most. */
-  most(): number {
-    let most = 0;
+  maxCount(): number {
+    let max = 0;
     for (let slot = 0; slot < this.#keys.length; slot += 1)
-      most = Math.max(most, this.#reads[slot]! + this.#writes[slot]!);
-    return most;
+      max = Math.max(max, this.#reads[slot]! + this.#writes[slot]!);
+    return max;
   }
 
   /** Returns the requests of the key with the most that only the leader answers. */
-  mostLed(): number {
-    let most = 0;
-    for (let slot = 0; slot < this.#keys.length; slot += 1) most = Math.max(most, this.#led[slot]!);
-    return most;
+  maxLeaderReads(): number {
+    let max = 0;
+    for (let slot = 0; slot < this.#keys.length; slot += 1) max = Math.max(max, this.#leaderReads[slot]!);
+    return max;
   }
 
   #countOf(slot: number): KeyCount {
     return {
       ...{ key: this.#keys[slot]!, reads: this.#reads[slot]!, writes: this.#writes[slot]! },
-      ...{ led: this.#led[slot]!, error: this.#errors[slot]! },
+      ...{ led: this.#leaderReads[slot]!, error: this.#errors[slot]! },
     };
   }
 
@@ -324,17 +325,17 @@ export class TopKeys {
       slots.set(key, slot);
       heap[slot] = slot;
       // It has nothing yet.
-      this.#raise(slot);
+      this.#siftUp(slot);
       return slot;
     }
-    const slot = this.#least();
+    const slot = this.#findMinSlot();
     slots.delete(keys[slot]!);
     slots.set(key, slot);
     keys[slot] = key;
     this.#errors[slot] = this.#ranks[slot]!;
     this.#reads[slot] = 0;
     this.#writes[slot] = 0;
-    this.#led[slot] = 0;
+    this.#leaderReads[slot] = 0;
     return slot;
   }
 
@@ -343,17 +344,17 @@ export class TopKeys {
   }
 
   /** Returns the slot with the least sum. */
-  #least(): number {
+  #findMinSlot(): number {
     for (;;) {
       const slot = this.#heap[0]!;
       const sum = this.#sumOf(slot);
       if (this.#ranks[slot] === sum) return slot;
       this.#ranks[slot] = sum;
-      this.#sink(0);
+      this.#siftDown(0);
     }
   }
 
-  #sink(from: number): void {
+  #siftDown(from: number): void {
     const heap = this.#heap;
     const ranks = this.#ranks;
     const size = this.#keys.length;
@@ -371,7 +372,7 @@ export class TopKeys {
     heap[at] = slot;
   }
 
-  #raise(from: number): void {
+  #siftUp(from: number): void {
     const heap = this.#heap;
     const ranks = this.#ranks;
     const slot = heap[from]!;

@@ -13,9 +13,9 @@ import type { CopyOrder, Request, Value } from '../../../wire/protocol/index.ts'
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Leader, ReadIndex, Replica } from '../replication/index.ts';
 import { userKey } from '../state/index.ts';
-import type { Asker } from './relay.ts';
+import type { Requester } from './relay.ts';
 
-interface Held {
+interface HeldCopy {
   /** Of the leader of the key's home that was heard last. */
   readonly homeEpoch: number;
   /** Of the next install; empty once it was used. */
@@ -33,7 +33,7 @@ export class HeldCopies {
   readonly #readIndex: ReadIndex;
   readonly #counts: { keyCopyBytes: number };
   /** By user key (latin1), the one that was dropped longest ago first. */
-  readonly #held = new Map<string, Held>();
+  readonly #held = new Map<string, HeldCopy>();
 
   /** `counts` are those of all leaderships of the node. */
   constructor(replica: Replica, leader: Leader, readIndex: ReadIndex, counts: { keyCopyBytes: number }) {
@@ -55,47 +55,47 @@ export class HeldCopies {
   }
 
   /** Takes an order of the leader of a key's home. An order that is not answered is repeated. */
-  onOrder(asker: Asker, order: CopyOrder): void {
+  onRequest(requester: Requester, copyRequest: CopyOrder): void {
     // Not before its own reads are served: what it says of copies is as good as those.
     if (!this.#leader.serving) return;
-    const name = toLatin1(order.key);
-    const before = this.#held.get(name);
-    if (before !== undefined && before.homeEpoch > asker.epoch) return;
-    if (order.kind === 'COPY_DROP') return this.#drop(asker, order, name);
-    if (order.kind === 'COPY_INSTALL') return this.#install(asker, order, before);
-    const reads = before?.reads ?? 0;
-    if (before !== undefined) before.reads = 0;
-    this.#answer(asker, order, '', before?.value != null, reads);
+    const name = toLatin1(copyRequest.key);
+    const existing = this.#held.get(name);
+    if (existing !== undefined && existing.homeEpoch > requester.epoch) return;
+    if (copyRequest.kind === 'COPY_DROP') return this.#drop(requester, copyRequest, name);
+    if (copyRequest.kind === 'COPY_INSTALL') return this.#install(requester, copyRequest, existing);
+    const reads = existing?.reads ?? 0;
+    if (existing !== undefined) existing.reads = 0;
+    this.#reply(requester, copyRequest, '', existing?.value != null, reads);
   }
 
-  #drop(asker: Asker, order: CopyOrder, name: string): void {
+  #drop(requester: Requester, copyRequest: CopyOrder, name: string): void {
     const reads = this.#held.get(name)?.reads ?? 0;
-    this.#forget(name);
+    this.#remove(name);
     const token = this.#host.uniqueId();
-    this.#held.set(name, { homeEpoch: asker.epoch, token, value: null, reads: 0 });
-    this.#makeRoom();
-    const done = (): void => this.#answer(asker, order, token, false, reads);
-    if (order.confirm) this.#readIndex.confirm(done);
+    this.#held.set(name, { homeEpoch: requester.epoch, token, value: null, reads: 0 });
+    this.#evictOldestToken();
+    const done = (): void => this.#reply(requester, copyRequest, token, false, reads);
+    if (copyRequest.confirm) this.#readIndex.confirm(done);
     else done();
   }
 
-  #forget(name: string): void {
+  #remove(name: string): void {
     this.#counts.keyCopyBytes -= this.#held.get(name)?.value?.value.byteLength ?? 0;
     this.#held.delete(name);
   }
 
   /** Forgets tokens, oldest first: their installs are refused, and asked for again. */
-  #makeRoom(): void {
+  #evictOldestToken(): void {
     if (this.#held.size <= COPIES_HELD_MAX) return;
     for (const [name, { value }] of this.#held) {
       if (value !== null) continue;
-      this.#forget(name);
+      this.#remove(name);
       return;
     }
   }
 
-  #install(asker: Asker, order: CopyOrder, held: Held | undefined): void {
-    const { token, value } = order;
+  #install(requester: Requester, copyRequest: CopyOrder, held: HeldCopy | undefined): void {
+    const { token, value } = copyRequest;
     if (held !== undefined && token !== '' && held.token === token && value !== null) {
       held.token = '';
       if (this.#counts.keyCopyBytes + value.value.byteLength <= COPIES_HELD_BYTES_MAX) {
@@ -103,17 +103,17 @@ export class HeldCopies {
         this.#counts.keyCopyBytes += value.value.byteLength;
       } else this.#replica.event('warn', 'key_copy_refused');
     }
-    this.#answer(asker, order, '', held?.value != null);
+    this.#reply(requester, copyRequest, '', held?.value != null);
   }
 
-  #answer(asker: Asker, { home, number }: CopyOrder, token: string, held: boolean, reads = 0): void {
-    const copyReply = { number, homeEpoch: asker.epoch, token, held, reads };
-    this.#leader.send(asker.replica, { body: 'copyReply', copyReply }, home);
+  #reply(requester: Requester, { home, number }: CopyOrder, token: string, held: boolean, reads = 0): void {
+    const copyReply = { number, homeEpoch: requester.epoch, token, held, reads };
+    this.#leader.send(requester.replica, { body: 'copyReply', copyReply }, home);
   }
 
   /** The leadership ends, and with it its copies. */
   end(): void {
-    for (const name of [...this.#held.keys()]) this.#forget(name);
+    for (const name of [...this.#held.keys()]) this.#remove(name);
   }
 
   /** Reads the copy of a key, if there is one. */

@@ -82,7 +82,7 @@ function seal(bench: Bench, nodes: readonly BenchNode[], epoch: number): void {
 }
 
 /** The same with a third partition, which `c` leads. */
-class Wide extends Bench {
+class ThreePartitionBench extends Bench {
   constructor() {
     super({}, 3);
     this.lead('c', 1, this.nodes, 2);
@@ -137,7 +137,7 @@ describe('a copy', () => {
     const install = bench.copyOrders.findLast(({ copyOrder }) => copyOrder?.kind === 'COPY_INSTALL')!;
     bench.write('a', HOT, 'two');
     bench.pump();
-    bench.node('b').core.peerMessages('a', [install]);
+    bench.node('b').core.onPeerMessages('a', [install]);
     expect(bench.read('b', 2)).toBe('NOT_LEADER');
   });
 
@@ -150,7 +150,7 @@ describe('a copy', () => {
     const drop = bench.copyOrders.find(
       ({ epoch, copyOrder }) => epoch === 1 && copyOrder?.kind === 'COPY_DROP',
     )!;
-    bench.node('b').core.peerMessages('a', [drop]);
+    bench.node('b').core.onPeerMessages('a', [drop]);
     expect(bench.read('b', 2)).toBe('two');
   });
 
@@ -170,13 +170,13 @@ describe('a copy', () => {
   });
 
   it('is not installed where the key is not salted any more, though that was prepared', () => {
-    const bench = new Wide();
+    const bench = new ThreePartitionBench();
     bench.write('a', HOT, 'one');
     bench.advance(100);
     bench.node('a').storeReads = false;
     expect(bench.salt(2)).toBe('1 2');
     expect(bench.salt(1)).toMatch(/^[12]$/);
-    bench.node('a').letReads();
+    bench.node('a').resumeReads();
     bench.advance(200);
     const id = bench.write('a', HOT, 'two');
     bench.advance(200);
@@ -342,13 +342,13 @@ describe('a write of a salted key', () => {
     expect(bench.read('b', 2)).toBe('one');
     const next = bench.node('c');
     next.restart();
-    for (const peer of ['a', 'b']) next.core.peerSpeaks(peer, PROTOCOL_MAX);
+    for (const peer of ['a', 'b']) next.core.setPeerProtocol(peer, PROTOCOL_MAX);
     bench.push(bench.node('b').core.recordOf(1)!, [next]);
     next.storeReads = false;
     bench.lead('c', 2);
     const id = bench.write('c', HOT, 'two');
     bench.pump();
-    next.letReads();
+    next.resumeReads();
     bench.pump();
     expect(bench.told('c', id)).toBe('quorum');
     expect(bench.read('b', 2)).not.toBe('one');
@@ -546,7 +546,7 @@ describe('a check of a key with copies', () => {
     bench.pump();
     expect(bench.reply('a', early)?.receipt?.conditionFailed).toBe(false);
 
-    bench.leap(500);
+    bench.skipTime(500);
     const late = bench.check(HOT);
     bench.pump();
     expect(bench.told('a', late)).toBe('none');

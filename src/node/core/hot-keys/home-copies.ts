@@ -16,7 +16,7 @@ import type { Salts } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Leader, Proposal, ReadIndex, Replica } from '../replication/index.ts';
 import {
-  answerOf,
+  buildGetReply,
   type Command,
   checkedKeys,
   type Entry,
@@ -25,18 +25,18 @@ import {
   type SaltSet,
   touchedKeys,
 } from '../state/index.ts';
-import { CopyOrders } from './copy-orders.ts';
-import type { Home } from './home.ts';
-import { chooseCopies } from './placement.ts';
+import { CopyRequests } from './copy-orders.ts';
+import type { HomePartition } from './home.ts';
+import { chooseCopyPartitions } from './placement.ts';
 import {
-  type Copy,
+  areAllCopiesDropped,
+  buildKeyReport,
+  type CopyState,
+  createSaltedKey,
   droppedCopy,
-  isOpen,
-  reportOf,
   type SaltedKey,
   type SaltReport,
   type SetChange,
-  saltedKey,
   setOf,
   unknownCopy,
 } from './salted-key.ts';
@@ -45,25 +45,25 @@ import {
 const QUIET_MS = 25;
 /** Writes of one key that may wait for its copies, and for how long each, ms: others need the room. A failover is over by then. */
 const WAITING_MAX = 256;
-const WAIT_MS = 5_000;
+const WAIT_MS_MAX = 5_000;
 /** A holder that has not answered for so long is not named to readers, ms. */
-const SILENT_MS = 2_500;
+const HOLDER_TIMEOUT_MS = 2_500;
 /** A holder that has told no token is asked for one again after this, ms. */
-const TOKEN_MS = 1_000;
+const TOKEN_RETRY_MS = 1_000;
 /** After so long, ms, an install that came to nothing is tried again. */
-const INSTALL_MS = 3_000;
+const INSTALL_RETRY_MS = 3_000;
 /** A key that was unsalted by hand is left so by the leader, ms. */
-const UNWANTED_MS = 600_000;
+const AUTO_SALT_SUPPRESS_MS = 600_000;
 /** A key whose copies were dropped for its value to expire has none for so long, ms. */
-const EXPIRES_MS = 1_000;
+const EXPIRY_QUIET_MS = 1_000;
 
 /** A write that waits until no copy of its keys can answer. */
-interface Waiting {
+interface BlockedWrite {
   readonly proposal: Proposal;
   /** Those of its keys that are salted. */
   readonly keys: readonly SaltedKey[];
   /** Whoever waits for longer, ms, asks again: its place is for others. */
-  readonly until: number;
+  readonly deadline: number;
 }
 
 /** The keys of one leadership that have copies. */
@@ -73,43 +73,43 @@ export class HomeCopies {
   readonly #replica: Replica;
   readonly #leader: Leader;
   readonly #readIndex: ReadIndex;
-  readonly #home: Home;
-  readonly orders: CopyOrders;
+  readonly #home: HomePartition;
+  readonly requests: CopyRequests;
   /** By user key (latin1). */
   readonly #keys = new Map<string, SaltedKey>();
   /** Writes that wait until no copy of their keys can answer any more, in order; bounded like all open requests. */
-  #waiting: Waiting[] = [];
+  #waiting: BlockedWrite[] = [];
   /** Until when a key is not salted by itself, ms. */
-  readonly #unwanted = new Map<string, number>();
+  readonly #suppressedUntil = new Map<string, number>();
 
-  constructor(replica: Replica, leader: Leader, readIndex: ReadIndex, home: Home) {
+  constructor(replica: Replica, leader: Leader, readIndex: ReadIndex, home: HomePartition) {
     this.#host = replica.host;
     this.#machine = replica.machine;
     this.#replica = replica;
     this.#leader = leader;
     this.#readIndex = readIndex;
     this.#home = home;
-    this.orders = new CopyOrders(replica, leader, (salted) => this.#opened(salted));
+    this.requests = new CopyRequests(replica, leader, (salted) => this.#resumeIfDropped(salted));
   }
 
   /** An earlier leader may have installed copies there, by the entry at `index`. */
   inherit(key: Uint8Array, { partitions, automatic }: SaltSet, index: number): void {
-    const salted = this.#keyOf(key);
-    salted.inheritedAt = index;
+    const salted = this.#getOrCreate(key);
+    salted.inheritedIndex = index;
     salted.automatic = automatic;
     for (const partition of partitions)
       if (!salted.copies.some((copy) => copy.partition === partition))
         salted.copies.push(unknownCopy(partition));
   }
 
-  #keyOf(key: Uint8Array): SaltedKey {
+  #getOrCreate(key: Uint8Array): SaltedKey {
     const name = toLatin1(key);
-    const known = this.#keys.get(name);
-    if (known !== undefined) return known;
+    const existing = this.#keys.get(name);
+    if (existing !== undefined) return existing;
     // Whatever is in the log may touch the key; a new leadership begins with an entry behind all of that.
-    const salted = saltedKey(key, this.#replica.log.lastIndex + 1);
+    const salted = createSaltedKey(key, this.#replica.log.lastIndex + 1);
     this.#keys.set(name, salted);
-    this.#home.enlist();
+    this.#home.enableWriteGate();
     return salted;
   }
 
@@ -128,17 +128,17 @@ export class HomeCopies {
 
   /** What is salted here, for those who look at it. */
   report(): SaltReport[] {
-    return [...this.#keys.values()].map((salted) => reportOf(salted, this.#replica.partition));
+    return [...this.#keys.values()].map((salted) => buildKeyReport(salted, this.#replica.partition));
   }
 
   // ---------------------------------------------------------------- reads
 
   /** Where a key can be read as well; null: nowhere. */
-  of(key: Uint8Array): Salts | null {
+  copiesOf(key: Uint8Array): Salts | null {
     const salted = this.#find(key);
     if (salted === undefined) return null;
-    const since = this.#host.now - SILENT_MS;
-    const held = salted.copies.filter(({ state, heardAt }) => state === 'held' && heardAt >= since);
+    const since = this.#host.now - HOLDER_TIMEOUT_MS;
+    const held = salted.copies.filter(({ state, lastReplyAt }) => state === 'held' && lastReplyAt >= since);
     return held.length === 0 ? null : { partitions: held.map(({ partition }) => partition) };
   }
 
@@ -167,15 +167,15 @@ export class HomeCopies {
     const checked = checkedKeys(command).flatMap((key) => this.#find(key) ?? []);
     // If no copy can answer, the next install finds out by itself whether the value has expired.
     const mayExpire = (salted: SaltedKey): boolean =>
-      !isOpen(salted) && (salted.expiresAt === null || isExpired(salted.expiresAt, clock));
+      !areAllCopiesDropped(salted) && (salted.expiresAt === null || isExpired(salted.expiresAt, clock));
     return [...written, ...checked.filter(mayExpire)];
   }
 
   /** Takes a write that has to wait until copies of its keys are dropped; false: it has not. */
-  holds(proposal: Proposal): boolean {
+  intercept(proposal: Proposal): boolean {
     if (this.#keys.size === 0) return false;
     const keys = this.#changedBy(proposal.command);
-    if (keys.every(isOpen)) return false;
+    if (keys.every(areAllCopiesDropped)) return false;
     if (proposal.handle.calls > 1) {
       // A copy that does not answer would hold up all its other keys. Its client sends them one by one.
       this.#replica.refuse(proposal.handle, 'BATCH_TOO_LARGE', 'a key with copies is written in no run');
@@ -188,21 +188,21 @@ export class HomeCopies {
     this.#waiting.push({
       proposal,
       keys,
-      until: Math.min(proposal.handle.deadline, this.#host.now + WAIT_MS),
+      deadline: Math.min(proposal.handle.deadline, this.#host.now + WAIT_MS_MAX),
     });
     for (const salted of keys) {
       salted.waitingWrites += 1;
-      this.orders.dropAll(salted);
+      this.requests.dropAll(salted);
     }
     return true;
   }
 
   /** An entry that this leader has appended. */
-  appended(command: Command, index: number): void {
+  onAppended(command: Command, index: number): void {
     if (this.#keys.size === 0) return;
     for (const salted of this.#changedBy(command)) {
-      assert(isOpen(salted), 'a salted key is written only while no copy of it can answer');
-      salted.touchedAt = index;
+      assert(areAllCopiesDropped(salted), 'a salted key is written only while no copy of it can answer');
+      salted.lastWriteIndex = index;
       salted.quietUntil = Math.max(salted.quietUntil, this.#host.now + QUIET_MS);
     }
   }
@@ -212,31 +212,31 @@ export class HomeCopies {
     const salted = this.#find(key);
     if (salted === undefined) return true;
     // What is due is looked for again after a while.
-    salted.quietUntil = this.#host.now + EXPIRES_MS;
-    if (isOpen(salted)) return true;
-    this.orders.dropAll(salted);
+    salted.quietUntil = this.#host.now + EXPIRY_QUIET_MS;
+    if (areAllCopiesDropped(salted)) return true;
+    this.requests.dropAll(salted);
     return false;
   }
 
   /** No copy of a key can answer any more: what has waited for that goes on. */
-  #opened(salted: SaltedKey): void {
-    if (!isOpen(salted)) return;
+  #resumeIfDropped(salted: SaltedKey): void {
+    if (!areAllCopiesDropped(salted)) return;
     this.#propose(salted);
-    if (salted.waitingWrites > 0) this.#release();
+    if (salted.waitingWrites > 0) this.#releaseWrites();
   }
 
-  #release(): void {
+  #releaseWrites(): void {
     // They are told with the next tick that another leader is to come.
     if (this.#leader.isPaused) return;
-    for (const { proposal } of this.#take(({ keys }) => keys.every(isOpen)))
+    for (const { proposal } of this.#removeWaiting(({ keys }) => keys.every(areAllCopiesDropped)))
       if (this.#host.isOpen(proposal.handle)) this.#home.resume(proposal);
   }
 
   /** Takes writes out of those that wait, in their order. */
-  #take(isWanted: (waiting: Waiting) => boolean): Waiting[] {
-    const taken: Waiting[] = [];
+  #removeWaiting(matches: (waiting: BlockedWrite) => boolean): BlockedWrite[] {
+    const taken: BlockedWrite[] = [];
     this.#waiting = this.#waiting.filter((waiting) => {
-      if (!isWanted(waiting)) return true;
+      if (!matches(waiting)) return true;
       taken.push(waiting);
       for (const salted of waiting.keys) salted.waitingWrites -= 1;
       return false;
@@ -248,20 +248,21 @@ export class HomeCopies {
 
   /** Gives the copies back that were dropped, once the key is quiet. */
   #install(salted: SaltedKey): void {
-    const isQuiet = this.#host.now >= salted.quietUntil && this.#machine.decidedIndex >= salted.touchedAt;
+    const isQuiet =
+      this.#host.now >= salted.quietUntil && this.#machine.decidedIndex >= salted.lastWriteIndex;
     if (!isQuiet || this.#host.now < salted.busyUntil || !this.#mayInstall(salted)) return;
     const dropped = salted.copies.filter(({ state }) => state === 'dropped' || state === 'unknown');
     const ready = dropped.filter(({ state, token }) => state === 'dropped' && token !== '');
     for (const copy of dropped) {
       // One that was heard without a token cannot be reached directly.
-      if (!ready.includes(copy) && this.#host.now - copy.heardAt >= TOKEN_MS)
-        this.orders.askToken(salted, copy);
+      if (!ready.includes(copy) && this.#host.now - copy.lastReplyAt >= TOKEN_RETRY_MS)
+        this.requests.requestToken(salted, copy);
     }
     if (ready.length === 0) return;
-    salted.busyUntil = this.#host.now + INSTALL_MS;
+    salted.busyUntil = this.#host.now + INSTALL_RETRY_MS;
     const tokens = new Map(ready.map((copy) => [copy, copy.token]));
     // The tokens are older than this question: whoever leads after this leader makes them void.
-    this.#readIndex.confirm(() => this.#read(salted, tokens));
+    this.#readIndex.confirm(() => this.#readAndInstall(salted, tokens));
   }
 
   #mayInstall(salted: SaltedKey): boolean {
@@ -270,20 +271,21 @@ export class HomeCopies {
     return isDecided && salted.change === null && salted.waitingWrites === 0;
   }
 
-  #read(salted: SaltedKey, tokens: ReadonlyMap<Copy, string>): void {
+  #readAndInstall(salted: SaltedKey, tokens: ReadonlyMap<CopyState, string>): void {
     const startIndex = this.#machine.decidedIndex;
     const isWanted = (): boolean => true;
     this.#machine.read(salted.key, isWanted, (error, stored, index) => {
       salted.busyUntil = 0;
       const isEnded = !this.#leader.isCurrent || this.#find(salted.key) !== salted;
-      if (error !== null || isEnded || startIndex < salted.touchedAt || !this.#mayInstall(salted)) return;
+      if (error !== null || isEnded || startIndex < salted.lastWriteIndex || !this.#mayInstall(salted))
+        return;
       salted.expiresAt = stored?.expiresAt ?? 0;
       if (isExpired(salted.expiresAt, this.#leader.clock)) return;
-      const value = answerOf(stored, this.#replica.partition, index);
+      const value = buildGetReply(stored, this.#replica.partition, index);
       for (const [copy, token] of tokens) {
-        const isOfSet = salted.copies.includes(copy);
-        if (isOfSet && copy.state === 'dropped' && copy.token === token)
-          this.orders.install(salted, copy, value);
+        const isInSet = salted.copies.includes(copy);
+        if (isInSet && copy.state === 'dropped' && copy.token === token)
+          this.requests.install(salted, copy, value);
       }
     });
   }
@@ -294,71 +296,73 @@ export class HomeCopies {
   request(handle: RequestHandle, key: Uint8Array, copies: number): void {
     const refuse = (code: ErrorCode, message: string, retryAfterMs = 0): void =>
       this.#replica.refuse(handle, code, message, retryAfterMs);
-    const known = this.#find(key);
-    if (copies === 0) this.#unwant(key);
-    if (copies === 0 && known === undefined) return this.#confirm(handle, key);
-    if ((known?.change?.index ?? 0) > 0)
+    const existing = this.#find(key);
+    if (copies === 0) this.#suppressAutoSalt(key);
+    if (copies === 0 && existing === undefined) return this.#replyUnchanged(handle, key);
+    if ((existing?.change?.index ?? 0) > 0)
       return refuse('OVERLOADED', 'the copies of this key are being changed', 50);
-    const trouble = copies === 0 ? '' : this.#obstacle(key);
-    if (trouble !== '') return refuse('UNAVAILABLE', trouble, 250);
-    const partitions = copies === 0 ? [] : chooseCopies(key, copies, this.#host);
+    const reason = copies === 0 ? '' : this.#blockingReason(key);
+    if (reason !== '') return refuse('UNAVAILABLE', reason, 250);
+    const partitions = copies === 0 ? [] : chooseCopyPartitions(key, copies, this.#host);
     if (copies > 0 && partitions.length === 0)
       return refuse('UNAVAILABLE', 'no other node leads a partition that could hold a copy', 250);
-    this.#become(key, { partitions, automatic: false, counter: null }, handle);
+    this.#changeSet(key, { partitions, automatic: false, counter: null }, handle);
   }
 
   /** Tells a client that nothing is to be done, once a quorum has confirmed who says so. */
-  #confirm(handle: RequestHandle, key: Uint8Array): void {
-    const present = this.setOf(key);
+  #replyUnchanged(handle: RequestHandle, key: Uint8Array): void {
+    const current = this.setOf(key);
     this.#readIndex.read(handle, () => {
       const { partitions = [] } = this.setOf(key) ?? {};
-      if (sameSet(partitions, present?.partitions ?? []))
-        this.#home.tell(handle, { partitions: [...partitions] });
+      if (sameSet(partitions, current?.partitions ?? []))
+        this.#home.reply(handle, { partitions: [...partitions] });
       else this.#replica.refuse(handle, 'OVERLOADED', 'the copies of this key are being changed', 50);
     });
   }
 
   /** Somebody wants this key without copies: it gets none by itself for a while. */
-  #unwant(key: Uint8Array): void {
+  #suppressAutoSalt(key: Uint8Array): void {
     const { now } = this.#host;
-    for (const [name, until] of this.#unwanted) if (until <= now) this.#unwanted.delete(name);
-    if (this.#unwanted.size < SALTS_MAX) this.#unwanted.set(toLatin1(key), now + UNWANTED_MS);
+    for (const [name, deadline] of this.#suppressedUntil)
+      if (deadline <= now) this.#suppressedUntil.delete(name);
+    if (this.#suppressedUntil.size < SALTS_MAX)
+      this.#suppressedUntil.set(toLatin1(key), now + AUTO_SALT_SUPPRESS_MS);
   }
 
   /** The same by itself (salt-policy.ts), where nothing is in its way. */
   adapt(key: Uint8Array, copies: number): void {
-    const known = this.#find(key);
-    const isChanging = (known !== undefined && known.change !== null) || this.#home.isCounter(key);
+    const existing = this.#find(key);
+    const isChanging = (existing !== undefined && existing.change !== null) || this.#home.isCounter(key);
     const isBusy = !this.#leader.mayAppend || isChanging;
-    if (isBusy || (copies > 0 && this.#obstacle(key) !== '')) return;
-    if (known === undefined && (this.#unwanted.get(toLatin1(key)) ?? 0) > this.#host.now) return;
-    const partitions = copies === 0 ? [] : chooseCopies(key, copies, this.#host);
+    if (isBusy || (copies > 0 && this.#blockingReason(key) !== '')) return;
+    if (existing === undefined && (this.#suppressedUntil.get(toLatin1(key)) ?? 0) > this.#host.now) return;
+    const partitions = copies === 0 ? [] : chooseCopyPartitions(key, copies, this.#host);
     if (copies > 0 && partitions.length === 0) return;
     // Spread anew, but not over fewer: the node that is missing may come back.
-    if (copies > 0 && partitions.length < (known?.copies.length ?? 0)) return;
-    this.#become(key, { partitions, automatic: known?.automatic ?? true, counter: null }, null);
+    if (copies > 0 && partitions.length < (existing?.copies.length ?? 0)) return;
+    this.#changeSet(key, { partitions, automatic: existing?.automatic ?? true, counter: null }, null);
   }
 
   /** Why a key cannot get copies; empty: it can. */
-  #obstacle(key: Uint8Array): string {
+  #blockingReason(key: Uint8Array): string {
     if (!this.#leader.serving) return 'the leader is not established yet';
-    if (this.#find(key) === undefined && this.#home.count() >= SALTS_MAX)
+    if (this.#find(key) === undefined && this.#home.saltedKeyCount() >= SALTS_MAX)
       return `a partition has at most ${SALTS_MAX} salted keys`;
-    return this.#leader.protocolObstacle(SALT_PROTOCOL);
+    return this.#leader.checkProtocolSupport(SALT_PROTOCOL);
   }
 
-  #become(key: Uint8Array, set: SaltSet, handle: RequestHandle | null): void {
-    const salted = this.#keyOf(key);
-    const present = salted.copies.map(({ partition }) => partition);
-    const isSame = sameSet(set.partitions, present) && set.automatic === salted.automatic;
-    if (salted.change === null && present.length > 0 && isSame) {
-      if (handle !== null) this.#confirm(handle, key);
+  #changeSet(key: Uint8Array, set: SaltSet, handle: RequestHandle | null): void {
+    const salted = this.#getOrCreate(key);
+    const current = salted.copies.map(({ partition }) => partition);
+    const isSame = sameSet(set.partitions, current) && set.automatic === salted.automatic;
+    if (salted.change === null && current.length > 0 && isSame) {
+      if (handle !== null) this.#replyUnchanged(handle, key);
       return;
     }
     for (const before of salted.change?.handles ?? [])
       this.#replica.refuse(before, 'CANCELLED', 'the copies of the key were ordered otherwise meanwhile');
     salted.change = { set, handles: handle === null ? [] : [handle], index: 0 };
-    this.orders.dropAll(salted);
+    this.requests.dropAll(salted);
     this.#propose(salted);
   }
 
@@ -370,28 +374,28 @@ export class HomeCopies {
   }
 
   /** An entry was decided. */
-  decided({ command, index }: Entry): void {
+  onDecided({ command, index }: Entry): void {
     if (command.kind !== 'salt' || command.set.counter !== null) return;
     const { salted: key, set } = command;
     const { partitions, automatic } = set;
-    const salted = this.#keyOf(key);
-    if (index < salted.inheritedAt) return;
+    const salted = this.#getOrCreate(key);
+    if (index < salted.inheritedIndex) return;
     const { change, copies: before } = salted;
     // Who removed a partition from the set before knew that it had no copy, and no token of that time is worth anything.
-    const fresh = change?.index === index ? droppedCopy : unknownCopy;
+    const createCopy = change?.index === index ? droppedCopy : unknownCopy;
     salted.copies = partitions.map(
-      (partition) => before.find((copy) => copy.partition === partition) ?? fresh(partition),
+      (partition) => before.find((copy) => copy.partition === partition) ?? createCopy(partition),
     );
     salted.automatic = automatic;
     if (change?.index === index) {
       salted.change = null;
-      for (const handle of change.handles) this.#home.tell(handle, { partitions: [...partitions] });
+      for (const handle of change.handles) this.#home.reply(handle, { partitions: [...partitions] });
     }
     if (partitions.length === 0 && salted.change === null) this.#keys.delete(toLatin1(key));
     const event = partitions.length > 0 ? 'key_salted' : 'key_unsalted';
     const copies = partitions.join(' ');
     this.#replica.event('info', event, { automatic, copies });
-    this.#opened(salted);
+    this.#resumeIfDropped(salted);
   }
 
   // ---------------------------------------------------------------- time
@@ -401,9 +405,9 @@ export class HomeCopies {
     if (this.#keys.size === 0) return;
     this.#expire();
     for (const salted of [...this.#keys.values()]) {
-      this.orders.tick(salted);
-      if (salted.change !== null || salted.waitingWrites > 0) this.orders.dropAll(salted);
-      this.#opened(salted);
+      this.requests.tick(salted);
+      if (salted.change !== null || salted.waitingWrites > 0) this.requests.dropAll(salted);
+      this.#resumeIfDropped(salted);
       if (this.#leader.serving && !this.#leader.isPaused) this.#install(salted);
     }
   }
@@ -411,12 +415,14 @@ export class HomeCopies {
   #expire(): void {
     const { isPaused } = this.#leader;
     const { now } = this.#host;
-    const isOver = ({ proposal, until }: Waiting) => until <= now || !this.#host.isOpen(proposal.handle);
-    for (const { proposal, keys } of this.#take((waiting) => isPaused || isOver(waiting))) {
+    const hasEnded = ({ proposal, deadline }: BlockedWrite) =>
+      deadline <= now || !this.#host.isOpen(proposal.handle);
+    for (const { proposal, keys } of this.#removeWaiting((waiting) => isPaused || hasEnded(waiting))) {
       const { handle } = proposal;
       if (isPaused) this.#replica.refuse(handle, 'NOT_LEADER', 'the leader is about to change');
-      else if (handle.deadline <= now) this.#replica.refuse(handle, 'DEADLINE_EXCEEDED', whyClosed(keys));
-      else this.#replica.refuse(handle, 'UNAVAILABLE', whyClosed(keys), 250);
+      else if (handle.deadline <= now)
+        this.#replica.refuse(handle, 'DEADLINE_EXCEEDED', describeBlockingCopies(keys));
+      else this.#replica.refuse(handle, 'UNAVAILABLE', describeBlockingCopies(keys), 250);
     }
     for (const salted of this.#keys.values()) this.#expireChange(salted);
   }
@@ -429,15 +435,15 @@ export class HomeCopies {
       (handle) => this.#host.isOpen(handle) && handle.deadline > this.#host.now,
     );
     for (const handle of change.handles)
-      if (!open.includes(handle)) this.#endChange(change, handle, 'DEADLINE_EXCEEDED', 'not in time');
+      if (!open.includes(handle)) this.#failChange(change, handle, 'DEADLINE_EXCEEDED', 'not in time');
     change.handles = open;
     if (open.length > 0 || change.index > 0) return;
     salted.change = null;
     if (salted.copies.length === 0) this.#keys.delete(toLatin1(salted.key));
   }
 
-  #endChange({ index }: SetChange, handle: RequestHandle, code: ErrorCode, why: string): void {
-    const message = `the copies of the key have not changed: ${why}`;
+  #failChange({ index }: SetChange, handle: RequestHandle, code: ErrorCode, reason: string): void {
+    const message = `the copies of the key have not changed: ${reason}`;
     // What is in the log may be committed by the next leader.
     const outcome = index > 0 ? 'unknown' : 'not_applied';
     this.#replica.fail(handle, code, message, outcome);
@@ -447,14 +453,14 @@ export class HomeCopies {
   end(): void {
     for (const { proposal } of this.#waiting) this.#replica.refuse(proposal.handle, 'NOT_LEADER', 'deposed');
     for (const { change } of this.#keys.values())
-      for (const handle of change?.handles ?? []) this.#endChange(change!, handle, 'NOT_LEADER', 'deposed');
+      for (const handle of change?.handles ?? []) this.#failChange(change!, handle, 'NOT_LEADER', 'deposed');
     this.#waiting = [];
     this.#keys.clear();
-    this.orders.end();
+    this.requests.end();
   }
 }
 
-function whyClosed(keys: readonly SaltedKey[]): string {
+function describeBlockingCopies(keys: readonly SaltedKey[]): string {
   const blocking = keys.flatMap(({ copies }) => copies.filter(({ state }) => state !== 'dropped'));
   const where = blocking.map(({ partition }) => partition).join(', ');
   return `the leaders of partitions ${where}, which hold copies of the key, have not dropped them in time`;

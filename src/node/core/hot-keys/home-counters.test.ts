@@ -15,7 +15,9 @@ describe('a salted counter', () => {
     const bench = saltedCounter();
     const ids = [bench.add('a'), bench.add('b', 1, bench.set()), bench.add('c', 2, bench.set())];
     bench.advance(100);
-    expect(['a', 'b', 'c'].map((node, at) => bench.told(node, ids[at]!))).toEqual(Array(3).fill('quorum'));
+    expect(['a', 'b', 'c'].map((node, at) => bench.replySummary(node, ids[at]!))).toEqual(
+      Array(3).fill('quorum'),
+    );
     expect(bench.read()).toBe('8');
     expect([bench.subs('b', 1), bench.subs('c', 2)]).toEqual([['open 1'], ['open 1']]);
   });
@@ -33,7 +35,7 @@ describe('a salted counter', () => {
 
   it('tells since when its parts are there, also with what a write of before has come to', () => {
     const bench = saltedCounter();
-    const [now, before] = [bench.add('a'), bench.again('a', 0, 0, 1, { delta: 5 })];
+    const [now, before] = [bench.add('a'), bench.addWithSequence('a', 0, 0, 1, { delta: 5 })];
     bench.advance(100);
     const [{ index, salts }, old] = [now, before].map((id) => bench.reply('a', id)!.receipt!) as [
       Receipt,
@@ -65,24 +67,24 @@ describe('a salted counter', () => {
       { operation: 'touch', touch: { ttlMs: 5 } },
       { operation: 'batch', batch: { items: [item] } },
     ];
-    const ids = fields.map((field, at) => bench.ask('a', { ...field, sequence: 50 + at }));
-    const other = bench.ask('a', { operation: 'put', put, sequence: 80 }, OTHER);
+    const ids = fields.map((field, at) => bench.request('a', { ...field, sequence: 50 + at }));
+    const other = bench.request('a', { operation: 'put', put, sequence: 80 }, OTHER);
     bench.advance(100);
-    for (const id of ids) expect(bench.told('a', id)).toBe('COUNTER_SALTED not_applied');
+    for (const id of ids) expect(bench.replySummary('a', id)).toBe('COUNTER_SALTED not_applied');
     expect(bench.reply('a', ids[1]!)?.failure?.message).toContain('increments by 1 without a result');
-    expect(bench.told('a', other)).toBe('quorum');
+    expect(bench.replySummary('a', other)).toBe('quorum');
     expect(bench.read()).toBe('5');
   });
 
   it('answers retries of what it has taken before', () => {
     const bench = new CounterBench();
-    const first = bench.ask('a', { operation: 'increment', increment: { delta: 1, ttlMs: 0 } });
+    const first = bench.request('a', { operation: 'increment', increment: { delta: 1, ttlMs: 0 } });
     bench.advance(100);
     bench.salt();
-    const retry = bench.ask('a', { operation: 'increment', increment: { delta: 1, ttlMs: 0 } });
+    const retry = bench.request('a', { operation: 'increment', increment: { delta: 1, ttlMs: 0 } });
     bench.advance(100);
     expect(bench.reply('a', retry)?.receipt).toMatchObject({ duplicate: true, counter: 1 });
-    expect(bench.told('a', first)).toBe('quorum');
+    expect(bench.replySummary('a', first)).toBe('quorum');
   });
 
   it('is summed for quorum, session and stale reads by the leader, where followers send them', () => {
@@ -94,7 +96,7 @@ describe('a salted counter', () => {
       expect(bench.read('a', get)).toBe('6');
       expect(bench.read('b', get, 400)).toBe('UNAVAILABLE not_applied');
     }
-    const told = bench.ask('b', { operation: 'get', get: SESSION_GET });
+    const told = bench.request('b', { operation: 'get', get: SESSION_GET });
     bench.advance(100);
     expect(bench.reply('b', told)?.failure?.leader).toBe('a');
   });
@@ -102,10 +104,10 @@ describe('a salted counter', () => {
   it('shows its sum in scans', () => {
     const bench = saltedCounter();
     bench.add('b', 1, bench.set());
-    bench.ask('a', { operation: 'increment', increment: { delta: 7, ttlMs: 0 }, sequence: 60 }, OTHER);
+    bench.request('a', { operation: 'increment', increment: { delta: 7, ttlMs: 0 }, sequence: 60 }, OTHER);
     bench.advance(100);
     const scan = { partition: 0, cursor: Buffer.alloc(0), bytesMax: 10_000, allKeyspaces: true };
-    const id = bench.ask('a', { operation: 'scan', scan });
+    const id = bench.request('a', { operation: 'scan', scan });
     bench.advance(100);
     const rows = bench.reply('a', id)?.rows?.rows ?? [];
     const shown = rows.map(({ key, value }) => [Buffer.from(key).toString(), Buffer.from(value).toString()]);
@@ -116,7 +118,7 @@ describe('a salted counter', () => {
     const bench = saltedCounter(0);
     const id = bench.add('b', 1, bench.set(), { delta: -40 });
     bench.advance(100);
-    expect(bench.told('b', id)).toBe('quorum');
+    expect(bench.replySummary('b', id)).toBe('quorum');
     for (const get of [LINEARIZABLE_GET, QUORUM_GET])
       expect(bench.read('a', get)).toBe('COUNTER_SALTED not_applied');
     expect(bench.read('a', SESSION_GET)).toBe('-35');
@@ -125,18 +127,18 @@ describe('a salted counter', () => {
   it('is not read by a leader that is deposed, nor without the leaders of its parts', () => {
     const bench = saltedCounter();
     bench.cut.add('c');
-    const id = bench.ask('a', { operation: 'get', get: LINEARIZABLE_GET, timeLeftMs: 1_000 });
+    const id = bench.request('a', { operation: 'get', get: LINEARIZABLE_GET, timeLeftMs: 1_000 });
     bench.advance(900);
-    expect(bench.told('a', id)).toBe('none');
+    expect(bench.replySummary('a', id)).toBe('none');
     bench.advance(300);
-    expect(bench.told('a', id)).toBe('DEADLINE_EXCEEDED not_applied');
+    expect(bench.replySummary('a', id)).toBe('DEADLINE_EXCEEDED not_applied');
     expect(bench.reply('a', id)?.failure?.message).toContain('partitions 1, 2');
     bench.cut.delete('c');
     bench.advance(300);
-    const late = bench.ask('a', { operation: 'get', get: LINEARIZABLE_GET });
+    const late = bench.request('a', { operation: 'get', get: LINEARIZABLE_GET });
     bench.lead('b', 2);
     bench.advance(200);
-    expect(bench.told('a', late)).toBe('NOT_LEADER not_applied');
+    expect(bench.replySummary('a', late)).toBe('NOT_LEADER not_applied');
     expect(bench.read('b', LINEARIZABLE_GET, 300)).toBe('5');
   });
 
@@ -150,7 +152,7 @@ describe('a salted counter', () => {
     const id = bench.add('b', 1, bench.set(), { delta: 1 });
     bench.add('a', 0, 0, { delta: -6 });
     bench.advance(100);
-    expect(bench.told('b', id)).toBe('closed');
+    expect(bench.replySummary('b', id)).toBe('closed');
     expect(bench.read('a', SESSION_GET)).toBe(String(most - 1n));
     bench.advance(1_500);
     expect(bench.read('a', SESSION_GET)).toBe(String(most - 1n));
@@ -171,20 +173,20 @@ describe('a salted counter', () => {
     expect(after).not.toBe(before);
     const late = bench.add('b', 1, before);
     bench.advance(100);
-    expect(bench.told('b', late)).toBe('closed');
+    expect(bench.replySummary('b', late)).toBe('closed');
     expect(bench.read()).toBe('6');
   });
 
   it('has no copies besides, and a key with copies no sub-counters', () => {
     const bench = saltedCounter();
-    const copies = bench.ask('a', { operation: 'salt', salt: { copies: 2 } });
-    const copied = bench.ask('a', { operation: 'salt', salt: { copies: 2 } }, OTHER);
+    const copies = bench.request('a', { operation: 'salt', salt: { copies: 2 } });
+    const copied = bench.request('a', { operation: 'salt', salt: { copies: 2 } }, OTHER);
     bench.advance(200);
-    expect(bench.told('a', copies)).toBe('COUNTER_SALTED not_applied');
-    expect(bench.told('a', copied)).toBe('quorum');
-    const id = bench.ask('a', { operation: 'salt', salt: { copies: 2, counter: true, delta: 1 } }, OTHER);
+    expect(bench.replySummary('a', copies)).toBe('COUNTER_SALTED not_applied');
+    expect(bench.replySummary('a', copied)).toBe('quorum');
+    const id = bench.request('a', { operation: 'salt', salt: { copies: 2, counter: true, delta: 1 } }, OTHER);
     bench.advance(200);
-    expect(bench.told('a', id)).toBe('INVALID_ARGUMENT not_applied');
+    expect(bench.replySummary('a', id)).toBe('INVALID_ARGUMENT not_applied');
   });
 });
 
@@ -192,11 +194,11 @@ describe('salting a counter', () => {
   it('is refused for what is no counter, or goes after a while', () => {
     const bench = new CounterBench();
     const put = { value: Buffer.from('x'), codec: 1, ttlMs: 0 };
-    bench.ask('a', { operation: 'put', put, sequence: 30 });
+    bench.request('a', { operation: 'put', put, sequence: 30 });
     bench.advance(100);
     expect(bench.salt()).toBe('NOT_A_COUNTER not_applied');
-    bench.ask('a', { operation: 'delete', delete: {}, sequence: 31 });
-    bench.ask('a', { operation: 'increment', increment: { delta: 1, ttlMs: 60_000 }, sequence: 32 });
+    bench.request('a', { operation: 'delete', delete: {}, sequence: 31 });
+    bench.request('a', { operation: 'increment', increment: { delta: 1, ttlMs: 60_000 }, sequence: 32 });
     bench.advance(100);
     expect(bench.salt()).toBe('INVALID_ARGUMENT not_applied');
   });
@@ -204,8 +206,8 @@ describe('salting a counter', () => {
   it('starts at 0 where the key has expired and is not removed yet', () => {
     const bench = new CounterBench();
     // The first expiry defers the next search for due keys.
-    bench.ask('a', { operation: 'increment', increment: { delta: 1, ttlMs: 50 }, sequence: 30 }, OTHER);
-    bench.ask('a', { operation: 'increment', increment: { delta: 7, ttlMs: 90 }, sequence: 31 });
+    bench.request('a', { operation: 'increment', increment: { delta: 1, ttlMs: 50 }, sequence: 30 }, OTHER);
+    bench.request('a', { operation: 'increment', increment: { delta: 7, ttlMs: 90 }, sequence: 31 });
     bench.advance(100);
     expect(bench.salt()).toBe('1 2');
     expect(bench.read()).toBe('0');
@@ -221,23 +223,26 @@ describe('salting a counter', () => {
   it('holds writes back only while the counter is read, and none for parts that are cut off', () => {
     const bench = new CounterBench();
     bench.cut.add('c');
-    const id = bench.ask('a', { operation: 'salt', salt: { copies: 2, counter: true, delta: 1 } });
+    const id = bench.request('a', { operation: 'salt', salt: { copies: 2, counter: true, delta: 1 } });
     const one = { operation: 'increment', increment: { delta: 1, ttlMs: 0 } } as const;
-    const before = bench.ask('a', { ...one, sequence: 40 });
+    const before = bench.request('a', { ...one, sequence: 40 });
     bench.advance(1_000);
-    expect([bench.told('a', before), bench.told('a', id)]).toEqual(['quorum', 'none']);
+    expect([bench.replySummary('a', before), bench.replySummary('a', id)]).toEqual(['quorum', 'none']);
     bench.advance(2_500);
-    expect(bench.told('a', id)).toBe('UNAVAILABLE not_applied');
+    expect(bench.replySummary('a', id)).toBe('UNAVAILABLE not_applied');
     bench.cut.delete('c');
     bench.advance(1_000);
     bench.node('a').storeReads = false;
     expect(bench.salt()).toBe('none');
-    const [held, own] = [bench.ask('a', { ...one, sequence: 41 }), bench.add('a')];
+    const [held, own] = [bench.request('a', { ...one, sequence: 41 }), bench.add('a')];
     bench.advance(100);
-    expect([bench.told('a', held), bench.told('a', own)]).toEqual(['none', 'none']);
-    bench.node('a').letReads();
+    expect([bench.replySummary('a', held), bench.replySummary('a', own)]).toEqual(['none', 'none']);
+    bench.node('a').resumeReads();
     bench.advance(200);
-    expect([bench.told('a', held), bench.told('a', own)]).toEqual(['COUNTER_SALTED not_applied', 'quorum']);
+    expect([bench.replySummary('a', held), bench.replySummary('a', own)]).toEqual([
+      'COUNTER_SALTED not_applied',
+      'quorum',
+    ]);
     expect(bench.read()).toBe('2');
   });
 
@@ -263,7 +268,7 @@ describe('salting a counter', () => {
     expect(bench.read('b')).toBe('6');
     const id = bench.add('c', 2, bench.set('b'));
     bench.advance(100);
-    expect(bench.told('c', id)).toBe('quorum');
+    expect(bench.replySummary('c', id)).toBe('quorum');
     expect(bench.read('b')).toBe('7');
   });
 });
@@ -279,14 +284,18 @@ describe('unsalting a counter', () => {
     expect(bench.set()).toBe(0);
     expect(bench.read()).toBe('7');
     // A retry is told that it has counted; a new one that it does not.
-    const [retry, late] = [bench.again('b', 1, set, 1), bench.add('b', 1, set)];
+    const [retry, late] = [bench.addWithSequence('b', 1, set, 1), bench.add('b', 1, set)];
     bench.advance(100);
-    expect(bench.told('b', before)).toBe('quorum');
-    expect([bench.told('b', retry), bench.told('b', late)]).toEqual(['quorum', 'closed']);
+    expect(bench.replySummary('b', before)).toBe('quorum');
+    expect([bench.replySummary('b', retry), bench.replySummary('b', late)]).toEqual(['quorum', 'closed']);
     expect(bench.reply('b', retry)?.receipt?.duplicate).toBe(true);
     expect(bench.reply('b', late)?.receipt).toMatchObject({ conditionFailed: true, items: [] });
     // The counter is one like any other.
-    const id = bench.ask('a', { operation: 'increment', increment: { delta: 2, ttlMs: 0 }, sequence: 90 });
+    const id = bench.request('a', {
+      operation: 'increment',
+      increment: { delta: 2, ttlMs: 0 },
+      sequence: 90,
+    });
     bench.advance(100);
     expect(bench.reply('a', id)?.receipt?.counter).toBe(9);
   });
@@ -302,7 +311,7 @@ describe('unsalting a counter', () => {
     expect(bench.salt(0)).toBe('none');
     const late = bench.add('b', 1, set);
     bench.advance(100);
-    expect(bench.told('b', late)).toBe('closed');
+    expect(bench.replySummary('b', late)).toBe('closed');
     bench.cutLinks.clear();
     bench.lead('c', 2, [bench.node('b'), bench.node('c')]);
     bench.advance(800);
@@ -316,7 +325,7 @@ describe('unsalting a counter', () => {
     bench.salt(0);
     const id = bench.add('a');
     bench.advance(100);
-    expect(bench.told('a', id)).toBe('quorum');
+    expect(bench.replySummary('a', id)).toBe('quorum');
     bench.lead('b', 2, [bench.node('a'), bench.node('b')], 2);
     bench.advance(400);
     expect(bench.set()).toBe(0);
@@ -342,10 +351,10 @@ describe('a sub-counter', () => {
     bench.advance(300);
     const open = bench.counterOrders.find(({ counterOrder }) => counterOrder?.kind === 'COUNTER_OPEN')!;
     const [node, partition] = open.partition === 1 ? (['b', 1] as const) : (['c', 2] as const);
-    bench.node(node).core.peerMessages('a', [open]);
+    bench.node(node).core.onPeerMessages('a', [open]);
     const [late, strange] = [bench.add(node, partition, set), bench.add(node, partition, set + 1)];
     bench.advance(200);
-    expect([bench.told(node, late), bench.told(node, strange)]).toEqual(['closed', 'closed']);
+    expect([bench.replySummary(node, late), bench.replySummary(node, strange)]).toEqual(['closed', 'closed']);
     expect(bench.subs(node, partition)).toEqual(['closed 0']);
   });
 
@@ -359,13 +368,13 @@ describe('a sub-counter', () => {
       { operation: 'increment', increment: { ...increment, ttlMs: 5 } },
       { operation: 'increment', increment, idempotencyKey: Buffer.from('i') },
     ] as const) {
-      const id = bench.ask('b', { ...fields, saltIn: 2, saltSet });
+      const id = bench.request('b', { ...fields, saltIn: 2, saltSet });
       bench.advance(50);
-      expect(bench.told('b', id)).toBe('INVALID_ARGUMENT not_applied');
+      expect(bench.replySummary('b', id)).toBe('INVALID_ARGUMENT not_applied');
     }
-    const home = bench.ask('a', { operation: 'increment', increment, saltIn: 1, saltSet });
+    const home = bench.request('a', { operation: 'increment', increment, saltIn: 1, saltSet });
     bench.advance(50);
-    expect(bench.told('a', home)).toBe('INVALID_ARGUMENT not_applied');
+    expect(bench.replySummary('a', home)).toBe('INVALID_ARGUMENT not_applied');
   });
 
   it('is not told by a leader that is deposed and does not know it', () => {
@@ -374,11 +383,11 @@ describe('a sub-counter', () => {
     bench.lead('c', 2, [bench.node('a'), bench.node('c')], 1, [bench.node('c')]);
     const id = bench.add('c', 1, bench.set());
     bench.advance(100);
-    expect(bench.told('c', id)).toBe('quorum');
+    expect(bench.replySummary('c', id)).toBe('quorum');
     // The order goes to another voter in the end, who leads by now.
-    const get = bench.ask('a', { operation: 'get', get: LINEARIZABLE_GET });
+    const get = bench.request('a', { operation: 'get', get: LINEARIZABLE_GET });
     bench.advance(600);
-    expect(bench.told('a', get)).toBe('6');
+    expect(bench.replySummary('a', get)).toBe('6');
   });
 
   it('is there for the next leader of its partition', () => {
@@ -388,7 +397,7 @@ describe('a sub-counter', () => {
     bench.lead('a', 2, bench.nodes, 1);
     const id = bench.add('a', 1, bench.set());
     bench.advance(300);
-    expect(bench.told('a', id)).toBe('quorum');
+    expect(bench.replySummary('a', id)).toBe('quorum');
     expect(bench.read()).toBe('7');
   });
 });

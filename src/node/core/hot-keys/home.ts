@@ -7,15 +7,15 @@ import type { RequestHandle } from '../host/index.ts';
 import type { Proposal } from '../replication/index.ts';
 
 /** What both kinds ask of the partition in which they are at home. */
-export interface Home {
+export interface HomePartition {
   /** A key is about to be salted: writes have to be looked at from now on. */
-  enlist(): void;
+  enableWriteGate(): void;
   /** Lets a write go on that has waited. */
   resume(proposal: Proposal): void;
   /** Salted keys of both kinds. */
-  count(): number;
+  saltedKeyCount(): number;
   isCounter(key: Uint8Array): boolean;
   hasCopies(key: Uint8Array): boolean;
   /** Tells the client who has asked for it what a key is salted with. */
-  tell(handle: RequestHandle, salts: Salts): void;
+  reply(handle: RequestHandle, salts: Salts): void;
 }

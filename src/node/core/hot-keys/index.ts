@@ -1,5 +1,5 @@
 /** Finds the keys that are asked for most (finder.ts), and spreads them over nodes as copies or sub-counters (salting.ts). */
 export { HotKeyFinder } from './finder.ts';
-export { nodeOfAnswer, relayOrder } from './relay.ts';
+export { relayRequest, relayTargetOfReply } from './relay.ts';
 export { SaltPolicy } from './salt-policy.ts';
 export { Salting } from './salting.ts';

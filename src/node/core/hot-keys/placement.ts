@@ -13,12 +13,12 @@ interface Candidate {
 }
 
 /** Returns at most `copies` partitions whose leaders are on different nodes, none of them this one. `key`: user key of the store. */
-export function chooseCopies(key: Uint8Array, copies: number, host: Host): number[] {
+export function chooseCopyPartitions(key: Uint8Array, copies: number, host: Host): number[] {
   const best = new Map<string, Candidate>();
   for (const { partition, leader, established, voters } of host.records()) {
     if (!leader || !established || leader.node === host.options.nodeId) continue;
     // Whoever leads there next has to understand that a copy is to be dropped.
-    if (!voters.every(({ node }) => host.protocols.speaks(node, SALT_PROTOCOL))) continue;
+    if (!voters.every(({ node }) => host.protocols.supports(node, SALT_PROTOCOL))) continue;
     const rank = rankOf(key, partition);
     const known = best.get(leader.node);
     if (known === undefined || rank > known.rank) best.set(leader.node, { partition, rank });

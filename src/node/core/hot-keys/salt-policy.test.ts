@@ -56,7 +56,7 @@ class Lab {
     const home = salts as unknown as HomeCopies;
     const host: PolicyHost = {
       options: { nodeId: 'n1', saltReadsPerSecond },
-      hot: this.hot,
+      hotKeys: this.hot,
       partitionCount: () => PARTITIONS,
       homeOf: () => (this.leads ? home : undefined),
       homes: () => (this.leads ? [home] : []),
@@ -75,11 +75,11 @@ class Lab {
       ...{ operation: 'get', get: { ...LINEARIZABLE_GET, level }, sharedReads: shared },
     };
     for (let second = 0; second < seconds; second += 1) {
-      for (let at = 0; at < reads; at += 1) this.hot.note(HOME, request);
+      for (let at = 0; at < reads; at += 1) this.hot.record(HOME, request);
       for (let at = 0; at < writes; at += 1)
-        this.hot.note(HOME, { ...request, operation: 'delete', get: null });
+        this.hot.record(HOME, { ...request, operation: 'delete', get: null });
       for (let at = 0; at < others; at += 1)
-        this.hot.note(0, { ...request, key: Buffer.from(`other-${at}`), sharedReads: 0 });
+        this.hot.record(0, { ...request, key: Buffer.from(`other-${at}`), sharedReads: 0 });
       this.now += 1_000;
       this.hot.tick(this.now);
       this.policy.tick(this.now);

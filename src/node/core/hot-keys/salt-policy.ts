@@ -14,29 +14,29 @@ import type { HotKeyFinder, Rates } from './finder.ts';
 import type { HomeCopies } from './home-copies.ts';
 
 /** How often it is looked, ms. */
-const LOOK_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 /** Keys that are looked at: no more can have a fifth of all operations. */
-const KEYS = 8;
+const CANDIDATE_KEYS_MAX = 8;
 /** Of a node's operations a hot key has at least this part. */
 const SHARE_MIN = 0.2;
 /** A hot key is written at most once in so many reads; one that is written more often than once in `COOL_READS` is unsalted. */
-const HOT_READS = 20;
-const COOL_READS = 10;
+const HOT_READS_PER_WRITE = 20;
+const COOL_READS_PER_WRITE = 10;
 /** ... and so often in a second at most, however much it is read: copies come back once it is quiet for a while. */
-const HOT_WRITES = 5;
-const COOL_WRITES = 10;
+const HOT_WRITES_PER_SECOND = 5;
+const COOL_WRITES_PER_SECOND = 10;
 /** A key that has cooled is read less than that part of the bound. */
-const COOL_PART = 0.25;
+const COOL_FRACTION = 0.25;
 /** For so long a key is hot before it is salted, and cool before it is unsalted, ms. */
 const HOT_MS = 3_000;
 const COOL_MS = 30_000;
 /** Weight of the newest second in what is known of the reads of copies. */
-const NEWEST = 0.3;
+const EWMA_WEIGHT = 0.3;
 
 /** What it works with. */
 export interface PolicyHost {
   readonly options: { readonly nodeId: string; readonly saltReadsPerSecond: number };
-  readonly hot: HotKeyFinder;
+  readonly hotKeys: HotKeyFinder;
   partitionCount(): number;
   /** Of a partition that is led here. */
   homeOf(partition: number): HomeCopies | undefined;
@@ -44,7 +44,7 @@ export interface PolicyHost {
   recordOf(partition: number): PartitionRecord | undefined;
 }
 
-interface Known {
+interface SaltedKeyState {
   /** When it became as it is, hot, cool or badly spread, ms. */
   since: number;
   copyReads: number;
@@ -53,42 +53,42 @@ interface Known {
 /** The policy of one node. */
 export class SaltPolicy {
   readonly #host: PolicyHost;
-  #lookAt = 0;
+  #nextCheckAt = 0;
   /** Keys that may be salted soon, and keys that are salted: by user key (latin1). */
-  #hot = new Map<string, number>();
-  #salted = new Map<string, Known>();
+  #hotSince = new Map<string, number>();
+  #salted = new Map<string, SaltedKeyState>();
 
   constructor(host: PolicyHost) {
     this.#host = host;
   }
 
   tick(now: number): void {
-    if (now < this.#lookAt) return;
-    this.#lookAt = now + LOOK_MS;
-    this.#follow(now);
-    if (this.#host.options.saltReadsPerSecond > 0) this.#find(now);
+    if (now < this.#nextCheckAt) return;
+    this.#nextCheckAt = now + CHECK_INTERVAL_MS;
+    this.#reviewSaltedKeys(now);
+    if (this.#host.options.saltReadsPerSecond > 0) this.#saltHotKeys(now);
   }
 
   /** Looks for keys that have become hot. */
-  #find(now: number): void {
+  #saltHotKeys(now: number): void {
     const host = this.#host;
     // Mostly there is none: then nothing is put in order.
-    if (host.hot.mostLed() < host.options.saltReadsPerSecond) return this.#hot.clear();
-    const report = host.hot.report(KEYS);
-    const least = SHARE_MIN * (report.reads + report.writes);
-    const before = this.#hot;
-    this.#hot = new Map();
+    if (host.hotKeys.maxLeaderReads() < host.options.saltReadsPerSecond) return this.#hotSince.clear();
+    const report = host.hotKeys.report(CANDIDATE_KEYS_MAX);
+    const minRate = SHARE_MIN * (report.reads + report.writes);
+    const previous = this.#hotSince;
+    this.#hotSince = new Map();
     for (const { keyspace, key, reads, writes, led } of report.keys) {
       const partition = partitionOf(key, host.partitionCount());
       const home = host.homeOf(partition);
       const name = userKey(keyspace, key);
       if (home === undefined || home.setOf(name) !== null) continue;
-      const isHot = led >= host.options.saltReadsPerSecond && reads + writes >= least;
-      if (!isHot || writes * HOT_READS > led || writes > HOT_WRITES) continue;
+      const isHot = led >= host.options.saltReadsPerSecond && reads + writes >= minRate;
+      if (!isHot || writes * HOT_READS_PER_WRITE > led || writes > HOT_WRITES_PER_SECOND) continue;
       const text = toLatin1(name);
-      const since = before.get(text) ?? now;
+      const since = previous.get(text) ?? now;
       if (now - since >= HOT_MS) home.adapt(name, this.#copiesFor(led));
-      else this.#hot.set(text, since);
+      else this.#hotSince.set(text, since);
     }
   }
 
@@ -98,22 +98,22 @@ export class SaltPolicy {
   }
 
   /** Looks after the keys that are salted. */
-  #follow(now: number): void {
-    const before = this.#salted;
+  #reviewSaltedKeys(now: number): void {
+    const previous = this.#salted;
     this.#salted = new Map();
     for (const home of this.#host.homes()) {
       for (const { key, partitions, automatic, copyReads } of home.takeReads()) {
         const text = toLatin1(key);
-        const known = before.get(text) ?? { since: now, copyReads };
-        known.copyReads += NEWEST * (copyReads - known.copyReads);
-        this.#salted.set(text, known);
-        const { keyspace, key: own } = splitUserKey(key);
-        const rates = this.#host.hot.ratesOf(keyspace, own);
-        const isCool = automatic && this.#isCool(rates, known.copyReads);
-        const isCrowded = this.#isCrowded(partitions);
-        if (!isCool && !isCrowded) known.since = now;
-        else if (now - known.since >= COOL_MS) {
-          known.since = now;
+        const state = previous.get(text) ?? { since: now, copyReads };
+        state.copyReads += EWMA_WEIGHT * (copyReads - state.copyReads);
+        this.#salted.set(text, state);
+        const { keyspace, key: bareKey } = splitUserKey(key);
+        const rates = this.#host.hotKeys.ratesOf(keyspace, bareKey);
+        const isCool = automatic && this.#isCool(rates, state.copyReads);
+        const isColocated = this.#isColocated(partitions);
+        if (!isCool && !isColocated) state.since = now;
+        else if (now - state.since >= COOL_MS) {
+          state.since = now;
           home.adapt(key, isCool ? 0 : partitions.length);
         }
       }
@@ -121,13 +121,13 @@ export class SaltPolicy {
   }
 
   #isCool({ led, writes }: { readonly led: number } & Rates, copyReads: number): boolean {
-    const all = led + copyReads;
-    const isRead = all >= COOL_PART * this.#host.options.saltReadsPerSecond;
-    return !isRead || writes * COOL_READS > all || writes > COOL_WRITES;
+    const totalReads = led + copyReads;
+    const hasEnoughReads = totalReads >= COOL_FRACTION * this.#host.options.saltReadsPerSecond;
+    return !hasEnoughReads || writes * COOL_READS_PER_WRITE > totalReads || writes > COOL_WRITES_PER_SECOND;
   }
 
   /** Whether two of the copies, or one and the key itself, are on one node, although another node leads something. */
-  #isCrowded(partitions: readonly number[]): boolean {
+  #isColocated(partitions: readonly number[]): boolean {
     const nodes = partitions.map((partition) => this.#host.recordOf(partition)?.leader?.node ?? '');
     return new Set([this.#host.options.nodeId, ...nodes]).size < nodes.length + 1;
   }

@@ -2,8 +2,8 @@
 
 import type { RequestHandle } from '../host/index.ts';
 import type { Proposal } from '../replication/index.ts';
-import { type Command, incrementOf, keyCommands, type SubSet, splitUserKey } from '../state/index.ts';
-import type { PendingOrder } from './counter-orders.ts';
+import { type Command, incrementOf, keyCommands, type SubCounterSet, splitUserKey } from '../state/index.ts';
+import type { PendingCounterRequest } from './counter-orders.ts';
 import type { SaltReport } from './salted-key.ts';
 
 /**
@@ -13,7 +13,7 @@ import type { SaltReport } from './salted-key.ts';
 export type CounterPhase = 'opening' | 'reading' | 'setting' | 'salted' | 'closing' | 'folding';
 
 /** What a client wants a counter to be. */
-export interface CounterWish {
+export interface DesiredCounter {
   readonly copies: number;
   readonly delta: bigint;
   readonly handle: RequestHandle;
@@ -22,62 +22,70 @@ export interface CounterWish {
 export interface SaltedCounter {
   /** User key. */
   readonly key: Uint8Array;
-  readonly set: SubSet;
+  readonly set: SubCounterSet;
   phase: CounterPhase;
   /** Entries up to there may touch the key, and were appended before it was held. */
-  heldAt: number;
+  blockedAtIndex: number;
   /** On the core's clock, ms: until then it is opened, or not at all. */
-  readonly until: number;
+  readonly openDeadline: number;
   /** The value of the key is being read. */
   isReading: boolean;
   /** Clients who are told of the end of what is under way. */
   handles: readonly RequestHandle[];
   /** What it is to be once it is unsalted; null: nothing more. */
-  next: CounterWish | null;
+  next: DesiredCounter | null;
   /** What sub-counters have come to that are closed, by partition. */
-  readonly finals: Map<number, bigint>;
-  pendingOrders: PendingOrder[];
+  readonly finalValues: Map<number, bigint>;
+  pendingRequests: PendingCounterRequest[];
   /** All sub-counters are closed, and yet it cannot be unsalted: its sum does not fit. Whatever brings it down comes to the home. */
   isStuck: boolean;
   /** When its sub-counters are looked at for one that is closed, ms. */
-  lookAt: number;
+  nextPollAt: number;
   /** It is not unsalted by itself before this time, ms. */
-  notBefore: number;
+  unsaltNotBefore: number;
 }
 
 /** A counter whose set is in the log, or decided. */
-export function saltedCounter(key: Uint8Array, set: SubSet, phase: CounterPhase): SaltedCounter {
-  const rest = {
-    heldAt: 0,
-    until: 0,
+export function createSaltedCounter(key: Uint8Array, set: SubCounterSet, phase: CounterPhase): SaltedCounter {
+  const defaults = {
+    blockedAtIndex: 0,
+    openDeadline: 0,
     isReading: false,
     handles: [],
     next: null,
-    pendingOrders: [],
-    notBefore: 0,
+    pendingRequests: [],
+    unsaltNotBefore: 0,
   };
-  return { key: Buffer.from(key), set, phase, ...rest, finals: new Map(), isStuck: false, lookAt: 0 };
+  return {
+    key: Buffer.from(key),
+    set,
+    phase,
+    ...defaults,
+    finalValues: new Map(),
+    isStuck: false,
+    nextPollAt: 0,
+  };
 }
 
 /** Whether its set is in the log. */
-export function isSet({ phase }: SaltedCounter): boolean {
+export function isSetInLog({ phase }: SaltedCounter): boolean {
   return phase !== 'opening' && phase !== 'reading';
 }
 
 /** Whether a write may become one of the home's own part of a counter with this set. */
-export function isOwnPart({ set, isStuck }: SaltedCounter, { command, unread }: Proposal): boolean {
+export function isAllowedAtHome({ set, isStuck }: SaltedCounter, { command, unread }: Proposal): boolean {
   const increment = incrementOf(command);
   if (increment === null || unread === null) return false;
   return isStuck || set.counter.delta === 0n || increment.delta === set.counter.delta;
 }
 
 /** The user keys that a command writes or asks about. */
-export function namedKeys(command: Command): readonly Uint8Array[] {
+export function keysOfCommand(command: Command): readonly Uint8Array[] {
   return keyCommands(command).map(({ key }) => key);
 }
 
 /** What others are told of a counter. */
-export function counterReport(
+export function buildCounterReport(
   { key, set, phase }: SaltedCounter,
   partition: number,
   waiting: number,

@@ -6,7 +6,7 @@ import type { RequestHandle } from '../host/index.ts';
 import { type SaltSet, splitUserKey } from '../state/index.ts';
 
 /** One copy of one key. Times are on the core's clock, ms. */
-export interface Copy {
+export interface CopyState {
   readonly partition: number;
   /**
    * `dropped`: it can answer nothing, and `token` is that of its next install, if there is one. `sent`: its install is under way. `held`:
@@ -17,15 +17,15 @@ export interface Copy {
   /** Who has answered last, in which epoch of its partition. */
   holder: ReplicaName | null;
   epoch: number;
-  heardAt: number;
+  lastReplyAt: number;
   /** The order that is not answered yet; 0: none. */
-  order: number;
+  pendingRequestId: number;
   /** The last one. */
-  number: number;
-  ordered: CopyOrderKind;
+  lastRequestId: number;
+  requestKind: CopyOrderKind;
   /** How often it was repeated. */
-  tries: number;
-  orderedAt: number;
+  retries: number;
+  requestedAt: number;
 }
 
 /** What a key's copies are to become. */
@@ -40,15 +40,15 @@ export interface SetChange {
 export interface SaltedKey {
   /** User key. */
   readonly key: Uint8Array;
-  copies: Copy[];
+  copies: CopyState[];
   /** Salted since it was hot, and no longer than that. */
   automatic: boolean;
   /** The newest entry that may touch the key. */
-  touchedAt: number;
+  lastWriteIndex: number;
   /** When the value that its copies hold expires, in log time; 0: never; null: unknown, since this leader has installed none. */
   expiresAt: number | null;
   /** The newest entry of an earlier leader that changes its set; 0: none. */
-  inheritedAt: number;
+  inheritedIndex: number;
   /** No copy is installed before this time. */
   quietUntil: number;
   /** An install is being prepared, until then at most. */
@@ -74,10 +74,10 @@ export interface SaltReport {
 }
 
 /** A key that has no copies yet; no entry from `touchedAt` on is known to touch it. */
-export function saltedKey(key: Uint8Array, touchedAt: number): SaltedKey {
-  const rest = {
+export function createSaltedKey(key: Uint8Array, lastWriteIndex: number): SaltedKey {
+  const defaults = {
     expiresAt: null,
-    inheritedAt: 0,
+    inheritedIndex: 0,
     waitingWrites: 0,
     quietUntil: 0,
     busyUntil: 0,
@@ -85,20 +85,26 @@ export function saltedKey(key: Uint8Array, touchedAt: number): SaltedKey {
     copyReads: 0,
     automatic: false,
   };
-  return { key: Buffer.from(key), copies: [], touchedAt, ...rest };
+  return { key: Buffer.from(key), copies: [], lastWriteIndex, ...defaults };
 }
 
 /** A copy that somebody may have installed. */
-export function unknownCopy(partition: number): Copy {
-  const order = { order: 0, number: 0, ordered: 'COPY_DROP' as const, tries: 0, orderedAt: 0 };
+export function unknownCopy(partition: number): CopyState {
+  const pendingRequestId = {
+    pendingRequestId: 0,
+    lastRequestId: 0,
+    requestKind: 'COPY_DROP' as const,
+    retries: 0,
+    requestedAt: 0,
+  };
   return {
     partition,
     state: 'unknown',
     token: '',
     holder: null,
     epoch: 0,
-    heardAt: Number.NEGATIVE_INFINITY,
-    ...order,
+    lastReplyAt: Number.NEGATIVE_INFINITY,
+    ...pendingRequestId,
   };
 }
 
@@ -108,20 +114,20 @@ export function setOf({ copies, automatic }: SaltedKey): SaltSet {
 }
 
 /** A copy that nobody has installed. */
-export function droppedCopy(partition: number): Copy {
+export function droppedCopy(partition: number): CopyState {
   return { ...unknownCopy(partition), state: 'dropped' };
 }
 
 /** Whether none of its copies can answer. */
-export function isOpen({ copies }: SaltedKey): boolean {
+export function areAllCopiesDropped({ copies }: SaltedKey): boolean {
   return copies.every(({ state }) => state === 'dropped');
 }
 
 /** What others are told of a key. */
-export function reportOf(
+export function buildKeyReport(
   { key, copies, automatic, waitingWrites }: SaltedKey,
   partition: number,
 ): SaltReport {
-  const told = copies.map((copy) => ({ partition: copy.partition, held: copy.state === 'held' }));
-  return { ...splitUserKey(key), partition, automatic, copies: told, waitingWrites };
+  const copyReports = copies.map((copy) => ({ partition: copy.partition, held: copy.state === 'held' }));
+  return { ...splitUserKey(key), partition, automatic, copies: copyReports, waitingWrites };
 }

@@ -8,23 +8,29 @@ import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type { PeerMessage, SaltOperation, Salts } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { Leader, Proposal, ReadIndex, Replica, WriteGate, WritePath } from '../replication/index.ts';
-import { type Command, type Entry, isSubSet, type SaltSet, type SubSet } from '../state/index.ts';
-import type { SumDone } from './counter-sums.ts';
+import {
+  type Command,
+  type Entry,
+  isSubCounterSet,
+  type SaltSet,
+  type SubCounterSet,
+} from '../state/index.ts';
+import type { SumCallback } from './counter-sums.ts';
 import { HeldCopies } from './held-copies.ts';
-import type { Home } from './home.ts';
+import type { HomePartition } from './home.ts';
 import { HomeCopies } from './home-copies.ts';
 import { HomeCounters } from './home-counters.ts';
 import type { SaltReport } from './salted-key.ts';
 import { SubCounters } from './sub-counters.ts';
-import { SubSweep } from './sub-sweep.ts';
+import { SubCounterSweeper } from './sub-sweep.ts';
 
 /** The salted keys of one leadership. */
 export class Salting implements WriteGate {
   readonly keyCopies: HomeCopies;
   readonly counters: HomeCounters;
-  readonly held: HeldCopies;
-  readonly #subs: SubCounters;
-  readonly #sweep: SubSweep;
+  readonly heldCopies: HeldCopies;
+  readonly #subCounters: SubCounters;
+  readonly #sweeper: SubCounterSweeper;
   readonly #replica: Replica;
   readonly #leader: Leader;
 
@@ -37,21 +43,21 @@ export class Salting implements WriteGate {
   ) {
     this.#replica = replica;
     this.#leader = leader;
-    const home: Home = {
-      enlist: () => {
+    const home: HomePartition = {
+      enableWriteGate: () => {
         leader.gate = this;
       },
-      resume: (proposal) => writes.take(proposal),
-      count: () => this.size,
+      resume: (proposal) => writes.submit(proposal),
+      saltedKeyCount: () => this.size,
       isCounter: (key) => this.counters.has(key),
       hasCopies: (key) => this.keyCopies.setOf(key) !== null,
-      tell: (handle, salts) => this.#tell(handle, salts),
+      reply: (handle, salts) => this.#reply(handle, salts),
     };
     this.keyCopies = new HomeCopies(replica, leader, readIndex, home);
     this.counters = new HomeCounters(replica, leader, readIndex, home);
-    this.held = new HeldCopies(replica, leader, readIndex, counts);
-    this.#subs = new SubCounters(replica, leader, readIndex, this.counters);
-    this.#sweep = new SubSweep(replica, leader, this.counters.orders);
+    this.heldCopies = new HeldCopies(replica, leader, readIndex, counts);
+    this.#subCounters = new SubCounters(replica, leader, readIndex, this.counters);
+    this.#sweeper = new SubCounterSweeper(replica, leader, this.counters.requests);
     const { machine, log } = replica;
     for (const [name, set] of machine.salts.all()) this.#inherit(Buffer.from(name, 'latin1'), set, 0);
     for (const { command, index } of log.entriesAbove(machine.decidedIndex))
@@ -60,7 +66,7 @@ export class Salting implements WriteGate {
 
   /** `index`: of its entry; 0: it is decided. */
   #inherit(key: Uint8Array, set: SaltSet, index: number): void {
-    if (isSubSet(set)) this.counters.inherit(key, set, index === 0 ? 'salted' : 'setting');
+    if (isSubCounterSet(set)) this.counters.inherit(key, set, index === 0 ? 'salted' : 'setting');
     else this.keyCopies.inherit(key, set, index);
   }
 
@@ -82,7 +88,7 @@ export class Salting implements WriteGate {
     else this.keyCopies.request(handle, key, salt.copies);
   }
 
-  #tell(handle: RequestHandle, salts: Salts): void {
+  #reply(handle: RequestHandle, salts: Salts): void {
     const { host, partition, machine } = this.#replica;
     const version = machine.decidedIndex;
     host.succeed(handle, {
@@ -95,57 +101,58 @@ export class Salting implements WriteGate {
   /** Takes an order of the leader of another partition, or its answer to one. */
   onMessage(from: ReplicaName, message: PeerMessage): void {
     const { body, epoch } = message;
-    if (body === 'copyOrder') this.held.onOrder({ replica: from, epoch }, message.copyOrder!);
-    else if (body === 'copyReply') this.keyCopies.orders.onReply(from, epoch, message.copyReply!);
-    else if (body === 'counterOrder') this.#subs.onOrder({ replica: from, epoch }, message.counterOrder!);
-    else if (body === 'counterReply') this.counters.orders.onReply(message.counterReply!);
+    if (body === 'copyOrder') this.heldCopies.onRequest({ replica: from, epoch }, message.copyOrder!);
+    else if (body === 'copyReply') this.keyCopies.requests.onReply(from, epoch, message.copyReply!);
+    else if (body === 'counterOrder')
+      this.#subCounters.onRequest({ replica: from, epoch }, message.counterOrder!);
+    else if (body === 'counterReply') this.counters.requests.onReply(message.counterReply!);
   }
 
   /** An entry about salts was decided, or any entry while this is the gate. */
-  decided(entry: Entry): void {
-    this.keyCopies.decided(entry);
-    this.counters.decided(entry);
-    this.#subs.decided(entry);
-    this.#sweep.decided(entry);
+  onDecided(entry: Entry): void {
+    this.keyCopies.onDecided(entry);
+    this.counters.onDecided(entry);
+    this.#subCounters.onDecided(entry);
+    this.#sweeper.onDecided(entry);
   }
 
   tick(): void {
     this.keyCopies.tick();
     this.counters.tick();
-    this.#sweep.tick();
+    this.#sweeper.tick();
     if (this.size === 0) this.#leader.gate = null;
   }
 
   end(): void {
     this.keyCopies.end();
-    this.held.end();
+    this.heldCopies.end();
     this.counters.end();
   }
 
   // ---------------------------------------------------------------- what writes and reads ask
 
-  holds(proposal: Proposal): boolean {
-    return this.counters.holds(proposal) || this.keyCopies.holds(proposal);
+  intercept(proposal: Proposal): boolean {
+    return this.counters.intercept(proposal) || this.keyCopies.intercept(proposal);
   }
 
   mayExpire(key: Uint8Array): boolean {
     return this.keyCopies.mayExpire(key);
   }
 
-  appended(command: Command, index: number): void {
-    this.keyCopies.appended(command, index);
-    this.counters.appended(command);
+  onAppended(command: Command, index: number): void {
+    this.keyCopies.onAppended(command, index);
+    this.counters.onAppended(command);
   }
 
   subCountersOf(key: Uint8Array): Salts | null {
-    return this.counters.of(key);
+    return this.counters.subCountersOf(key);
   }
 
   copiesOf(key: Uint8Array): Salts | null {
-    return this.keyCopies.of(key);
+    return this.keyCopies.copiesOf(key);
   }
 
-  sum(handle: RequestHandle, key: Uint8Array, set: SubSet, weak: boolean, done: SumDone): void {
+  sum(handle: RequestHandle, key: Uint8Array, set: SubCounterSet, weak: boolean, done: SumCallback): void {
     this.counters.sums.add(handle, key, set, weak, done);
   }
 }

@@ -9,7 +9,7 @@ import {
 } from '../../../../test/support/fixtures/counter-bench.ts';
 import { LINEARIZABLE_GET, QUORUM_GET } from '../../../wire/protocol/reads.ts';
 
-const MOST = 2n ** 63n - 1n;
+const INT64_MAX = 2n ** 63n - 1n;
 
 describe('a voter that has not heard of sub-counters', () => {
   it('tells nobody what the home alone has, though nothing was added there since', () => {
@@ -22,7 +22,7 @@ describe('a voter that has not heard of sub-counters', () => {
     const partition = Number(bench.salt(1));
     const id = bench.add('c', partition, bench.set());
     bench.advance(40);
-    expect(bench.told('c', id)).toBe('quorum');
+    expect(bench.replySummary('c', id)).toBe('quorum');
     expect(bench.read('b', QUORUM_GET)).toBe('none');
     bench.cutLinks.clear();
     bench.advance(500);
@@ -37,7 +37,11 @@ describe('a sub-counter', () => {
     const [wrong, other] = [bench.add('b', 1, set, { delta: 7 }), bench.add('b', 1, set - 1, { delta: 7 })];
     const right = bench.add('b', 1, set);
     bench.advance(100);
-    expect([wrong, other, right].map((id) => bench.told('b', id))).toEqual(['closed', 'closed', 'quorum']);
+    expect([wrong, other, right].map((id) => bench.replySummary('b', id))).toEqual([
+      'closed',
+      'closed',
+      'quorum',
+    ]);
     expect(bench.read()).toBe('6');
   });
 
@@ -49,7 +53,7 @@ describe('a sub-counter', () => {
     // An order of an earlier leader, which comes late.
     const key = Buffer.from(`\0${HITS}`);
     bench.advance(6_000);
-    bench.node('b').core.peerMessages('a', [{ ...open!, counterOrder: { ...close, key } }]);
+    bench.node('b').core.onPeerMessages('a', [{ ...open!, counterOrder: { ...close, key } }]);
     bench.advance(6_000);
     expect(bench.set()).toBe(0);
     expect(bench.read()).toBe('5');
@@ -100,7 +104,7 @@ describe('what is cleared away', () => {
 describe('a sum that does not fit', () => {
   it('can be brought down, though all increments were to be equal', () => {
     const bench = new CounterBench();
-    bench.ask('a', { operation: 'increment', increment: { delta: MOST, ttlMs: 0 }, sequence: 30 });
+    bench.request('a', { operation: 'increment', increment: { delta: INT64_MAX, ttlMs: 0 }, sequence: 30 });
     bench.advance(100);
     expect(bench.salt()).toBe('1 2');
     const set = bench.set();
@@ -111,12 +115,12 @@ describe('a sum that does not fit', () => {
     // The parts are closed, and nobody is sent there any more.
     const [late, home] = [bench.add('b', 1, set), bench.add('a', 0, 0, { delta: -10 })];
     bench.advance(100);
-    expect([bench.told('b', late), bench.told('a', home)]).toEqual(['closed', 'quorum']);
+    expect([bench.replySummary('b', late), bench.replySummary('a', home)]).toEqual(['closed', 'quorum']);
     expect(bench.reply('a', home)?.receipt?.salts).toBeNull();
-    expect(bench.read()).toBe(String(MOST - 9n));
+    expect(bench.read()).toBe(String(INT64_MAX - 9n));
     bench.advance(6_000);
     expect(bench.set()).toBe(0);
-    expect(bench.read()).toBe(String(MOST - 9n));
+    expect(bench.read()).toBe(String(INT64_MAX - 9n));
   });
 });
 
@@ -124,12 +128,12 @@ describe('whoever waits for a counter', () => {
   it('is not told that it stays salted where it may be unsalted yet', () => {
     const bench = saltedCounter();
     bench.cut.add('c');
-    const id = bench.ask('a', { operation: 'salt', salt: { copies: 0 }, timeLeftMs: 500 });
+    const id = bench.request('a', { operation: 'salt', salt: { copies: 0 }, timeLeftMs: 500 });
     bench.advance(1_000);
-    expect(bench.told('a', id)).toBe('DEADLINE_EXCEEDED unknown');
-    const other = bench.ask('a', { operation: 'salt', salt: { copies: 0 }, sequence: 3 });
+    expect(bench.replySummary('a', id)).toBe('DEADLINE_EXCEEDED unknown');
+    const other = bench.request('a', { operation: 'salt', salt: { copies: 0 }, sequence: 3 });
     bench.advance(100);
-    expect(bench.told('a', other)).toBe('OVERLOADED not_applied');
+    expect(bench.replySummary('a', other)).toBe('OVERLOADED not_applied');
     bench.cut.delete('c');
     bench.advance(500);
     expect(bench.set()).toBe(0);
@@ -139,28 +143,29 @@ describe('whoever waits for a counter', () => {
     const bench = new CounterBench();
     bench.cutLinks.add('a b').add('a c');
     bench.lead('b', 2, [bench.node('b'), bench.node('c')], 0, [bench.node('b'), bench.node('c')]);
-    const id = bench.ask('a', { operation: 'salt', salt: { copies: 0 }, timeLeftMs: 800 });
+    const id = bench.request('a', { operation: 'salt', salt: { copies: 0 }, timeLeftMs: 800 });
     bench.advance(2_000);
-    expect(bench.told('a', id)).not.toBe('quorum');
+    expect(bench.replySummary('a', id)).not.toBe('quorum');
   });
 
   it('is sent away when too many wait, or a part does not answer for as long as a failover takes', () => {
     const bench = saltedCounter();
     bench.cut.add('c');
     const ids = Array.from({ length: 1_025 }, () =>
-      bench.ask('a', { operation: 'get', get: { ...SESSION_GET, maxStalenessMs: 0 } }),
+      bench.request('a', { operation: 'get', get: { ...SESSION_GET, maxStalenessMs: 0 } }),
     );
     bench.advance(20);
     const told = (): Record<string, number> => {
       const counts: Record<string, number> = {};
-      for (const id of ids) counts[bench.told('a', id)] = (counts[bench.told('a', id)] ?? 0) + 1;
+      for (const id of ids)
+        counts[bench.replySummary('a', id)] = (counts[bench.replySummary('a', id)] ?? 0) + 1;
       return counts;
     };
     expect(told()).toEqual({ none: 1_024, 'OVERLOADED not_applied': 1 });
     bench.advance(5_100);
     expect(told()).toEqual({ 'UNAVAILABLE not_applied': 1_024, 'OVERLOADED not_applied': 1 });
-    const other = bench.ask('a', { operation: 'get', get: LINEARIZABLE_GET }, OTHER);
+    const other = bench.request('a', { operation: 'get', get: LINEARIZABLE_GET }, OTHER);
     bench.advance(100);
-    expect(bench.told('a', other)).toBe('absent');
+    expect(bench.replySummary('a', other)).toBe('absent');
   });
 });

@@ -5,33 +5,33 @@
  */
 
 import { SALT_PROTOCOL } from '../../../common/limits.ts';
-import { narrow } from '../../../common/text.ts';
+import { narrowBigInt } from '../../../common/text.ts';
 import type { CounterOrder } from '../../../wire/protocol/index.ts';
 import type { Leader, ReadIndex, Replica } from '../replication/index.ts';
 import {
   type Command,
   type CounterSet,
-  closedSubRow,
-  countOf,
+  closedSubCounterKey,
   type Entry,
   type Machine,
-  openSubRow,
+  openSubCounterKey,
+  readCounter,
   type StoredValue,
 } from '../state/index.ts';
 import type { HomeCounters } from './home-counters.ts';
-import type { Asker } from './relay.ts';
+import type { Requester } from './relay.ts';
 
-type SubAction = Extract<Command, { kind: 'sub' }>['action'];
+type SubCounterAction = Extract<Command, { kind: 'sub' }>['action'];
 
-interface Waiting {
-  readonly action: SubAction;
+interface PendingRequest {
+  readonly action: SubCounterAction;
   readonly index: number;
-  asker: Asker;
-  order: CounterOrder;
+  requester: Requester;
+  request: CounterOrder;
 }
 
 /** What there is of a sub-counter: at most one of both. */
-interface Rows {
+interface SubCounterRows {
   readonly open: StoredValue | null;
   readonly closed: StoredValue | null;
 }
@@ -40,7 +40,7 @@ const ACTIONS = {
   COUNTER_OPEN: 'open',
   COUNTER_CLOSE: 'close',
   COUNTER_FORGET: 'forget',
-} as const satisfies Partial<Record<CounterOrder['kind'], SubAction>>;
+} as const satisfies Partial<Record<CounterOrder['kind'], SubCounterAction>>;
 
 /** The sub-counters that one leadership looks after. */
 export class SubCounters {
@@ -49,7 +49,7 @@ export class SubCounters {
   readonly #readIndex: ReadIndex;
   readonly #counters: HomeCounters;
   /** Orders whose entries are not decided yet. */
-  #waiting: Waiting[] = [];
+  #waiting: PendingRequest[] = [];
 
   constructor(replica: Replica, leader: Leader, readIndex: ReadIndex, counters: HomeCounters) {
     this.#machine = replica.machine;
@@ -59,85 +59,88 @@ export class SubCounters {
   }
 
   /** Takes an order of the leader of a counter's home. An order that is not answered is repeated. */
-  onOrder(asker: Asker, order: CounterOrder): void {
+  onRequest(requester: Requester, request: CounterOrder): void {
     if (!this.#leader.serving) return;
-    const { kind } = order;
-    if (kind === 'COUNTER_ASK') this.#readIndex.confirm(() => this.#answerHome(asker, order));
+    const { kind } = request;
+    if (kind === 'COUNTER_ASK') this.#readIndex.confirm(() => this.#replyAsHome(requester, request));
     else if (kind === 'COUNTER_LOOK' || kind === 'COUNTER_FORGET')
-      this.#readIndex.confirm(() => this.#look(asker, order, kind));
-    else this.#look(asker, order, kind);
+      this.#readIndex.confirm(() => this.#process(requester, request, kind));
+    else this.#process(requester, request, kind);
   }
 
   /** Here is the home of what is asked for. */
-  #answerHome(asker: Asker, order: CounterOrder): void {
-    const isOfKey = this.#counters.isOfKey(order.key, order.set);
-    this.#answer(asker, order, null, !isOfKey);
+  #replyAsHome(requester: Requester, request: CounterOrder): void {
+    const isKnown = this.#counters.knowsSet(request.key, request.set);
+    this.#reply(requester, request, null, !isKnown);
   }
 
-  #look(asker: Asker, order: CounterOrder, kind: 'COUNTER_LOOK' | keyof typeof ACTIONS): void {
-    this.#read(order, ({ open, closed }) => {
+  #process(requester: Requester, request: CounterOrder, kind: 'COUNTER_LOOK' | keyof typeof ACTIONS): void {
+    this.#read(request, ({ open, closed }) => {
       // Nobody asks for the value of a set that was never opened here, nor closes it.
       if (kind === 'COUNTER_LOOK') {
-        if (open !== null || closed !== null) this.#answer(asker, order, open ?? closed, closed !== null);
+        if (open !== null || closed !== null)
+          this.#reply(requester, request, open ?? closed, closed !== null);
       } else if (this.#isDone(ACTIONS[kind], { open, closed }))
-        this.#answer(asker, order, open ?? closed, closed !== null);
-      else if (kind !== 'COUNTER_CLOSE' || open !== null) this.#append(asker, order, ACTIONS[kind]);
+        this.#reply(requester, request, open ?? closed, closed !== null);
+      else if (kind !== 'COUNTER_CLOSE' || open !== null) this.#append(requester, request, ACTIONS[kind]);
     });
   }
 
-  #isDone(action: SubAction, { open, closed }: Rows): boolean {
+  #isDone(action: SubCounterAction, { open, closed }: SubCounterRows): boolean {
     if (action === 'open') return open !== null || closed !== null;
     if (action === 'close') return closed !== null;
     return closed === null || closed.expiresAt > 0;
   }
 
   /** Reads what is decided. The open row first: what is closed in between is found by its other row. */
-  #read(order: CounterOrder, done: (rows: Rows) => void): void {
-    const { key } = order;
-    const counter = counterOf(order);
+  #read(request: CounterOrder, done: (rows: SubCounterRows) => void): void {
+    const { key } = request;
+    const counter = counterSetOf(request);
     const isWanted = (): boolean => this.#leader.isCurrent;
-    this.#machine.read(openSubRow(counter, key), isWanted, (error, open) => {
+    this.#machine.read(openSubCounterKey(counter, key), isWanted, (error, open) => {
       if (error !== null || !isWanted()) return;
       if (open !== null) return done({ open, closed: null });
-      this.#machine.read(closedSubRow(counter, key), isWanted, (failure, closed) => {
+      this.#machine.read(closedSubCounterKey(counter, key), isWanted, (failure, closed) => {
         if (failure === null && isWanted()) done({ open, closed });
       });
     });
   }
 
-  #append(asker: Asker, order: CounterOrder, action: SubAction): void {
-    const isSame = (other: Waiting): boolean =>
-      other.action === action && other.order.set === order.set && other.asker.epoch === asker.epoch;
-    const known = this.#waiting.find(isSame);
-    if (known !== undefined) {
-      known.asker = asker;
-      known.order = order;
+  #append(requester: Requester, request: CounterOrder, action: SubCounterAction): void {
+    const isSame = (other: PendingRequest): boolean =>
+      other.action === action &&
+      other.request.set === request.set &&
+      other.requester.epoch === requester.epoch;
+    const existing = this.#waiting.find(isSame);
+    if (existing !== undefined) {
+      existing.requester = requester;
+      existing.request = request;
       return;
     }
     if (!this.#leader.mayAppend) return;
     // Who does not know the entry would take it for damage.
-    if (action === 'open' && this.#leader.protocolObstacle(SALT_PROTOCOL) !== '') return;
-    const salted = Buffer.from(order.key);
-    const command: Command = { kind: 'sub', action, salted, counter: counterOf(order) };
+    if (action === 'open' && this.#leader.checkProtocolSupport(SALT_PROTOCOL) !== '') return;
+    const salted = Buffer.from(request.key);
+    const command: Command = { kind: 'sub', action, salted, counter: counterSetOf(request) };
     const index = this.#leader.append(command);
-    this.#waiting.push({ action, index, asker, order });
+    this.#waiting.push({ action, index, requester, request });
   }
 
   /** An entry was decided: answers those whose it was. */
-  decided({ command, index }: Entry): void {
+  onDecided({ command, index }: Entry): void {
     if (command.kind !== 'sub' || this.#waiting.length === 0) return;
-    const ready = this.#waiting.filter((one) => one.index <= index);
-    this.#waiting = this.#waiting.filter((one) => one.index > index);
-    for (const { asker, order } of ready) this.onOrder(asker, order);
+    const ready = this.#waiting.filter((pending) => pending.index <= index);
+    this.#waiting = this.#waiting.filter((pending) => pending.index > index);
+    for (const { requester, request } of ready) this.onRequest(requester, request);
   }
 
-  #answer(asker: Asker, order: CounterOrder, row: StoredValue | null, closed: boolean): void {
-    const value = narrow(countOf(row));
-    const counterReply = { number: order.number, homeEpoch: asker.epoch, closed, value };
-    this.#leader.send(asker.replica, { body: 'counterReply', counterReply }, order.home);
+  #reply(requester: Requester, request: CounterOrder, row: StoredValue | null, closed: boolean): void {
+    const value = narrowBigInt(readCounter(row));
+    const counterReply = { number: request.number, homeEpoch: requester.epoch, closed, value };
+    this.#leader.send(requester.replica, { body: 'counterReply', counterReply }, request.home);
   }
 }
 
-function counterOf({ set, delta }: CounterOrder): CounterSet {
+function counterSetOf({ set, delta }: CounterOrder): CounterSet {
   return { id: set, delta: BigInt(delta) };
 }

@@ -5,7 +5,7 @@
 import type { Salts, Value } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { Leader, ReadIndex } from '../replication/index.ts';
-import type { SubSet } from '../state/index.ts';
+import type { SubCounterSet } from '../state/index.ts';
 
 /** What a read has to ask about salted keys. */
 export interface SaltedReads {
@@ -18,14 +18,14 @@ export interface SaltedReads {
   sum(
     handle: RequestHandle,
     key: Uint8Array,
-    set: SubSet,
+    set: SubCounterSet,
     weak: boolean,
     done: (sum: Value | null) => void,
   ): void;
 }
 
 /** The parts of a leadership that reads use. */
-export interface AtLeader {
+export interface LeaderContext {
   readonly leader: Leader;
   readonly readIndex: ReadIndex;
   readonly salting: SaltedReads;

@@ -4,11 +4,11 @@
 
 import { NO_BYTES } from '../../../common/bytes.ts';
 import type { Change } from '../../../wire/protocol/index.ts';
-import { type KeyEffect, shown, splitUserKey } from '../state/index.ts';
+import { type KeyEffect, splitUserKey, toClientValue } from '../state/index.ts';
 import { isWithin, type KeyRange } from './key-range.ts';
 
 /** What somebody wants to be told. */
-export interface Wanted {
+export interface WatchFilter {
   readonly range: KeyRange;
   readonly keysOnly: boolean;
 }
@@ -17,13 +17,13 @@ export interface Wanted {
 export function changesOf(
   version: number,
   effects: readonly KeyEffect[],
-  { range, keysOnly }: Wanted,
+  { range, keysOnly }: WatchFilter,
 ): Change[] {
   const changes: Change[] = [];
   for (const { key, stored, touched = false } of effects) {
     if (!isWithin(key, range)) continue;
-    const isBare = stored === null || touched || keysOnly;
-    const { value, codec } = isBare ? { value: NO_BYTES, codec: 0 } : shown(stored);
+    const omitsValue = stored === null || touched || keysOnly;
+    const { value, codec } = omitsValue ? { value: NO_BYTES, codec: 0 } : toClientValue(stored);
     const expiresAt = stored?.expiresAt ?? 0;
     changes.push({
       ...splitUserKey(key),

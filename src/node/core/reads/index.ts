@@ -1,10 +1,10 @@
 /** Gets at every level, scans and watches. */
-export type { AtLeader } from './at-leader.ts';
+export type { LeaderContext } from './at-leader.ts';
 export { LocalReads } from './local-reads.ts';
 export { QuorumReads } from './quorum-reads.ts';
 export { ReadViews } from './read-views.ts';
-export { readRun } from './run-gets.ts';
+export { readCoalescedGets } from './run-gets.ts';
 export { pageBytes, scan, scanView } from './scans.ts';
 export { SharedGets } from './shared-gets.ts';
-export { WatchLoad } from './watch-load.ts';
+export { WatchLimiter } from './watch-load.ts';
 export { Watches } from './watches.ts';

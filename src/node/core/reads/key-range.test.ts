@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { RECORD_MARK, userKey } from '../state/layout.ts';
+import { INTERNAL_KEY_PREFIX, userKey } from '../state/layout.ts';
 import { isWithin, rangeOf } from './key-range.ts';
 
 /** Few bytes, so that keys are equal, begin with each other, and lie at the ends. */
@@ -30,7 +30,7 @@ describe('a range of keys', () => {
     fc.assert(
       fc.property(KEYSPACES, BYTES, (keyspace, key) => {
         expect(isWithin(userKey(keyspace, key), range)).toBe(true);
-        expect(isWithin(Buffer.concat([Buffer.of(RECORD_MARK), key]), range)).toBe(false);
+        expect(isWithin(Buffer.concat([Buffer.of(INTERNAL_KEY_PREFIX), key]), range)).toBe(false);
       }),
     );
   });

@@ -9,11 +9,11 @@ import type { ErrorCode } from '../../../common/errors.ts';
 import type { GetOperation, SessionMark } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
-import type { AtLeader } from './at-leader.ts';
+import type { LeaderContext } from './at-leader.ts';
 import type { SharedGets } from './shared-gets.ts';
 
 /** A follower that cannot answer within this sends the client elsewhere, ms; the leader goes on to the deadline. */
-const WAIT_MS = 250;
+const FOLLOWER_WAIT_MS = 250;
 
 /** Reads that wait at one replica: more are sent elsewhere. Each is looked at again in every tick. */
 const WAITING_MAX = 1_024;
@@ -22,28 +22,28 @@ interface LocalRead {
   readonly handle: RequestHandle;
   readonly key: Uint8Array;
   readonly get: GetOperation;
-  readonly until: number;
+  readonly redirectAt: number;
   /** Those of its marks that are not decided yet. */
-  early: readonly SessionMark[];
+  pendingMarks: readonly SessionMark[];
 }
 
-type Verdict = 'ready' | 'wait' | 'lost';
+type MarkStatus = 'ready' | 'wait' | 'lost';
 
 /** The session and stale reads of one replica. */
 export class LocalReads {
   readonly #gets: SharedGets;
-  readonly #atLeader: () => AtLeader | null;
+  readonly #leaderContext: () => LeaderContext | null;
   readonly #replica: Replica;
   readonly #host: Host;
   #waiting: LocalRead[] = [];
   /** No session read that waits is ready before this is decided. */
-  #wakeAt = Number.POSITIVE_INFINITY;
+  #wakeIndex = Number.POSITIVE_INFINITY;
 
-  constructor(replica: Replica, gets: SharedGets, atLeader: () => AtLeader | null) {
+  constructor(replica: Replica, gets: SharedGets, leaderContext: () => LeaderContext | null) {
     this.#host = replica.host;
     this.#replica = replica;
     this.#gets = gets;
-    this.#atLeader = atLeader;
+    this.#leaderContext = leaderContext;
   }
 
   get isIdle(): boolean {
@@ -52,24 +52,30 @@ export class LocalReads {
 
   /** Takes a get of a client at `READ_SESSION` or `READ_STALE`. */
   read(handle: RequestHandle, key: Uint8Array, get: GetOperation): void {
-    const read: LocalRead = { handle, key, get, until: this.#host.now + WAIT_MS, early: get.early };
-    if (this.#end(read)) return;
+    const read: LocalRead = {
+      handle,
+      key,
+      get,
+      redirectAt: this.#host.now + FOLLOWER_WAIT_MS,
+      pendingMarks: get.early,
+    };
+    if (this.#tryComplete(read)) return;
     // At the leader a fresh confirmation is as fast as waiting for one, and says that nothing is missing.
-    const led = this.#atLeader();
-    if (led?.leader.serving === true && get.level === 'READ_STALE') {
-      return led.readIndex.read(handle, () => this.#gets.add(handle, key, 0, true));
+    const context = this.#leaderContext();
+    if (context?.leader.serving === true && get.level === 'READ_STALE') {
+      return context.readIndex.read(handle, () => this.#gets.add(handle, key, 0, true));
     }
     // Beyond the end of its log: a deposed leader has not heard of it, but one that is confirmed has all that was ever committed.
-    if (led?.leader.serving === true && get.sessionIndex > this.#replica.log.lastIndex) {
-      return led.readIndex.read(handle, () => this.#confirmed(read));
+    if (context?.leader.serving === true && get.sessionIndex > this.#replica.log.lastIndex) {
+      return context.readIndex.read(handle, () => this.#onConfirmed(read));
     }
     this.#wait(read);
   }
 
-  #confirmed(read: LocalRead): void {
+  #onConfirmed(read: LocalRead): void {
     if (read.get.sessionIndex > this.#replica.log.lastIndex) {
       this.#fail(read, 'WRITE_LOST', 'what this session has seen is not there any more');
-    } else if (!this.#end(read)) this.#wait(read);
+    } else if (!this.#tryComplete(read)) this.#wait(read);
   }
 
   #wait(read: LocalRead): void {
@@ -77,18 +83,19 @@ export class LocalReads {
       return this.#fail(read, 'UNAVAILABLE', 'too many reads wait here');
     this.#waiting.push(read);
     this.#replica.hasReads = true;
-    this.#wakeAt = Math.min(this.#wakeAt, needs(read));
+    this.#wakeIndex = Math.min(this.#wakeIndex, requiredIndex(read));
   }
 
   /** Answers what can be answered now. */
   serve(): void {
-    if (this.#waiting.length > 0 && this.#replica.machine.decidedIndex >= this.#wakeAt) this.#look();
+    if (this.#waiting.length > 0 && this.#replica.machine.decidedIndex >= this.#wakeIndex)
+      this.#retryWaiting();
   }
 
-  #look(): void {
-    this.#waiting = this.#waiting.filter((read) => !this.#end(read));
-    this.#wakeAt = this.#waiting.reduce(
-      (least, read) => Math.min(least, needs(read)),
+  #retryWaiting(): void {
+    this.#waiting = this.#waiting.filter((read) => !this.#tryComplete(read));
+    this.#wakeIndex = this.#waiting.reduce(
+      (min, read) => Math.min(min, requiredIndex(read)),
       Number.POSITIVE_INFINITY,
     );
   }
@@ -101,32 +108,32 @@ export class LocalReads {
     this.#waiting = this.#waiting.filter((read) => {
       if (!this.#host.isOpen(read.handle)) return false;
       if (read.handle.deadline <= now) this.#fail(read, 'DEADLINE_EXCEEDED', 'not fresh enough in time');
-      else if (!mayWait && read.until <= now) this.#fail(read, 'UNAVAILABLE', 'this replica is behind');
+      else if (!mayWait && read.redirectAt <= now) this.#fail(read, 'UNAVAILABLE', 'this replica is behind');
       else return true;
       return false;
     });
-    this.#look();
+    this.#retryWaiting();
   }
 
   /** Answers a read or ends it with an error. Returns false if it has to wait. */
-  #end(read: LocalRead): boolean {
-    return read.get.level === 'READ_SESSION' ? this.#endSession(read) : this.#endStale(read);
+  #tryComplete(read: LocalRead): boolean {
+    return read.get.level === 'READ_SESSION' ? this.#tryCompleteSession(read) : this.#tryCompleteStale(read);
   }
 
-  #endSession(read: LocalRead): boolean {
+  #tryCompleteSession(read: LocalRead): boolean {
     const { sessionIndex } = read.get;
     const { machine } = this.#replica;
-    const waits: SessionMark[] = [];
-    for (const mark of read.early) {
-      const verdict = this.#judge(mark);
-      if (verdict === 'lost') {
+    const undecided: SessionMark[] = [];
+    for (const mark of read.pendingMarks) {
+      const status = this.#checkMark(mark);
+      if (status === 'lost') {
         this.#fail(read, 'WRITE_LOST', 'a write that this session has seen is lost', mark.epoch);
         return true;
       }
-      if (verdict === 'wait') waits.push(mark);
+      if (status === 'wait') undecided.push(mark);
     }
-    read.early = waits;
-    if (waits.length > 0 || sessionIndex > machine.decidedIndex) return false;
+    read.pendingMarks = undecided;
+    if (undecided.length > 0 || sessionIndex > machine.decidedIndex) return false;
     // A session that has seen nothing would take an empty replica's word for it: one that is filled in the place of a damaged one.
     if (sessionIndex === 0 && this.#replacesVoter()) return false;
     this.#gets.add(read.handle, read.key, 0, true);
@@ -139,9 +146,9 @@ export class LocalReads {
     return isLearner && record!.voters.some(({ node }) => node === this.#host.options.nodeId);
   }
 
-  #judge({ index, epoch }: SessionMark): Verdict {
+  #checkMark({ index, epoch }: SessionMark): MarkStatus {
     const { log, machine } = this.#replica;
-    const leader = this.#atLeader()?.leader;
+    const leader = this.#leaderContext()?.leader;
     // What is decided tells for good; where not even the state knows so old an epoch, nobody can say that the write survived.
     if (index <= machine.decidedIndex) return machine.epochs.epochAt(index) === epoch ? 'ready' : 'lost';
     // The log of an established leader has all of lower epochs that can still become committed.
@@ -149,22 +156,22 @@ export class LocalReads {
     return isSettled && log.epochAt(index) !== epoch ? 'lost' : 'wait';
   }
 
-  #endStale(read: LocalRead): boolean {
+  #tryCompleteStale(read: LocalRead): boolean {
     const { maxStalenessMs } = read.get;
-    const age = this.#age();
-    if (age === Number.POSITIVE_INFINITY || (maxStalenessMs > 0 && age > maxStalenessMs)) return false;
-    if (this.#replica.leading === null && this.#replica.freshness.isBeingRenewed(age, this.#host.now))
+    const ageMs = this.#stalenessMs();
+    if (ageMs === Number.POSITIVE_INFINITY || (maxStalenessMs > 0 && ageMs > maxStalenessMs)) return false;
+    if (this.#replica.leading === null && this.#replica.freshness.isBeingRenewed(ageMs, this.#host.now))
       return false;
     // Told as of now: what is read later is as fresh at least, but not known to be fresher.
-    this.#gets.add(read.handle, read.key, age, true);
+    this.#gets.add(read.handle, read.key, ageMs, true);
     return true;
   }
 
   /** Age of the decided state, ms. */
-  #age(): number {
+  #stalenessMs(): number {
     const { machine, log, freshness } = this.#replica;
-    const leader = this.#atLeader()?.leader;
-    if (leader?.serving === true) freshness.told(log.commitIndex, leader.quorumContactAt());
+    const leader = this.#leaderContext()?.leader;
+    if (leader?.serving === true) freshness.recordBound(log.commitIndex, leader.quorumContactAt());
     return Math.ceil(freshness.ageMs(machine.decidedIndex, this.#host.now));
   }
 
@@ -181,7 +188,7 @@ export class LocalReads {
 }
 
 /** What has to be decided before a read can be answered; a stale one may become fresh with any entry. */
-function needs({ get, early }: LocalRead): number {
+function requiredIndex({ get, pendingMarks }: LocalRead): number {
   if (get.level === 'READ_STALE') return 0;
-  return early.reduce((most, { index }) => Math.max(most, index), get.sessionIndex);
+  return pendingMarks.reduce((max, { index }) => Math.max(max, index), get.sessionIndex);
 }

@@ -24,12 +24,12 @@ describe('the keys of undecided entries', () => {
     remove(1, 'a');
     remove(1, 'b');
     remove(1, 'a');
-    expect([pending.newestOf(key('a'), 0), pending.newestOf(key('b'), 0)]).toEqual([3, 2]);
-    expect([pending.newestOf(key('a'), 2), pending.newestOf(key('b'), 2)]).toEqual([3, 0]);
+    expect([pending.lastIndexOf(key('a'), 0), pending.lastIndexOf(key('b'), 0)]).toEqual([3, 2]);
+    expect([pending.lastIndexOf(key('a'), 2), pending.lastIndexOf(key('b'), 2)]).toEqual([3, 0]);
     append(1, { kind: 'expireKeys', due: [{ key: key('b'), expiresAt: 5 }] });
     append(1, { kind: 'tick' });
-    expect([pending.newestOf(key('a'), 3), pending.newestOf(key('b'), 3)]).toEqual([0, 4]);
-    expect(pending.newestOf(key('c'), 3)).toBe(0);
+    expect([pending.lastIndexOf(key('a'), 3), pending.lastIndexOf(key('b'), 3)]).toEqual([0, 4]);
+    expect(pending.lastIndexOf(key('c'), 3)).toBe(0);
   });
 
   it('include those that a write only checks, if it checks expiry', () => {
@@ -39,18 +39,18 @@ describe('the keys of undecided entries', () => {
       items: [{ kind: 'check', key: key('a'), condition: { kind: 'exists' } }],
     };
     append(1, check);
-    expect(pending.newestOf(key('a'), 0)).toBe(0);
+    expect(pending.lastIndexOf(key('a'), 0)).toBe(0);
     append(1, check, true);
-    expect(pending.newestOf(key('a'), 0)).toBe(2);
+    expect(pending.lastIndexOf(key('a'), 0)).toBe(2);
   });
 
   it('are forgotten with what is truncated, also when as many other entries have come since', () => {
     const { log, remove, pending } = makeLog();
     remove(1, 'a');
     remove(1, 'b');
-    expect(pending.newestOf(key('b'), 0)).toBe(2);
+    expect(pending.lastIndexOf(key('b'), 0)).toBe(2);
     log.truncate(1);
     remove(2, 'c');
-    expect(['a', 'b', 'c'].map((name) => pending.newestOf(key(name), 0))).toEqual([1, 0, 2]);
+    expect(['a', 'b', 'c'].map((name) => pending.lastIndexOf(key(name), 0))).toEqual([1, 0, 2]);
   });
 });

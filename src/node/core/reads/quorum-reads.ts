@@ -24,8 +24,8 @@ const ROUNDS_MAX = 4;
 /** Who has not answered a round is asked again after this, ms. */
 const ROUND_RETRY_MS = 200;
 /** So long may what was found not be decided here before the voters are asked again, ms; and so often. */
-const RINSE_MS = 200;
-const RINSES_MAX = 2;
+const DECISION_WAIT_MS = 200;
+const RETRIES_MAX = 2;
 /** Numbers of rounds of one run of the process: late answers to another run's questions must not count. */
 const ROUNDS_PER_BOOT = 2 ** 32;
 
@@ -33,8 +33,8 @@ interface QuorumRead {
   readonly handle: RequestHandle;
   readonly key: Uint8Array;
   /** What has to be decided: of several rounds the least, since all of them began after the read. */
-  newest: number;
-  rinses: number;
+  requiredIndex: number;
+  retries: number;
 }
 
 interface Round {
@@ -46,11 +46,11 @@ interface Round {
   readonly voters: readonly string[];
   readonly granted: Set<string>;
   readonly refused: Set<string>;
-  askedAt: number;
+  sentAt: number;
 }
 
 /** A read that waits for an entry to be decided here. */
-interface Rinsed {
+interface WaitingRead {
   readonly read: QuorumRead;
   readonly since: number;
 }
@@ -60,10 +60,10 @@ export class QuorumReads {
   readonly #gets: SharedGets;
   readonly #replica: Replica;
   readonly #host: Host;
-  readonly #pending: PendingKeys;
+  readonly #pendingKeys: PendingKeys;
   #waiting: QuorumRead[] = [];
   readonly #rounds = new Map<number, Round>();
-  #rinsed: Rinsed[] = [];
+  #awaitingDecision: WaitingRead[] = [];
   #nextRound: number;
   /** Rounds of others whose keys are being looked up, by who asked. */
   readonly #lookups = new Map<string, Set<number>>();
@@ -72,33 +72,33 @@ export class QuorumReads {
     this.#host = replica.host;
     this.#replica = replica;
     this.#gets = gets;
-    this.#pending = new PendingKeys(replica.log);
+    this.#pendingKeys = new PendingKeys(replica.log);
     this.#nextRound = this.#host.options.boot * ROUNDS_PER_BOOT + 1;
   }
 
   get isIdle(): boolean {
-    return this.#waiting.length + this.#rounds.size + this.#rinsed.length === 0;
+    return this.#waiting.length + this.#rounds.size + this.#awaitingDecision.length === 0;
   }
 
   /** Takes a get of a client. */
   read(handle: RequestHandle, key: Uint8Array): void {
-    const read = { handle, key, newest: Number.POSITIVE_INFINITY, rinses: 0 };
-    if (!this.#canAsk) return this.#fail(read, 'the voters are being changed');
+    const read = { handle, key, requiredIndex: Number.POSITIVE_INFINITY, retries: 0 };
+    if (!this.#canProbe) return this.#fail(read, 'the voters are being changed');
     this.#waiting.push(read);
     this.#replica.hasReads = true;
-    this.#replica.touch();
+    this.#replica.markDirty();
   }
 
   /** This replica is one of the voters that the record names, and none of former ones may still have to be asked. */
-  get #canAsk(): boolean {
+  get #canProbe(): boolean {
     const { record } = this.#replica;
     if (record === null || record.previousVoters.length > 0) return false;
     const voters = record.voters.map(({ id }) => id);
-    return this.#carries(record.configuration, voters);
+    return this.#isInConfiguration(record.configuration, voters);
   }
 
   /** Whether the last promise made here is for this configuration, with this replica in it. */
-  #carries(configuration: number, voters: readonly string[]): boolean {
+  #isInConfiguration(configuration: number, voters: readonly string[]): boolean {
     const { meta, usable } = this.#replica;
     if (!usable || meta.configuration !== configuration || meta.voters.length !== voters.length) return false;
     return voters.includes(meta.replica) && meta.voters.every(({ id }) => voters.includes(id));
@@ -107,12 +107,12 @@ export class QuorumReads {
   /** Starts rounds for the reads that wait. */
   flush(): void {
     while (this.#waiting.length > 0 && this.#rounds.size < ROUNDS_MAX) {
-      if (!this.#canAsk) return this.#failAll('the voters are being changed');
-      this.#start(this.#takeSome());
+      if (!this.#canProbe) return this.#failAll('the voters are being changed');
+      this.#startRound(this.#takeBatch());
     }
   }
 
-  #takeSome(): QuorumRead[] {
+  #takeBatch(): QuorumRead[] {
     let bytes = 0;
     let count = 0;
     while (count < this.#waiting.length && count < PROBE_KEYS_MAX) {
@@ -123,7 +123,7 @@ export class QuorumReads {
     return this.#waiting.splice(0, count).filter(({ handle }) => this.#host.isOpen(handle));
   }
 
-  #start(reads: QuorumRead[]): void {
+  #startRound(reads: QuorumRead[]): void {
     if (reads.length === 0) return;
     const { meta } = this.#replica;
     const round: Round = {
@@ -134,14 +134,14 @@ export class QuorumReads {
       voters: meta.voters.map(({ id }) => id),
       granted: new Set([meta.replica]),
       refused: new Set(),
-      askedAt: this.#host.now,
+      sentAt: this.#host.now,
     };
     this.#rounds.set(round.round, round);
-    this.#ask(round);
-    this.#settle(round);
+    this.#sendProbes(round);
+    this.#tryCompleteRound(round);
   }
 
-  #ask({ round, reads, configuration, voters, granted, refused }: Round): void {
+  #sendProbes({ round, reads, configuration, voters, granted, refused }: Round): void {
     const { meta } = this.#replica;
     const probe: Probe = { round, configuration, voters, keys: reads.map(({ key }) => key) };
     for (const voter of meta.voters) {
@@ -160,25 +160,25 @@ export class QuorumReads {
       const probeReply = { round, granted, newest, commitIndex: log.commitIndex, commitEpoch };
       this.#replica.send(from, meta.promiseEpoch, { body: 'probeReply', probeReply });
     };
-    if (!this.#carries(configuration, voters)) return reply(false, []);
+    if (!this.#isInConfiguration(configuration, voters)) return reply(false, []);
     const lookups = this.#lookups.get(from.id) ?? new Set();
     // Who gets no answer asks again: no more work for one who is slow than there is already.
     if (lookups.has(round) || lookups.size >= ROUNDS_MAX) return;
     this.#lookups.set(from.id, lookups.add(round));
-    const newest = keys.map((key) => this.#pending.newestOf(key, machine.decidedIndex));
-    let open = 1;
+    const newest = keys.map((key) => this.#pendingKeys.lastIndexOf(key, machine.decidedIndex));
+    let outstanding = 1;
     let failed = false;
-    const closed = (): void => {
-      open--;
-      if (open > 0) return;
+    const onLookupDone = (): void => {
+      outstanding--;
+      if (outstanding > 0) return;
       lookups.delete(round);
       if (lookups.size === 0) this.#lookups.delete(from.id);
       // While the keys were looked up, another promise may have been made.
-      if (!failed) reply(this.#carries(configuration, voters), newest);
+      if (!failed) reply(this.#isInConfiguration(configuration, voters), newest);
     };
     for (const [at, key] of keys.entries()) {
       if (newest[at]! > 0) continue;
-      open++;
+      outstanding++;
       machine.read(
         key,
         () => true,
@@ -186,11 +186,11 @@ export class QuorumReads {
           if (error !== null) failed = true;
           // A delete leaves no version behind: it may have been any entry that is decided.
           else newest[at] = stored === null ? machine.decidedIndex : stored.version;
-          closed();
+          onLookupDone();
         },
       );
     }
-    closed();
+    onLookupDone();
   }
 
   /** A voter has answered, with the epoch that it has promised. */
@@ -207,31 +207,31 @@ export class QuorumReads {
       round.newest[at] = Math.max(round.newest[at]!, reply.newest[at] ?? Number.POSITIVE_INFINITY);
     }
     round.granted.add(from);
-    this.#settle(round);
+    this.#tryCompleteRound(round);
   }
 
-  #settle(round: Round): void {
+  #tryCompleteRound(round: Round): void {
     if (round.granted.size < quorumSize(round.voters.length)) return;
-    if (!this.#carries(round.configuration, round.voters)) return this.#abandon(round);
+    if (!this.#isInConfiguration(round.configuration, round.voters)) return this.#abandon(round);
     this.#rounds.delete(round.round);
     const { decidedIndex } = this.#replica.machine;
     for (const [at, read] of round.reads.entries()) {
-      const own = this.#pending.newestOf(read.key, decidedIndex);
-      read.newest = Math.min(read.newest, Math.max(own, round.newest[at]!));
-      this.#rinsed.push({ read, since: this.#host.now });
+      const localIndex = this.#pendingKeys.lastIndexOf(read.key, decidedIndex);
+      read.requiredIndex = Math.min(read.requiredIndex, Math.max(localIndex, round.newest[at]!));
+      this.#awaitingDecision.push({ read, since: this.#host.now });
     }
-    this.#replica.touch();
+    this.#replica.markDirty();
   }
 
   /** Answers the reads for which enough is decided. */
   serve(): void {
-    if (this.#rinsed.length === 0) return;
+    if (this.#awaitingDecision.length === 0) return;
     const { decidedIndex } = this.#replica.machine;
-    const before = this.#rinsed;
-    this.#rinsed = before.filter(({ read }) => read.newest > decidedIndex);
-    if (this.#rinsed.length === before.length) return;
+    const before = this.#awaitingDecision;
+    this.#awaitingDecision = before.filter(({ read }) => read.requiredIndex > decidedIndex);
+    if (this.#awaitingDecision.length === before.length) return;
     for (const { read } of before) {
-      if (read.newest <= decidedIndex) this.#gets.add(read.handle, read.key);
+      if (read.requiredIndex <= decidedIndex) this.#gets.add(read.handle, read.key);
     }
   }
 
@@ -240,34 +240,34 @@ export class QuorumReads {
     const { now } = this.#host;
     for (const round of this.#rounds.values()) {
       // Answers to the former voters' configuration can count no more.
-      if (!this.#carries(round.configuration, round.voters)) this.#abandon(round);
+      if (!this.#isInConfiguration(round.configuration, round.voters)) this.#abandon(round);
       // Each of them is told that its time is over.
-      else if (round.reads.filter(({ handle }) => this.#isWanted(handle)).length === 0)
+      else if (round.reads.filter(({ handle }) => this.#keepOrExpire(handle)).length === 0)
         this.#rounds.delete(round.round);
-      else if (now - round.askedAt >= ROUND_RETRY_MS) {
-        round.askedAt = now;
+      else if (now - round.sentAt >= ROUND_RETRY_MS) {
+        round.sentAt = now;
         round.refused.clear();
-        this.#ask(round);
+        this.#sendProbes(round);
       }
     }
-    const late = this.#rinsed.filter(({ since }) => now - since >= RINSE_MS);
+    const late = this.#awaitingDecision.filter(({ since }) => now - since >= DECISION_WAIT_MS);
     if (late.length > 0) {
-      this.#rinsed = this.#rinsed.filter(({ since }) => now - since < RINSE_MS);
-      for (const { read } of late) this.#rinse(read);
-      this.#replica.touch();
+      this.#awaitingDecision = this.#awaitingDecision.filter(({ since }) => now - since < DECISION_WAIT_MS);
+      for (const { read } of late) this.#retry(read);
+      this.#replica.markDirty();
     }
-    this.#waiting = this.#waiting.filter(({ handle }) => this.#isWanted(handle));
+    this.#waiting = this.#waiting.filter(({ handle }) => this.#keepOrExpire(handle));
   }
 
   /** Asks again: what was waited for may have been truncated. In the end the leader knows best. */
-  #rinse(read: QuorumRead): void {
-    read.rinses++;
-    if (read.rinses > RINSES_MAX) this.#fail(read, 'this voter does not hear what is decided');
+  #retry(read: QuorumRead): void {
+    read.retries++;
+    if (read.retries > RETRIES_MAX) this.#fail(read, 'this voter does not hear what is decided');
     else this.#waiting.push(read);
   }
 
   /** Whether somebody still waits for the answer; tells who has waited for too long. */
-  #isWanted(handle: RequestHandle): boolean {
+  #keepOrExpire(handle: RequestHandle): boolean {
     if (!this.#host.isOpen(handle)) return false;
     if (handle.deadline > this.#host.now) return true;
     const message = 'no quorum of voters answered, or what they told was not decided in time';
@@ -286,11 +286,11 @@ export class QuorumReads {
 
   #failAll(message: string): void {
     const rounds = [...this.#rounds.values()].flatMap(({ reads }) => reads);
-    const rinsed = this.#rinsed.map(({ read }) => read);
-    for (const read of [...this.#waiting, ...rounds, ...rinsed]) this.#fail(read, message);
+    const awaiting = this.#awaitingDecision.map(({ read }) => read);
+    for (const read of [...this.#waiting, ...rounds, ...awaiting]) this.#fail(read, message);
     this.#waiting = [];
     this.#rounds.clear();
-    this.#rinsed = [];
+    this.#awaitingDecision = [];
   }
 
   /** This replica answers nothing any more. */

@@ -23,16 +23,16 @@ export interface StateView {
   readonly keyspace: string;
 }
 
-interface Kept extends StateView {
+interface RetainedView extends StateView {
   usedAt: number;
   /** Pages that are being read. */
-  reading: number;
+  pinCount: number;
 }
 
 /** The read views of one node. */
 export class ReadViews {
   readonly #host: Host;
-  readonly #kept = new Map<string, Kept>();
+  readonly #views = new Map<string, RetainedView>();
   /** Views that are being opened to be kept. */
   #opening = 0;
 
@@ -41,12 +41,12 @@ export class ReadViews {
   }
 
   get size(): number {
-    return this.#kept.size;
+    return this.#views.size;
   }
 
   /** Takes a place for a view that is to be kept; returns why there is none. It is given back by `keep`, or `release`. */
   reserve(partition: number): RingkeepError | null {
-    if (this.#kept.size + this.#opening < READ_VIEWS_MAX) {
+    if (this.#views.size + this.#opening < READ_VIEWS_MAX) {
       this.#opening++;
       return null;
     }
@@ -55,46 +55,46 @@ export class ReadViews {
   }
 
   /** A view for which there is a place is not kept after all. */
-  release(): void {
+  cancelReservation(): void {
     this.#opening--;
   }
 
   /** Keeps a view open for which a place was reserved, and returns its id. */
-  keep(state: StateView): string {
+  retain(state: StateView): string {
     this.#opening--;
     const id = readViewId(this.#host.options.nodeId, this.#host.uniqueId());
-    this.#kept.set(id, { ...state, usedAt: this.#host.now, reading: 0 });
+    this.#views.set(id, { ...state, usedAt: this.#host.now, pinCount: 0 });
     return id;
   }
 
   /** The view of that id, which is in use until `released`; undefined: it is not there any more. */
-  use(id: string): StateView | undefined {
-    const kept = this.#kept.get(id);
-    if (kept === undefined || kept.view.isRevoked) return undefined;
-    kept.reading++;
-    kept.usedAt = this.#host.now;
-    return kept;
+  pin(id: string): StateView | undefined {
+    const retained = this.#views.get(id);
+    if (retained === undefined || retained.view.isRevoked) return undefined;
+    retained.pinCount++;
+    retained.usedAt = this.#host.now;
+    return retained;
   }
 
   /** A page has been read. */
-  released(id: string): void {
-    const kept = this.#kept.get(id);
-    if (kept === undefined) return;
-    kept.reading--;
-    kept.usedAt = this.#host.now;
+  unpin(id: string): void {
+    const retained = this.#views.get(id);
+    if (retained === undefined) return;
+    retained.pinCount--;
+    retained.usedAt = this.#host.now;
   }
 
   /** Gives a view up. */
   close(id: string): void {
-    const kept = this.#kept.get(id);
-    if (kept === undefined) return;
-    this.#kept.delete(id);
-    this.#host.store({ kind: 'closeView', view: kept.view });
+    const retained = this.#views.get(id);
+    if (retained === undefined) return;
+    this.#views.delete(id);
+    this.#host.store({ kind: 'closeView', view: retained.view });
   }
 
   /** Closes the views that are idle, and those that the store has revoked. */
   tick(): void {
-    for (const [id, { view, usedAt, reading }] of this.#kept)
-      if (reading === 0 && (view.isRevoked || this.#host.now - usedAt >= READ_VIEW_IDLE_MS)) this.close(id);
+    for (const [id, { view, usedAt, pinCount }] of this.#views)
+      if (pinCount === 0 && (view.isRevoked || this.#host.now - usedAt >= READ_VIEW_IDLE_MS)) this.close(id);
   }
 }

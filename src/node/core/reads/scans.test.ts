@@ -13,7 +13,7 @@ const PAGE: ScanOperation = {
   allKeyspaces: false,
 };
 
-function led(): CoreBench {
+function leaderBench(): CoreBench {
   const random = createRandom(1);
   // Ids are to be unique.
   const bench = new CoreBench(['a', 'b', 'c'], { random: () => random.next() });
@@ -23,12 +23,16 @@ function led(): CoreBench {
   return bench;
 }
 
-function ask(bench: CoreBench, asked: Partial<ScanOperation>, node = 'a'): () => Reply | undefined {
-  const id = bench.put(node, { sequence: 1_000, operation: 'scan', scan: { ...PAGE, ...asked } });
+function requestScan(
+  bench: CoreBench,
+  overrides: Partial<ScanOperation>,
+  node = 'a',
+): () => Reply | undefined {
+  const id = bench.put(node, { sequence: 1_000, operation: 'scan', scan: { ...PAGE, ...overrides } });
   return () => bench.node(node).replies.find((reply) => reply.id === id);
 }
 
-function told(reply: Reply | undefined): string {
+function formatReply(reply: Reply | undefined): string {
   return (
     reply?.rows?.rows.map(({ key, value }) => `${toLatin1(key)}=${toLatin1(value)}`).join(' ') ??
     reply?.failure?.code ??
@@ -38,9 +42,9 @@ function told(reply: Reply | undefined): string {
 
 describe('a page', () => {
   it('is refused if keys were salted while it was read, and its reader leads no more', () => {
-    const bench = led();
+    const bench = leaderBench();
     const node = bench.node('a');
-    const answer = ask(bench, {});
+    const answer = requestScan(bench, {});
     node.disk = false;
     bench.pump();
     node.replica.machine.salts.set(Buffer.from('k'), {
@@ -51,30 +55,32 @@ describe('a page', () => {
     node.replica.stepDown('in a test');
     node.disk = true;
     bench.pump();
-    expect(told(answer())).toBe('NOT_LEADER');
+    expect(formatReply(answer())).toBe('NOT_LEADER');
   });
 });
 
 describe('a read view', () => {
   it('is there while it is used, and gone a minute later', () => {
-    const bench = led();
-    const opened = ask(bench, { viewUse: 'VIEW_OPEN' });
+    const bench = leaderBench();
+    const opened = requestScan(bench, { viewUse: 'VIEW_OPEN' });
     bench.pump();
     const { view } = opened()!.rows!;
     bench.put('a', { sequence: 2, key: Buffer.from('k') }, Buffer.from('later'));
     const read = (afterMs: number): string => {
       bench.advance(afterMs);
-      const answer = ask(bench, { view: view! });
+      const answer = requestScan(bench, { view: view! });
       bench.pump();
-      return told(answer());
+      return formatReply(answer());
     };
     const almost = READ_VIEW_IDLE_MS - 1_000;
     expect([read(almost), read(almost), read(READ_VIEW_IDLE_MS + 100)]).toEqual(['k=v', 'k=v', 'VIEW_GONE']);
   });
 
   it('is refused beyond their number, also if they are opened at once', () => {
-    const bench = led();
-    const answers = Array.from({ length: READ_VIEWS_MAX + 10 }, () => ask(bench, { viewUse: 'VIEW_OPEN' }));
+    const bench = leaderBench();
+    const answers = Array.from({ length: READ_VIEWS_MAX + 10 }, () =>
+      requestScan(bench, { viewUse: 'VIEW_OPEN' }),
+    );
     bench.pump();
     const refused = answers.filter((answer) => answer()?.failure?.code === 'OVERLOADED');
     expect([refused.length, bench.node('a').core.views.size]).toEqual([10, READ_VIEWS_MAX]);

@@ -19,34 +19,34 @@ import type { Host, RequestHandle } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
 import {
   DamagedRowError,
-  damagedRead,
+  damagedReadError,
   decodeValue,
-  failedRead,
   hasLostKeys,
-  isSubSet,
-  lostRefusal,
+  isSubCounterSet,
+  lostKeyError,
+  readError,
   rowKey,
   type SaltSets,
   type StoredValue,
-  shown,
   splitUserKey,
   storeKey,
   TABLE_VALUES,
+  toClientValue,
   userKey,
 } from '../state/index.ts';
-import type { AtLeader, SaltedReads } from './at-leader.ts';
+import type { LeaderContext, SaltedReads } from './at-leader.ts';
 import { type KeyRange, rangeOf } from './key-range.ts';
 import type { ReadViews, StateView } from './read-views.ts';
 
 /** Bytes of a scan's page. */
-export function pageBytes(asked: number): number {
-  return Math.min(Math.max(asked, 1), SCAN_BYTES_MAX);
+export function pageBytes(requestedBytes: number): number {
+  return Math.min(Math.max(requestedBytes, 1), SCAN_BYTES_MAX);
 }
 
 /** Answers one page: as linearizable as a get. */
 export function scan(
   replica: Replica,
-  led: AtLeader,
+  context: LeaderContext,
   views: ReadViews,
   handle: RequestHandle,
   request: Request,
@@ -54,46 +54,46 @@ export function scan(
   const { host, partition, machine } = replica;
   const { keyspace } = request;
   const { revision } = machine.salts;
-  const keeps = request.scan!.viewUse === 'VIEW_OPEN';
-  const refusal = keeps ? refusalOfView(replica, views, keyspace) : null;
+  const retainsView = request.scan!.viewUse === 'VIEW_OPEN';
+  const refusal = retainsView ? reserveView(replica, views, keyspace) : null;
   if (refusal !== null) return host.fail(handle, refusal);
-  machine.openView(keeps ? 'readView' : 'page', (error, mark, view) => {
-    const drop = (): void => {
+  machine.openView(retainsView ? 'readView' : 'page', (error, mark, view) => {
+    const closeView = (): void => {
       if (view !== undefined) host.store({ kind: 'closeView', view });
-      if (keeps) views.release();
+      if (retainsView) views.cancelReservation();
     };
     if (error !== null || view === undefined) {
-      drop();
-      return host.fail(handle, failedRead(partition, error));
+      closeView();
+      return host.fail(handle, readError(partition, error));
     }
     const state = { replica, view, generation: machine.generation, index: mark.index, keyspace };
     readPage(host, state, request, (failure, rows) => {
-      if (!keeps || rows === null) drop();
-      if (rows === null) return host.fail(handle, failure ?? damagedRead(partition));
+      if (!retainsView || rows === null) closeView();
+      if (rows === null) return host.fail(handle, failure ?? damagedReadError(partition));
       const done = (): void => {
-        if (keeps && host.isOpen(handle)) rows.view = views.keep(state);
-        else if (keeps) drop();
-        host.reply(handle, { result: 'rows', rows: asAsked(request, rows) });
+        if (retainsView && host.isOpen(handle)) rows.view = views.retain(state);
+        else if (retainsView) closeView();
+        host.reply(handle, { result: 'rows', rows: packIfRequested(request, rows) });
       };
-      const again = (): void => {
-        if (keeps) drop();
-        if (!led.leader.isCurrent) replica.refuse(handle, 'NOT_LEADER', 'deposed');
-        else if (host.isOpen(handle)) scan(replica, led, views, handle, request);
+      const retry = (): void => {
+        if (retainsView) closeView();
+        if (!context.leader.isCurrent) replica.refuse(handle, 'NOT_LEADER', 'deposed');
+        else if (host.isOpen(handle)) scan(replica, context, views, handle, request);
       };
       // The view may show a part of what has been salted or unsalted since.
-      if (machine.salts.revision !== revision) again();
-      else if (keeps || request.scan!.content === 'SCAN_KEYS') done();
-      else sumUp(replica.machine.salts, led.salting, handle, rows.rows, done, again);
+      if (machine.salts.revision !== revision) retry();
+      else if (retainsView || request.scan!.content === 'SCAN_KEYS') done();
+      else sumSaltedCounters(replica.machine.salts, context.salting, handle, rows.rows, done, retry);
     });
   });
 }
 
-function asAsked({ scan }: Request, page: Rows): Rows {
+function packIfRequested({ scan }: Request, page: Rows): Rows {
   return scan!.packed && !scan!.allKeyspaces ? { ...page, rows: [], packed: packRows(page.rows) } : page;
 }
 
 /** Takes a place for a read view of a keyspace, or returns why there can be none. */
-function refusalOfView(replica: Replica, views: ReadViews, keyspace: string): RingkeepError | null {
+function reserveView(replica: Replica, views: ReadViews, keyspace: string): RingkeepError | null {
   const { machine, partition } = replica;
   const isSalted = [...machine.salts.all()].some(
     ([name, { counter }]) =>
@@ -112,27 +112,31 @@ export function scanView(views: ReadViews, host: Host, handle: RequestHandle, re
     views.close(id);
     return host.reply(handle, { result: 'rows', rows: { rows: [], cursor: NO_BYTES } });
   }
-  const state = views.use(id);
-  if (state === undefined) return host.fail(handle, viewGone(partition));
+  const state = views.pin(id);
+  if (state === undefined) return host.fail(handle, viewGoneError(partition));
   if (state.keyspace !== request.keyspace) {
-    views.released(id);
+    views.unpin(id);
     return host.fail(handle, new RingkeepError('INVALID_ARGUMENT', 'the read view is of another keyspace'));
   }
   readPage(host, state, request, (failure, rows) => {
-    views.released(id);
-    if (rows !== null) host.reply(handle, { result: 'rows', rows: asAsked(request, rows) });
-    else host.fail(handle, state.view.isRevoked ? viewGone(partition) : (failure ?? damagedRead(partition)));
+    views.unpin(id);
+    if (rows !== null) host.reply(handle, { result: 'rows', rows: packIfRequested(request, rows) });
+    else
+      host.fail(
+        handle,
+        state.view.isRevoked ? viewGoneError(partition) : (failure ?? damagedReadError(partition)),
+      );
   });
 }
 
-function viewGone(partition: number): RingkeepError {
+function viewGoneError(partition: number): RingkeepError {
   const text =
     'the read view has ended: it was idle for a minute, its node stopped, or open views retained too much old data; open a new view';
   return new RingkeepError('VIEW_GONE', text, 'not_applied', { partition });
 }
 
 /** The part of a range that a cursor has left. Going back it names the last key that was told, else one behind that. */
-function leftOf({ from, to }: KeyRange, { cursor, reverse }: ScanOperation): KeyRange {
+function remainingRange({ from, to }: KeyRange, { cursor, reverse }: ScanOperation): KeyRange {
   if (cursor.byteLength === 0) return { from, to };
   if (reverse) return { from, to: Buffer.compare(cursor, to) < 0 ? cursor : to };
   return { from: Buffer.compare(cursor, from) > 0 ? cursor : from, to };
@@ -148,11 +152,11 @@ function readPage(
   const { partition } = replica;
   const scan = request.scan!;
   const { reverse = false, rowsMax = 0, content = 'SCAN_ROWS' } = scan;
-  const { from, to } = leftOf(rangeOf(request.keyspace, scan), scan);
-  const took = (error: DiskError | null, page?: Page): void => {
-    if (error?.code === 'EIO') replica.readFailed('a page of a scan', error);
-    if (error !== null || page === undefined) return done(failedRead(partition, error), null);
-    const rows = pageRows(page, content === 'SCAN_ROWS');
+  const { from, to } = remainingRange(rangeOf(request.keyspace, scan), scan);
+  const onPage = (error: DiskError | null, page?: Page): void => {
+    if (error?.code === 'EIO') replica.onReadError('a page of a scan', error);
+    if (error !== null || page === undefined) return done(readError(partition, error), null);
+    const rows = decodeRows(page, content === 'SCAN_ROWS');
     if (rows === null) {
       replica.markDamaged('a value failed its checksum in a scan');
       return done(null, null);
@@ -161,12 +165,12 @@ function readPage(
     const lastKey = last === undefined ? NO_BYTES : rowKey(last.key);
     const next = reverse ? lastKey : keyAfter(lastKey);
     const cursor = page.more ? next : NO_BYTES;
-    const passed = !page.more ? { from, to } : reverse ? { from: next, to } : { from, to: next };
-    if (hasLostKeys(replica.meta, passed)) return done(lostRefusal(partition), null);
+    const scannedRange = !page.more ? { from, to } : reverse ? { from: next, to } : { from, to: next };
+    if (hasLostKeys(replica.meta, scannedRange)) return done(lostKeyError(partition), null);
     const count = content === 'SCAN_COUNT' ? (page.count ?? rows.length) : 0;
     done(null, { rows: count > 0 ? [] : rows, cursor, index, count });
   };
-  if (Buffer.compare(from, to) >= 0) return took(null, { rows: [], more: false });
+  if (Buffer.compare(from, to) >= 0) return onPage(null, { rows: [], more: false });
   host.store({
     kind: 'readView',
     view,
@@ -176,42 +180,42 @@ function readPage(
     rowsMax: rowsMax > 0 ? Math.min(rowsMax, SCAN_ROWS_MAX) : SCAN_ROWS_MAX,
     reverse,
     lastOnly: content === 'SCAN_COUNT',
-    done: took,
+    done: onPage,
   });
 }
 
 /** Has salted counters in a page show what they have come to; `again`: they have changed meanwhile. */
-function sumUp(
+function sumSaltedCounters(
   salts: SaltSets,
   salting: SaltedReads,
   handle: RequestHandle,
   rows: Row[],
   done: () => void,
-  again: () => void,
+  retry: () => void,
 ): void {
-  if (![...salts.all()].some(([, set]) => isSubSet(set))) return done();
-  let missing = 1;
+  if (![...salts.all()].some(([, set]) => isSubCounterSet(set))) return done();
+  let outstanding = 1;
   let isStale = false;
-  const ended = (): void => {
-    missing--;
-    if (missing === 0) (isStale ? again : done)();
+  const onSumDone = (): void => {
+    outstanding--;
+    if (outstanding === 0) (isStale ? retry : done)();
   };
   for (const [at, row] of rows.entries()) {
     const key = userKey(row.keyspace, row.key);
-    const set = salts.subSetOf(key);
+    const set = salts.subCounterSetOf(key);
     if (set === null) continue;
-    missing++;
+    outstanding++;
     salting.sum(handle, key, set, true, (sum) => {
       if (sum === null) isStale = true;
       else rows[at] = { ...row, value: sum.value, codec: sum.codec, version: sum.version };
-      ended();
+      onSumDone();
     });
   }
-  ended();
+  onSumDone();
 }
 
 /** Rows as clients see them; null: one of them is not what was written. */
-function pageRows({ rows }: Page, withValues: boolean): Row[] | null {
+function decodeRows({ rows }: Page, withValues: boolean): Row[] | null {
   const page: Row[] = [];
   // The name of a keyspace is decoded once, not for each row.
   let prefix = NO_BYTES;
@@ -226,7 +230,7 @@ function pageRows({ rows }: Page, withValues: boolean): Row[] | null {
       return null;
     }
     const { version, expiresAt } = stored;
-    const content = withValues ? shown(stored) : { value: NO_BYTES, codec: 0 };
+    const content = withValues ? toClientValue(stored) : { value: NO_BYTES, codec: 0 };
     if (prefix.length === 0 || compareAt(row, 0, prefix.length, prefix) !== 0) {
       keyspace = splitUserKey(row).keyspace;
       prefix = row.subarray(0, 1 + row[0]!);

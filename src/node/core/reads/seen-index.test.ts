@@ -45,7 +45,7 @@ describe.each(GETS)('%s', (_name, nodeId, request) => {
       node.rows.clear();
       for (const [name, row] of rowsBefore) node.rows.set(name, row);
     }
-    node.letReads();
+    node.resumeReads();
     bench.pump();
     const reply = node.replies.find((one) => one.id === id)!;
     const { found, value, seenIndex } = reply.value ?? reply.values!.values[0]!;

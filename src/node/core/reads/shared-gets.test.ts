@@ -26,7 +26,7 @@ function put(sequence: number, value: string): void {
 }
 
 function shared(node = 'a'): number {
-  return bench.node(node).core.figures().sharedReads;
+  return bench.node(node).core.stats().sharedReads;
 }
 
 it('read the store once for each key, and all are told', () => {

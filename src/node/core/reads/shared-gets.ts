@@ -7,10 +7,10 @@
 import { toLatin1 } from '../../../common/bytes.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
-import { answerOf, failedRead, type SubSet } from '../state/index.ts';
-import type { AtLeader } from './at-leader.ts';
+import { buildGetReply, readError, type SubCounterSet } from '../state/index.ts';
+import type { LeaderContext } from './at-leader.ts';
 
-interface Waiting {
+interface PendingGet {
   readonly handle: RequestHandle;
   /** Age of the state that was good enough, which a stale read is told, ms. */
   readonly stalenessMs: number;
@@ -18,21 +18,21 @@ interface Waiting {
   readonly weak: boolean;
 }
 
-interface Group {
+interface KeyGroup {
   readonly key: Uint8Array;
-  readonly all: Waiting[];
+  readonly gets: PendingGet[];
 }
 
 /** The gets of one replica. */
 export class SharedGets {
-  readonly #atLeader: () => AtLeader | null;
+  readonly #leaderContext: () => LeaderContext | null;
   readonly #counts: { sharedReads: number };
   readonly #replica: Replica;
-  #groups = new Map<string, Group>();
+  #groups = new Map<string, KeyGroup>();
 
-  constructor(replica: Replica, atLeader: () => AtLeader | null, counts: { sharedReads: number }) {
+  constructor(replica: Replica, leaderContext: () => LeaderContext | null, counts: { sharedReads: number }) {
     this.#replica = replica;
-    this.#atLeader = atLeader;
+    this.#leaderContext = leaderContext;
     this.#counts = counts;
   }
 
@@ -44,10 +44,10 @@ export class SharedGets {
   add(handle: RequestHandle, key: Uint8Array, stalenessMs = 0, weak = false): void {
     const text = toLatin1(key);
     const group = this.#groups.get(text);
-    if (group === undefined) this.#groups.set(text, { key, all: [{ handle, stalenessMs, weak }] });
-    else group.all.push({ handle, stalenessMs, weak });
+    if (group === undefined) this.#groups.set(text, { key, gets: [{ handle, stalenessMs, weak }] });
+    else group.gets.push({ handle, stalenessMs, weak });
     this.#replica.hasReads = true;
-    this.#replica.touch();
+    this.#replica.markDirty();
   }
 
   /** Reads each key once. */
@@ -58,42 +58,42 @@ export class SharedGets {
     for (const group of groups.values()) this.#read(group);
   }
 
-  #read({ key, all }: Group): void {
+  #read({ key, gets }: KeyGroup): void {
     const { host, partition, machine } = this.#replica;
-    const set = machine.salts.subSetOf(key);
+    const set = machine.salts.subCounterSetOf(key);
     if (set !== null) {
-      for (const waiting of all) this.#sum(key, set, waiting);
+      for (const pending of gets) this.#sum(key, set, pending);
       return;
     }
     const { revision } = machine.salts;
-    this.#counts.sharedReads += all.length - 1;
-    const wanted = (): boolean => all.some(({ handle }) => host.isOpen(handle));
-    machine.read(key, wanted, (error, stored, index) => {
+    this.#counts.sharedReads += gets.length - 1;
+    const isWanted = (): boolean => gets.some(({ handle }) => host.isOpen(handle));
+    machine.read(key, isWanted, (error, stored, index) => {
       if (error !== null) {
-        for (const { handle } of all) host.fail(handle, failedRead(partition, error));
+        for (const { handle } of gets) host.fail(handle, readError(partition, error));
         return;
       }
       // What was read may be a part of a counter that was salted meanwhile, or of one that is not any more.
-      if (machine.salts.revision !== revision) return this.#again(key, all);
-      const found = answerOf(stored, partition, index);
-      found.salts = this.#atLeader()?.salting.copiesOf(key) ?? null;
-      for (const { handle, stalenessMs } of all)
+      if (machine.salts.revision !== revision) return this.#requeue(key, gets);
+      const found = buildGetReply(stored, partition, index);
+      found.salts = this.#leaderContext()?.salting.copiesOf(key) ?? null;
+      for (const { handle, stalenessMs } of gets)
         host.reply(handle, { result: 'value', value: stalenessMs === 0 ? found : { ...found, stalenessMs } });
     });
   }
 
-  #again(key: Uint8Array, all: readonly Waiting[]): void {
-    for (const { handle, stalenessMs, weak } of all) this.add(handle, key, stalenessMs, weak);
+  #requeue(key: Uint8Array, gets: readonly PendingGet[]): void {
+    for (const { handle, stalenessMs, weak } of gets) this.add(handle, key, stalenessMs, weak);
   }
 
   /** Has the leader sum a salted counter up; a follower does not hear of all that sums have to show. */
-  #sum(key: Uint8Array, set: SubSet, waiting: Waiting): void {
-    const { handle, stalenessMs, weak } = waiting;
-    const led = this.#atLeader();
-    if (led === null)
+  #sum(key: Uint8Array, set: SubCounterSet, pending: PendingGet): void {
+    const { handle, stalenessMs, weak } = pending;
+    const context = this.#leaderContext();
+    if (context === null)
       return this.#replica.redirect(handle, 'UNAVAILABLE', 'a salted counter is read at its leader');
-    led.salting.sum(handle, key, set, weak, (sum) => {
-      if (sum === null) this.#again(key, [waiting]);
+    context.salting.sum(handle, key, set, weak, (sum) => {
+      if (sum === null) this.#requeue(key, [pending]);
       else this.#replica.host.reply(handle, { result: 'value', value: { ...sum, stalenessMs } });
     });
   }
@@ -103,7 +103,7 @@ export class SharedGets {
     const groups = this.#groups;
     this.#groups = new Map();
     const { host, partition } = this.#replica;
-    for (const { all } of groups.values())
-      for (const { handle } of all) host.fail(handle, failedRead(partition, null));
+    for (const { gets } of groups.values())
+      for (const { handle } of gets) host.fail(handle, readError(partition, null));
   }
 }

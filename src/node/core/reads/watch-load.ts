@@ -7,34 +7,34 @@ import { assert } from '../../../common/errors.ts';
 import { WATCH_READS_MAX, WATCHES_WAITING_MAX } from '../../../common/limits.ts';
 
 /** The watches of one node. */
-export class WatchLoad {
-  waiting = 0;
-  #reading = 0;
+export class WatchLimiter {
+  waitingCount = 0;
+  #activeReads = 0;
   readonly #queue: (() => boolean)[] = [];
 
   /** Whether one more may wait. */
-  get hasRoom(): boolean {
-    return this.waiting < WATCHES_WAITING_MAX;
+  get hasCapacity(): boolean {
+    return this.waitingCount < WATCHES_WAITING_MAX;
   }
 
   /** Calls `read` when it is its turn, perhaps now. It returns whether it reads, and then says so when it has: `done`. */
-  turn(read: () => boolean): void {
+  scheduleRead(read: () => boolean): void {
     this.#queue.push(read);
-    this.#next();
+    this.#startQueued();
   }
 
   /** One has read its part. */
-  done(): void {
-    this.#reading--;
-    assert(this.#reading >= 0, 'a turn ends once');
-    this.#next();
+  finishRead(): void {
+    this.#activeReads--;
+    assert(this.#activeReads >= 0, 'a turn ends once');
+    this.#startQueued();
   }
 
-  #next(): void {
-    while (this.#reading < WATCH_READS_MAX) {
+  #startQueued(): void {
+    while (this.#activeReads < WATCH_READS_MAX) {
       const read = this.#queue.shift();
       if (read === undefined) return;
-      if (read()) this.#reading++;
+      if (read()) this.#activeReads++;
     }
   }
 }

@@ -17,7 +17,7 @@ const ALL: WatchOperation = {
 };
 
 /** Three nodes, of which `a` leads, and has counted `n` up so often, and put a value each time. */
-function counted(times: number): CoreBench {
+function benchWithWrites(times: number): CoreBench {
   const bench = new CoreBench(['a', 'b', 'c']);
   bench.lead('a', 1);
   for (let sequence = 1; sequence <= 2 * times; sequence += 2) {
@@ -31,13 +31,13 @@ function counted(times: number): CoreBench {
 }
 
 /** Asks `a`, and returns how to look for the answer. */
-function watch(bench: CoreBench, asked: Partial<WatchOperation>): () => string {
-  const id = bench.put('a', { sequence: 1_000, operation: 'watch', watch: { ...ALL, ...asked } });
+function watch(bench: CoreBench, overrides: Partial<WatchOperation>): () => string {
+  const id = bench.put('a', { sequence: 1_000, operation: 'watch', watch: { ...ALL, ...overrides } });
   bench.pump();
-  return () => told(bench.node('a').replies.find((reply) => reply.id === id));
+  return () => formatReply(bench.node('a').replies.find((reply) => reply.id === id));
 }
 
-function told(reply: Reply | undefined): string {
+function formatReply(reply: Reply | undefined): string {
   if (reply?.changes == null) return reply?.failure?.code ?? 'nothing yet';
   const changes = reply.changes.changes.map(
     ({ key, value, deleted }) => `${toLatin1(key)}=${deleted ? 'gone' : toLatin1(value)}`,
@@ -47,19 +47,19 @@ function told(reply: Reply | undefined): string {
 
 describe('a watch', () => {
   it('is told what is behind it in the log although it may not wait', () => {
-    const bench = counted(2);
+    const bench = benchWithWrites(2);
     expect(bench.node('a').replica.log.firstInMemory).toBeGreaterThan(5);
     expect(watch(bench, {})()).toBe('n=1 k=v1 n=2 k=v3');
   });
 
   it('gets on through entries that are none of its business, also without patience', () => {
-    const bench = counted(3);
+    const bench = benchWithWrites(3);
     const answer = watch(bench, { from: Buffer.from('x'), to: Buffer.from('y') });
     expect(answer()).toBe(`up to ${bench.node('a').replica.machine.decidedIndex}`);
   });
 
   it('is told of another time to live without the value, which is not kept once more for it', () => {
-    const bench = counted(1);
+    const bench = benchWithWrites(1);
     const touch = { sequence: 51, key: Buffer.from('k'), operation: 'touch' as const, put: null };
     bench.put('a', { ...touch, touch: { ttlMs: 60_000 } });
     bench.advance(3_000);
@@ -75,13 +75,13 @@ describe('a watch', () => {
     expect(changes).toMatchObject([{ touched: true, deleted: false, version: decidedIndex }]);
     expect(changes[0]!.value).toHaveLength(0);
     expect(changes[0]!.expiresAt).toBeGreaterThan(0);
-    expect(outcomes.of(decidedIndex)?.byteLength ?? 2).toBe(2);
+    expect(outcomes.get(decidedIndex)?.byteLength ?? 2).toBe(2);
   });
 
   it('is told whether the log has more', () => {
-    const bench = counted(2);
-    const ask = (asked: Partial<WatchOperation>): boolean | undefined => {
-      watch(bench, asked);
+    const bench = benchWithWrites(2);
+    const ask = (overrides: Partial<WatchOperation>): boolean | undefined => {
+      watch(bench, overrides);
       return bench.node('a').replies.at(-1)?.changes?.more;
     };
     const { decidedIndex } = bench.node('a').replica.machine;
@@ -89,14 +89,14 @@ describe('a watch', () => {
   });
 
   it('is told nothing of entries whose outcomes go while it reads the log', () => {
-    const bench = counted(3);
+    const bench = benchWithWrites(3);
     const node = bench.node('a');
     node.walReads = false;
     const answer = watch(bench, {});
     expect(answer()).toBe('nothing yet');
     node.replica.machine.checkpoint(4);
     bench.pump();
-    node.letWalReads();
+    node.resumeWalReads();
     bench.pump();
     expect(answer()).toBe('TOO_OLD');
   });

@@ -17,43 +17,43 @@ import type { Host, RequestHandle } from '../host/index.ts';
 import type { Leader, Replica } from '../replication/index.ts';
 import {
   DamagedRowError,
-  damagedRead,
+  damagedReadError,
+  decodeEffects,
   decodeEntry,
-  effectsOf,
   entryOf,
-  failedRead,
   type KeyEffect,
   type LogItem,
   type Machine,
-  openRow,
   outcomeRow,
+  readError,
   rowKey,
+  stripRowChecksum,
   TABLE_OUTCOMES,
 } from '../state/index.ts';
-import { changesOf, type Wanted } from './changes.ts';
+import { changesOf, type WatchFilter } from './changes.ts';
 import { rangeOf } from './key-range.ts';
 import { pageBytes } from './scans.ts';
-import type { WatchLoad } from './watch-load.ts';
+import type { WatchLimiter } from './watch-load.ts';
 
 /** Entries that are looked at from memory in one go; more are read from the WAL, which lets others have their turn. */
-const ENTRIES_AT_ONCE = 1_024;
+const MEMORY_ENTRIES_MAX = 1_024;
 /** An answer leaves this long before the time of the request is over, ms. */
-const LAST_WORDS_MS = 50;
+const DEADLINE_MARGIN_MS = 50;
 
-interface Watcher extends Wanted {
+interface Watcher extends WatchFilter {
   readonly handle: RequestHandle;
   readonly bytesMax: number;
   /** When it is answered without news, on the core's clock, ms. */
-  readonly until: number;
+  readonly replyAt: number;
   readonly after: number;
   /** What was decided when it was asked: an answer that ends there or further on has told everything that was acknowledged before. */
   readonly readIndex: number;
   /** Everything up to this entry has been looked at. */
-  at: number;
+  scannedIndex: number;
   readonly changes: Change[];
   bytes: number;
   /** It reads the WAL, or waits for its turn to. */
-  reading: boolean;
+  isReading: boolean;
 }
 
 /** The watchers of one leadership. */
@@ -62,17 +62,17 @@ export class Watches {
   readonly #machine: Machine;
   readonly #replica: Replica;
   readonly #leader: Leader;
-  readonly #load: WatchLoad;
+  readonly #limiter: WatchLimiter;
   readonly #waiting = new Set<Watcher>();
   /** What entries have done, while all who wait are told of them. */
   readonly #effects = new Map<number, readonly KeyEffect[]>();
 
-  constructor(replica: Replica, leader: Leader, load: WatchLoad) {
+  constructor(replica: Replica, leader: Leader, limiter: WatchLimiter) {
     this.#host = replica.host;
     this.#machine = replica.machine;
     this.#replica = replica;
     this.#leader = leader;
-    this.#load = load;
+    this.#limiter = limiter;
   }
 
   get isIdle(): boolean {
@@ -80,35 +80,35 @@ export class Watches {
   }
 
   /** Takes a watch whose read point is decided: it is answered now, or later. */
-  take(handle: RequestHandle, { watch, keyspace }: Request): void {
+  add(handle: RequestHandle, { watch, keyspace }: Request): void {
     const { after, now, keysOnly, bytesMax, waitMs } = watch!;
     const decided = this.#machine.decidedIndex;
     if (now) return this.#host.reply(handle, { result: 'changes', changes: { changes: [], index: decided } });
     if (after > decided)
       return this.#replica.refuse(handle, 'INVALID_ARGUMENT', `the log ends at ${decided}, before ${after}`);
-    const patience = this.#load.hasRoom ? Math.min(waitMs, WATCH_WAIT_MS_MAX) : 0;
+    const timeoutMs = this.#limiter.hasCapacity ? Math.min(waitMs, WATCH_WAIT_MS_MAX) : 0;
     const watcher: Watcher = {
       handle,
       range: rangeOf(keyspace, watch!),
       keysOnly,
       bytesMax: pageBytes(bytesMax),
-      until: Math.min(this.#host.now + patience, handle.deadline - LAST_WORDS_MS),
+      replyAt: Math.min(this.#host.now + timeoutMs, handle.deadline - DEADLINE_MARGIN_MS),
       after,
       readIndex: decided,
-      at: after,
+      scannedIndex: after,
       changes: [],
       bytes: 0,
-      reading: false,
+      isReading: false,
     };
     this.#waiting.add(watcher);
     this.#replica.hasReads = true;
-    this.#load.waiting++;
+    this.#limiter.waitingCount++;
     this.#serve(watcher);
   }
 
   /** Tells what has been decided. */
   serve(): void {
-    for (const watcher of this.#waiting) if (!watcher.reading) this.#serve(watcher);
+    for (const watcher of this.#waiting) if (!watcher.isReading) this.#serve(watcher);
     this.#effects.clear();
   }
 
@@ -123,38 +123,39 @@ export class Watches {
   /** Nothing is told any more. */
   end(): void {
     for (const { handle } of this.#waiting) this.#replica.refuse(handle, 'NOT_LEADER', 'the leadership ends');
-    this.#load.waiting -= this.#waiting.size;
+    this.#limiter.waitingCount -= this.#waiting.size;
     this.#waiting.clear();
   }
 
   #serve(watcher: Watcher): void {
-    if (!this.#host.isOpen(watcher.handle)) return this.#leave(watcher);
+    if (!this.#host.isOpen(watcher.handle)) return this.#remove(watcher);
     const { decidedIndex, outcomes } = this.#machine;
-    if (watcher.at < outcomes.since) return this.#tooOld(watcher);
-    const inMemory = Math.max(this.#replica.log.firstInMemory, outcomes.forgotten + 1);
-    const isNear = watcher.at + 1 >= inMemory && decidedIndex - watcher.at <= ENTRIES_AT_ONCE;
-    if (watcher.changes.length === 0 && isNear && !this.#look(watcher, decidedIndex)) return;
+    if (watcher.scannedIndex < outcomes.since) return this.#failTooOld(watcher);
+    const inMemory = Math.max(this.#replica.log.firstInMemory, outcomes.evictedIndex + 1);
+    const isNear =
+      watcher.scannedIndex + 1 >= inMemory && decidedIndex - watcher.scannedIndex <= MEMORY_ENTRIES_MAX;
+    if (watcher.changes.length === 0 && isNear && !this.#scanMemory(watcher, decidedIndex)) return;
     // Also in the middle of the log: the next question goes on there. It must not begin where this one did, or it would never get further.
-    const hasMoved = watcher.at > watcher.after || watcher.at === decidedIndex;
-    if (watcher.changes.length > 0 || (this.#host.now >= watcher.until && hasMoved)) this.#answer(watcher);
-    else if (watcher.at < decidedIndex) this.#readOn(watcher);
+    const hasMoved = watcher.scannedIndex > watcher.after || watcher.scannedIndex === decidedIndex;
+    if (watcher.changes.length > 0 || (this.#host.now >= watcher.replyAt && hasMoved)) this.#reply(watcher);
+    else if (watcher.scannedIndex < decidedIndex) this.#scheduleRead(watcher);
   }
 
   /** Looks at entries in memory up to `last`; false: it has ended with that. */
-  #look(watcher: Watcher, last: number): boolean {
+  #scanMemory(watcher: Watcher, last: number): boolean {
     const { log } = this.#replica;
-    while (watcher.at < last && watcher.bytes < watcher.bytesMax) {
-      const item = log.at(watcher.at + 1)!;
-      if (!this.#add(watcher, item.index, () => this.#effectsAt(item))) return false;
+    while (watcher.scannedIndex < last && watcher.bytes < watcher.bytesMax) {
+      const item = log.at(watcher.scannedIndex + 1)!;
+      if (!this.#addChanges(watcher, item.index, () => this.#effectsAt(item))) return false;
     }
     return true;
   }
 
   /** What an entry in memory has done, looked up once for all who are told of it. */
   #effectsAt(item: LogItem): readonly KeyEffect[] {
-    const known = this.#effects.get(item.index);
-    if (known !== undefined) return known;
-    const effects = effectsOf(entryOf(item), this.#machine.outcomes.of(item.index));
+    const cached = this.#effects.get(item.index);
+    if (cached !== undefined) return cached;
+    const effects = decodeEffects(entryOf(item), this.#machine.outcomes.get(item.index));
     // The encoded form is the smaller one.
     item.entry = null;
     this.#effects.set(item.index, effects);
@@ -162,7 +163,7 @@ export class Watches {
   }
 
   /** Adds what an entry has changed of what is watched; false: it cannot be told, and the watch has ended. */
-  #add(watcher: Watcher, index: number, effects: () => readonly KeyEffect[]): boolean {
+  #addChanges(watcher: Watcher, index: number, effects: () => readonly KeyEffect[]): boolean {
     try {
       for (const change of changesOf(index, effects(), watcher)) {
         watcher.changes.push(change);
@@ -170,61 +171,61 @@ export class Watches {
       }
     } catch (error) {
       if (!(error instanceof DamagedRowError)) throw error;
-      this.#damaged(watcher, error.message);
+      this.#failDamaged(watcher, error.message);
       return false;
     }
-    watcher.at = index;
+    watcher.scannedIndex = index;
     return true;
   }
 
-  #answer(watcher: Watcher): void {
-    const { changes, at: index, readIndex } = watcher;
-    this.#leave(watcher);
-    const told = { changes, index, more: index < readIndex };
-    this.#host.reply(watcher.handle, { result: 'changes', changes: told });
+  #reply(watcher: Watcher): void {
+    const { changes, scannedIndex: index, readIndex } = watcher;
+    this.#remove(watcher);
+    const reply = { changes, index, more: index < readIndex };
+    this.#host.reply(watcher.handle, { result: 'changes', changes: reply });
   }
 
-  #leave(watcher: Watcher): void {
-    if (this.#waiting.delete(watcher)) this.#load.waiting--;
+  #remove(watcher: Watcher): void {
+    if (this.#waiting.delete(watcher)) this.#limiter.waitingCount--;
   }
 
-  #tooOld(watcher: Watcher): void {
-    this.#leave(watcher);
-    const text = `the log does not reach back to entry ${watcher.at + 1} any more`;
+  #failTooOld(watcher: Watcher): void {
+    this.#remove(watcher);
+    const text = `the log does not reach back to entry ${watcher.scannedIndex + 1} any more`;
     this.#replica.refuse(watcher.handle, 'TOO_OLD', text);
   }
 
-  #damaged(watcher: Watcher, reason: string): void {
-    this.#leave(watcher);
-    this.#host.fail(watcher.handle, damagedRead(this.#replica.partition));
+  #failDamaged(watcher: Watcher, reason: string): void {
+    this.#remove(watcher);
+    this.#host.fail(watcher.handle, damagedReadError(this.#replica.partition));
     this.#replica.markDamaged(`an outcome: ${reason}`);
   }
 
   // ---------------------------------------------------------------- further back
 
   /** Reads the next entries from the WAL, when it is its turn. */
-  #readOn(watcher: Watcher): void {
-    watcher.reading = true;
-    this.#load.turn(() => {
+  #scheduleRead(watcher: Watcher): void {
+    watcher.isReading = true;
+    this.#limiter.scheduleRead(() => {
       if (!this.#waiting.has(watcher)) return false;
-      this.#read(watcher);
+      this.#readWal(watcher);
       return true;
     });
   }
 
-  #read(watcher: Watcher): void {
+  #readWal(watcher: Watcher): void {
     const { appendEntriesMax, appendBytesTarget } = this.#host.options;
     this.#host.readWal({
       partition: this.#replica.partition,
-      from: watcher.at + 1,
+      from: watcher.scannedIndex + 1,
       countMax: appendEntriesMax,
       bytesMax: appendBytesTarget,
       done: (error, result) => {
-        if (!this.#waiting.has(watcher)) return this.#hasRead(watcher);
-        if (error !== null || result === undefined) return this.#readFailed(watcher, error);
+        if (!this.#waiting.has(watcher)) return this.#finishRead(watcher);
+        if (error !== null || result === undefined) return this.#onReadError(watcher, error);
         if (result.gone) {
-          this.#hasRead(watcher);
-          return this.#tooOld(watcher);
+          this.#finishRead(watcher);
+          return this.#failTooOld(watcher);
         }
         const { decidedIndex } = this.#machine;
         this.#readOutcomes(
@@ -235,38 +236,38 @@ export class Watches {
     });
   }
 
-  #hasRead(watcher: Watcher): void {
-    watcher.reading = false;
-    this.#load.done();
+  #finishRead(watcher: Watcher): void {
+    watcher.isReading = false;
+    this.#limiter.finishRead();
   }
 
-  #readFailed(watcher: Watcher, error: DiskError | null): void {
-    this.#hasRead(watcher);
-    this.#leave(watcher);
-    this.#host.fail(watcher.handle, failedRead(this.#replica.partition, error));
-    if (error !== null) this.#replica.readFailed('what is watched', error);
+  #onReadError(watcher: Watcher, error: DiskError | null): void {
+    this.#finishRead(watcher);
+    this.#remove(watcher);
+    this.#host.fail(watcher.handle, readError(this.#replica.partition, error));
+    if (error !== null) this.#replica.onReadError('what is watched', error);
   }
 
   /** Reads the outcomes of entries from the WAL: from the store, and what that has not finished from memory. */
   #readOutcomes(watcher: Watcher, entries: readonly WalEntry[]): void {
     const [first, last] = [entries[0], entries[entries.length - 1]];
-    if (first === undefined || last === undefined) return this.#took(watcher, [], new Map());
+    if (first === undefined || last === undefined) return this.#onEntriesRead(watcher, [], new Map());
     const rows = new Map<number, Uint8Array>();
     for (const { index } of entries) {
-      const row = this.#machine.outcomes.of(index);
+      const row = this.#machine.outcomes.get(index);
       if (row !== null) rows.set(index, row);
     }
-    if (first.index > this.#machine.outcomes.forgotten) return this.#took(watcher, entries, rows);
+    if (first.index > this.#machine.outcomes.evictedIndex) return this.#onEntriesRead(watcher, entries, rows);
     const keyOf = (index: number) => this.#machine.keyOf(TABLE_OUTCOMES, outcomeRow(index));
     const to = keyOf(last.index + 1);
     this.#host.store({
       kind: 'openView',
       done: (error, view) => {
-        if (error !== null || view === undefined) return this.#readFailed(watcher, error);
+        if (error !== null || view === undefined) return this.#onReadError(watcher, error);
         this.#readRows({ view, from: keyOf(first.index), to }, rows, (failure) => {
           this.#host.store({ kind: 'closeView', view });
-          if (failure !== null) this.#readFailed(watcher, failure);
-          else this.#took(watcher, entries, rows);
+          if (failure !== null) this.#onReadError(watcher, failure);
+          else this.#onEntriesRead(watcher, entries, rows);
         });
       },
     });
@@ -286,7 +287,7 @@ export class Watches {
           return done(error ?? new DiskError('EOTHER', 'nothing was read'));
         const last = page.rows[page.rows.length - 1];
         try {
-          for (const row of page.rows) into.set(...opened(row));
+          for (const row of page.rows) into.set(...decodeOutcomeRow(row));
         } catch (failure) {
           if (!(failure instanceof DamagedRowError)) throw failure;
           return done(new DiskError('EIO', failure.message));
@@ -297,21 +298,28 @@ export class Watches {
     });
   }
 
-  #took(watcher: Watcher, entries: readonly WalEntry[], rows: ReadonlyMap<number, Uint8Array>): void {
-    this.#hasRead(watcher);
+  #onEntriesRead(
+    watcher: Watcher,
+    entries: readonly WalEntry[],
+    rows: ReadonlyMap<number, Uint8Array>,
+  ): void {
+    this.#finishRead(watcher);
     if (!this.#waiting.has(watcher)) return;
     // Their outcomes may have gone with the head of the log before they were read.
-    if (watcher.at < this.#machine.outcomes.since) return this.#tooOld(watcher);
+    if (watcher.scannedIndex < this.#machine.outcomes.since) return this.#failTooOld(watcher);
     for (const { index, payload } of entries) {
       if (watcher.bytes >= watcher.bytesMax) break;
-      if (!this.#add(watcher, index, () => effectsOf(decodeEntry(payload), rows.get(index) ?? null))) return;
+      if (
+        !this.#addChanges(watcher, index, () => decodeEffects(decodeEntry(payload), rows.get(index) ?? null))
+      )
+        return;
     }
     this.#serve(watcher);
   }
 }
 
 /** Index and outcome of a row of the store. Throws `DamagedRowError`. */
-function opened({ key, value }: StoreRow): [number, Uint8Array] {
+function decodeOutcomeRow({ key, value }: StoreRow): [number, Uint8Array] {
   const row = Buffer.from(rowKey(key));
-  return [Number(row.readBigUInt64BE(0)), openRow(row, value)];
+  return [Number(row.readBigUInt64BE(0)), stripRowChecksum(row, value)];
 }

@@ -5,8 +5,14 @@
  */
 
 import type { Host } from '../host/index.ts';
-import { type Hold, type LearnerMatch, NEAR_ENTRIES, STALLED_MS, WriteThrottle } from '../transfers/index.ts';
-import { LEVEL_HEARD_MS, type Leader, type Progress } from './leader.ts';
+import {
+  type LearnerMatch,
+  NEAR_ENTRIES,
+  STALLED_MS,
+  type WalHold,
+  WriteThrottle,
+} from '../transfers/index.ts';
+import { type Leader, type Progress, RECENTLY_SEEN_MS } from './leader.ts';
 import type { Replica } from './replica.ts';
 
 /** A transfer that nobody has gone on with for so long, ms, has ended: nothing is kept for it any more. */
@@ -18,7 +24,7 @@ export class CatchUp {
   readonly #leader: Leader;
   readonly #host: Host;
   readonly #throttle = new WriteThrottle();
-  #slowed = false;
+  #isThrottled = false;
 
   constructor(replica: Replica, leader: Leader) {
     this.#host = replica.host;
@@ -30,58 +36,58 @@ export class CatchUp {
   tick(): WriteThrottle | null {
     const { now } = this.#host;
     const { lastIndex } = this.#replica.log;
-    for (const follower of this.#leader.progress.values()) this.#endHold(follower);
-    this.#throttle.look(now, lastIndex, this.#following());
-    this.#throttle.lookAtHold(now, lastIndex, this.#largestHold());
-    this.#tell(this.#throttle.isSlowed);
-    return this.#slowed ? this.#throttle : null;
+    for (const follower of this.#leader.progress.values()) this.#releaseHoldIfDone(follower);
+    this.#throttle.updateLearners(now, lastIndex, this.#activeLearners());
+    this.#throttle.updateHold(now, lastIndex, this.#largestHold());
+    this.#setThrottled(this.#throttle.isThrottled);
+    return this.#isThrottled ? this.#throttle : null;
   }
 
   /** Learners that take entries: they have a state to put them on, room for more, and are heard of. */
-  #following(): LearnerMatch[] {
+  #activeLearners(): LearnerMatch[] {
     const found: LearnerMatch[] = [];
     for (const follower of this.#leader.progress.values()) {
-      const { votes, state, match, transferUntil, lastHeardAt, replica, full } = follower;
+      const { isVoter, state, match, transferUntil, lastSeenAt, replica, rejectsWrites } = follower;
       // What is copied at the rate of moves is no reason to slow anybody down.
-      if (votes || full || state === 'snapshot' || match === 0 || match < transferUntil) continue;
-      if (this.#host.now - lastHeardAt <= LEVEL_HEARD_MS) found.push({ id: replica.id, match });
+      if (isVoter || rejectsWrites || state === 'snapshot' || match === 0 || match < transferUntil) continue;
+      if (this.#host.now - lastSeenAt <= RECENTLY_SEEN_MS) found.push({ id: replica.id, match });
     }
     return found;
   }
 
   /** It has what it was held for, or nobody goes on with it. */
-  #endHold(follower: Progress): void {
+  #releaseHoldIfDone(follower: Progress): void {
     const { id } = follower.replica;
-    if (!this.#host.holds.has(id)) return;
+    if (!this.#host.walHolds.has(id)) return;
     const isNear = this.#replica.log.lastIndex - follower.match <= NEAR_ENTRIES;
-    const follows = follower.state !== 'snapshot' && follower.match > 0 && isNear;
-    if (follows || this.#host.now - follower.lastNewsAt > HOLD_IDLE_MS) this.#host.endHold(id);
+    const isCaughtUp = follower.state !== 'snapshot' && follower.match > 0 && isNear;
+    if (isCaughtUp || this.#host.now - follower.lastProgressAt > HOLD_IDLE_MS) this.#host.releaseWalHold(id);
   }
 
   /** The hold that is nearest to its bound; null: none, or nothing is kept now. */
-  #largestHold(): Hold | null {
+  #largestHold(): WalHold | null {
     const host = this.#host;
-    if (host.diskFull || host.room.tight) return null;
-    let largest: Hold | null = null;
-    for (const { replica, lastNewsAt } of this.#leader.progress.values()) {
-      const hold = host.holds.of(replica.id);
-      if (hold === null || host.now - lastNewsAt > STALLED_MS) continue;
-      if (largest === null || hold.grown > largest.grown) largest = hold;
+    if (host.diskFull || host.diskHeadroom.isBelowReserve) return null;
+    let largest: WalHold | null = null;
+    for (const { replica, lastProgressAt } of this.#leader.progress.values()) {
+      const hold = host.walHolds.get(replica.id);
+      if (hold === null || host.now - lastProgressAt > STALLED_MS) continue;
+      if (largest === null || hold.heldBytes > largest.heldBytes) largest = hold;
     }
     return largest;
   }
 
-  #tell(slowed: boolean): void {
-    if (slowed === this.#slowed) return;
-    this.#slowed = slowed;
+  #setThrottled(isThrottled: boolean): void {
+    if (isThrottled === this.#isThrottled) return;
+    this.#isThrottled = isThrottled;
     const perSecond = Math.round(this.#throttle.limit);
-    if (slowed) this.#replica.event('warn', 'writers_slowed', { perSecond });
+    if (isThrottled) this.#replica.event('warn', 'writers_slowed', { perSecond });
     else this.#replica.event('info', 'writers_not_slowed');
   }
 
   /** Ends with its leadership. */
   end(): void {
-    for (const { replica } of this.#leader.progress.values()) this.#host.endHold(replica.id);
-    this.#tell(false);
+    for (const { replica } of this.#leader.progress.values()) this.#host.releaseWalHold(replica.id);
+    this.#setThrottled(false);
   }
 }

@@ -24,7 +24,7 @@ function nodeWithWal(checkpointBytes: number, replicas: readonly object[] = []) 
     grow(to: number, afterMs = 0): void {
       host.now += afterMs;
       bytes = to;
-      checkpoints.walSize(bytes, () => 1);
+      checkpoints.onWalSize(bytes, () => 1);
       // One tick hands the tables over, the next one finds them written.
       checkpoints.tick();
       checkpoints.tick();

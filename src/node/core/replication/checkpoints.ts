@@ -17,11 +17,11 @@ interface CheckpointHost extends Pick<Host, 'now' | 'options' | 'store'> {
 const REQUESTS_PER_TICK = 20_000;
 
 /** Of the growth between two checkpoints: what is worth one at a stop or in a pause, and what is a pause, in so many ms. */
-const EARLY_PART = 1 / 16;
-const PAUSE_PART = 1 / 1_024;
+const EARLY_FRACTION = 1 / 16;
+const PAUSE_FRACTION = 1 / 1_024;
 const PAUSE_MS = 900;
 
-interface Handed {
+interface SubmittedTable {
   readonly machine: Machine;
   readonly index: number;
 }
@@ -30,17 +30,17 @@ interface Handed {
 export class Checkpoints {
   readonly #host: CheckpointHost;
   readonly #replicas: ReadonlyMap<number, Replica>;
-  #bytes = 0;
-  #bytesAtLast: number | null = null;
+  #walBytes = 0;
+  #walBytesAtLast: number | null = null;
   /** The first entry that the WAL still has of a partition. */
   #firstIndex: (partition: number) => number = () => 0;
   /** The WAL's size at the last look for a pause. */
-  #look = { at: 0, bytes: 0 };
-  #running = false;
+  #lastSample = { at: 0, bytes: 0 };
+  #isSyncing = false;
   /** Tables that the store has been given and may not have finished: a sync covers only what has. */
-  #handed: Map<number, Handed> | null = null;
+  #submitted: Map<number, SubmittedTable> | null = null;
   /** Partitions whose turn is still to come. */
-  #toHand: number[] = [];
+  #partitionsToSubmit: number[] = [];
   /** The last one has come before the end of a replay, which fills the store though the WAL does not grow. */
   #hasMissedReplay = false;
 
@@ -50,19 +50,20 @@ export class Checkpoints {
   }
 
   /** Takes note of the WAL's size. Growth counts from what the last checkpoint has left, or the WAL would never shrink. */
-  walSize(bytes: number, firstIndex: (partition: number) => number): void {
-    this.#bytes = bytes;
+  onWalSize(bytes: number, firstIndex: (partition: number) => number): void {
+    this.#walBytes = bytes;
     this.#firstIndex = firstIndex;
-    this.#bytesAtLast = Math.min(this.#bytesAtLast ?? 0, bytes);
+    this.#walBytesAtLast = Math.min(this.#walBytesAtLast ?? 0, bytes);
     const { now, options } = this.#host;
-    if (now - this.#look.at < PAUSE_MS) return;
-    if (Math.abs(bytes - this.#look.bytes) <= options.checkpointBytes * PAUSE_PART) this.beginEarly();
-    this.#look = { at: now, bytes };
+    if (now - this.#lastSample.at < PAUSE_MS) return;
+    if (Math.abs(bytes - this.#lastSample.bytes) <= options.checkpointBytes * PAUSE_FRACTION)
+      this.beginEarly();
+    this.#lastSample = { at: now, bytes };
   }
 
   /** There is more to drop than the last checkpoint has left. */
-  hasten(): void {
-    if (this.#bytesAtLast !== null) this.#bytesAtLast = 0;
+  requestSoon(): void {
+    if (this.#walBytesAtLast !== null) this.#walBytesAtLast = 0;
   }
 
   /**
@@ -70,52 +71,57 @@ export class Checkpoints {
    * start has replayed.
    */
   beginEarly(): void {
-    if (this.isUnderWay) return;
-    const grown = this.#bytes - (this.#bytesAtLast ?? 0);
-    const hasReplayed = this.#hasMissedReplay && ![...this.#replicas.values()].some((one) => one.isReplaying);
-    if (hasReplayed || grown >= this.#host.options.checkpointBytes * EARLY_PART) this.#begin();
+    if (this.isInProgress) return;
+    const growthBytes = this.#walBytes - (this.#walBytesAtLast ?? 0);
+    const hasReplayed =
+      this.#hasMissedReplay && ![...this.#replicas.values()].some((replica) => replica.isReplaying);
+    if (hasReplayed || growthBytes >= this.#host.options.checkpointBytes * EARLY_FRACTION) this.#begin();
   }
 
-  #begin(): Map<number, Handed> {
-    this.#toHand = [...this.#replicas.keys()];
+  #begin(): Map<number, SubmittedTable> {
+    this.#partitionsToSubmit = [...this.#replicas.keys()];
     this.#hasMissedReplay = false;
-    this.#handed = new Map();
-    return this.#handed;
+    this.#submitted = new Map();
+    return this.#submitted;
   }
 
-  get isUnderWay(): boolean {
-    return this.#running || this.#handed !== null;
+  get isInProgress(): boolean {
+    return this.#isSyncing || this.#submitted !== null;
   }
 
   tick(): void {
-    if (this.#running || this.#bytesAtLast === null) return;
-    if (this.#handed === null && this.#bytes - this.#bytesAtLast < this.#host.options.checkpointBytes) return;
-    const handed = this.#handed ?? this.#begin();
-    if (this.#toHand.length > 0) return this.#handOver(handed);
-    for (const [partition, { machine, index }] of handed) {
+    if (this.#isSyncing || this.#walBytesAtLast === null) return;
+    if (
+      this.#submitted === null &&
+      this.#walBytes - this.#walBytesAtLast < this.#host.options.checkpointBytes
+    )
+      return;
+    const submitted = this.#submitted ?? this.#begin();
+    if (this.#partitionsToSubmit.length > 0) return this.#submitTables(submitted);
+    for (const [partition, { machine, index }] of submitted) {
       if (this.#isCurrent(partition, machine) && machine.checkpointIndex < index) return;
     }
-    this.#handed = null;
-    this.#running = true;
+    this.#submitted = null;
+    this.#isSyncing = true;
     this.#host.store({
       kind: 'sync',
       done: (error) => {
         if (error !== null) throw error;
-        this.#finish(handed);
+        this.#finish(submitted);
       },
     });
   }
 
-  #handOver(handed: Map<number, Handed>): void {
+  #submitTables(submitted: Map<number, SubmittedTable>): void {
     for (let requests = 0; requests < REQUESTS_PER_TICK; ) {
-      const partition = this.#toHand.pop();
+      const partition = this.#partitionsToSubmit.pop();
       if (partition === undefined) return;
       const replica = this.#replicas.get(partition);
       if (replica === undefined || !replica.usable) continue;
       const { machine } = replica;
       this.#hasMissedReplay ||= replica.isReplaying;
       machine.checkpoint(this.#firstIndex(partition));
-      handed.set(partition, { machine, index: machine.decidedIndex });
+      submitted.set(partition, { machine, index: machine.decidedIndex });
       requests += machine.dedup.requests + machine.dedup.size;
     }
   }
@@ -125,14 +131,14 @@ export class Checkpoints {
     return replica?.usable === true && replica.machine === machine;
   }
 
-  #finish(handed: ReadonlyMap<number, Handed>): void {
-    this.#running = false;
-    this.#bytesAtLast = this.#bytes;
+  #finish(submitted: ReadonlyMap<number, SubmittedTable>): void {
+    this.#isSyncing = false;
+    this.#walBytesAtLast = this.#walBytes;
     const floors = new Map<number, number>();
     for (const [partition, { usable }] of this.#replicas) {
       // A damaged one never uses its log again; kept for it, the WAL could only grow until it is replaced.
       if (!usable) continue;
-      const table = handed.get(partition);
+      const table = submitted.get(partition);
       // A replica made or switched since has its own base; what it lacks here is kept.
       const covered = table !== undefined && this.#isCurrent(partition, table.machine);
       floors.set(partition, covered ? table.index + 1 : 0);

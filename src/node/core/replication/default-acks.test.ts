@@ -24,8 +24,8 @@ beforeEach(() => {
   sequence = 0;
 });
 
-function tell(acks: AckDefaults): void {
-  for (const { core } of bench.nodes) core.topologyPushed({ ...HEAD, full: false, acks });
+function pushAckDefaults(acks: AckDefaults): void {
+  for (const { core } of bench.nodes) core.onTopology({ ...HEAD, full: false, acks });
 }
 
 function write(fields: Partial<Request>): string {
@@ -45,7 +45,7 @@ describe('a write that names no level', () => {
   });
 
   it('is acknowledged at the default of its keyspace, else of the cluster, and the log has that level', () => {
-    tell(ACKS);
+    pushAckDefaults(ACKS);
     expect(write({ keyspace: 'orders' })).toBe('all');
     expect(write({ keyspace: 'plain' })).toBe('quorum');
     expect(write({ keyspace: 'other' })).toBe('leader');
@@ -55,7 +55,7 @@ describe('a write that names no level', () => {
   });
 
   it('is acknowledged at quorum if it depends on what is there and the default is leader', () => {
-    tell(ACKS);
+    pushAckDefaults(ACKS);
     expect(write(INCREMENT)).toBe('quorum');
     expect(write(ABSENT)).toBe('quorum');
     expect(write({ ...ABSENT, keyspace: 'orders' })).toBe('all');
@@ -68,7 +68,7 @@ describe('a write that names no level', () => {
   });
 
   it('may name one that counts instead', () => {
-    tell(ACKS);
+    pushAckDefaults(ACKS);
     expect(write({ keyspace: 'orders', ack: 'ACK_QUORUM' })).toBe('quorum');
     expect(write({ keyspace: 'orders', ack: 'ACK_LEADER' })).toBe('leader');
     expect(write({ ack: 'ACK_ALL' })).toBe('all');
@@ -93,8 +93,8 @@ describe('the levels that a node knows', () => {
   });
 
   it('are told on as a change of their own', () => {
-    tell(ACKS);
+    pushAckDefaults(ACKS);
     const { core } = bench.node('a');
-    expect(core.take().topologyChanged).toMatchObject({ full: false, acks: ACKS, records: [] });
+    expect(core.takeEffects().topologyChanged).toMatchObject({ full: false, acks: ACKS, records: [] });
   });
 });

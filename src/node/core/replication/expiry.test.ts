@@ -107,7 +107,7 @@ function expired(gate?: number, fields: Partial<Request> = { put: value(TTL_MS) 
   const bench = new Bench(gate);
   const { version } = bench.ask(fields).receipt!;
   bench.advance(200);
-  bench.leap(TTL_MS - 200);
+  bench.skipTime(TTL_MS - 200);
   return { bench, version };
 }
 
@@ -119,7 +119,7 @@ it('does not search the distant future in a round that found due keys, and still
   const readPage = vi.spyOn(replica, 'readPage');
   const distant = replica.machine.keyOf(
     TABLE_EXPIRIES,
-    expiryRow(bench.node('a').core.wall + 10_000, Buffer.alloc(0)),
+    expiryRow(bench.node('a').core.wallMs + 10_000, Buffer.alloc(0)),
   );
   bench.advance(2 * TTL_MS);
   expect(bench.expiries()).toEqual([['{t}k']]);
@@ -184,14 +184,14 @@ describe('a write behind the expiry time of its key', () => {
   it('still sees the key one millisecond before that time', () => {
     const bench = new Bench();
     bench.ask({ put: value(TTL_MS) });
-    bench.leap(TTL_MS - 1);
+    bench.skipTime(TTL_MS - 1);
     expect(bench.ask({ condition: ABSENT }).receipt?.conditionFailed).toBe(true);
   });
 
   it('sees the key as absent as the first write after a restart', () => {
     const { bench } = expired();
     for (const node of bench.nodes) node.restart();
-    bench.leap(0);
+    bench.skipTime(0);
     bench.lead('b', 2);
     bench.leader = 'b';
     expect(bench.ask({ condition: ABSENT }).receipt?.conditionFailed).toBe(false);
@@ -247,7 +247,7 @@ describe.each([UNGATED_PROTOCOL, EXPIRY_PROTOCOL])('the leader, with the protoco
     bench.sendMany('dead', 4 * EXPIRY_KEYS_MAX, TTL_MS);
     bench.sendMany('dead', 4 * EXPIRY_KEYS_MAX, 0);
     bench.ask({ put: value(TTL_MS + 1) });
-    bench.leap(TTL_MS);
+    bench.skipTime(TTL_MS);
     bench.advance(20);
     const entries = bench.expiries();
     expect(entries[0]).toContain('{t}k');

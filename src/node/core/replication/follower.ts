@@ -18,10 +18,10 @@ import type {
   SnapshotOffer,
 } from '../../../wire/protocol/index.ts';
 import {
-  canWait,
   decodeEntry,
   type Entry,
   entryOf,
+  isDeferrable,
   keyCommands,
   type LogItem,
   type MachineState,
@@ -48,8 +48,8 @@ export class Follower {
   /** Up to here this leader's log is known to equal ours. */
   #verifiedIndex = 0;
   #ackPending = false;
-  #acknowledged = 0;
-  #echo = 0;
+  #acknowledgedIndex = 0;
+  #leaderSentAt = 0;
   /** What did not match, to be answered once the promise is durable. */
   #mismatch: Mismatch | null = null;
   #confirms: { readonly leader: ReplicaName; readonly epoch: number; readonly round: number }[] = [];
@@ -80,11 +80,11 @@ export class Follower {
       )
         return;
       this.#pendingSeal = seal;
-      this.#replica.touch();
+      this.#replica.markDirty();
       return;
     }
     if (seal.epoch <= meta.promiseEpoch) {
-      if (this.#replica.promiseDurable) this.#answerSeal(seal, false);
+      if (this.#replica.promiseDurable) this.#replyToSeal(seal, false);
       return;
     }
     this.#replica.stepDown(`sealed for epoch ${seal.epoch}`);
@@ -92,9 +92,9 @@ export class Follower {
     this.#pendingSeal = seal;
   }
 
-  #answerSeal({ epoch, reservationId }: Seal, accepted: boolean): void {
+  #replyToSeal({ epoch, reservationId }: Seal, accepted: boolean): void {
     const { host, partition, meta, log } = this.#replica;
-    host.sealReply({
+    host.sendSealReply({
       partition,
       replica: meta.replica,
       boot: host.options.boot,
@@ -111,19 +111,19 @@ export class Follower {
   flushSeal(): void {
     if (this.#pendingSeal === null || !this.#replica.promiseDurable) return;
     const { log, meta } = this.#replica;
-    if (log.lastEpoch < meta.promiseEpoch) this.#answerSeal(this.#pendingSeal, true);
+    if (log.lastEpoch < meta.promiseEpoch) this.#replyToSeal(this.#pendingSeal, true);
     this.#pendingSeal = null;
   }
 
   /** A new promise: nothing has been verified against its leader yet. */
-  #promise(promiseEpoch: number, reservationId: string, sets: Seal | Append): void {
+  #promise(promiseEpoch: number, reservationId: string, membership: Seal | Append): void {
     const { meta } = this.#replica;
-    const { configuration, voters, previousVoters } = sets;
+    const { configuration, voters, previousVoters } = membership;
     assert(promiseEpoch > meta.promiseEpoch, 'only a higher epoch is promised');
     this.#replica.setMeta({ ...meta, promiseEpoch, reservationId, configuration, voters, previousVoters });
     this.#replica.currentLeader = null;
     this.#verifiedIndex = 0;
-    this.#acknowledged = 0;
+    this.#acknowledgedIndex = 0;
     this.#ackPending = false;
     this.#mismatch = null;
     this.#confirms = [];
@@ -137,7 +137,7 @@ export class Follower {
     if (epoch > replica.meta.promiseEpoch) {
       // The sets come along until the sender knows that we have them; without them the promise would be incomplete.
       if (append.voters.length === 0)
-        return this.#noteMismatch(leader, epoch, append.sentAt, replica.log.lastIndex);
+        return this.#recordMismatch(leader, epoch, append.sentAt, replica.log.lastIndex);
       replica.stepDown(`epoch ${epoch} has a leader`);
       // A leader's entries imply the promise.
       this.#promise(epoch, '', append);
@@ -145,30 +145,30 @@ export class Follower {
     // The promised epoch has a leader, and its log becomes ours: an answer to its seal that has not left yet would be wrong.
     this.#pendingSeal = null;
     replica.currentLeader = leader;
-    this.#echo = append.sentAt;
+    this.#leaderSentAt = append.sentAt;
     const { log } = replica;
     const prev = append.prevIndex;
-    if (prev > log.lastIndex) return this.#noteMismatch(leader, epoch, append.sentAt, log.lastIndex);
+    if (prev > log.lastIndex) return this.#recordMismatch(leader, epoch, append.sentAt, log.lastIndex);
     if (prev > log.commitIndex) {
-      const known = log.epochAt(prev);
-      if (known !== append.prevEpoch) {
+      const localEpoch = log.epochAt(prev);
+      if (localEpoch !== append.prevEpoch) {
         const hint = Math.max(log.commitIndex, Math.min(prev, log.epochStart(prev)) - 1);
-        return this.#noteMismatch(leader, epoch, append.sentAt, hint);
+        return this.#recordMismatch(leader, epoch, append.sentAt, hint);
       }
     }
-    const taken = this.#tryTake(append);
-    this.#verifiedIndex = Math.max(this.#verifiedIndex, prev + taken);
+    const acceptedCount = this.#tryAppend(append);
+    this.#verifiedIndex = Math.max(this.#verifiedIndex, prev + acceptedCount);
     log.commitIndex = Math.max(log.commitIndex, Math.min(append.commitIndex, this.#verifiedIndex));
     if (append.echo > 0 && append.echoBoot === replica.host.options.boot) {
-      replica.freshness.told(append.commitIndex, append.echo / 1_000);
+      replica.freshness.recordBound(append.commitIndex, append.echo / 1_000);
     }
     this.#ackPending = true;
-    replica.touch();
+    replica.markDirty();
   }
 
-  #tryTake(append: Append): number {
+  #tryAppend(append: Append): number {
     try {
-      return this.#takeEntries(append);
+      return this.#appendEntries(append);
     } catch (error) {
       if (!(error instanceof UnknownEntryError)) throw error;
       this.#replica.markDamaged(`an entry that this version does not know: ${error.message}`);
@@ -177,41 +177,44 @@ export class Follower {
   }
 
   /** Appends what is new, truncating what conflicts. Returns how many of the entries are in the log now. */
-  #takeEntries(append: Append): number {
+  #appendEntries(append: Append): number {
     const { log, machine } = this.#replica;
     let index = append.prevIndex;
-    let taken = 0;
+    let appendedBytes = 0;
     for (const bytes of append.entries) {
       index++;
       const head = peekEntry(bytes);
       assert(head.index === index, 'entries of an append are contiguous');
       if (index <= log.lastIndex) {
-        const known = log.epochAt(index);
-        if (known === head.epoch || index <= log.commitIndex) {
-          assert(known === undefined || known === head.epoch, 'a committed entry differs from its leader’s');
+        const localEpoch = log.epochAt(index);
+        if (localEpoch === head.epoch || index <= log.commitIndex) {
+          assert(
+            localEpoch === undefined || localEpoch === head.epoch,
+            'a committed entry differs from its leader’s',
+          );
           continue;
         }
-        this.#noteLost(log.truncate(index - 1), () => false);
-        machine.forgetFetched();
+        this.#logLostWrites(log.truncate(index - 1), () => false);
+        machine.clearFetched();
       }
       // A leader's own entries are few and small, and without the first of them no failover ends.
-      if (this.#takesNoWrites && canWait(bytes)) {
-        this.#replica.took(taken);
+      if (this.#rejectsWrites && isDeferrable(bytes)) {
+        this.#replica.countReceivedLogBytes(appendedBytes);
         return index - 1 - append.prevIndex;
       }
       // Decoded before it is in the log: what is not understood must not get there.
       const entry = decodeEntry(bytes);
       log.append(head.epoch, bytes, entry);
       machine.prefetch(entry);
-      taken += bytes.length;
+      appendedBytes += bytes.length;
     }
-    this.#replica.took(taken);
+    this.#replica.countReceivedLogBytes(appendedBytes);
     return append.entries.length;
   }
 
-  get #takesNoWrites(): boolean {
-    const { host, hasRoomForTransfer } = this.#replica;
-    return host.diskFull || host.applyBehind || !hasRoomForTransfer;
+  get #rejectsWrites(): boolean {
+    const { host, hasTransferHeadroom } = this.#replica;
+    return host.diskFull || host.applyBehind || !hasTransferHeadroom;
   }
 
   /**
@@ -219,11 +222,11 @@ export class Follower {
    * restart it is not known any more which of its epoch were answered: then all of them count. `survived` tells what
    * reached the present leader all the same.
    */
-  #noteLost(items: readonly LogItem[], survived: (entry: Entry) => boolean): void {
+  #logLostWrites(items: readonly LogItem[], survived: (entry: Entry) => boolean): void {
     const { meta } = this.#replica;
     let lost = 0;
     for (const item of items) {
-      const mayBeOwn = item.answered || (item.lsn === 0 && item.epoch === meta.ledEpoch);
+      const mayBeOwn = item.isAckedEarly || (item.lsn === 0 && item.epoch === meta.ledEpoch);
       if (!mayBeOwn) continue;
       const entry = entryOf(item);
       if (entry.ack === 'leader' && !survived(entry)) lost += keyCommands(entry.command).length;
@@ -235,14 +238,14 @@ export class Follower {
    * The replica is dropped. If it never heard of an epoch after its own, no failover has waited for its answer, and what it had
    * acknowledged without a commit is as good as lost.
    */
-  noteDropped(): void {
+  onDropped(): void {
     const { log, meta } = this.#replica;
     if (meta.promiseEpoch !== meta.ledEpoch) return;
-    const open = Array.from(
+    const uncommitted = Array.from(
       { length: log.lastIndex - log.commitIndex },
       (_, n) => log.at(log.lastIndex - n)!,
     );
-    this.#noteLost(open, () => false);
+    this.#logLostWrites(uncommitted, () => false);
   }
 
   onConfirm(leader: ReplicaName, epoch: number, confirm: Confirm): void {
@@ -254,7 +257,7 @@ export class Follower {
       return this.#replica.send(leader, epoch, { body: 'confirmReply', confirmReply });
     }
     this.#confirms.push({ leader, epoch, round: confirm.round });
-    this.#replica.touch();
+    this.#replica.markDirty();
   }
 
   // ---------------------------------------------------------------- snapshots
@@ -263,23 +266,23 @@ export class Follower {
     const replica = this.#replica;
     const { meta, log, host } = replica;
     if (epoch !== meta.promiseEpoch || replica.leading !== null) return;
-    if (this.#receiver?.offer.snapshot === offer.snapshot) return this.#receiver.offeredAgain();
-    this.endInstall('a newer snapshot is offered');
+    if (this.#receiver?.offer.snapshot === offer.snapshot) return this.#receiver.onRepeatedOffer();
+    this.abortInstall('a newer snapshot is offered');
     // Behind what is committed here: let the leader look for the place again.
-    if (offer.index <= log.commitIndex) return this.#noteMismatch(leader, epoch, 0, log.lastIndex);
+    if (offer.index <= log.commitIndex) return this.#recordMismatch(leader, epoch, 0, log.lastIndex);
     // The store must never meet a full disk; the offer is repeated.
-    if (host.diskFull || !replica.hasRoomForTransfer) return;
+    if (host.diskFull || !replica.hasTransferHeadroom) return;
     replica.snapshotBytes = 0;
     this.#receiver = new SnapshotReceiver(replica, offer, {
       send: (body) => replica.send(leader, epoch, body),
-      giveUp: (reason) => this.endInstall(reason),
-      installed: (generation, state) => this.#installed(leader, epoch, generation, state),
+      abort: (reason) => this.abortInstall(reason),
+      onInstalled: (generation, state) => this.#onInstalled(leader, epoch, generation, state),
     });
     replica.event('info', 'snapshot_started', { index: offer.index });
   }
 
   onChunk(chunk: SnapshotChunk): void {
-    this.#receiver?.chunk(chunk);
+    this.#receiver?.onChunk(chunk);
   }
 
   tick(): void {
@@ -287,7 +290,7 @@ export class Follower {
   }
 
   /** Gives up an install under way. */
-  endInstall(reason: string): void {
+  abortInstall(reason: string): void {
     if (this.#receiver === null) return;
     this.#receiver.close();
     this.#receiver = null;
@@ -295,18 +298,18 @@ export class Follower {
     this.#replica.event('info', 'snapshot_given_up', { reason });
   }
 
-  #installed(leader: ReplicaName, epoch: number, generation: number, state: MachineState): void {
+  #onInstalled(leader: ReplicaName, epoch: number, generation: number, state: MachineState): void {
     const replica = this.#replica;
     const { log } = replica;
     const { mark, dedup } = state;
     if (mark.index <= log.commitIndex || replica.leading !== null)
-      return this.endInstall('the log has overtaken the snapshot');
+      return this.abortInstall('the log has overtaken the snapshot');
     assert(this.#receiver !== null, 'what is installed was being received');
     this.#receiver = null;
     replica.snapshotBytes = null;
     if (log.epochAt(mark.index) !== mark.epoch && log.lastIndex > log.commitIndex)
-      this.#noteLost(log.truncate(log.commitIndex), (entry) => dedup.holds(entry));
-    replica.switchTo(generation, state);
+      this.#logLostWrites(log.truncate(log.commitIndex), (entry) => dedup.containsEntry(entry));
+    replica.switchToSnapshot(generation, state);
     if (epoch === replica.meta.promiseEpoch) {
       replica.currentLeader = leader;
       this.#verifiedIndex = Math.max(this.#verifiedIndex, mark.index);
@@ -318,18 +321,19 @@ export class Follower {
   // ---------------------------------------------------------------- answers
 
   #sendRefusal(leader: ReplicaName, epoch: number, sentAt: number): void {
-    if (this.#replica.promiseDurable) this.#send(leader, epoch, { ...this.#reply(sentAt), success: false });
+    if (this.#replica.promiseDurable)
+      this.#send(leader, epoch, { ...this.#buildReply(sentAt), success: false });
   }
 
   /** Several in one turn are one answer: the lowest place to go on from is right for all of them. */
-  #noteMismatch(leader: ReplicaName, epoch: number, sentAt: number, hintIndex: number): void {
-    const known = this.#mismatch;
-    const hint = known?.epoch === epoch ? Math.min(known.hintIndex, hintIndex) : hintIndex;
+  #recordMismatch(leader: ReplicaName, epoch: number, sentAt: number, hintIndex: number): void {
+    const previous = this.#mismatch;
+    const hint = previous?.epoch === epoch ? Math.min(previous.hintIndex, hintIndex) : hintIndex;
     this.#mismatch = { leader, epoch, sentAt, hintIndex: hint };
-    this.#replica.touch();
+    this.#replica.markDirty();
   }
 
-  #reply(sentAt: number, matchIndex = 0): AppendReply {
+  #buildReply(sentAt: number, matchIndex = 0): AppendReply {
     const { meta, machine } = this.#replica;
     return {
       success: true,
@@ -338,10 +342,10 @@ export class Follower {
       hintIndex: 0,
       sentAt,
       appliedIndex: machine.appliedIndex,
-      diskFull: this.#takesNoWrites,
+      diskFull: this.#rejectsWrites,
       clock: Math.floor(this.#replica.host.now * 1_000),
       boot: this.#replica.host.options.boot,
-      readsStale: this.#replica.freshness.isWanted(this.#replica.host.now),
+      readsStale: this.#replica.freshness.hasRecentStaleRead(this.#replica.host.now),
     };
   }
 
@@ -351,9 +355,9 @@ export class Follower {
 
   /** A stale read has come: a leader at rest hears of the first one at once, by the last answer sent again. */
   onStaleRead(): void {
-    if (!this.#replica.freshness.want(this.#replica.host.now)) return;
-    this.#ackPending ||= this.#echo > 0;
-    this.#replica.touch();
+    if (!this.#replica.freshness.recordStaleRead(this.#replica.host.now)) return;
+    this.#ackPending ||= this.#leaderSentAt > 0;
+    this.#replica.markDirty();
   }
 
   /** Sends the acknowledgements and confirmations that are due. */
@@ -364,11 +368,11 @@ export class Follower {
     this.#flushConfirms();
     if (!this.#ackPending || replica.currentLeader === null) return;
     const match = Math.min(this.#verifiedIndex, replica.log.durableIndex);
-    const level = this.#verifiedIndex <= replica.log.durableIndex;
-    if (!level && match <= this.#acknowledged) return;
-    this.#ackPending = !level;
-    this.#acknowledged = match;
-    this.#send(replica.currentLeader, replica.meta.promiseEpoch, this.#reply(this.#echo, match));
+    const isFullyDurable = this.#verifiedIndex <= replica.log.durableIndex;
+    if (!isFullyDurable && match <= this.#acknowledgedIndex) return;
+    this.#ackPending = !isFullyDurable;
+    this.#acknowledgedIndex = match;
+    this.#send(replica.currentLeader, replica.meta.promiseEpoch, this.#buildReply(this.#leaderSentAt, match));
   }
 
   #flushMismatch(): void {
@@ -376,7 +380,7 @@ export class Follower {
     this.#mismatch = null;
     if (mismatch === null || mismatch.epoch < this.#replica.meta.promiseEpoch) return;
     const { leader, epoch, sentAt, hintIndex } = mismatch;
-    this.#send(leader, epoch, { ...this.#reply(sentAt), success: false, hintIndex });
+    this.#send(leader, epoch, { ...this.#buildReply(sentAt), success: false, hintIndex });
   }
 
   #flushConfirms(): void {

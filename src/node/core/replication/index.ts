@@ -5,6 +5,6 @@ export { Expiry } from './expiry.ts';
 export { Follower } from './follower.ts';
 export { Leader } from './leader.ts';
 export { ReadIndex } from './read-index.ts';
-export { type Leading, Replica, type ReplicaStart } from './replica.ts';
+export { type LeaderRole, Replica, type ReplicaInit } from './replica.ts';
 export type { Proposal, WriteGate } from './write-gate.ts';
 export { type KeyOperation, WritePath } from './write-path.ts';

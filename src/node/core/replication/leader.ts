@@ -12,11 +12,11 @@ import { assert } from '../../../common/errors.ts';
 import {
   APPEND_IDLE_MS,
   APPEND_IN_FLIGHT_BYTES_MAX,
-  BEAT_MS,
   EXPIRY_PROTOCOL,
+  IDLE_HEARTBEAT_MS,
   LOG_COPY_BYTES_MIN,
+  QUIESCENCE_PROTOCOL,
   QUORUM_LOST_MS,
-  REST_PROTOCOL,
 } from '../../../common/limits.ts';
 import { type PartitionRecord, quorumSize, type Replica as ReplicaName } from '../../../common/topology.ts';
 import type { AppendReply, Prepare, SnapshotPull } from '../../../wire/protocol/index.ts';
@@ -36,21 +36,21 @@ import { emptyChunk, SnapshotSender } from './snapshot-sender.ts';
 import type { WriteGate } from './write-gate.ts';
 
 /** A learner this close to the commit index, and heard of within LEVEL_HEARD_MS, is level. */
-const LEVEL_ENTRIES = 512;
+const CAUGHT_UP_ENTRIES = 512;
 /** A replica that was not heard of for so long, ms, may have another build by now. */
-const KNOWN_MS = 3_000;
+const PROTOCOL_KNOWN_MS = 3_000;
 
 /** Whoever is level, or is waited for, was heard of within this. */
-export const LEVEL_HEARD_MS = 2_000;
+export const RECENTLY_SEEN_MS = 2_000;
 
 /** Heartbeats until a follower's bound of staleness is a new one: its clock comes, a quorum confirms, it is echoed. */
 const FRESHNESS_HEARTBEATS = 3;
 
-const NOBODY: readonly never[] = [];
+const EMPTY: readonly never[] = [];
 const NO_ECHO = { echo: 0, echoBoot: 0 };
 
 /** The highest number that `count` of them have reached; -Infinity where there are fewer. Of so few, sorting takes longer. */
-function reachedBy(count: number, numbers: readonly number[]): number {
+function quorumValue(count: number, numbers: readonly number[]): number {
   let highest = Number.NEGATIVE_INFINITY;
   for (const number of numbers) {
     let reached = 0;
@@ -67,7 +67,7 @@ export class Leader {
   readonly epoch: number;
   readonly voters: readonly ReplicaName[];
   readonly quorum: number;
-  readonly selfVotes: boolean;
+  readonly isSelfVoter: boolean;
   readonly progress = new Map<string, Progress>();
   /** Index of the first entry of this epoch. */
   readonly #establishIndex: number;
@@ -83,7 +83,7 @@ export class Leader {
   gate: WriteGate | null = null;
   readonly #probe: (to: ReplicaName) => void;
   /** So many of the next ticks send heartbeats. */
-  #hurried = 0;
+  #eagerHeartbeats = 0;
 
   /** `probe` asks a replica for a confirmation: a heartbeat where an append would ask for too much. */
   constructor(replica: Replica, record: PartitionRecord, probe: (to: ReplicaName) => void) {
@@ -93,7 +93,7 @@ export class Leader {
     this.epoch = record.epoch;
     this.voters = record.voters;
     this.quorum = quorumSize(record.voters.length);
-    this.selfVotes = record.voters.some((voter) => voter.id === replica.meta.replica);
+    this.isSelfVoter = record.voters.some((voter) => voter.id === replica.meta.replica);
     this.#startedAt = this.#host.now;
     this.#establishIndex = replica.log.lastIndex + 1;
     this.updateMembers(record);
@@ -115,7 +115,7 @@ export class Leader {
 
   /** The timestamp of an entry that is appended now: the leader's clock, which never goes back within a log. */
   get clock(): number {
-    return Math.max(this.#host.wall, this.replica.log.lastTimestamp);
+    return Math.max(this.#host.wallMs, this.replica.log.lastTimestamp);
   }
 
   /** Whether writes that are appended now treat expired keys as absent: every node must understand such entries. */
@@ -131,9 +131,9 @@ export class Leader {
     const checksExpiry = this.checksExpiry && involvesExpiry(command);
     const entry: Entry = { epoch, index, timestamp: this.clock, ack, requestId, command, checksExpiry };
     replica.log.append(epoch, encodeEntry(entry), entry);
-    this.gate?.appended(command, index);
+    this.gate?.onAppended(command, index);
     replica.machine.prefetch(entry);
-    replica.touch();
+    replica.markDirty();
     return index;
   }
 
@@ -150,7 +150,7 @@ export class Leader {
       if (others.some((other) => other.id === id)) continue;
       this.progress.delete(id);
       progress.closeSender();
-      this.#host.endHold(id);
+      this.#host.releaseWalHold(id);
     }
   }
 
@@ -163,13 +163,13 @@ export class Leader {
 
   /** When a quorum was last known to accept this leader: the sending time of what it answered, ms. */
   quorumContactAt(): number {
-    const times: number[] = this.selfVotes ? [this.#host.now] : [];
-    for (const progress of this.progress.values()) if (progress.votes) times.push(progress.contactAt);
-    return reachedBy(this.quorum, times);
+    const times: number[] = this.isSelfVoter ? [this.#host.now] : [];
+    for (const progress of this.progress.values()) if (progress.isVoter) times.push(progress.contactAt);
+    return quorumValue(this.quorum, times);
   }
 
   /** The same, counted once per event: what has come since makes it newer only. */
-  #contactOfNow(): number {
+  #cachedQuorumContactAt(): number {
     if (this.#contact.countedAt !== this.#host.now)
       this.#contact = { countedAt: this.#host.now, at: this.quorumContactAt() };
     return this.#contact.at;
@@ -179,21 +179,22 @@ export class Leader {
   hasQuorumContact(): boolean {
     const since = this.#host.now - QUORUM_LOST_MS;
     if (this.#startedAt >= since) return true;
-    let heard = this.selfVotes ? 1 : 0;
-    for (const progress of this.progress.values()) if (progress.votes && progress.contactAt >= since) heard++;
-    return heard >= this.quorum;
+    let activeVoters = this.isSelfVoter ? 1 : 0;
+    for (const progress of this.progress.values())
+      if (progress.isVoter && progress.contactAt >= since) activeVoters++;
+    return activeVoters >= this.quorum;
   }
 
   /** The highest index that every voter has durable. */
-  matchOfAll(): number {
-    let match = this.selfVotes ? this.replica.log.durableIndex : Number.POSITIVE_INFINITY;
+  minVoterMatch(): number {
+    let match = this.isSelfVoter ? this.replica.log.durableIndex : Number.POSITIVE_INFINITY;
     for (const progress of this.progress.values())
-      if (progress.votes) match = Math.min(match, progress.match);
+      if (progress.isVoter) match = Math.min(match, progress.match);
     return match;
   }
 
   /** The highest index that every follower and learner has durable. */
-  matchOfEach(): number {
+  minMatch(): number {
     let match = Number.POSITIVE_INFINITY;
     for (const progress of this.progress.values()) match = Math.min(match, progress.match);
     return match;
@@ -201,8 +202,8 @@ export class Leader {
 
   /** How many voters have `index` durable. */
   ackCount(index: number): { match: number; voters: number } {
-    let match = this.selfVotes && this.replica.log.durableIndex >= index ? 1 : 0;
-    for (const progress of this.progress.values()) if (progress.votes && progress.match >= index) match++;
+    let match = this.isSelfVoter && this.replica.log.durableIndex >= index ? 1 : 0;
+    for (const progress of this.progress.values()) if (progress.isVoter && progress.match >= index) match++;
     return { match, voters: this.voters.length };
   }
 
@@ -214,9 +215,9 @@ export class Leader {
   advanceCommit(): void {
     const { log } = this.replica;
     if (log.commitIndex >= log.durableIndex) return;
-    const matches: number[] = this.selfVotes ? [log.durableIndex] : [];
-    for (const progress of this.progress.values()) if (progress.votes) matches.push(progress.match);
-    const index = Math.min(reachedBy(this.quorum, matches), log.durableIndex);
+    const matches: number[] = this.isSelfVoter ? [log.durableIndex] : [];
+    for (const progress of this.progress.values()) if (progress.isVoter) matches.push(progress.match);
+    const index = Math.min(quorumValue(this.quorum, matches), log.durableIndex);
     if (index <= log.commitIndex || index < this.#establishIndex) return;
     assert(log.epochAt(index) === this.epoch, 'only entries of the own epoch are committed by counting');
     log.commitIndex = index;
@@ -224,7 +225,7 @@ export class Leader {
       this.serving = true;
       this.replica.event('info', 'leader_established', { epoch: this.epoch });
     }
-    this.replica.touch();
+    this.replica.markDirty();
   }
 
   // ---------------------------------------------------------------- planned changes
@@ -233,17 +234,17 @@ export class Leader {
   prepare(prepare: Prepare): void {
     if (prepare.epoch !== this.epoch) return;
     this.pauseTarget = prepare.target;
-    this.replica.touch();
+    this.replica.markDirty();
   }
 
   /** The process stops and nobody has taken over: no more writes here, so that what was acknowledged can commit. */
   pause(): void {
     if (this.pauseTarget === '') this.pauseTarget = this.replica.meta.replica;
-    this.replica.touch();
+    this.replica.markDirty();
   }
 
   /** The pause target once it holds everything of this log, durable. */
-  levelTarget(): string {
+  caughtUpTarget(): string {
     if (this.pauseTarget === '') return '';
     const { log, meta } = this.replica;
     if (log.durableIndex < log.lastIndex) return '';
@@ -253,14 +254,14 @@ export class Leader {
   }
 
   /** Learners that could become voters now. */
-  levelLearners(): readonly string[] {
-    if (this.progress.size === this.voters.length - Number(this.selfVotes)) return NOBODY;
+  caughtUpLearners(): readonly string[] {
+    if (this.progress.size === this.voters.length - Number(this.isSelfVoter)) return EMPTY;
     const result: string[] = [];
     for (const progress of this.progress.values()) {
-      if (progress.votes || progress.match + LEVEL_ENTRIES < this.replica.log.commitIndex) continue;
+      if (progress.isVoter || progress.match + CAUGHT_UP_ENTRIES < this.replica.log.commitIndex) continue;
       // In the middle of a transfer by the log nobody is level, however few entries it lacks: they may be long ones.
       if (progress.match < Math.max(1, progress.transferUntil)) continue;
-      if (this.#host.now - progress.lastHeardAt > LEVEL_HEARD_MS) continue;
+      if (this.#host.now - progress.lastSeenAt > RECENTLY_SEEN_MS) continue;
       result.push(progress.replica.id);
     }
     return result.sort();
@@ -272,64 +273,66 @@ export class Leader {
   onAppendReply(from: string, reply: AppendReply): boolean {
     const progress = this.progress.get(from);
     if (progress === undefined) return false;
-    progress.lastHeardAt = this.#host.now;
+    progress.lastSeenAt = this.#host.now;
     if (reply.promiseEpoch > this.epoch) {
-      this.refused(progress, reply.promiseEpoch);
+      this.onHigherPromise(progress, reply.promiseEpoch);
       return false;
     }
     progress.contactAt = Math.max(progress.contactAt, reply.sentAt / 1_000);
-    if (reply.promiseEpoch === this.epoch) progress.confirmed = true;
+    if (reply.promiseEpoch === this.epoch) progress.knowsEpoch = true;
     progress.appliedIndex = reply.appliedIndex;
-    progress.clock.answered(this.#host.now, reply.clock, reply.boot);
-    progress.full = reply.diskFull;
-    if (reply.readsStale && !progress.readsStale) this.#hurried = FRESHNESS_HEARTBEATS;
+    progress.clock.recordReply(this.#host.now, reply.clock, reply.boot);
+    progress.rejectsWrites = reply.diskFull;
+    if (reply.readsStale && !progress.readsStale) this.#eagerHeartbeats = FRESHNESS_HEARTBEATS;
     progress.readsStale = reply.readsStale === true;
     if (!reply.success) {
-      this.#mismatched(progress, reply);
+      this.#onMismatch(progress, reply);
       return false;
     }
-    const news = progress.acknowledge(reply.matchIndex);
+    const hasAdvanced = progress.acknowledge(reply.matchIndex);
     assert(progress.match <= this.replica.log.lastIndex, 'nobody holds more than its leader');
     // What is not taken is offered again with the next heartbeat: at once, the two would spin while there is no room.
-    if (progress.full) progress.holdBack();
-    else if (progress.state === 'probe' && (news || reply.matchIndex + 1 >= progress.next))
+    if (progress.rejectsWrites) progress.pauseUntilHeartbeat();
+    else if (progress.state === 'probe' && (hasAdvanced || reply.matchIndex + 1 >= progress.next))
       progress.replicate();
     // A snapshot may turn out to be no news: an answer to an earlier append was overtaken by one to a later probe.
-    if (progress.state === 'snapshot' && (news || progress.hasSnapshot)) {
+    if (progress.state === 'snapshot' && (hasAdvanced || progress.hasSnapshot)) {
       progress.closeSender();
       progress.replicate();
     }
-    if (news) {
-      progress.lastNewsAt = this.#host.now;
+    if (hasAdvanced) {
+      progress.lastProgressAt = this.#host.now;
       this.advanceCommit();
     }
-    this.replica.touch();
+    this.replica.markDirty();
     return true;
   }
 
   /** What it was sent does not fit behind its log: goes back to where it may. */
-  #mismatched(progress: Progress, reply: AppendReply): void {
-    if (progress.state === 'snapshot') return progress.sender?.notHeld();
+  #onMismatch(progress: Progress, reply: AppendReply): void {
+    if (progress.state === 'snapshot') return progress.sender?.onMismatch();
     if (progress.state === 'reading') return;
     // A real mismatch hints below what was asked; anything else answers an append from before the last correction.
     if (progress.state === 'probe' && reply.hintIndex + 1 >= progress.next) return;
     progress.probe(reply.hintIndex + 1);
-    this.replica.touch();
+    this.replica.markDirty();
   }
 
   /** A replica has promised a higher epoch. */
-  refused(progress: Progress, promise: number): void {
-    progress.refused = true;
-    let possible = this.selfVotes ? 1 : 0;
-    for (const other of this.progress.values()) if (other.votes && !other.refused) possible++;
-    if (possible < this.quorum) this.replica.stepDown(`a quorum has promised an epoch such as ${promise}`);
+  onHigherPromise(progress: Progress, promise: number): void {
+    progress.hasHigherPromise = true;
+    let remainingVoters = this.isSelfVoter ? 1 : 0;
+    for (const other of this.progress.values())
+      if (other.isVoter && !other.hasHigherPromise) remainingVoters++;
+    if (remainingVoters < this.quorum)
+      this.replica.stepDown(`a quorum has promised an epoch such as ${promise}`);
   }
 
   onSnapshotPull(from: string, pull: SnapshotPull): void {
     const progress = this.progress.get(from);
     if (progress === undefined) return;
-    progress.lastHeardAt = this.#host.now;
-    progress.lastNewsAt = this.#host.now;
+    progress.lastSeenAt = this.#host.now;
+    progress.lastProgressAt = this.#host.now;
     if (progress.sender?.id === pull.snapshot) return progress.sender.pull(pull);
     this.send(progress.replica, {
       body: 'snapshotChunk',
@@ -338,22 +341,22 @@ export class Leader {
   }
 
   /** The link to a node came up anew: what was sent may be lost. */
-  reconnected(node: string): void {
+  onReconnected(node: string): void {
     for (const progress of this.progress.values()) {
       if (progress.replica.node !== node) continue;
       if (progress.state === 'replicate' || progress.state === 'probe') progress.probe();
       else progress.sender?.offerAgain();
       progress.lastSentAt = Number.NEGATIVE_INFINITY;
     }
-    this.replica.touch();
+    this.replica.markDirty();
   }
 
   /** Says which of the other replicas may not understand `protocol`, or whether; empty: all of them do. */
-  protocolObstacle(protocol: number): string {
-    for (const { replica, lastHeardAt } of this.progress.values()) {
-      if (this.#host.now - lastHeardAt > KNOWN_MS)
+  checkProtocolSupport(protocol: number): string {
+    for (const { replica, lastSeenAt } of this.progress.values()) {
+      if (this.#host.now - lastSeenAt > PROTOCOL_KNOWN_MS)
         return `node ${replica.node} has not been heard of for a while`;
-      if (!this.#host.protocols.speaks(replica.node, protocol))
+      if (!this.#host.protocols.supports(replica.node, protocol))
         return `node ${replica.node} speaks an earlier protocol`;
     }
     return '';
@@ -371,13 +374,13 @@ export class Leader {
     while (progress.next <= log.lastIndex && progress.inFlightBytes < APPEND_IN_FLIGHT_BYTES_MAX) {
       if (progress.state === 'snapshot' || progress.state === 'reading') return;
       if (progress.state === 'probe' && progress.probeOutstanding) return;
-      if (log.epochAt(progress.next - 1) === undefined || this.#isLogLonger(progress))
+      if (log.epochAt(progress.next - 1) === undefined || this.#isLogLargerThanSnapshot(progress))
         return this.#startSnapshot(progress);
-      progress.waitsForRoom = !this.#mayTransfer(progress);
-      if (progress.waitsForRoom) return;
-      if (progress.next < log.firstInMemory) return this.#readFor(progress);
+      progress.waitsForBudget = !this.#mayTransfer(progress);
+      if (progress.waitsForBudget) return;
+      if (progress.next < log.firstInMemory) return this.#readWalFor(progress);
       const { appendEntriesMax, appendBytesTarget } = this.#host.options;
-      const countMax = progress.full ? 1 : appendEntriesMax;
+      const countMax = progress.rejectsWrites ? 1 : appendEntriesMax;
       this.#sendAppend(progress, log.slice(progress.next, countMax, appendBytesTarget));
     }
   }
@@ -386,8 +389,8 @@ export class Leader {
    * Whether the log that a new learner lacks is longer than the rows that it amounts to: values that were overwritten. The size of
    * the rows leaves out what is not in tables yet, so it is not asked about short logs.
    */
-  #isLogLonger({ votes, match, next }: Progress): boolean {
-    if (votes || match > 0) return false;
+  #isLogLargerThanSnapshot({ isVoter, match, next }: Progress): boolean {
+    if (isVoter || match > 0) return false;
     const { log, rowsBytes } = this.replica;
     return (log.lastIndex - next + 1) * log.meanBytes > Math.max(LOG_COPY_BYTES_MIN, rowsBytes);
   }
@@ -403,10 +406,10 @@ export class Leader {
     const record = host.recordOf(replica.partition);
     if (record === undefined || !isMove(record, progress.replica)) return true;
     // What was taken for entries that then did not have to be sent.
-    if (progress.roomTaken > 0) return true;
-    const room = host.options.snapshotChunkBytes;
-    if (!host.transfers.send(room, true, progress)) return false;
-    progress.roomTaken = room;
+    if (progress.reservedBytes > 0) return true;
+    const chunkBytes = host.options.snapshotChunkBytes;
+    if (!host.transfers.reserveSend(chunkBytes, true, progress)) return false;
+    progress.reservedBytes = chunkBytes;
     return true;
   }
 
@@ -415,7 +418,7 @@ export class Leader {
     const prevEpoch = log.epochAt(prevIndex);
     assert(prevEpoch !== undefined, 'the epoch of the previous entry is known');
     const sentAt = Math.floor(this.#host.now * 1_000);
-    const { echo, echoBoot } = this.serving ? progress.clock.echoFor(this.#contactOfNow()) : NO_ECHO;
+    const { echo, echoBoot } = this.serving ? progress.clock.echoFor(this.#cachedQuorumContactAt()) : NO_ECHO;
     this.send(progress.replica, {
       body: 'append',
       append: {
@@ -424,8 +427,8 @@ export class Leader {
         prevEpoch,
         entries,
         commitIndex: log.commitIndex,
-        voters: progress.confirmed ? NOBODY : meta.voters,
-        previousVoters: progress.confirmed ? NOBODY : meta.previousVoters,
+        voters: progress.knowsEpoch ? EMPTY : meta.voters,
+        previousVoters: progress.knowsEpoch ? EMPTY : meta.previousVoters,
         sentAt,
         echo,
         echoBoot,
@@ -437,13 +440,13 @@ export class Leader {
     if (entries.length === 0) return;
     let bytes = 0;
     for (const entry of entries) bytes += entry.length;
-    if (progress.roomTaken > 0) this.#host.transfers.sentLess(progress.roomTaken - bytes, true);
-    progress.roomTaken = 0;
-    if (!progress.votes) this.#host.transfers.sentLogBytes += bytes;
-    progress.sent(prevIndex + entries.length, bytes);
+    if (progress.reservedBytes > 0) this.#host.transfers.refundSend(progress.reservedBytes - bytes, true);
+    progress.reservedBytes = 0;
+    if (!progress.isVoter) this.#host.transfers.sentLogBytes += bytes;
+    progress.recordSent(prevIndex + entries.length, bytes);
   }
 
-  #readFor(progress: Progress): void {
+  #readWalFor(progress: Progress): void {
     const from = progress.next;
     const before = progress.state;
     progress.state = 'reading';
@@ -451,31 +454,31 @@ export class Leader {
     this.#host.readWal({
       partition: this.replica.partition,
       from,
-      countMax: progress.full ? 1 : appendEntriesMax,
+      countMax: progress.rejectsWrites ? 1 : appendEntriesMax,
       bytesMax: from <= progress.transferUntil ? appendBytesTarget : appendBytesTarget * 4,
       done: (error, result) => {
         if (!this.isCurrent || progress.state !== 'reading') return;
         progress.state = before;
-        if (error !== null) return this.replica.readFailed('the WAL', error);
+        if (error !== null) return this.replica.onReadError('the WAL', error);
         assert(result !== undefined, 'a read gives a result or an error');
         // An answer that came meanwhile may have moved the place to go on from: then nothing is known of it.
         if (progress.next !== from) progress.probeOutstanding = false;
         else if (result.gone) this.#startSnapshot(progress);
-        else this.#sendRead(progress, result.entries);
-        this.replica.touch();
+        else this.#sendWalEntries(progress, result.entries);
+        this.replica.markDirty();
       },
     });
   }
 
-  #sendRead(progress: Progress, entries: WalEntry[]): void {
+  #sendWalEntries(progress: Progress, entries: WalEntry[]): void {
     const { log } = this.replica;
-    const known = entries.filter((entry) => entry.index <= log.lastIndex);
-    for (const entry of known) {
+    const inLog = entries.filter((entry) => entry.index <= log.lastIndex);
+    for (const entry of inLog) {
       assert(log.epochAt(entry.index) === entry.epoch, 'the WAL holds the entries of this log');
     }
     this.#sendAppend(
       progress,
-      known.map((entry) => entry.payload),
+      inLog.map((entry) => entry.payload),
     );
   }
 
@@ -484,63 +487,63 @@ export class Leader {
     progress.state = 'snapshot';
     progress.closeSender();
     progress.sender = new SnapshotSender(this.replica, this.epoch, progress.replica);
-    progress.lastNewsAt = this.#host.now;
-    this.#host.holds.begin(progress.replica.id);
+    progress.lastProgressAt = this.#host.now;
+    this.#host.walHolds.begin(progress.replica.id);
     progress.sender.start();
   }
 
   /** Whether all others lack nothing, so that heartbeats wait for the node's beat, where those of all partitions share a message. */
-  get isAtRest(): boolean {
+  get isQuiescent(): boolean {
     if (!this.serving || this.isPaused || this.gate !== null) return false;
     const { lastIndex } = this.replica.log;
     const { now, protocols } = this.#host;
     for (const other of this.progress.values()) {
       if (other.match < lastIndex || other.commitSent < lastIndex || other.state !== 'replicate')
         return false;
-      if (!other.votes || other.readsStale || now - other.lastHeardAt > 2 * BEAT_MS) return false;
+      if (!other.isVoter || other.readsStale || now - other.lastSeenAt > 2 * IDLE_HEARTBEAT_MS) return false;
       // One that cannot ask for frequent heartbeats gets them.
-      if (!protocols.speaks(other.replica.node, REST_PROTOCOL)) return false;
+      if (!protocols.supports(other.replica.node, QUIESCENCE_PROTOCOL)) return false;
     }
     return true;
   }
 
   /** Heartbeats and what has to go on. A heartbeat asks about the newest entry sent, so it also finds what was lost. */
   tick(): void {
-    const isHurried = this.#hurried > 0;
-    if (isHurried) this.#hurried--;
-    const maySend = this.#host.isBeat || !this.isAtRest;
+    const isEager = this.#eagerHeartbeats > 0;
+    if (isEager) this.#eagerHeartbeats--;
+    const maySend = this.#host.isIdleHeartbeatTick || !this.isQuiescent;
     for (const progress of this.progress.values()) {
       if (progress.state === 'snapshot' && (progress.sender?.tick() ?? true)) {
         progress.closeSender();
         progress.probe();
-        this.replica.touch();
+        this.replica.markDirty();
       }
-      const isDue = isHurried || this.#host.now - progress.lastSentAt >= APPEND_IDLE_MS;
-      if (maySend && isDue) this.#sendIdle(progress);
-      if (progress.waitsForRoom) this.replica.touch();
+      const isDue = isEager || this.#host.now - progress.lastSentAt >= APPEND_IDLE_MS;
+      if (maySend && isDue) this.#sendHeartbeat(progress);
+      if (progress.waitsForBudget) this.replica.markDirty();
     }
   }
 
-  #sendIdle(progress: Progress): void {
+  #sendHeartbeat(progress: Progress): void {
     const next = progress.next;
     // All of it was sent, so the receiver may hold it, and the answer that said so be lost.
-    const held = progress.state === 'snapshot' ? progress.sender?.sentIndex : undefined;
-    if (held !== undefined) return this.#sendAppend(progress, [], held);
-    const known = this.replica.log.epochAt(next - 1) !== undefined;
+    const snapshotIndex = progress.state === 'snapshot' ? progress.sender?.sentIndex : undefined;
+    if (snapshotIndex !== undefined) return this.#sendAppend(progress, [], snapshotIndex);
+    const hasPrevEpoch = this.replica.log.epochAt(next - 1) !== undefined;
     // While a snapshot or a WAL read is under way, the heartbeat must not ask about entries the receiver lacks.
-    if (!known || progress.state === 'snapshot' || progress.state === 'reading') {
+    if (!hasPrevEpoch || progress.state === 'snapshot' || progress.state === 'reading') {
       // Except of one that has not answered in this epoch: only an append brings it the epoch and its sets, and without
       // them it takes neither an offer nor a question. That it does not match is known here already.
-      if (progress.confirmed) this.#probe(progress.replica);
+      if (progress.knowsEpoch) this.#probe(progress.replica);
       else this.#sendAppend(progress, [], this.replica.log.lastIndex);
       progress.probeOutstanding = false;
       progress.lastSentAt = this.#host.now;
       // What the log does not reach back to, a snapshot brings.
-      return this.replica.touch();
+      return this.replica.markDirty();
     }
-    if (progress.full && progress.state === 'probe' && next <= this.replica.log.lastIndex) {
+    if (progress.rejectsWrites && progress.state === 'probe' && next <= this.replica.log.lastIndex) {
       progress.probeOutstanding = false;
-      return this.replica.touch();
+      return this.replica.markDirty();
     }
     this.#sendAppend(progress, []);
   }
@@ -561,16 +564,16 @@ export type ProgressState = 'probe' | 'replicate' | 'reading' | 'snapshot';
  */
 export class Progress {
   readonly replica: ReplicaName;
-  readonly votes: boolean;
+  readonly isVoter: boolean;
   state: ProgressState = 'replicate';
   match = 0;
   next: number;
   /** Where to ask again when messages were lost: behind `match`, or what it hinted at, or where this leader began. */
   resumeAt: number;
   /** Answered successfully in this epoch: it knows the configuration. */
-  confirmed = false;
+  knowsEpoch = false;
   /** Told of a higher promise. */
-  refused = false;
+  hasHigherPromise = false;
   /** Our own clock, echoed by the newest answer: it was reachable after this. ms */
   contactAt = Number.NEGATIVE_INFINITY;
   lastSentAt = Number.NEGATIVE_INFINITY;
@@ -578,12 +581,12 @@ export class Progress {
   commitSent = 0;
   /** As of its last answer. */
   readsStale = false;
-  lastHeardAt: number;
+  lastSeenAt: number;
   /** When it last held more, or asked for more of a snapshot. */
-  lastNewsAt: number;
+  lastProgressAt: number;
   probeOutstanding = false;
   /** It takes no clients' writes now: its disk is full, or it is behind with applying. */
-  full = false;
+  rejectsWrites = false;
   appliedIndex = 0;
   readonly clock = new FollowerClock();
   /** Of the snapshot that it is sent. */
@@ -591,24 +594,24 @@ export class Progress {
   /** The end of the log when it came: what a learner is sent up to here is a transfer, and counts as one. */
   readonly transferUntil: number;
   /** There is no room for the next part of that transfer now. */
-  waitsForRoom = false;
+  waitsForBudget = false;
   /** Bytes that were taken of the budget for what is sent next. */
-  roomTaken = 0;
+  reservedBytes = 0;
   #inFlight: { index: number; bytes: number }[] = [];
   inFlightBytes = 0;
 
-  constructor(replica: ReplicaName, votes: boolean, next: number, now: number) {
+  constructor(replica: ReplicaName, isVoter: boolean, next: number, now: number) {
     this.replica = replica;
-    this.votes = votes;
+    this.isVoter = isVoter;
     this.next = next;
     this.resumeAt = next;
-    this.transferUntil = votes ? 0 : next - 1;
-    this.lastHeardAt = now;
-    this.lastNewsAt = now;
+    this.transferUntil = isVoter ? 0 : next - 1;
+    this.lastSeenAt = now;
+    this.lastProgressAt = now;
   }
 
   /** Takes note of entries sent up to `index`. */
-  sent(index: number, bytes: number): void {
+  recordSent(index: number, bytes: number): void {
     this.#inFlight.push({ index, bytes });
     this.inFlightBytes += bytes;
     this.next = index + 1;
@@ -650,7 +653,7 @@ export class Progress {
   }
 
   /** Offers no more before the next heartbeat: it takes no writes now. */
-  holdBack(): void {
+  pauseUntilHeartbeat(): void {
     if (this.state !== 'replicate' && this.state !== 'probe') return;
     this.probe(this.match + 1);
     this.probeOutstanding = true;
@@ -665,36 +668,36 @@ export class Progress {
 }
 
 /** Clocks that wait for a quorum to be asked; while it is lost, the newer ones do not matter. */
-const HEARD_MAX = 64;
+const SAMPLES_MAX = 64;
 
 /** Clocks that come closer to each other than this are not kept apart, ms. */
-const GRAIN_MS = 5;
+const SAMPLE_INTERVAL_MS = 5;
 
 /** What a leader knows of the clock of one follower: the other half of `Freshness`. */
 export class FollowerClock {
-  readonly #heard: { readonly at: number; readonly clock: number }[] = [];
+  readonly #samples: { readonly at: number; readonly clock: number }[] = [];
   #echo = 0;
   #boot = 0;
 
   /** An answer has come at `now`, ms of the leader's clock. */
-  answered(now: number, clock: number, boot: number): void {
+  recordReply(now: number, clock: number, boot: number): void {
     if (boot !== this.#boot) {
       this.#boot = boot;
       this.#echo = 0;
-      this.#heard.length = 0;
+      this.#samples.length = 0;
     }
-    const last = this.#heard.at(-1);
-    if (this.#heard.length >= HEARD_MAX) return;
-    if (last === undefined || now - last.at >= GRAIN_MS) this.#heard.push({ at: now, clock });
+    const last = this.#samples.at(-1);
+    if (this.#samples.length >= SAMPLES_MAX) return;
+    if (last === undefined || now - last.at >= SAMPLE_INTERVAL_MS) this.#samples.push({ at: now, clock });
   }
 
   /** Returns the newest clock that was heard before `contactAt`: when a quorum was asked that has confirmed the leader since. */
   echoFor(contactAt: number): { echo: number; echoBoot: number } {
-    let first = this.#heard[0];
+    let first = this.#samples[0];
     while (first !== undefined && first.at < contactAt) {
       this.#echo = first.clock;
-      this.#heard.shift();
-      first = this.#heard[0];
+      this.#samples.shift();
+      first = this.#samples[0];
     }
     return { echo: this.#echo, echoBoot: this.#boot };
   }

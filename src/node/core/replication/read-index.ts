@@ -17,7 +17,7 @@ const ROUNDS_MAX = 4;
 /** Idle questions whose answers are still looked for. */
 const PROBES_MAX = 64;
 /** A confirmation that no client waits for is given up after this, ms. */
-const CONFIRM_MS = 2_000;
+const CONFIRM_TIMEOUT_MS = 2_000;
 /** A round whose answers are missing is asked again after this, ms. */
 const ROUND_RETRY_MS = 200;
 
@@ -27,7 +27,7 @@ interface Read {
   /** On the core's clock, ms. */
   readonly deadline: number;
   /** Reads and replies, once the read point is decided. */
-  readonly answer: () => void;
+  readonly onReady: () => void;
 }
 
 interface Round {
@@ -37,7 +37,7 @@ interface Round {
   readonly grants: Set<string>;
   /** When it was first asked: a grant may answer that message, whatever was sent again since. */
   readonly startedAt: number;
-  askedAt: number;
+  sentAt: number;
 }
 
 /** Confirms and answers the reads of one leadership. */
@@ -66,23 +66,23 @@ export class ReadIndex {
   }
 
   /** Queues a read; `answer` runs once it may look at the state. */
-  read(handle: RequestHandle, answer: () => void): void {
+  read(handle: RequestHandle, onReady: () => void): void {
     if (!this.#leader.hasQuorumContact()) {
       return this.#replica.refuse(handle, 'NO_QUORUM', 'no quorum of voters answers', 250);
     }
-    this.#take({ handle, deadline: handle.deadline, answer });
+    this.#enqueue({ handle, deadline: handle.deadline, onReady });
   }
 
   /** Runs `done` once a quorum has confirmed this leader by answers to messages sent from now on, if one does so in time. */
   confirm(done: () => void): void {
-    const deadline = this.#host.now + CONFIRM_MS;
-    this.#take({ handle: null, deadline, answer: done });
+    const deadline = this.#host.now + CONFIRM_TIMEOUT_MS;
+    this.#enqueue({ handle: null, deadline, onReady: done });
   }
 
-  #take(read: Read): void {
+  #enqueue(read: Read): void {
     this.#waiting.push(read);
     this.#replica.hasReads = true;
-    this.#replica.touch();
+    this.#replica.markDirty();
   }
 
   /** Starts a round for the reads that wait. */
@@ -97,17 +97,17 @@ export class ReadIndex {
       readIndex,
       grants: new Set(),
       startedAt: this.#host.now,
-      askedAt: this.#host.now,
+      sentAt: this.#host.now,
     };
-    if (this.#leader.selfVotes) round.grants.add(this.#replica.meta.replica);
+    if (this.#leader.isSelfVoter) round.grants.add(this.#replica.meta.replica);
     this.#rounds.set(round.round, round);
-    this.#ask(round);
-    this.#settle(round);
+    this.#sendConfirms(round);
+    this.#tryCompleteRound(round);
   }
 
-  #ask(round: Round): void {
+  #sendConfirms(round: Round): void {
     for (const progress of this.#leader.progress.values()) {
-      if (!progress.votes || round.grants.has(progress.replica.id)) continue;
+      if (!progress.isVoter || round.grants.has(progress.replica.id)) continue;
       this.#leader.send(progress.replica, {
         body: 'confirm',
         confirm: { round: round.round, commitIndex: this.#replica.log.commitIndex },
@@ -129,27 +129,27 @@ export class ReadIndex {
 
   onReply(from: string, { granted, round, promiseEpoch }: ConfirmReply): void {
     const progress = this.#leader.progress.get(from);
-    if (progress === undefined || !progress.votes) return;
-    progress.lastHeardAt = this.#host.now;
-    if (granted) progress.contactAt = Math.max(progress.contactAt, this.#granted(from, round));
-    else if (promiseEpoch > this.#leader.epoch) this.#leader.refused(progress, promiseEpoch);
+    if (progress === undefined || !progress.isVoter) return;
+    progress.lastSeenAt = this.#host.now;
+    if (granted) progress.contactAt = Math.max(progress.contactAt, this.#recordGrant(from, round));
+    else if (promiseEpoch > this.#leader.epoch) this.#leader.onHigherPromise(progress, promiseEpoch);
   }
 
   /** A voter confirmed that it has promised no higher epoch since the round was first asked. Returns when that was, ms. */
-  #granted(replica: string, number: number): number {
+  #recordGrant(replica: string, number: number): number {
     const round = this.#rounds.get(number);
     if (round === undefined) return this.#probes.get(number) ?? Number.NEGATIVE_INFINITY;
     round.grants.add(replica);
-    this.#settle(round);
+    this.#tryCompleteRound(round);
     return round.startedAt;
   }
 
-  #settle(round: Round): void {
+  #tryCompleteRound(round: Round): void {
     if (round.grants.size < this.#leader.quorum) return;
     this.#rounds.delete(round.round);
     this.#confirmed.push({ readIndex: round.readIndex, reads: round.reads });
     this.serve();
-    if (this.#waiting.length > 0) this.#replica.touch();
+    if (this.#waiting.length > 0) this.#replica.markDirty();
   }
 
   /** Answers the reads whose index is decided. */
@@ -159,16 +159,16 @@ export class ReadIndex {
     const ready = this.#confirmed.filter(({ readIndex }) => readIndex <= decided);
     if (ready.length === 0) return;
     this.#confirmed = this.#confirmed.filter(({ readIndex }) => readIndex > decided);
-    for (const { reads } of ready) for (const read of reads) read.answer();
+    for (const { reads } of ready) for (const read of reads) read.onReady();
   }
 
   /** Asks again where answers are missing, and ends what is past its deadline. */
   tick(): void {
     const { now } = this.#host;
     for (const round of this.#rounds.values()) {
-      if (now - round.askedAt < ROUND_RETRY_MS) continue;
-      round.askedAt = now;
-      this.#ask(round);
+      if (now - round.sentAt < ROUND_RETRY_MS) continue;
+      round.sentAt = now;
+      this.#sendConfirms(round);
     }
     this.#waiting = this.#expire(this.#waiting, now);
     for (const [number, round] of this.#rounds) {
@@ -185,12 +185,12 @@ export class ReadIndex {
   #expire(reads: Read[], now: number): Read[] {
     if (!reads.some(({ deadline }) => deadline <= now)) return reads;
     const code = this.#leader.hasQuorumContact() ? 'DEADLINE_EXCEEDED' : 'NO_QUORUM';
-    const rest: Read[] = [];
+    const remaining: Read[] = [];
     for (const read of reads) {
-      if (read.deadline > now) rest.push(read);
+      if (read.deadline > now) remaining.push(read);
       else this.#fail(read, code, 'the leadership could not be confirmed in time');
     }
-    return rest;
+    return remaining;
   }
 
   #fail(read: Read, code: 'DEADLINE_EXCEEDED' | 'NO_QUORUM' | 'NOT_LEADER', message: string): void {

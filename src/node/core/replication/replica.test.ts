@@ -78,7 +78,7 @@ describe('a replica among others', () => {
     for (const node of bench.nodes) node.restart();
     bench.advance(40);
     for (const { core, replica } of bench.nodes) {
-      expect(replica.log.weightBetween(0, 101)).toBeGreaterThan(100 * MIB);
+      expect(replica.log.memoryBytesBetween(0, 101)).toBeGreaterThan(100 * MIB);
       expect(core.applyBehind).toBe(false);
       expect(replica.isReplaying).toBe(true);
     }
@@ -104,7 +104,7 @@ describe('a replica among others', () => {
     bench.advance(1_000);
     expect(c.eventNames).toContain('snapshot_started');
     expect(bench.delivered.get('snapshotChunk')).toBe(1);
-    c.driver.follower.endInstall('given up by the test');
+    c.driver.follower.abortInstall('given up by the test');
     c.disk = true;
     bench.advance(2_000);
     expect(c.replica.machine.appliedIndex).toBe(a.replica.machine.appliedIndex);
@@ -123,7 +123,7 @@ describe('a replica among others', () => {
     bench.cut.delete('c');
     bench.advance(1_000);
     expect(bench.delivered.get('snapshotChunk')).toBe(1);
-    c.driver.follower.endInstall('given up by the test');
+    c.driver.follower.abortInstall('given up by the test');
     c.disk = true;
     bench.advance(5_000);
     expect(bench.delivered.get('snapshotChunk')).toBeGreaterThan(2);
@@ -152,11 +152,11 @@ describe('a replica among others', () => {
     expect(c.eventNames).toContain('replica_dropped');
     bench.advance(100);
     expect(c.rows.size).toBe(rows);
-    expect(c.core.openingReports()).toEqual([]);
+    expect(c.core.initialReports()).toEqual([]);
     c.fsyncs = true;
     bench.advance(100);
     expect(c.rows.size).toBe(0);
-    expect(c.core.openingReports()).toMatchObject([{ replica: c.replicaName.id, state: 'removed' }]);
+    expect(c.core.initialReports()).toMatchObject([{ replica: c.replicaName.id, state: 'removed' }]);
     expect(c.core.reportAll()).toEqual([]);
   });
 
@@ -222,7 +222,7 @@ describe('a replica among others', () => {
   it('is offered one entry per heartbeat while its disk is full, takes the leader’s own, and catches up after', () => {
     const bench = threeNodes();
     const [a, b] = bench.trio;
-    b.core.diskFullChanged(true);
+    b.core.setDiskFull(true);
     for (let sequence = 1; sequence <= 200; sequence++) bench.put('a', { sequence }, Buffer.alloc(10_000));
     expect(bench.pump()).toBeLessThan(50);
     const before = bench.delivered.get('append')!;
@@ -230,11 +230,11 @@ describe('a replica among others', () => {
     // Two followers, a heartbeat every 150 ms, a probe after it.
     expect(bench.delivered.get('append')! - before).toBeLessThan(100);
     expect(b.replica.log.lastIndex).toBeLessThan(5);
-    b.core.diskFullChanged(false);
+    b.core.setDiskFull(false);
     bench.advance(1_000);
     expect(b.replica.log.lastIndex).toBe(a.replica.log.lastIndex);
     // The next leader's first entry gets through although both followers are full.
-    for (const id of ['b', 'c']) bench.node(id).core.diskFullChanged(true);
+    for (const id of ['b', 'c']) bench.node(id).core.setDiskFull(true);
     bench.lead('a', 2);
     bench.advance(500);
     expect(a.driver.leadership?.leader.serving).toBe(true);
@@ -248,7 +248,7 @@ describe('a replica among others', () => {
     a.fsyncs = false;
     const waiting = bench.put('a', { sequence: 2 });
     bench.pump();
-    a.core.diskFullChanged(true);
+    a.core.setDiskFull(true);
     bench.advance(500);
     expect(b.replica.log.durableIndex).toBe(a.replica.log.durableIndex + 1);
     const get: GetOperation = { level: 'READ_LINEARIZABLE', sessionIndex: 0, early: [], maxStalenessMs: 0 };
@@ -257,7 +257,7 @@ describe('a replica among others', () => {
     expect(a.replies.find(({ id }) => id === read)?.result).toBe('value');
     expect(a.replies.find(({ id }) => id === waiting)).toBeUndefined();
     a.fsyncs = true;
-    a.core.diskFullChanged(false);
+    a.core.setDiskFull(false);
     bench.advance(500);
     expect(bench.outcome('a', waiting)).toBe('quorum');
   });
@@ -285,7 +285,7 @@ describe('a replica among others', () => {
       echoBoot: 0,
     };
     const [from, to] = [c.replicaName.id, b.replicaName.id];
-    b.core.peerMessages('c', [{ partition: 0, from, to, epoch: 2, body: 'append', append }]);
+    b.core.onPeerMessages('c', [{ partition: 0, from, to, epoch: 2, body: 'append', append }]);
     b.disk = true;
     b.settle();
     // Nor when it is asked again: what is in the log now, or may be soon, is not what this Seal is to tell.
@@ -356,7 +356,7 @@ describe('a replica among others', () => {
       ...{ echo: 0, echoBoot: 0 },
     };
     const ends = { from: a.replicaName.id, to: b.replicaName.id };
-    b.core.peerMessages('a', [{ partition: 0, ...ends, epoch: 1, body: 'append', append }]);
+    b.core.onPeerMessages('a', [{ partition: 0, ...ends, epoch: 1, body: 'append', append }]);
     bench.pump();
     expect(b.eventNames).toContain('replica_damaged');
     expect(b.replica.log.lastIndex).toBe(lastIndex);
@@ -458,9 +458,9 @@ it('decides again what a crash has left in steps, each after the store has the o
   node.restart();
   node.replica.log.commitIndex = node.replica.log.lastIndex;
   node.disk = false;
-  node.core.touch(0);
+  node.core.markDirty(0);
   node.settle();
-  node.core.touch(0);
+  node.core.markDirty(0);
   node.settle();
   // The entry of the epoch, and three of 100 kB.
   expect(node.replica.machine.decidedIndex).toBe(4);

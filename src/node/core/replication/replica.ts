@@ -12,44 +12,44 @@ import {
   type Outcome,
   RingkeepError,
 } from '../../../common/errors.ts';
-import { BEAT_MS } from '../../../common/limits.ts';
+import { IDLE_HEARTBEAT_MS } from '../../../common/limits.ts';
 import type { PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type { Page, PageRange } from '../../store/index.ts';
 import type { ReplicaMeta } from '../../wal/index.ts';
 import type { CoreEvent, Host, PeerBody, RequestHandle } from '../host/index.ts';
 import {
   type Entry,
+  guardLostKey,
   Machine,
   type MachineHooks,
   type MachineState,
   type ReplicaLog,
   storeRange,
   UnknownEntryError,
-  unlessLost,
   type WriteResult,
 } from '../state/index.ts';
 
 /** What happens to a replica that its roles and services have to follow. */
 export interface ReplicaEvents {
   /** `result` is null for entries without a request id. */
-  decided(entry: Entry, result: WriteResult | null): void;
+  onDecided(entry: Entry, result: WriteResult | null): void;
   /** It leads no more. */
-  deposed(): void;
+  onDeposed(): void;
   /** Its machine is about to be replaced by that of a snapshot. */
-  switching(): void;
+  onSnapshotSwitch(): void;
   /** It is about to be marked as damaged. */
-  damaged(reason: string): void;
+  onDamaged(reason: string): void;
 }
 
 /** What a replica knows of its own leader's role. */
-export interface Leading {
+export interface LeaderRole {
   readonly epoch: number;
   readonly requests: number;
-  matchOfEach(): number;
+  minMatch(): number;
 }
 
 /** What a replica begins with. */
-export interface ReplicaStart {
+export interface ReplicaInit {
   readonly meta: ReplicaMeta;
   readonly log: ReplicaLog;
   readonly state: MachineState;
@@ -65,7 +65,7 @@ export class Replica {
   machine: Machine;
   /** The newest record seen of this partition. */
   record: PartitionRecord | null = null;
-  leading: Leading | null = null;
+  leading: LeaderRole | null = null;
   /** The leader that was last heard of in the promised epoch; null while this replica leads itself, or knows of none. */
   currentLeader: ReplicaName | null = null;
   /** What the store's tables hold of its rows, about, as the node was last told. */
@@ -86,7 +86,7 @@ export class Replica {
   /** The last entry that the start has found. */
   readonly #recoveredIndex: number;
 
-  constructor(host: Host, { meta, log, state }: ReplicaStart, events: ReplicaEvents) {
+  constructor(host: Host, { meta, log, state }: ReplicaInit, events: ReplicaEvents) {
     this.host = host;
     this.partition = log.partition;
     this.meta = meta;
@@ -100,22 +100,22 @@ export class Replica {
     const { host, partition } = this;
     return {
       store: (effect) => host.store(effect),
-      read: (read, wanted) => host.read(wanted ? unlessLost(this.meta, read) : read, wanted),
-      decided: this.#events.decided,
-      applied: (index) => {
+      read: (read, isWanted) => host.read(isWanted ? guardLostKey(this.meta, read) : read, isWanted),
+      onDecided: this.#events.onDecided,
+      onApplied: (index) => {
         assert(
           index <= this.log.commitIndex && index <= this.log.durableIndex,
           'applied is committed and durable',
         );
         // Everybody has it: kept any longer, it would only grow old in memory. Who comes back later is served from the WAL.
-        this.log.evict(Math.min(index, this.leading?.matchOfEach() ?? index), 0);
+        this.log.evict(Math.min(index, this.leading?.minMatch() ?? index), 0);
         this.log.evict(index, host.logCacheBytes);
-        this.machine.outcomes.forget(Math.min(index, this.log.firstInMemory - 1));
-        host.touch(partition);
+        this.machine.outcomes.evict(Math.min(index, this.log.firstInMemory - 1));
+        host.markDirty(partition);
       },
-      wrote: (bytes) => host.wrote(bytes),
-      resume: () => host.touch(partition),
-      damaged: (reason) => this.markDamaged(reason),
+      countClientBytes: (bytes) => host.countClientBytes(bytes),
+      resume: () => host.markDirty(partition),
+      onDamaged: (reason) => this.markDamaged(reason),
     };
   }
 
@@ -135,7 +135,7 @@ export class Replica {
     assert(!this.retired, 'a dropped replica writes nothing any more');
     this.meta = meta;
     this.#metaLsn = this.host.appendWal({ type: 'meta', partition: this.partition, meta });
-    this.touch();
+    this.markDirty();
   }
 
   /** Stops leading; the promise stays. */
@@ -143,9 +143,9 @@ export class Replica {
     if (this.leading === null) return;
     const { epoch } = this.leading;
     this.leading = null;
-    this.#events.deposed();
+    this.#events.onDeposed();
     this.event('info', 'leader_stepped_down', { epoch, reason });
-    this.touch();
+    this.markDirty();
   }
 
   // ---------------------------------------------------------------- the log
@@ -157,7 +157,7 @@ export class Replica {
       this.#oldGeneration = null;
     }
     this.log.advanceDurable(this.host.durableLsn);
-    this.touch();
+    this.markDirty();
   }
 
   /** Waits for an fsync: a record of it is not durable yet. */
@@ -175,7 +175,7 @@ export class Replica {
     if (this.leading !== null || promise > meta.promiseEpoch || index <= log.commitIndex) return;
     if (log.epochAt(index) !== epoch) return;
     log.commitIndex = index;
-    this.touch();
+    this.markDirty();
   }
 
   /** Decides what is committed and durable here. */
@@ -224,26 +224,26 @@ export class Replica {
   }
 
   /** Whether what it is filled with may come now: to a voter in any case, as long as the disk takes anything. */
-  get hasRoomForTransfer(): boolean {
-    return !this.isLearner || !this.host.room.full;
+  get hasTransferHeadroom(): boolean {
+    return !this.isLearner || !this.host.diskHeadroom.isExhausted;
   }
 
   /** Counts what has come by the log, if it is being filled. */
-  took(bytes: number): void {
+  countReceivedLogBytes(bytes: number): void {
     if (bytes === 0 || !this.isLearner) return;
     this.#logBytes += bytes;
     this.host.transfers.receivedLogBytes += bytes;
   }
 
   /** Switches to an installed snapshot; a matching suffix of the log is kept. */
-  switchTo(generation: number, state: MachineState): void {
+  switchToSnapshot(generation: number, state: MachineState): void {
     const { index, epoch, logTime } = state.mark;
     const old = this.meta.generation;
     assert(this.leading === null, 'the parts of a leadership keep the machine that it began with');
     assert(this.meta.promiseEpoch >= epoch, 'the promise is at or above every entry, snapshots included');
     this.setMeta({ ...this.meta, generation, baseIndex: index, baseEpoch: epoch });
     this.log.rebase(index, epoch, logTime);
-    this.#events.switching();
+    this.#events.onSnapshotSwitch();
     this.machine.close();
     this.machine = new Machine(this.partition, generation, state, this.#hooks());
     this.#oldGeneration = { lsn: this.#metaLsn, generation: old };
@@ -252,15 +252,15 @@ export class Replica {
   // ---------------------------------------------------------------- damage
 
   /** Ends what must not go on after a failed read: EIO says that bytes are bad; anything else ends the process. */
-  readFailed(what: string, error: DiskError): void {
+  onReadError(subject: string, error: DiskError): void {
     if (error.code !== 'EIO') throw error;
-    this.markDamaged(`${what} cannot be read: ${error.message}`);
+    this.markDamaged(`${subject} cannot be read: ${error.message}`);
   }
 
   /** Stops counting: answers and confirms nothing until it has been replaced. */
   markDamaged(reason: string): void {
     if (!this.usable || this.retired) return;
-    this.#events.damaged(reason);
+    this.#events.onDamaged(reason);
     this.setMeta({ ...this.meta, damaged: true });
     this.event('error', 'replica_damaged', { reason });
   }
@@ -268,8 +268,8 @@ export class Replica {
   // ---------------------------------------------------------------- effects
 
   /** Asks for a flush before the effects are taken. */
-  touch(): void {
-    this.host.touch(this.partition);
+  markDirty(): void {
+    this.host.markDirty(this.partition);
   }
 
   /** Sends to another replica: of this partition, unless one is named. */
@@ -282,8 +282,17 @@ export class Replica {
   }
 
   /** Ends a request with an error that names this partition. */
-  fail(handle: RequestHandle, code: ErrorCode, message: string, outcome: Outcome, more?: ErrorDetails): void {
-    this.host.fail(handle, new RingkeepError(code, message, outcome, { partition: this.partition, ...more }));
+  fail(
+    handle: RequestHandle,
+    code: ErrorCode,
+    message: string,
+    outcome: Outcome,
+    details?: ErrorDetails,
+  ): void {
+    this.host.fail(
+      handle,
+      new RingkeepError(code, message, outcome, { partition: this.partition, ...details }),
+    );
   }
 
   /** Ends a request that has had no effect. */
@@ -292,8 +301,8 @@ export class Replica {
   }
 
   /** The same, and says who leads. */
-  redirect(handle: RequestHandle, code: ErrorCode, message: string, more?: ErrorDetails): void {
-    this.fail(handle, code, message, 'not_applied', { leader: this.record?.leader?.node, ...more });
+  redirect(handle: RequestHandle, code: ErrorCode, message: string, details?: ErrorDetails): void {
+    this.fail(handle, code, message, 'not_applied', { leader: this.record?.leader?.node, ...details });
   }
 
   /** Reads one page of the decided state. Neither an error nor a page: no view could be opened. */
@@ -310,7 +319,7 @@ export class Replica {
 }
 
 /** A replica asks for frequent heartbeats for so long after a stale read, ms. */
-const WANTED_MS = 60_000;
+const STALE_READ_WINDOW_MS = 60_000;
 /** A leader at rest needs two of its ticks to renew the bound, ms. */
 const RENEWAL_MS = 100;
 
@@ -325,32 +334,32 @@ const WAITING_MAX = 64;
  * INVARIANT: `at` of a run of a process never comes from a clock of another run (`boot` comes along).
  */
 export class Freshness {
-  #at = Number.NEGATIVE_INFINITY;
+  #freshAsOf = Number.NEGATIVE_INFINITY;
   readonly #waiting: { index: number; at: number }[] = [];
-  #wantedUntil = Number.NEGATIVE_INFINITY;
-  #renewedBy = Number.NEGATIVE_INFINITY;
+  #requestedUntil = Number.NEGATIVE_INFINITY;
+  #renewalDeadline = Number.NEGATIVE_INFINITY;
 
   /** A stale read has come. Returns whether it is the first for long. */
-  want(now: number): boolean {
-    const isFirst = !this.isWanted(now);
-    this.#wantedUntil = now + WANTED_MS;
-    if (isFirst) this.#renewedBy = now + RENEWAL_MS;
+  recordStaleRead(now: number): boolean {
+    const isFirst = !this.hasRecentStaleRead(now);
+    this.#requestedUntil = now + STALE_READ_WINDOW_MS;
+    if (isFirst) this.#renewalDeadline = now + RENEWAL_MS;
     return isFirst;
   }
 
   /** Whether an age is so high only because the leader was at rest, and about to fall. */
   isBeingRenewed(ageMs: number, now: number): boolean {
-    return now < this.#renewedBy && ageMs > BEAT_MS && ageMs <= 4 * BEAT_MS;
+    return now < this.#renewalDeadline && ageMs > IDLE_HEARTBEAT_MS && ageMs <= 4 * IDLE_HEARTBEAT_MS;
   }
 
-  isWanted(now: number): boolean {
-    return now < this.#wantedUntil;
+  hasRecentStaleRead(now: number): boolean {
+    return now < this.#requestedUntil;
   }
 
   /** A state with all up to `index` has what was acknowledged before `at`, ms of the own clock. */
-  told(index: number, at: number): void {
+  recordBound(index: number, at: number): void {
     const last = this.#waiting.at(-1);
-    if (at <= (last?.at ?? this.#at)) return;
+    if (at <= (last?.at ?? this.#freshAsOf)) return;
     // Replaced rather than dropped: what is decided at the later index is as fresh as the later time.
     if (this.#waiting.length >= WAITING_MAX) this.#waiting.pop();
     this.#waiting.push({ index: Math.max(index, last?.index ?? 0), at });
@@ -360,10 +369,10 @@ export class Freshness {
   ageMs(decidedIndex: number, now: number): number {
     let first = this.#waiting[0];
     while (first !== undefined && first.index <= decidedIndex) {
-      this.#at = first.at;
+      this.#freshAsOf = first.at;
       this.#waiting.shift();
       first = this.#waiting[0];
     }
-    return now - this.#at;
+    return now - this.#freshAsOf;
   }
 }

@@ -10,8 +10,8 @@ import { EXPIRY_BYTES_MAX, EXPIRY_ROUND_BYTES_MAX } from '../../../common/limits
 
 const ENTRIES_MAX = EXPIRY_ROUND_BYTES_MAX / EXPIRY_BYTES_MAX;
 /** Durations of a round, as multiples of the shortest one, up to which the size doubles and from which it halves. */
-const GROW_UP_TO = 1.5;
-const SHRINK_FROM = 3;
+const GROW_RATIO_MAX = 1.5;
+const SHRINK_RATIO_MIN = 3;
 
 /** Adapts the size of one partition's rounds of expiry to their duration. */
 export class RoundSize {
@@ -21,13 +21,13 @@ export class RoundSize {
 
   /** Returns the number of entries for the round that starts at `now` (ms). `hasBacklog`: the previous round left due rows behind. */
   next(now: number, hasBacklog: boolean): number {
-    const tookMs = now - this.#startedAt;
+    const elapsedMs = now - this.#startedAt;
     this.#startedAt = now;
-    this.#shortestMs = hasBacklog ? Math.min(this.#shortestMs, tookMs) : Number.POSITIVE_INFINITY;
+    this.#shortestMs = hasBacklog ? Math.min(this.#shortestMs, elapsedMs) : Number.POSITIVE_INFINITY;
     if (!hasBacklog) this.#entries = 1;
-    else if (tookMs <= GROW_UP_TO * this.#shortestMs)
+    else if (elapsedMs <= GROW_RATIO_MAX * this.#shortestMs)
       this.#entries = Math.min(ENTRIES_MAX, 2 * this.#entries);
-    else if (tookMs >= SHRINK_FROM * this.#shortestMs) this.#entries = Math.max(1, this.#entries / 2);
+    else if (elapsedMs >= SHRINK_RATIO_MIN * this.#shortestMs) this.#entries = Math.max(1, this.#entries / 2);
     return this.#entries;
   }
 }

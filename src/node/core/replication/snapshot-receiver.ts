@@ -11,7 +11,7 @@ import type { Host, PeerBody } from '../host/index.ts';
 import {
   type AppliedMark,
   absoluteKey,
-  behindApplied,
+  appliedMarkTrailer,
   DamagedRowError,
   DedupTable,
   decodeApplied,
@@ -19,9 +19,9 @@ import {
   EpochStarts,
   type MachineState,
   Outcomes,
-  openRow,
   SaltSets,
   storeRange,
+  stripRowChecksum,
   TABLE_DEDUP,
   TABLE_EPOCHS,
   TABLE_META,
@@ -32,15 +32,15 @@ import type { Replica } from './replica.ts';
 import { chunkChecksum, rowBytes } from './snapshot-sender.ts';
 
 const PULL_RETRY_MS = 1_000;
-const GIVE_UP_MS = 15_000;
+const STALL_TIMEOUT_MS = 15_000;
 
 /** What a receiver asks of its follower. */
 export interface ReceiverHooks {
   /** Sends to the leader that has made the offer. */
   send(body: PeerBody): void;
-  giveUp(reason: string): void;
+  abort(reason: string): void;
   /** A complete copy is ready to be switched to. */
-  installed(generation: number, state: MachineState): void;
+  onInstalled(generation: number, state: MachineState): void;
 }
 
 /** Pulls and installs one offered snapshot. */
@@ -52,9 +52,9 @@ export class SnapshotReceiver {
   readonly #host: Host;
   #cursor: Uint8Array = NO_BYTES;
   /** The node takes no more of moves for now. */
-  #waits = false;
+  #waitsForBudget = false;
   /** What was taken of the node's budget for the chunk that is asked for; also when it is asked for again. */
-  #roomTaken = 0;
+  #reservedBytes = 0;
   #busy = false;
   #closed = false;
   #pulledAt = 0;
@@ -76,11 +76,11 @@ export class SnapshotReceiver {
 
   #pull(): void {
     if (!this.#mayPull()) {
-      this.#waits = true;
+      this.#waitsForBudget = true;
       this.#progressAt = this.#host.now;
       return;
     }
-    this.#waits = false;
+    this.#waitsForBudget = false;
     this.#pulledAt = this.#host.now;
     const { snapshot } = this.offer;
     this.#hooks.send({ body: 'snapshotPull', snapshotPull: { snapshot, cursor: this.#cursor } });
@@ -91,59 +91,59 @@ export class SnapshotReceiver {
     const host = this.#host;
     const replica = this.#replica;
     const record = host.recordOf(replica.partition);
-    const own = { id: replica.meta.replica, node: host.options.nodeId };
-    if (this.#roomTaken > 0 || record === undefined || !isMove(record, own)) return true;
-    const room = host.transfers.chunkBytes(true);
-    if (!host.transfers.receive(room, this)) return false;
-    this.#roomTaken = room;
+    const selfName = { id: replica.meta.replica, node: host.options.nodeId };
+    if (this.#reservedBytes > 0 || record === undefined || !isMove(record, selfName)) return true;
+    const chunkBytes = host.transfers.chunkBytes(true);
+    if (!host.transfers.reserveReceive(chunkBytes, this)) return false;
+    this.#reservedBytes = chunkBytes;
     return true;
   }
 
   /** The chunk has come, with so many bytes. */
-  #settle(bytes: number): void {
-    if (this.#roomTaken > 0) this.#host.transfers.receivedLess(this.#roomTaken - bytes);
-    this.#roomTaken = 0;
+  #releaseReservation(bytes: number): void {
+    if (this.#reservedBytes > 0) this.#host.transfers.refundReceive(this.#reservedBytes - bytes);
+    this.#reservedBytes = 0;
   }
 
   /** What has come so far is removed, before the node has to refuse its clients. */
-  #noRoom(): void {
-    this.#host.room.gaveUp(this.#replica.snapshotBytes!);
-    this.#hooks.giveUp('the disk has no room for copies');
+  #abortForDiskSpace(): void {
+    this.#host.diskHeadroom.onTransferAborted(this.#replica.snapshotBytes!);
+    this.#hooks.abort('the disk has no room for copies');
   }
 
   /** The sender is there, and says so while it has to wait with the next chunk. */
-  offeredAgain(): void {
+  onRepeatedOffer(): void {
     this.#progressAt = this.#host.now;
   }
 
   /** Takes a chunk; anything that is not the one asked for is ignored. */
-  chunk(chunk: SnapshotChunk): void {
-    if (this.#closed || this.#busy || chunk.snapshot !== this.offer.snapshot) return;
+  onChunk(onChunk: SnapshotChunk): void {
+    if (this.#closed || this.#busy || onChunk.snapshot !== this.offer.snapshot) return;
     // Pulled again later, or given up: the store must never meet a full disk.
-    if (this.#host.diskFull && !chunk.gone) return;
-    if (!chunk.gone && !this.#replica.hasRoomForTransfer) return this.#noRoom();
-    if (chunk.gone) return this.#hooks.giveUp('the sender has dropped the snapshot');
-    if (!bytesEqual(chunk.cursor, this.#cursor)) return;
-    if (chunk.keys.length !== chunk.values.length) return;
-    if (chunk.checksum !== chunkChecksum(chunk.keys, chunk.values)) {
+    if (this.#host.diskFull && !onChunk.gone) return;
+    if (!onChunk.gone && !this.#replica.hasTransferHeadroom) return this.#abortForDiskSpace();
+    if (onChunk.gone) return this.#hooks.abort('the sender has dropped the snapshot');
+    if (!bytesEqual(onChunk.cursor, this.#cursor)) return;
+    if (onChunk.keys.length !== onChunk.values.length) return;
+    if (onChunk.checksum !== chunkChecksum(onChunk.keys, onChunk.values)) {
       this.#replica.event('warn', 'snapshot_chunk_damaged');
       return;
     }
     this.#busy = true;
     this.#progressAt = this.#host.now;
-    const bytes = rowBytes(chunk.keys, chunk.values);
+    const bytes = rowBytes(onChunk.keys, onChunk.values);
     this.#replica.snapshotBytes! += bytes;
     this.#host.transfers.receivedBytes += bytes;
-    this.#settle(bytes);
-    const batch: StoreWrite[] = chunk.keys.map((key, i) => ({
+    this.#releaseReservation(bytes);
+    const batch: StoreWrite[] = onChunk.keys.map((key, i) => ({
       key: absoluteKey(this.#replica.partition, this.#generation, key),
-      value: chunk.values[i]!,
+      value: onChunk.values[i]!,
     }));
     try {
-      for (const [i, key] of chunk.keys.entries()) this.#look(key, chunk.values[i]!);
+      for (const [i, key] of onChunk.keys.entries()) this.#inspectRow(key, onChunk.values[i]!);
     } catch (error) {
       if (!(error instanceof DamagedRowError)) throw error;
-      return this.#hooks.giveUp(error.message);
+      return this.#hooks.abort(error.message);
     }
     this.#host.store({
       kind: 'write',
@@ -151,27 +151,27 @@ export class SnapshotReceiver {
       done: (error) => {
         if (this.#closed) return;
         this.#busy = false;
-        if (error !== null) return this.#hooks.giveUp(`store: ${error.message}`);
-        if (chunk.done) return this.#finish();
-        this.#cursor = chunk.next;
+        if (error !== null) return this.#hooks.abort(`store: ${error.message}`);
+        if (onChunk.done) return this.#finish();
+        this.#cursor = onChunk.next;
         this.#pull();
       },
     });
   }
 
   /** Picks the applied mark, the deduplication table and the starts of epochs out of the rows that pass. */
-  #look(relative: Uint8Array, value: Uint8Array): void {
+  #inspectRow(relative: Uint8Array, value: Uint8Array): void {
     const table = relative[0];
     if (table === TABLE_VALUES) return;
     const row = relative.subarray(1);
     if (table === TABLE_META) {
-      const bytes = openRow(row, value);
+      const bytes = stripRowChecksum(row, value);
       this.#mark = decodeApplied(bytes);
-      this.#salts = SaltSets.decode(behindApplied(bytes));
+      this.#salts = SaltSets.decode(appliedMarkTrailer(bytes));
     }
-    if (table === TABLE_EPOCHS) this.#epochs = EpochStarts.decode(openRow(row, value));
+    if (table === TABLE_EPOCHS) this.#epochs = EpochStarts.decode(stripRowChecksum(row, value));
     if (table !== TABLE_DEDUP) return;
-    const { dedup, index } = DedupTable.decode(openRow(row, value), dedupLimits(this.#host.options));
+    const { dedup, index } = DedupTable.decode(stripRowChecksum(row, value), dedupLimits(this.#host.options));
     if (index !== this.offer.index) throw new DamagedRowError('a snapshot with another deduplication index');
     this.#dedup = dedup;
   }
@@ -182,9 +182,9 @@ export class SnapshotReceiver {
     const dedup = this.#dedup;
     const epochs = this.#epochs;
     const salts = this.#salts;
-    const isOffered = mark?.index === offer.index && mark.epoch === offer.indexEpoch;
-    if (mark === null || dedup === null || !isOffered || epochs.lastEpoch !== mark.epoch) {
-      return this.#hooks.giveUp('the snapshot is incomplete');
+    const matchesOffer = mark?.index === offer.index && mark.epoch === offer.indexEpoch;
+    if (mark === null || dedup === null || !matchesOffer || epochs.lastEpoch !== mark.epoch) {
+      return this.#hooks.abort('the snapshot is incomplete');
     }
     this.#busy = true;
     this.#host.store({
@@ -192,11 +192,11 @@ export class SnapshotReceiver {
       done: (error) => {
         if (this.#closed) return;
         this.#closed = true;
-        if (error !== null) return this.#hooks.giveUp(`store: ${error.message}`);
+        if (error !== null) return this.#hooks.abort(`store: ${error.message}`);
         // What led to the snapshot is not known here.
         const outcomes = new Outcomes(mark.index, null);
         const state = { mark, dedup, epochs, salts, outcomes, checkpointIndex: mark.index };
-        this.#hooks.installed(this.#generation, state);
+        this.#hooks.onInstalled(this.#generation, state);
       },
     });
   }
@@ -204,15 +204,16 @@ export class SnapshotReceiver {
   /** Repeats a lost pull; gives up when nothing has come for long. */
   tick(): void {
     if (this.#closed || this.#busy) return;
-    if (!this.#replica.hasRoomForTransfer) return this.#noRoom();
-    if (this.#host.now - this.#progressAt > GIVE_UP_MS) return this.#hooks.giveUp('the sender is silent');
-    if (this.#waits || this.#host.now - this.#pulledAt > PULL_RETRY_MS) this.#pull();
+    if (!this.#replica.hasTransferHeadroom) return this.#abortForDiskSpace();
+    if (this.#host.now - this.#progressAt > STALL_TIMEOUT_MS)
+      return this.#hooks.abort('the sender is silent');
+    if (this.#waitsForBudget || this.#host.now - this.#pulledAt > PULL_RETRY_MS) this.#pull();
   }
 
   /** Gives up and removes what was written. */
   close(): void {
     this.#closed = true;
-    this.#settle(0);
+    this.#releaseReservation(0);
     this.#host.store({ kind: 'clear', ...storeRange(this.#replica.partition, this.#generation) });
   }
 }

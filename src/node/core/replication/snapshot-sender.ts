@@ -21,14 +21,14 @@ import {
 import { isMove } from '../transfers/index.ts';
 import type { Replica } from './replica.ts';
 
-const OFFER_MS = 300;
+const OFFER_RETRY_MS = 300;
 /** An offer that is not taken up: the receiver may have restarted, and not know of this epoch any more. */
-const OFFER_GIVE_UP_MS = 2_000;
+const OFFER_TIMEOUT_MS = 2_000;
 /** One that pulls no more, in the middle: it may be slow, and then ignores the offer, or have given up. */
-const SILENT_MS = 2_000;
+const PULL_SILENCE_MS = 2_000;
 /** The offer is repeated so often while a pull waits for the node's budget. */
-const WAITING_MS = 1_000;
-const IDLE_MS = 30_000;
+const KEEPALIVE_INTERVAL_MS = 1_000;
+const IDLE_TIMEOUT_MS = 30_000;
 
 /** Returns the bytes of a chunk's rows. */
 export function rowBytes(keys: readonly Uint8Array[], values: readonly Uint8Array[]): number {
@@ -66,8 +66,8 @@ export class SnapshotSender {
   #closed = false;
   #lastPullAt: number;
   #lastOfferAt = Number.NEGATIVE_INFINITY;
-  #pulled = false;
-  #waiting: SnapshotPull | null = null;
+  #hasBeenPulled = false;
+  #pendingPull: SnapshotPull | null = null;
   #reading = false;
   #sentAll = false;
 
@@ -126,23 +126,23 @@ export class SnapshotSender {
   /** Serves a pull now or when the budget allows. */
   pull(pull: SnapshotPull): void {
     this.#lastPullAt = this.#host.now;
-    this.#pulled = true;
-    this.#waiting = pull;
+    this.#hasBeenPulled = true;
+    this.#pendingPull = pull;
     this.#serve();
   }
 
   #serve(): void {
-    const pull = this.#waiting;
+    const pull = this.#pendingPull;
     if (pull === null || this.#view === null || this.#reading) return;
     const record = this.#host.recordOf(this.#replica.partition);
-    const moves = record !== undefined && isMove(record, this.#to);
-    const room = this.#host.transfers.chunkBytes(moves);
-    if (!this.#host.transfers.send(room, moves, this)) {
+    const isForMove = record !== undefined && isMove(record, this.#to);
+    const chunkBytes = this.#host.transfers.chunkBytes(isForMove);
+    if (!this.#host.transfers.reserveSend(chunkBytes, isForMove, this)) {
       // Waiting for its turn is no silence: the receiver, which hears of the snapshot, has patience.
-      if (this.#host.now - this.#lastOfferAt >= WAITING_MS) this.#offer();
+      if (this.#host.now - this.#lastOfferAt >= KEEPALIVE_INTERVAL_MS) this.#offer();
       return;
     }
-    this.#waiting = null;
+    this.#pendingPull = null;
     this.#reading = true;
     const { from: start } = storeRange(this.#replica.partition, this.#generation);
     // Outcomes go with the log, of which the receiver has nothing before the snapshot.
@@ -156,21 +156,24 @@ export class SnapshotSender {
       view: this.#view,
       from,
       to,
-      bytesMax: room,
+      bytesMax: chunkBytes,
       done: (error, result) => {
         this.#reading = false;
         if (this.#closed) return;
-        if (error?.code === 'ESTALE') return this.#giveUp();
-        if (error !== null) return this.#replica.readFailed('a snapshot', error);
+        if (error?.code === 'ESTALE') return this.#onViewRevoked();
+        if (error !== null) return this.#replica.onReadError('a snapshot', error);
         if (result === undefined || !this.#verify(result.rows)) return;
-        this.#host.transfers.sentLess(room - this.#sendChunk(pull, result.rows, result.more), moves);
+        this.#host.transfers.refundSend(
+          chunkBytes - this.#sendChunk(pull, result.rows, result.more),
+          isForMove,
+        );
         this.#serve();
       },
     });
   }
 
   /** Ends the transfer after the store has revoked the view. The leader then offers a new snapshot. */
-  #giveUp(): void {
+  #onViewRevoked(): void {
     this.#replica.event('warn', 'view_revoked', { purpose: 'snapshot', index: this.index });
     this.close();
   }
@@ -210,30 +213,30 @@ export class SnapshotSender {
   /** The link came up anew: a receiver that is still at it pulls on, one that has restarted must be told again. */
   offerAgain(): void {
     if (this.#closed || this.#view === null) return;
-    this.#pulled = false;
+    this.#hasBeenPulled = false;
     this.#lastPullAt = this.#host.now;
     this.#offer();
   }
 
   /** The receiver has answered that it does not hold it. It may be installing, and then ignores the offer, or have given up. */
-  notHeld(): void {
-    if (this.#sentAll && this.#host.now - this.#lastOfferAt >= OFFER_MS) this.#offer();
+  onMismatch(): void {
+    if (this.#sentAll && this.#host.now - this.#lastOfferAt >= OFFER_RETRY_MS) this.#offer();
   }
 
   /** Repeats the offer until it is taken. Returns true when the snapshot has been given up. */
   tick(): boolean {
     const { now } = this.#host;
     if (this.#closed) return true;
-    const patience = this.#pulled ? SILENT_MS : OFFER_MS;
-    if (this.#mayOffer(now) && now - this.#lastOfferAt >= patience) this.#offer();
+    const retryMs = this.#hasBeenPulled ? PULL_SILENCE_MS : OFFER_RETRY_MS;
+    if (this.#mayOffer(now) && now - this.#lastOfferAt >= retryMs) this.#offer();
     this.#serve();
-    return now - this.#lastPullAt > (this.#pulled ? IDLE_MS : OFFER_GIVE_UP_MS);
+    return now - this.#lastPullAt > (this.#hasBeenPulled ? IDLE_TIMEOUT_MS : OFFER_TIMEOUT_MS);
   }
 
   /** Not taken up yet, or nothing has been asked for since the last chunk. What all was sent of, probes ask about. */
   #mayOffer(now: number): boolean {
-    if (this.#view === null || this.#sentAll || this.#waiting !== null || this.#reading) return false;
-    return !this.#pulled || now - this.#lastPullAt >= SILENT_MS;
+    if (this.#view === null || this.#sentAll || this.#pendingPull !== null || this.#reading) return false;
+    return !this.#hasBeenPulled || now - this.#lastPullAt >= PULL_SILENCE_MS;
   }
 
   close(): void {

@@ -19,10 +19,10 @@ export interface Proposal {
 /** Is asked before a key is written. */
 export interface WriteGate {
   /** Takes a write that has to wait, or refuses it; false: it is one like any other. */
-  holds(proposal: Proposal): boolean;
+  intercept(proposal: Proposal): boolean;
   /** Whether the value of a key may be ended now; if not, it is asked again later. */
   mayExpire(key: Uint8Array): boolean;
-  appended(command: Command, index: number): void;
+  onAppended(command: Command, index: number): void;
   /** Where increments of a key may go as well; null: nowhere. */
   subCountersOf(key: Uint8Array): Salts | null;
 }

@@ -16,25 +16,25 @@ import {
   SESSION_WINDOW_MS,
   SESSIONS_MAX,
 } from '../../../common/limits.ts';
-import { narrow } from '../../../common/text.ts';
+import { narrowBigInt } from '../../../common/text.ts';
 import type { AckLevel } from '../../../common/topology.ts';
 import type { BatchItem, ReceiptItem, Request } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import {
   type Ack,
+  buildSubCounterIncrement,
   type Command,
   type Condition,
+  dependsOnLostKey,
   type Entry,
   fingerprintOf,
   type ItemResult,
   isBlind,
   type KeyCommand,
-  lostRefusal,
+  lostKeyError,
   NO_CONDITION,
-  needsLostKey,
   type RequestId,
   recordKey,
-  subIncrement,
   userKey,
   type WriteCommand,
   type WriteResult,
@@ -49,13 +49,13 @@ interface Waiter {
   readonly ack: Ack;
   readonly id: RequestId;
   /** May be answered as soon as it is durable here. */
-  readonly early: boolean;
+  readonly acksEarly: boolean;
   /** As of its proposal. */
   readonly unread: Uint8Array | null;
 }
 
 /** A decided write that waits for every voter. */
-interface AllWaiter extends Waiter {
+interface AckAllWaiter extends Waiter {
   readonly result: Extract<WriteResult, { kind: 'applied' }>;
   readonly duplicate: boolean;
 }
@@ -64,8 +64,8 @@ function idKey(id: RequestId): string {
   return `${id.client}${id.sequence}`;
 }
 
-function receiptItem({ failed, version, counter }: ItemResult): ReceiptItem {
-  return { conditionFailed: failed, version, counter: counter === null ? 0 : narrow(counter) };
+function toReceiptItem({ failed, version, counter }: ItemResult): ReceiptItem {
+  return { conditionFailed: failed, version, counter: counter === null ? 0 : narrowBigInt(counter) };
 }
 
 /** Takes, tracks and answers the writes of one leadership. */
@@ -78,14 +78,14 @@ export class WritePath {
   /** Undecided request ids → index. */
   readonly #pending = new Map<string, number>();
   /** Indexes with early waiters, ascending. */
-  #early: number[] = [];
-  #all: AllWaiter[] = [];
+  #earlyAckIndexes: number[] = [];
+  #ackAllWaiters: AckAllWaiter[] = [];
   /** Requests that need a session time, until a recent entry is committed. */
-  #timeWaiters: RequestHandle[] = [];
+  #sessionTimeWaiters: RequestHandle[] = [];
   /** Set while writers are slowed down for a learner (catch-up.ts). */
   throttle: WriteThrottle | null = null;
   /** Held back while a learner has to catch up, in order; bounded like all open requests. */
-  #held: Proposal[] = [];
+  #throttled: Proposal[] = [];
   #tickPending = false;
 
   constructor(replica: Replica, leader: Leader) {
@@ -100,24 +100,24 @@ export class WritePath {
   propose(handle: RequestHandle, request: Request, client: string): void {
     const { sequence, lowWater, sessionTime } = request;
     const id: RequestId = { client, sequence, lowWater, sessionTime };
-    const command = commandOf(request, this.#leader.clock, this.#host.options.idempotencyMs);
+    const command = buildCommand(request, this.#leader.clock, this.#host.options.idempotencyMs);
     const unread = request.increment?.unread === true ? userKey(request.keyspace, request.key) : null;
-    const proposal = { handle, id, ack: ackOf(request, command, this.#host), command, unread };
-    if (this.#held.length === 0 && this.#passesThrottle()) this.take(proposal);
-    else this.#held.push(proposal);
+    const proposal = { handle, id, ack: resolveAck(request, command, this.#host), command, unread };
+    if (this.#throttled.length === 0 && this.#passesThrottle()) this.submit(proposal);
+    else this.#throttled.push(proposal);
   }
 
   #passesThrottle(): boolean {
-    return this.throttle?.take(this.#host.now) ?? true;
+    return this.throttle?.tryAcquire(this.#host.now) ?? true;
   }
 
   /** Takes writes that were held back, as the throttle allows. */
-  #release(): void {
-    while (this.#held.length > 0 && !this.#leader.isPaused && this.#passesThrottle()) {
-      const proposal = this.#held.shift()!;
-      if (this.#host.isOpen(proposal.handle)) this.take(proposal);
+  #releaseThrottled(): void {
+    while (this.#throttled.length > 0 && !this.#leader.isPaused && this.#passesThrottle()) {
+      const proposal = this.#throttled.shift()!;
+      if (this.#host.isOpen(proposal.handle)) this.submit(proposal);
     }
-    this.#held = this.#held.filter(({ handle }) => {
+    this.#throttled = this.#throttled.filter(({ handle }) => {
       if (this.#leader.isPaused) this.#refuse(handle, 'NOT_LEADER', 'the leader is about to change');
       else if (handle.deadline <= this.#host.now)
         this.#refuse(
@@ -130,7 +130,7 @@ export class WritePath {
   }
 
   /** Appends a write, unless it has been before or cannot be. */
-  take(proposal: Proposal): void {
+  submit(proposal: Proposal): void {
     const { handle, id, ack, command, unread } = proposal;
     if (ack === 'leader' && !isBlind(command)) {
       return this.#refuse(handle, 'CONDITION_UNSUPPORTED', 'a conditional result is known at commit only');
@@ -138,13 +138,13 @@ export class WritePath {
     const timestamp = this.#leader.clock;
     const pendingIndex = this.#pending.get(idKey(id));
     if (pendingIndex !== undefined) {
-      return this.#wait(pendingIndex, { handle, ack, id, unread, early: false });
+      return this.#wait(pendingIndex, { handle, ack, id, unread, acksEarly: false });
     }
     const found = this.#replica.machine.dedup.lookup(id, timestamp);
     if (found.kind === 'seen') {
-      return this.#answerDuplicate({ handle, ack, id, unread, early: false }, found.index, found.stored);
+      return this.#replyToDuplicate({ handle, ack, id, unread, acksEarly: false }, found.index, found.stored);
     }
-    if (found.kind === 'unknown') return this.#tellTime(handle);
+    if (found.kind === 'unknown') return this.#provideSessionTime(handle);
     if (found.kind === 'expired') {
       return this.#refuse(handle, 'SESSION_EXPIRED', 'the deduplication window of this request has passed');
     }
@@ -152,9 +152,9 @@ export class WritePath {
       return this.#refuse(handle, 'SESSION_EXPIRED', 'what was known of this session was lost by damage');
     }
     const { lost } = this.#replica.meta;
-    if (lost !== undefined && needsLostKey(lost, command))
-      return this.#host.fail(handle, lostRefusal(this.#replica.partition));
-    if (found.kind === 'full' || this.#mayLackRoom(id.client)) {
+    if (lost !== undefined && dependsOnLostKey(lost, command))
+      return this.#host.fail(handle, lostKeyError(this.#replica.partition));
+    if (found.kind === 'full' || this.#isDedupNearlyFull(id.client)) {
       return this.#refuse(handle, 'OVERLOADED', 'no room for further client sessions', 1_000);
     }
     if (id.sequence - id.lowWater >= SESSION_SEQUENCES_MAX * 2) {
@@ -172,19 +172,19 @@ export class WritePath {
     if (!this.#leader.hasQuorumContact()) {
       return this.#refuse(handle, 'NO_QUORUM', 'no quorum of voters answers', 250);
     }
-    if (this.#leader.gate?.holds(proposal)) return;
-    const early =
+    if (this.#leader.gate?.intercept(proposal)) return;
+    const acksEarly =
       ack === 'leader' &&
       timestamp - id.sessionTime <= this.#host.options.sessionWindowMs &&
       id.sessionTime > 0;
     const index = this.#leader.append(command, id, ack);
     this.#pending.set(idKey(id), index);
-    this.#wait(index, { handle, ack, id, unread, early });
-    if (early) this.#early.push(index);
+    this.#wait(index, { handle, ack, id, unread, acksEarly });
+    if (acksEarly) this.#earlyAckIndexes.push(index);
   }
 
   /** A client without a session may find none left when its write is decided: too late for a `leader` acknowledgement. */
-  #mayLackRoom(client: string): boolean {
+  #isDedupNearlyFull(client: string): boolean {
     const { dedup } = this.#replica.machine;
     if (dedup.requests + this.#pending.size >= REQUESTS_REMEMBERED_MAX) return true;
     if (dedup.has(client)) return false;
@@ -197,12 +197,18 @@ export class WritePath {
     else waiters.push(waiter);
   }
 
-  #fail(handle: RequestHandle, code: ErrorCode, outcome: Outcome, text: string, more?: ErrorDetails): void {
-    this.#replica.fail(handle, code, text, outcome, { epoch: this.#leader.epoch, ...more });
+  #fail(
+    handle: RequestHandle,
+    code: ErrorCode,
+    outcome: Outcome,
+    text: string,
+    details?: ErrorDetails,
+  ): void {
+    this.#replica.fail(handle, code, text, outcome, { epoch: this.#leader.epoch, ...details });
   }
 
   /** The write is in effect; who has it only the next leader can tell. */
-  #deposed(handle: RequestHandle, { index, epoch }: { index: number; epoch: number }): void {
+  #failDeposed(handle: RequestHandle, { index, epoch }: { index: number; epoch: number }): void {
     const text = 'deposed before every voter had acknowledged';
     this.#fail(handle, 'ACK_NOT_REACHED', 'applied', text, { epoch, version: index });
   }
@@ -214,15 +220,15 @@ export class WritePath {
   // ---------------------------------------------------------------- session times
 
   /** Tells the timestamp of a committed entry; when that is old, appends one that only advances the log time first. */
-  #tellTime(handle: RequestHandle): void {
+  #provideSessionTime(handle: RequestHandle): void {
     const recent =
-      this.#host.wall - this.#replica.machine.mark.logTime <= this.#host.options.sessionWindowMs / 4;
-    if (recent && this.#leader.serving) return this.#sendTime(handle);
+      this.#host.wallMs - this.#replica.machine.mark.logTime <= this.#host.options.sessionWindowMs / 4;
+    if (recent && this.#leader.serving) return this.#sendSessionTime(handle);
     if (!this.#leader.hasQuorumContact()) {
       return this.#refuse(handle, 'NO_QUORUM', 'no quorum of voters answers', 250);
     }
     if (this.#host.diskFull) return this.#refuse(handle, 'DISK_FULL', 'the leader has no disk space', 1_000);
-    this.#timeWaiters.push(handle);
+    this.#sessionTimeWaiters.push(handle);
     if (this.#leader.serving && !this.#tickPending) {
       this.#tickPending = true;
       this.#leader.append({ kind: 'tick' });
@@ -234,7 +240,7 @@ export class WritePath {
     return epoch === this.#leader.epoch || this.#leader.clock - timestamp <= SESSION_WINDOW_MS / 2;
   }
 
-  #sendTime(handle: RequestHandle): void {
+  #sendSessionTime(handle: RequestHandle): void {
     const { logTime } = this.#replica.machine.mark;
     this.#fail(handle, 'SESSION_TIME', 'not_applied', 'resend with this log time', { logTime });
   }
@@ -242,22 +248,22 @@ export class WritePath {
   // ---------------------------------------------------------------- acknowledgements
 
   /** An entry was decided: answers those who wait for it. */
-  decided(entry: Entry, result: WriteResult | null): void {
+  onDecided(entry: Entry, result: WriteResult | null): void {
     if (entry.command.kind === 'tick') this.#tickPending = false;
-    if (this.#leader.serving && this.#timeWaiters.length > 0 && this.#opensSessions(entry)) {
-      for (const handle of this.#timeWaiters.splice(0)) this.#sendTime(handle);
+    if (this.#leader.serving && this.#sessionTimeWaiters.length > 0 && this.#opensSessions(entry)) {
+      for (const handle of this.#sessionTimeWaiters.splice(0)) this.#sendSessionTime(handle);
     }
     if (entry.requestId !== null) this.#pending.delete(idKey(entry.requestId));
     const waiters = this.#waiters.get(entry.index);
     if (waiters === undefined || result === null) return;
     this.#waiters.delete(entry.index);
     for (const waiter of waiters) {
-      if (result.kind === 'duplicate') this.#answerDuplicate(waiter, result.index, result.stored);
+      if (result.kind === 'duplicate') this.#replyToDuplicate(waiter, result.index, result.stored);
       else this.#finish(waiter, result, false);
     }
   }
 
-  #answerDuplicate(waiter: Waiter, index: number, stored: boolean): void {
+  #replyToDuplicate(waiter: Waiter, index: number, stored: boolean): void {
     if (!stored) {
       const epoch = this.#replica.log.epochAt(index) ?? 0;
       return this.#finish(waiter, { kind: 'applied', index, epoch, counter: null }, true);
@@ -275,15 +281,15 @@ export class WritePath {
       return this.#refuse(handle, result.code, 'the write was decided to have no effect');
     }
     if (result.kind === 'duplicate') return;
-    const onAll = ack === 'all' && this.#leader.matchOfAll() >= result.index;
+    const isOnAllVoters = ack === 'all' && this.#leader.minVoterMatch() >= result.index;
     // A condition that did not hold has written nothing that voters could have.
-    if (ack === 'all' && !onAll && result.kind === 'applied') {
+    if (ack === 'all' && !isOnAllVoters && result.kind === 'applied') {
       // A stored result may come back after the end.
-      if (!this.#leader.isCurrent) return this.#deposed(handle, result);
-      this.#all.push({ ...waiter, result, duplicate });
+      if (!this.#leader.isCurrent) return this.#failDeposed(handle, result);
+      this.#ackAllWaiters.push({ ...waiter, result, duplicate });
       return;
     }
-    this.#succeed(waiter, result, onAll ? 'all' : 'quorum', duplicate);
+    this.#succeed(waiter, result, isOnAllVoters ? 'all' : 'quorum', duplicate);
   }
 
   #succeed(
@@ -292,7 +298,7 @@ export class WritePath {
     durability: Ack,
     duplicate: boolean,
   ): void {
-    const isCounted = unread === null && result.kind === 'applied' && result.counter !== null;
+    const returnsCounter = unread === null && result.kind === 'applied' && result.counter !== null;
     this.#host.succeed(handle, {
       partition: this.#replica.partition,
       epoch: result.kind === 'applied' ? result.epoch : this.#leader.epoch,
@@ -300,11 +306,11 @@ export class WritePath {
       durability,
       logTime: this.#replica.machine.mark.logTime,
       duplicate,
-      counter: isCounted ? narrow(result.counter!) : 0,
+      counter: returnsCounter ? narrowBigInt(result.counter!) : 0,
       conditionFailed: result.kind === 'condition',
       index: result.index,
       // Those of a sub-counter are its leader's affair.
-      items: unread === null ? (result.items ?? []).map(receiptItem) : [],
+      items: unread === null ? (result.items ?? []).map(toReceiptItem) : [],
       repeated: result.repeated === true,
       salts: unread === null ? null : (this.#leader.gate?.subCountersOf(unread) ?? null),
     });
@@ -312,8 +318,8 @@ export class WritePath {
 
   /** More is durable, here or at another replica: answers the writes at `leader` and at `all` that have waited for it. */
   acknowledgeFsynced(): void {
-    if (this.#early.length > 0) this.#acknowledgeEarly();
-    if (this.#all.length > 0) this.#acknowledgeAll();
+    if (this.#earlyAckIndexes.length > 0) this.#acknowledgeEarly();
+    if (this.#ackAllWaiters.length > 0) this.#acknowledgeAll();
   }
 
   /** Answers `leader` writes up to the durable index, if a quorum has been heard of within the lease. */
@@ -322,48 +328,51 @@ export class WritePath {
     const { log } = this.#replica;
     const { epoch } = this.#leader;
     let done = 0;
-    while (done < this.#early.length && this.#early[done]! <= log.durableIndex) {
-      const index = this.#early[done++]!;
-      for (const waiter of this.#takeWaiters(index, ({ early }) => early)) {
+    while (done < this.#earlyAckIndexes.length && this.#earlyAckIndexes[done]! <= log.durableIndex) {
+      const index = this.#earlyAckIndexes[done++]!;
+      for (const waiter of this.#takeWaiters(index, ({ acksEarly }) => acksEarly)) {
         const item = log.at(index);
-        if (item !== undefined) item.answered = true;
+        if (item !== undefined) item.isAckedEarly = true;
         this.#succeed(waiter, { kind: 'applied', index, epoch, counter: null }, 'leader', false);
       }
     }
-    this.#early.splice(0, done);
+    this.#earlyAckIndexes.splice(0, done);
   }
 
   /** Removes some of those who wait for an entry, and returns them. */
-  #takeWaiters(index: number, isTaken: (waiter: Waiter) => boolean): Waiter[] {
+  #takeWaiters(index: number, matches: (waiter: Waiter) => boolean): Waiter[] {
     const waiters = this.#waiters.get(index) ?? [];
-    const rest = waiters.filter((waiter) => !isTaken(waiter));
-    if (rest.length > 0) this.#waiters.set(index, rest);
+    const remaining = waiters.filter((waiter) => !matches(waiter));
+    if (remaining.length > 0) this.#waiters.set(index, remaining);
     else this.#waiters.delete(index);
-    return waiters.filter(isTaken);
+    return waiters.filter(matches);
   }
 
   /** Answers `all` writes that every voter has now. */
   #acknowledgeAll(): void {
-    const match = this.#leader.matchOfAll();
-    const rest: AllWaiter[] = [];
-    for (const waiter of this.#all) {
+    const match = this.#leader.minVoterMatch();
+    const remaining: AckAllWaiter[] = [];
+    for (const waiter of this.#ackAllWaiters) {
       if (waiter.result.index <= match) this.#succeed(waiter, waiter.result, 'all', waiter.duplicate);
-      else rest.push(waiter);
+      else remaining.push(waiter);
     }
-    this.#all = rest;
+    this.#ackAllWaiters = remaining;
   }
 
   // ---------------------------------------------------------------- deadlines and the end
 
   /** Nobody waits but for an entry of the log. */
   get isIdle(): boolean {
-    return this.#held.length + this.#all.length + this.#timeWaiters.length === 0 && this.throttle === null;
+    return (
+      this.#throttled.length + this.#ackAllWaiters.length + this.#sessionTimeWaiters.length === 0 &&
+      this.throttle === null
+    );
   }
 
   /** Ends what is past its deadline. */
   tick(): void {
     const { now } = this.#host;
-    this.#release();
+    this.#releaseThrottled();
     const code = this.#leader.hasQuorumContact() ? 'DEADLINE_EXCEEDED' : 'NO_QUORUM';
     const isLate = ({ handle }: Waiter): boolean => handle.deadline <= now;
     for (const [index, waiters] of this.#waiters) {
@@ -371,7 +380,7 @@ export class WritePath {
       for (const { handle } of this.#takeWaiters(index, isLate))
         this.#fail(handle, code, 'unknown', 'appended, but not committed in time');
     }
-    this.#all = this.#all.filter((waiter) => {
+    this.#ackAllWaiters = this.#ackAllWaiters.filter((waiter) => {
       if (waiter.handle.deadline > now) return true;
       const { match, voters } = this.#leader.ackCount(waiter.result.index);
       const text = `${match} of ${voters} voters have it`;
@@ -380,7 +389,7 @@ export class WritePath {
       this.#fail(waiter.handle, 'ACK_NOT_REACHED', 'applied', text, receipt);
       return false;
     });
-    this.#timeWaiters = this.#timeWaiters.filter((handle) => {
+    this.#sessionTimeWaiters = this.#sessionTimeWaiters.filter((handle) => {
       if (handle.deadline > now) return true;
       this.#refuse(handle, code, 'no entry was committed in time');
       return false;
@@ -394,15 +403,15 @@ export class WritePath {
         this.#fail(waiter.handle, 'NOT_LEADER', 'unknown', 'deposed before the write was committed');
       }
     }
-    for (const waiter of this.#all) {
-      this.#deposed(waiter.handle, waiter.result);
+    for (const waiter of this.#ackAllWaiters) {
+      this.#failDeposed(waiter.handle, waiter.result);
     }
-    for (const handle of this.#timeWaiters) this.#refuse(handle, 'NOT_LEADER', 'deposed');
-    for (const { handle } of this.#held) this.#refuse(handle, 'NOT_LEADER', 'deposed');
-    this.#held = [];
+    for (const handle of this.#sessionTimeWaiters) this.#refuse(handle, 'NOT_LEADER', 'deposed');
+    for (const { handle } of this.#throttled) this.#refuse(handle, 'NOT_LEADER', 'deposed');
+    this.#throttled = [];
     this.#waiters.clear();
-    this.#all = [];
-    this.#timeWaiters = [];
+    this.#ackAllWaiters = [];
+    this.#sessionTimeWaiters = [];
   }
 }
 
@@ -416,40 +425,41 @@ export type KeyOperation = Pick<Request, 'key' | 'condition' | 'put' | 'incremen
 const ACKS: Record<AckLevel, Ack> = { ACK_LEADER: 'leader', ACK_QUORUM: 'quorum', ACK_ALL: 'all' };
 
 /** `keptMs`: how long idempotency keys are kept. */
-function commandOf(request: Request, clock: number, keptMs: number): Command {
-  const write = writeOf(request, clock);
+function buildCommand(request: Request, clock: number, retentionMs: number): Command {
+  const write = buildWriteCommand(request, clock);
   const { idempotencyKey } = request;
   if (idempotencyKey === undefined || idempotencyKey.byteLength === 0) return write;
   const record = recordKey(idempotencyKey, request.keyspace, request.key);
-  return { kind: 'once', record, fingerprint: fingerprintOf(request), keptUntil: clock + keptMs, write };
+  return { kind: 'once', record, fingerprint: fingerprintOf(request), keptUntil: clock + retentionMs, write };
 }
 
-function writeOf(request: Request, clock: number): WriteCommand {
+function buildWriteCommand(request: Request, clock: number): WriteCommand {
   const { keyspace, operation, batch, key, increment } = request;
-  if (request.saltIn) return subIncrement(request.saltSet!, userKey(keyspace, key), BigInt(increment!.delta));
-  if (operation !== 'batch') return keyCommand(request, keyspace, clock);
+  if (request.saltIn)
+    return buildSubCounterIncrement(request.saltSet!, userKey(keyspace, key), BigInt(increment!.delta));
+  if (operation !== 'batch') return buildKeyCommand(request, keyspace, clock);
   return {
     kind: 'batch',
-    items: batch!.items.map((item) => keyCommand(item, keyspace, clock)),
+    items: batch!.items.map((item) => buildKeyCommand(item, keyspace, clock)),
   };
 }
 
 /** What the fields of a request or of an item of a batch ask for. `clock`: the timestamp that the entry will have. */
-function keyCommand(asked: KeyOperation, keyspace: string, clock: number): KeyCommand {
+function buildKeyCommand(keyOperation: KeyOperation, keyspace: string, clock: number): KeyCommand {
   const expiry = (ttlMs: number): number => (ttlMs === 0 ? 0 : clock + ttlMs);
-  const key = userKey(keyspace, asked.key);
-  const condition = conditionOf(asked.condition);
-  switch (asked.operation) {
+  const key = userKey(keyspace, keyOperation.key);
+  const condition = conditionOf(keyOperation.condition);
+  switch (keyOperation.operation) {
     case 'put': {
-      const { codec, value, ttlMs } = asked.put!;
+      const { codec, value, ttlMs } = keyOperation.put!;
       return { kind: 'put', key, codec, expiresAt: expiry(ttlMs), value, condition };
     }
     case 'increment': {
-      const { delta, ttlMs } = asked.increment!;
+      const { delta, ttlMs } = keyOperation.increment!;
       return { kind: 'increment', key, delta: BigInt(delta), expiresAt: expiry(ttlMs) };
     }
     case 'touch':
-      return { kind: 'touch', key, expiresAt: expiry(asked.touch!.ttlMs), condition };
+      return { kind: 'touch', key, expiresAt: expiry(keyOperation.touch!.ttlMs), condition };
     case 'check':
       return { kind: 'check', key, condition };
     default:
@@ -471,7 +481,7 @@ function conditionOf(condition: Request['condition']): Condition {
 }
 
 /** The level that a write asks for, or the default one; that is never below what tells the write's result. */
-function ackOf({ ack, keyspace }: Request, command: Command, host: Host): Ack {
+function resolveAck({ ack, keyspace }: Request, command: Command, host: Host): Ack {
   if (ack !== 'ACK_DEFAULT') return ACKS[ack];
   const level = ACKS[host.defaultAck(keyspace)];
   return level === 'leader' && !isBlind(command) ? 'quorum' : level;

@@ -23,7 +23,7 @@ function bench(ids: readonly string[], scrubBytesPerSecond?: number): CoreBench 
 function begin(cluster: CoreBench, id = 'a'): () => PartitionScrub {
   const { scrubs } = cluster.node(id).core;
   const run = scrubs.begin([]);
-  return () => scrubs.tell(run)![0]!;
+  return () => scrubs.statusOf(run)![0]!;
 }
 
 function nameOfRow({ replica }: BenchNode, key: string): string {
@@ -32,7 +32,7 @@ function nameOfRow({ replica }: BenchNode, key: string): string {
 }
 
 /** Flips a bit of a stored value. */
-function rot(node: BenchNode, key = 'k1'): void {
+function corruptRow(node: BenchNode, key = 'k1'): void {
   const name = nameOfRow(node, key);
   const bytes = Buffer.from(node.rows.get(name)!);
   bytes[bytes.length - 1]! ^= 1;
@@ -105,13 +105,13 @@ describe('a scrub on demand', () => {
     const cluster = bench(['a', 'b', 'c']);
     const c = cluster.node('c');
     // It takes no writes of clients, so the entry of the scrub, behind one, has to wait.
-    c.core.diskFullChanged(true);
+    c.core.setDiskFull(true);
     cluster.put('a', { sequence: ROWS + 1 });
     cluster.advance(100);
     const told = begin(cluster);
     cluster.advance(30_000);
     expect(told()).toMatchObject({ state: 'SCRUB_RUNNING' });
-    c.core.diskFullChanged(false);
+    c.core.setDiskFull(false);
     cluster.advance(1_000);
     expect(told()).toMatchObject({ state: 'SCRUB_AGREED' });
   });
@@ -119,8 +119,8 @@ describe('a scrub on demand', () => {
   it('is not for one that follows', () => {
     const cluster = bench(['a', 'b', 'c']);
     const { scrubs } = cluster.node('b').core;
-    expect(scrubs.tell(scrubs.begin([0]))).toMatchObject([{ partition: 0, state: 'SCRUB_UNAVAILABLE' }]);
-    expect(scrubs.tell(scrubs.begin([]))).toEqual([]);
+    expect(scrubs.statusOf(scrubs.begin([0]))).toMatchObject([{ partition: 0, state: 'SCRUB_UNAVAILABLE' }]);
+    expect(scrubs.statusOf(scrubs.begin([]))).toEqual([]);
   });
 });
 
@@ -128,7 +128,7 @@ describe('a scrub names', () => {
   it('a follower that has met a bad row, at once', () => {
     const cluster = bench(['a', 'b', 'c']);
     const b = cluster.node('b');
-    rot(b);
+    corruptRow(b);
     const told = begin(cluster);
     cluster.advance(400);
     expect(told()).toMatchObject({ state: 'SCRUB_DAMAGED', damaged: idsOf(b), differing: [], reason: '' });
@@ -141,7 +141,7 @@ describe('a scrub names', () => {
   it('the own replica of the leader, also when it leads no more', () => {
     const cluster = bench(['a', 'b', 'c']);
     const a = cluster.node('a');
-    rot(a);
+    corruptRow(a);
     const told = begin(cluster);
     cluster.advance(400);
     expect(a.replica.usable).toBe(false);
@@ -253,13 +253,13 @@ describe('a scrub is undecided', () => {
 
   it('when it cannot begin', () => {
     const cluster = bench(['a', 'b', 'c']);
-    cluster.node('a').core.diskFullChanged(true);
+    cluster.node('a').core.setDiskFull(true);
     const told = begin(cluster);
     cluster.advance(1_000);
     expect(told()).toMatchObject({ state: 'SCRUB_RUNNING', reason: 'the disk of its leader is full' });
     cluster.advance(11_000);
     expect(told()).toMatchObject({ state: 'SCRUB_UNDECIDED', reason: 'the disk of its leader is full' });
-    cluster.node('a').core.diskFullChanged(false);
+    cluster.node('a').core.setDiskFull(false);
     const again = begin(cluster);
     cluster.advance(1_000);
     expect(again().state).toBe('SCRUB_AGREED');

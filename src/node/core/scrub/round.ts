@@ -6,7 +6,7 @@
  * INVARIANT: one round at a time; who asks meanwhile is told of that one.
  */
 
-import { SCRUB_PROTOCOL, SCRUB_SILENT_MS } from '../../../common/limits.ts';
+import { SCRUB_PROGRESS_TIMEOUT_MS, SCRUB_PROTOCOL } from '../../../common/limits.ts';
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import {
   blankScrub,
@@ -20,21 +20,21 @@ import type { Machine } from '../state/index.ts';
 import type { ScrubScheduler } from './scheduler.ts';
 
 /** A voter that sends nothing at all for so long does not scrub either. */
-const UNHEARD_MS = 3_000;
+const VOTER_TIMEOUT_MS = 3_000;
 /** A verdict is told again this often, in case it was lost. */
-const REPEAT_MS = 1_000;
+const DAMAGE_NOTICE_RETRY_MS = 1_000;
 /** Whoever is still heard of so long after a verdict has not taken it: it was restarted, and knows of no scrub any more. */
-const IGNORED_MS = 5_000;
+const DAMAGE_NOTICE_TIMEOUT_MS = 5_000;
 /** A voter that speaks an earlier version says nothing before its end: it gets so many times what the first to end has taken. */
-const QUIET_FACTOR = 4;
+const LEGACY_TIMEOUT_FACTOR = 4;
 
 /** What a voter has told of the present round. */
-interface Ballot {
+interface VoterResult {
   readonly voter: ReplicaName;
   /** Empty until it is known. */
   hash: string;
   damaged: boolean;
-  newsAt: number;
+  lastUpdateAt: number;
 }
 
 function nodesOf(replicas: readonly ReplicaName[]): string {
@@ -52,19 +52,19 @@ export class ScrubRound {
   #running = false;
   #beganAt = 0;
   /** What the first voter to end has taken, ms; Infinity: none has. */
-  #firstMs = Number.POSITIVE_INFINITY;
+  #fastestMs = Number.POSITIVE_INFINITY;
   #index = 0;
-  #ballots = new Map<string, Ballot>();
+  #results = new Map<string, VoterResult>();
   /** Of the present round, or of the last one. */
   #status: PartitionScrub | null = null;
   /** Asked for and not begun. */
-  #asked: PartitionScrub | null = null;
+  #requested: PartitionScrub | null = null;
   /** Since when what was asked for cannot begin; Infinity: it can. */
   #blockedAt = Number.POSITIVE_INFINITY;
   /** Voters of the last round that differ, and the hash that they should have. */
-  #condemned: readonly ReplicaName[] = [];
-  #repeatAt = 0;
-  #ignoredAt = 0;
+  #diverged: readonly ReplicaName[] = [];
+  #noticeRetryAt = 0;
+  #noticeDeadline = 0;
 
   constructor(replica: Replica, leader: Leader, scheduler: ScrubScheduler) {
     this.#host = replica.host;
@@ -78,47 +78,47 @@ export class ScrubRound {
   }
 
   /** Asks for a scrub now. Returns what will be known of it, here and later on: it changes as the round goes on. */
-  ask(): PartitionScrub {
+  request(): PartitionScrub {
     const status = this.#status;
     // Those that it has found are being replaced, which ends this leadership: nothing new can be learned before.
     const found = status !== null && status.damaged.length + status.differing.length > 0;
     if (status !== null && (this.#running || found)) return status;
-    this.#asked ??= blankScrub(this.#replica.partition);
-    this.#replica.touch();
-    return this.#asked;
+    this.#requested ??= blankScrub(this.#replica.partition);
+    this.#replica.markDirty();
+    return this.#requested;
   }
 
   get isIdle(): boolean {
-    return !this.#running && this.#asked === null && this.#condemned.length === 0;
+    return !this.#running && this.#requested === null && this.#diverged.length === 0;
   }
 
   tick(): void {
-    if (this.#running) this.#watch();
+    if (this.#running) this.#checkTimeouts();
     if (this.#running) return;
-    if (this.#condemned.length > 0) this.#insist();
-    if (this.#asked === null && this.#host.now < this.#nextAt) return;
-    const obstacle = this.#obstacle();
-    if (obstacle !== '') return this.#wait(obstacle);
+    if (this.#diverged.length > 0) this.#retryDamageNotice();
+    if (this.#requested === null && this.#host.now < this.#nextAt) return;
+    const reason = this.#blockingReason();
+    if (reason !== '') return this.#postpone(reason);
     this.#blockedAt = Number.POSITIVE_INFINITY;
-    if (this.#scheduler.takeTurn()) this.#begin();
-    else if (this.#asked !== null) this.#asked.reason = 'others come first';
+    if (this.#scheduler.tryBeginRound()) this.#begin();
+    else if (this.#requested !== null) this.#requested.reason = 'others come first';
   }
 
-  #obstacle(): string {
+  #blockingReason(): string {
     if (!this.#leader.serving) return 'its leader has committed nothing yet';
     if (this.#leader.isPaused) return 'its leader is about to change';
     return this.#host.diskFull ? 'the disk of its leader is full' : '';
   }
 
-  #wait(obstacle: string): void {
-    const asked = this.#asked;
+  #postpone(reason: string): void {
+    const requested = this.#requested;
     const { now } = this.#host;
-    if (asked === null) return;
-    asked.reason = obstacle;
+    if (requested === null) return;
+    requested.reason = reason;
     this.#blockedAt = Math.min(this.#blockedAt, now);
-    if (now - this.#blockedAt < SCRUB_SILENT_MS) return;
-    asked.state = 'SCRUB_UNDECIDED';
-    this.#asked = null;
+    if (now - this.#blockedAt < SCRUB_PROGRESS_TIMEOUT_MS) return;
+    requested.state = 'SCRUB_UNDECIDED';
+    this.#requested = null;
     this.#blockedAt = Number.POSITIVE_INFINITY;
   }
 
@@ -126,68 +126,69 @@ export class ScrubRound {
     const { voters } = this.#leader;
     const { now, options } = this.#host;
     this.#nextAt = now + options.scrubIntervalMs;
-    this.#ballots = new Map(
-      voters.map((voter) => [voter.id, { voter, hash: '', damaged: false, newsAt: now }] as const),
+    this.#results = new Map(
+      voters.map((voter) => [voter.id, { voter, hash: '', damaged: false, lastUpdateAt: now }] as const),
     );
-    this.#condemned = [];
-    this.#status = this.#asked ?? blankScrub(this.#replica.partition);
-    this.#asked = null;
+    this.#diverged = [];
+    this.#status = this.#requested ?? blankScrub(this.#replica.partition);
+    this.#requested = null;
     this.#running = true;
     this.#beganAt = now;
-    this.#firstMs = Number.POSITIVE_INFINITY;
+    this.#fastestMs = Number.POSITIVE_INFINITY;
     this.#index = this.#leader.append({ kind: 'scrub' });
     Object.assign(this.#status, { index: this.#index, voters: voters.length, reason: '' });
   }
 
   /** Takes what a replica tells of the present round. */
-  answer(from: string, scrub: Scrub): void {
-    const ballot = this.#ballots.get(from);
+  onReport(from: string, scrub: Scrub): void {
+    const voterResult = this.#results.get(from);
     const index = scrub.index === 0 ? scrub.underWay : scrub.index;
     const status = this.#status;
-    if (!this.#running || index !== this.#index || ballot === undefined || status === null) return;
-    if (ballot.hash !== '' || ballot.damaged) return;
+    if (!this.#running || index !== this.#index || voterResult === undefined || status === null) return;
+    if (voterResult.hash !== '' || voterResult.damaged) return;
     const { now } = this.#host;
-    ballot.newsAt = now;
-    ballot.hash = scrub.hash;
-    ballot.damaged = scrub.damaged;
-    if (ballot.hash !== '') this.#firstMs = Math.min(this.#firstMs, now - this.#beganAt);
+    voterResult.lastUpdateAt = now;
+    voterResult.hash = scrub.hash;
+    voterResult.damaged = scrub.damaged;
+    if (voterResult.hash !== '') this.#fastestMs = Math.min(this.#fastestMs, now - this.#beganAt);
     status.rows = Math.max(status.rows, scrub.rows);
     status.bytes = Math.max(status.bytes, scrub.bytes);
-    if (this.#unanswered().length === 0) this.#conclude();
+    if (this.#pendingVoters().length === 0) this.#conclude();
   }
 
-  #unanswered(): Ballot[] {
-    return [...this.#ballots.values()].filter(({ hash, damaged }) => hash === '' && !damaged);
+  #pendingVoters(): VoterResult[] {
+    return [...this.#results.values()].filter(({ hash, damaged }) => hash === '' && !damaged);
   }
 
   /** Ends a round in which nothing more is to be expected. */
-  #watch(): void {
+  #checkTimeouts(): void {
     const { now } = this.#host;
-    for (const ballot of this.#unanswered()) {
-      const { heard, begun } = this.#stateOf(ballot.voter);
-      const silentMs = this.#silentMs(ballot.voter);
+    for (const voterResult of this.#pendingVoters()) {
+      const { isReachable, hasStarted } = this.#voterState(voterResult.voter);
+      const timeoutMs = this.#timeoutFor(voterResult.voter);
       // It has the entry still before it.
-      if (heard && !begun) ballot.newsAt = now;
-      if (heard && now - ballot.newsAt < silentMs) return;
+      if (isReachable && !hasStarted) voterResult.lastUpdateAt = now;
+      if (isReachable && now - voterResult.lastUpdateAt < timeoutMs) return;
     }
     this.#conclude();
   }
 
   /** So long a voter that has begun may say nothing. */
-  #silentMs({ node }: ReplicaName): number {
-    const quietMs = this.#host.protocols.of(node) < SCRUB_PROTOCOL ? QUIET_FACTOR * this.#firstMs : 0;
-    return Math.min(SCRUB_SILENT_MS + quietMs, this.#host.options.scrubIntervalMs);
+  #timeoutFor({ node }: ReplicaName): number {
+    const extraMs =
+      this.#host.protocols.versionOf(node) < SCRUB_PROTOCOL ? LEGACY_TIMEOUT_FACTOR * this.#fastestMs : 0;
+    return Math.min(SCRUB_PROGRESS_TIMEOUT_MS + extraMs, this.#host.options.scrubIntervalMs);
   }
 
-  #stateOf({ id }: ReplicaName): { heard: boolean; begun: boolean } {
+  #voterState({ id }: ReplicaName): { isReachable: boolean; hasStarted: boolean } {
     const other = this.#leader.progress.get(id);
     if (other === undefined) {
-      const heard = this.#leader.hasQuorumContact();
-      return { heard, begun: this.#machine.decidedIndex >= this.#index };
+      const isReachable = this.#leader.hasQuorumContact();
+      return { isReachable, hasStarted: this.#machine.decidedIndex >= this.#index };
     }
     return {
-      heard: this.#host.now - other.lastHeardAt < UNHEARD_MS,
-      begun: other.appliedIndex >= this.#index,
+      isReachable: this.#host.now - other.lastSeenAt < VOTER_TIMEOUT_MS,
+      hasStarted: other.appliedIndex >= this.#index,
     };
   }
 
@@ -196,40 +197,40 @@ export class ScrubRound {
     const status = this.#status;
     if (status === null) return;
     this.#stop();
-    const ballots = [...this.#ballots.values()];
-    const hashed = ballots.filter(({ hash }) => hash !== '');
+    const results = [...this.#results.values()];
+    const hashed = results.filter(({ hash }) => hash !== '');
     const counts = new Map<string, number>();
     for (const { hash } of hashed) counts.set(hash, (counts.get(hash) ?? 0) + 1);
-    const right = [...counts].find(([, count]) => count >= this.#leader.quorum)?.[0];
-    const odd = right === undefined ? [] : hashed.filter(({ hash }) => hash !== right);
-    const damaged = ballots.filter((ballot) => ballot.damaged).map(({ voter }) => voter);
-    const silent = this.#unanswered().map(({ voter }) => voter);
-    status.hash = right ?? '';
+    const quorumHash = [...counts].find(([, count]) => count >= this.#leader.quorum)?.[0];
+    const mismatched = quorumHash === undefined ? [] : hashed.filter(({ hash }) => hash !== quorumHash);
+    const damaged = results.filter((voterResult) => voterResult.damaged).map(({ voter }) => voter);
+    const silent = this.#pendingVoters().map(({ voter }) => voter);
+    status.hash = quorumHash ?? '';
     status.damaged = damaged;
-    status.differing = odd.map(({ voter }) => voter);
+    status.differing = mismatched.map(({ voter }) => voter);
     const reasons = [];
-    if (counts.size > 1 && right === undefined)
+    if (counts.size > 1 && quorumHash === undefined)
       reasons.push(`${counts.size} different hashes, and no quorum`);
     if (silent.length > 0)
-      reasons.push(`no answer from ${nodesOf(silent)}; ${hashed.length} of ${ballots.length} compared`);
+      reasons.push(`no answer from ${nodesOf(silent)}; ${hashed.length} of ${results.length} compared`);
     this.#finish(status, stateOf(status, counts.size, silent.length), reasons.join('; '));
-    this.#condemned = status.differing;
-    this.#ignoredAt = this.#host.now + IGNORED_MS;
-    this.#condemn();
+    this.#diverged = status.differing;
+    this.#noticeDeadline = this.#host.now + DAMAGE_NOTICE_TIMEOUT_MS;
+    this.#sendDamageNotices();
   }
 
   /** Repeats the verdict; where it does not arrive, the next round begins at once. */
-  #insist(): void {
-    const heardAt = this.#condemned.map(({ id }) => this.#leader.progress.get(id)?.lastHeardAt ?? 0);
-    if (Math.max(...heardAt) > this.#ignoredAt) {
-      this.#condemned = [];
+  #retryDamageNotice(): void {
+    const lastSeenTimes = this.#diverged.map(({ id }) => this.#leader.progress.get(id)?.lastSeenAt ?? 0);
+    if (Math.max(...lastSeenTimes) > this.#noticeDeadline) {
+      this.#diverged = [];
       this.#nextAt = this.#host.now;
-    } else if (this.#host.now >= this.#repeatAt) this.#condemn();
+    } else if (this.#host.now >= this.#noticeRetryAt) this.#sendDamageNotices();
   }
 
   #stop(): void {
     this.#running = false;
-    this.#scheduler.endTurn();
+    this.#scheduler.endRound();
   }
 
   #finish(status: PartitionScrub, state: ScrubState, reason: string): void {
@@ -243,28 +244,29 @@ export class ScrubRound {
   }
 
   /** Tells those that differ, and ends the own replica if it is one of them. */
-  #condemn(): void {
+  #sendDamageNotices(): void {
     const status = this.#status;
     if (status === null) return;
-    this.#repeatAt = this.#host.now + REPEAT_MS;
+    this.#noticeRetryAt = this.#host.now + DAMAGE_NOTICE_RETRY_MS;
     const { index, hash } = status;
-    for (const voter of this.#condemned) {
+    for (const voter of this.#diverged) {
       const scrub = { index, hash, damaged: true, underWay: 0, rows: 0, bytes: 0 };
       if (voter.id !== this.#replica.meta.replica) this.#leader.send(voter, { body: 'scrub', scrub });
     }
-    if (this.#condemned.some(({ id }) => id === this.#replica.meta.replica))
+    if (this.#diverged.some(({ id }) => id === this.#replica.meta.replica))
       this.#replica.markDamaged(`its rows at ${index} differ from those of a quorum`);
   }
 
   /** The leadership has ended. What its own replica has met by then stands; the rest is not decided. */
   end(): void {
-    const asked = this.#asked;
+    const requested = this.#requested;
     const status = this.#status;
-    this.#asked = null;
-    this.#condemned = [];
-    if (asked !== null) Object.assign(asked, { state: 'SCRUB_UNDECIDED', reason: 'its leader has changed' });
+    this.#requested = null;
+    this.#diverged = [];
+    if (requested !== null)
+      Object.assign(requested, { state: 'SCRUB_UNDECIDED', reason: 'its leader has changed' });
     if (!this.#running || status === null) return;
-    if ([...this.#ballots.values()].some(({ damaged }) => damaged)) return this.#conclude();
+    if ([...this.#results.values()].some(({ damaged }) => damaged)) return this.#conclude();
     this.#stop();
     this.#finish(status, 'SCRUB_UNDECIDED', 'its leader has changed');
   }
@@ -280,9 +282,9 @@ const EVENTS: Readonly<Record<ScrubState, { level: 'info' | 'warn' | 'error'; ev
   SCRUB_UNAVAILABLE: { level: 'warn', event: 'scrub_undecided' },
 };
 
-function stateOf(status: PartitionScrub, kinds: number, silent: number): ScrubState {
+function stateOf(status: PartitionScrub, distinctHashes: number, silent: number): ScrubState {
   if (status.damaged.length > 0) return 'SCRUB_DAMAGED';
   if (status.differing.length > 0) return 'SCRUB_DIFFERS';
-  if (kinds > 1) return 'SCRUB_NO_QUORUM';
+  if (distinctHashes > 1) return 'SCRUB_NO_QUORUM';
   return silent > 0 ? 'SCRUB_UNDECIDED' : 'SCRUB_AGREED';
 }

@@ -14,7 +14,7 @@ class Reader {
   constructor(scheduler: ScrubScheduler, page: number | null = null) {
     this.scheduler = scheduler;
     this.page = page;
-    scheduler.enter(this);
+    scheduler.register(this);
   }
 
   grant(bytes: number): void {
@@ -26,7 +26,7 @@ class Reader {
     if (this.granted === 0) return;
     const bytes = this.page ?? this.granted;
     this.read += bytes;
-    this.scheduler.read(this.granted, bytes);
+    this.scheduler.recordRead(this.granted, bytes);
     this.granted = 0;
     this.ready = true;
   }
@@ -75,7 +75,7 @@ describe('the rate of scrubs', () => {
   it('gives back what one that ends has not used', () => {
     const { scheduler, readers, run } = readersOf(64 * KIB, [null, null]);
     scheduler.tick(0);
-    scheduler.leave(readers[0]!, 64 * KIB);
+    scheduler.unregister(readers[0]!, 64 * KIB);
     run(0, 20);
     expect(readers[1]!.read).toBe(64 * KIB);
   });
@@ -85,11 +85,11 @@ describe('runs', () => {
   it('are forgotten, the oldest first, and one that is led elsewhere says so', () => {
     const { scheduler } = readersOf(1, []);
     const first = scheduler.begin([3]);
-    expect(scheduler.tell(first)).toMatchObject([{ partition: 3, state: 'SCRUB_UNAVAILABLE' }]);
-    expect(scheduler.tell(scheduler.begin([3, 3, 3]))).toHaveLength(1);
-    expect(scheduler.tell(first + 2)).toBeNull();
+    expect(scheduler.statusOf(first)).toMatchObject([{ partition: 3, state: 'SCRUB_UNAVAILABLE' }]);
+    expect(scheduler.statusOf(scheduler.begin([3, 3, 3]))).toHaveLength(1);
+    expect(scheduler.statusOf(first + 2)).toBeNull();
     for (let more = 0; more < 64; more += 1) scheduler.begin([]);
-    expect(scheduler.tell(first + 1)).toBeNull();
-    expect(scheduler.tell(first + 2)).toEqual([]);
+    expect(scheduler.statusOf(first + 1)).toBeNull();
+    expect(scheduler.statusOf(first + 2)).toEqual([]);
   });
 });

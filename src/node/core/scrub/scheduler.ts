@@ -6,18 +6,18 @@
  */
 
 import {
+  MANUAL_SCRUBS_MAX,
   SCRUB_CHUNK_BYTES_MAX,
   SCRUB_CHUNK_BYTES_MIN,
   SCRUB_ROUNDS_MAX,
-  SCRUB_RUNS_MAX,
   TICK_MS,
 } from '../../../common/limits.ts';
 import { blankScrub, type PartitionScrub } from '../../../wire/protocol/index.ts';
 
 /** Part of a second whose bytes may be read at once after a pause. */
-const BURST = 0.1;
+const BURST_S = 0.1;
 /** Runs of one process start, so that no two of a node have one number. */
-const RUNS_PER_BOOT = 1_000_000;
+const SCRUB_IDS_PER_BOOT = 1_000_000;
 
 /** A scrub of one replica, as far as the rate is concerned. */
 export interface ScrubReader {
@@ -28,9 +28,9 @@ export interface ScrubReader {
 }
 
 /** Who is asked for a scrub, by the partitions that are led here. */
-type LedPartitions = ReadonlyMap<number, { ask(): PartitionScrub }>;
+type LedPartitions = ReadonlyMap<number, { request(): PartitionScrub }>;
 
-function notLed(partition: number): PartitionScrub {
+function notLeaderStatus(partition: number): PartitionScrub {
   return { ...blankScrub(partition), state: 'SCRUB_UNAVAILABLE', reason: 'this node does not lead it' };
 }
 
@@ -38,71 +38,74 @@ function notLed(partition: number): PartitionScrub {
 export class ScrubScheduler {
   /** Bytes of rows that scrubs have read here since this process began. */
   bytesRead = 0;
-  readonly #rate: number;
-  readonly #chunk: number;
+  readonly #bytesPerSecond: number;
+  readonly #chunkBytes: number;
   #tokens: number;
   #refilledAt = 0;
   /** In the order of their starts, in which they may read: the oldest one holds its view open the longest. */
   readonly #active = new Set<ScrubReader>();
   #rounds = 0;
   /** What was asked for, by run; the statuses change as the rounds go on. */
-  readonly #runs = new Map<number, readonly PartitionScrub[]>();
-  readonly #led: () => LedPartitions;
-  #nextRun: number;
+  readonly #statusesById = new Map<number, readonly PartitionScrub[]>();
+  readonly #ledPartitions: () => LedPartitions;
+  #nextId: number;
 
   constructor(
     options: { readonly boot: number; readonly scrubBytesPerSecond: number },
-    led: () => LedPartitions,
+    ledPartitions: () => LedPartitions,
   ) {
-    this.#rate = options.scrubBytesPerSecond;
-    const perTick = (this.#rate * TICK_MS) / 1_000;
-    this.#chunk = Math.floor(Math.min(SCRUB_CHUNK_BYTES_MAX, Math.max(SCRUB_CHUNK_BYTES_MIN, perTick)));
-    this.#tokens = this.#chunk;
-    this.#led = led;
-    this.#nextRun = options.boot * RUNS_PER_BOOT + 1;
+    this.#bytesPerSecond = options.scrubBytesPerSecond;
+    const perTick = (this.#bytesPerSecond * TICK_MS) / 1_000;
+    this.#chunkBytes = Math.floor(Math.min(SCRUB_CHUNK_BYTES_MAX, Math.max(SCRUB_CHUNK_BYTES_MIN, perTick)));
+    this.#tokens = this.#chunkBytes;
+    this.#ledPartitions = ledPartitions;
+    this.#nextId = options.boot * SCRUB_IDS_PER_BOOT + 1;
   }
 
   // ---------------------------------------------------------------- the rate
 
-  enter(scrubber: ScrubReader): void {
+  register(scrubber: ScrubReader): void {
     this.#active.add(scrubber);
   }
 
   /** Its end; `granted` is what it may still have read. */
-  leave(scrubber: ScrubReader, granted: number): void {
+  unregister(scrubber: ScrubReader, granted: number): void {
     this.#active.delete(scrubber);
     this.#tokens += granted;
   }
 
   /** A page has come. */
-  read(granted: number, bytes: number): void {
+  recordRead(granted: number, bytes: number): void {
     this.#tokens += granted - bytes;
     this.bytesRead += bytes;
   }
 
   /** Gives leave for as many chunks as the rate allows; before the replicas tick. */
   tick(now: number): void {
-    const most = Math.max(this.#rate * BURST, this.#chunk);
-    this.#tokens = Math.min(most, this.#tokens + (this.#rate * (now - this.#refilledAt)) / 1_000);
+    const tokensMax = Math.max(this.#bytesPerSecond * BURST_S, this.#chunkBytes);
+    this.#tokens = Math.min(
+      tokensMax,
+      this.#tokens + (this.#bytesPerSecond * (now - this.#refilledAt)) / 1_000,
+    );
     this.#refilledAt = now;
     for (const scrubber of this.#active) {
-      if (this.#tokens < this.#chunk) return;
+      if (this.#tokens < this.#chunkBytes) return;
       if (!scrubber.ready) continue;
-      this.#tokens -= this.#chunk;
-      scrubber.grant(this.#chunk);
+      this.#tokens -= this.#chunkBytes;
+      scrubber.grant(this.#chunkBytes);
     }
   }
 
   // ---------------------------------------------------------------- rounds led here
 
   /** Whether one more may begin; it must end its turn. */
-  takeTurn(): boolean {
+  tryBeginRound(): boolean {
     if (this.#rounds >= SCRUB_ROUNDS_MAX) return false;
     this.#rounds += 1;
     return true;
   }
 
-  endTurn(): void {
+  endRound(): void {
     this.#rounds -= 1;
   }
 
@@ -110,18 +113,22 @@ export class ScrubScheduler {
 
   /** Asks for a scrub of partitions, none: of all that are led here. Returns the number to ask with how it stands. */
   begin(partitions: readonly number[]): number {
-    const led = this.#led();
-    const wanted = partitions.length > 0 ? new Set(partitions) : led.keys();
-    const run = this.#nextRun++;
-    const scrubs = Array.from(wanted, (partition) => led.get(partition)?.ask() ?? notLed(partition));
-    this.#runs.set(run, scrubs);
-    const [oldest] = this.#runs.keys();
-    if (this.#runs.size > SCRUB_RUNS_MAX && oldest !== undefined) this.#runs.delete(oldest);
-    return run;
+    const ledPartitions = this.#ledPartitions();
+    const requested = partitions.length > 0 ? new Set(partitions) : ledPartitions.keys();
+    const scrubId = this.#nextId++;
+    const scrubs = Array.from(
+      requested,
+      (partition) => ledPartitions.get(partition)?.request() ?? notLeaderStatus(partition),
+    );
+    this.#statusesById.set(scrubId, scrubs);
+    const [oldest] = this.#statusesById.keys();
+    if (this.#statusesById.size > MANUAL_SCRUBS_MAX && oldest !== undefined)
+      this.#statusesById.delete(oldest);
+    return scrubId;
   }
 
   /** How the scrubs of a run stand; null if it is not known. */
-  tell(run: number): readonly PartitionScrub[] | null {
-    return this.#runs.get(run) ?? null;
+  statusOf(scrubId: number): readonly PartitionScrub[] | null {
+    return this.#statusesById.get(scrubId) ?? null;
   }
 }

@@ -6,7 +6,7 @@
  * INVARIANT: a replica that meets a damaged row is damaged, whatever the others say; its leader is told before.
  */
 import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
-import { SCRUB_NEWS_MS } from '../../../common/limits.ts';
+import { SCRUB_PROGRESS_MS } from '../../../common/limits.ts';
 import { hashBytes } from '../../../common/native-hash.ts';
 import type { Scrub } from '../../../wire/protocol/index.ts';
 import type { StoreRow, StoreView } from '../../store/index.ts';
@@ -50,11 +50,11 @@ class Scrubber implements ScrubReader {
     const { partition, machine } = replica;
     const { from } = storeRange(partition, machine.generation, TABLE_VALUES);
     const { to } = storeRange(partition, machine.generation, TABLE_RESULTS);
-    const rest = [TABLE_EXPIRIES, TABLE_EPOCHS].map((table) =>
+    const otherRanges = [TABLE_EXPIRIES, TABLE_EPOCHS].map((table) =>
       storeRange(partition, machine.generation, table),
     );
-    this.#ranges = [{ from, to }, ...rest];
-    scheduler.enter(this);
+    this.#ranges = [{ from, to }, ...otherRanges];
+    scheduler.register(this);
     machine.openView('scrub', (error, _mark, view) => {
       if (error !== null || view === undefined) return;
       if (this.#closed) replica.host.store({ kind: 'closeView', view });
@@ -91,15 +91,15 @@ class Scrubber implements ScrubReader {
         this.#reading = false;
         this.#account(granted, page?.rows ?? []);
         if (this.#closed) return;
-        if (error?.code === 'ESTALE') return this.#giveUp();
-        if (error !== null) return this.#replica.readFailed('a scrub', error);
-        if (page !== undefined) this.#take(page.rows, page.more);
+        if (error?.code === 'ESTALE') return this.#onViewRevoked();
+        if (error !== null) return this.#replica.onReadError('a scrub', error);
+        if (page !== undefined) this.#hashPage(page.rows, page.more);
       },
     });
   }
 
   /** Ends without a hash after the store has revoked the view. The leader then counts this replica as not answering. */
-  #giveUp(): void {
+  #onViewRevoked(): void {
     this.#replica.event('warn', 'view_revoked', { purpose: 'scrub', index: this.index });
     this.close();
   }
@@ -110,30 +110,30 @@ class Scrubber implements ScrubReader {
     for (const { key, value } of rows) bytes += key.byteLength + value.byteLength;
     this.rows += rows.length;
     this.bytes += bytes;
-    this.#scheduler.read(granted, bytes);
+    this.#scheduler.recordRead(granted, bytes);
   }
 
-  #take(rows: readonly StoreRow[], more: boolean): void {
+  #hashPage(rows: readonly StoreRow[], more: boolean): void {
     try {
-      for (const { key, value } of rows) this.#add(relativeKey(key), value);
+      for (const { key, value } of rows) this.#hashRow(relativeKey(key), value);
     } catch (error) {
       if (!(error instanceof DamagedRowError)) throw error;
       return this.#replica.markDamaged(`found in a scrub: ${error.message}`);
     }
     const last = rows[rows.length - 1];
-    const [range, ...rest] = this.#ranges;
+    const [range, ...otherRanges] = this.#ranges;
     if (more && last !== undefined && range !== undefined) {
-      this.#ranges = [{ from: keyAfter(last.key), to: range.to }, ...rest];
+      this.#ranges = [{ from: keyAfter(last.key), to: range.to }, ...otherRanges];
       return;
     }
-    this.#ranges = rest;
-    if (rest.length > 0) return;
+    this.#ranges = otherRanges;
+    if (otherRanges.length > 0) return;
     this.close();
     this.#done(Buffer.from(this.#hash).toString('hex'));
   }
 
   /** Chained row by row: the pages that a store makes differ between replicas. */
-  #add(relative: Uint8Array, value: Uint8Array): void {
+  #hashRow(relative: Uint8Array, value: Uint8Array): void {
     verifyRow(relative, value);
     const next = Buffer.alloc(8);
     next.writeBigUInt64BE(hashBytes(Buffer.concat([this.#hash, relative, value])));
@@ -145,7 +145,7 @@ class Scrubber implements ScrubReader {
     if (this.#closed) return;
     this.#closed = true;
     const { host } = this.#replica;
-    this.#scheduler.leave(this, this.#granted);
+    this.#scheduler.unregister(this, this.#granted);
     if (this.#view !== null) host.store({ kind: 'closeView', view: this.#view });
     this.#view = null;
   }
@@ -157,7 +157,7 @@ export class ReplicaScrubs {
   readonly #scheduler: ScrubScheduler;
   readonly #round: () => ScrubRound | null;
   #scrubber: Scrubber | null = null;
-  #newsAt = 0;
+  #nextReportAt = 0;
 
   /** `round`: that of this replica's own leadership; null while it follows. */
   constructor(replica: Replica, scheduler: ScrubScheduler, round: () => ScrubRound | null) {
@@ -170,9 +170,9 @@ export class ReplicaScrubs {
   start(index: number): void {
     const { host } = this.#replica;
     this.close();
-    this.#newsAt = host.now + SCRUB_NEWS_MS;
+    this.#nextReportAt = host.now + SCRUB_PROGRESS_MS;
     this.#scrubber = new Scrubber(this.#replica, this.#scheduler, index, (hash) =>
-      this.#tell({ index, hash }),
+      this.#report({ index, hash }),
     );
   }
 
@@ -184,26 +184,26 @@ export class ReplicaScrubs {
     const scrubber = this.#scrubber;
     const { host } = this.#replica;
     if (scrubber === null) return;
-    if (scrubber.isRunning && host.now >= this.#newsAt) {
-      this.#newsAt = host.now + SCRUB_NEWS_MS;
-      this.#tell({ underWay: scrubber.index });
+    if (scrubber.isRunning && host.now >= this.#nextReportAt) {
+      this.#nextReportAt = host.now + SCRUB_PROGRESS_MS;
+      this.#report({ underWay: scrubber.index });
     }
     scrubber.tick();
   }
 
   /** The replica is about to stop counting, whoever has found the damage: the scrub need not wait for its hash. */
-  metDamage(): void {
-    if (this.#scrubber?.isRunning === true) this.#tell({ index: this.#scrubber.index, damaged: true });
+  onDamaged(): void {
+    if (this.#scrubber?.isRunning === true) this.#report({ index: this.#scrubber.index, damaged: true });
     this.close();
   }
 
-  #tell(news: Partial<Scrub>): void {
+  #report(fields: Partial<Scrub>): void {
     const replica = this.#replica;
     const { meta, currentLeader } = replica;
     const { rows = 0, bytes = 0 } = this.#scrubber ?? {};
-    const scrub = { index: 0, hash: '', damaged: false, underWay: 0, rows, bytes, ...news };
+    const scrub = { index: 0, hash: '', damaged: false, underWay: 0, rows, bytes, ...fields };
     const round = this.#round();
-    if (round !== null) return round.answer(meta.replica, scrub);
+    if (round !== null) return round.onReport(meta.replica, scrub);
     if (currentLeader === null || !replica.promiseDurable) return;
     replica.send(currentLeader, meta.promiseEpoch, { body: 'scrub', scrub });
   }
@@ -213,7 +213,7 @@ export class ReplicaScrubs {
     const { meta, currentLeader } = this.#replica;
     if (epoch !== meta.promiseEpoch) return;
     const round = this.#round();
-    if (round !== null) return round.answer(from, scrub);
+    if (round !== null) return round.onReport(from, scrub);
     if (!scrub.damaged || from !== currentLeader?.id || this.#scrubber?.index !== scrub.index) return;
     this.#replica.markDamaged(`its rows at ${scrub.index} differ from those of a quorum`);
   }

@@ -35,7 +35,7 @@ function bench(protocols: Record<string, number>, scrubBytesPerSecond?: number):
 function begin(cluster: CoreBench): () => PartitionScrub {
   const { scrubs } = cluster.node('a').core;
   const run = scrubs.begin([]);
-  return () => scrubs.tell(run)![0]!;
+  return () => scrubs.statusOf(run)![0]!;
 }
 
 function usable(cluster: CoreBench): boolean[] {
@@ -49,7 +49,7 @@ function nameOf({ replica }: BenchNode): { row: Buffer; name: string } {
 }
 
 /** Flips a bit of a stored value. */
-function rot(node: BenchNode): void {
+function corruptRow(node: BenchNode): void {
   const { name } = nameOf(node);
   const bytes = Buffer.from(node.rows.get(name)!);
   bytes[bytes.length - 1]! ^= 1;
@@ -90,8 +90,8 @@ describe.each(MIXTURES)('between %s', (_name, protocols) => {
 
   it('followers that have met bad rows end, and nobody else does', () => {
     const cluster = bench(protocols);
-    rot(cluster.node('b'));
-    rot(cluster.node('c'));
+    corruptRow(cluster.node('b'));
+    corruptRow(cluster.node('c'));
     const told = begin(cluster);
     cluster.advance(20_000);
     expect(usable(cluster)).toEqual([true, false, false]);
@@ -104,7 +104,7 @@ describe.each(MIXTURES)('between %s', (_name, protocols) => {
 
   it('nobody sends to one of 1 what only 2 knows', () => {
     const cluster = bench(protocols, SLOW);
-    rot(cluster.node('c'));
+    corruptRow(cluster.node('c'));
     begin(cluster);
     cluster.advance(60_000);
     const old = ({ from }: { from: string }) => (protocols[from] ?? 2) < 2 || (protocols.a ?? 2) < 2;

@@ -5,14 +5,14 @@ import type { DiskError } from '../../../common/disk/disk.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { CODEC_COUNTER } from '../../../common/text.ts';
 import type { Value } from '../../../wire/protocol/index.ts';
-import { countOf } from './apply.ts';
+import { readCounter } from './apply.ts';
 import type { StoredValue } from './layout.ts';
-import { LostKeyError, lostRefusal } from './lost-keys.ts';
+import { LostKeyError, lostKeyError } from './lost-keys.ts';
 
 /** The bytes and codec that a reader is shown. */
-export function shown(stored: StoredValue): { value: Uint8Array; codec: number } {
+export function toClientValue(stored: StoredValue): { value: Uint8Array; codec: number } {
   if (stored.kind === 'value') return { value: stored.value, codec: stored.codec };
-  return { value: Buffer.from(String(countOf(stored))), codec: CODEC_COUNTER };
+  return { value: Buffer.from(String(readCounter(stored))), codec: CODEC_COUNTER };
 }
 
 const ABSENT = {
@@ -26,22 +26,22 @@ const ABSENT = {
 };
 
 /** Builds the reply to a get. `stored` must be the key's state after exactly the entry at `seenIndex`, as `Machine.read` reports them. */
-export function answerOf(stored: StoredValue | null, partition: number, seenIndex: number): Value {
+export function buildGetReply(stored: StoredValue | null, partition: number, seenIndex: number): Value {
   if (stored === null) return { ...ABSENT, partition, seenIndex };
   const { version, epoch, expiresAt } = stored;
-  const { value, codec } = shown(stored);
+  const { value, codec } = toClientValue(stored);
   return { found: true, value, codec, version, epoch, partition, expiresAt, seenIndex, stalenessMs: 0 };
 }
 
 /** Stored bytes that a client asked for are bad. */
-export function damagedRead(partition: number): RingkeepError {
+export function damagedReadError(partition: number): RingkeepError {
   return new RingkeepError('DAMAGED', 'a stored value failed its checksum', 'not_applied', { partition });
 }
 
 /** Only EIO says that bytes are bad; anything else is this node's trouble of the moment. */
-export function failedRead(partition: number, error: DiskError | null): RingkeepError {
-  if (error instanceof LostKeyError) return lostRefusal(partition);
-  if (error?.code === 'EIO') return damagedRead(partition);
+export function readError(partition: number, error: DiskError | null): RingkeepError {
+  if (error instanceof LostKeyError) return lostKeyError(partition);
+  if (error?.code === 'EIO') return damagedReadError(partition);
   const message = 'the store cannot be read now';
   return new RingkeepError('UNAVAILABLE', message, 'not_applied', { partition, retryAfterMs: 20 });
 }

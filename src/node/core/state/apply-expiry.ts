@@ -13,7 +13,14 @@
  */
 
 import { assert } from '../../../common/errors.ts';
-import { applyRequest, isBlind, type Need, needsOf, touchedKeys, type Values } from './apply.ts';
+import {
+  applyRequest,
+  commandDependencies,
+  type Dependency,
+  isBlind,
+  touchedKeys,
+  type Values,
+} from './apply.ts';
 import { type Command, type Entry, type KeyCommand, keyCommands } from './entry.ts';
 import type { DueKey } from './layout.ts';
 import type { WriteResult } from './result.ts';
@@ -41,13 +48,13 @@ export function involvesExpiry(command: Command): boolean {
 }
 
 /** Returns the current values that the decision of an entry needs. */
-export function needsOfEntry({ command, checksExpiry }: Write): readonly Need[] {
-  if (checksExpiry !== true) return needsOf(command);
+export function entryDependencies({ command, checksExpiry }: Write): readonly Dependency[] {
+  if (checksExpiry !== true) return commandDependencies(command);
   const commands = keyCommands(command);
   // A write that can fail must remove the expired keys that it would have overwritten, too.
   const read = isBlind(command) ? commands.filter(putsExpiring) : commands;
-  const needs = read.map(({ key, kind }) => ({ key, whole: kind === 'touch' }));
-  return command.kind === 'once' ? [{ key: command.record, whole: true }, ...needs] : needs;
+  const needs = read.map(({ key, kind }) => ({ key, needsBytes: kind === 'touch' }));
+  return command.kind === 'once' ? [{ key: command.record, needsBytes: true }, ...needs] : needs;
 }
 
 /** Returns the user keys that a command only checks. */
@@ -63,12 +70,12 @@ export function changeableKeys({ command, checksExpiry }: Write): readonly Uint8
 /** Applies the entry of a client's request that checks expiry and has not been applied before. */
 export function applyCheckingExpiry(entry: Entry, values: ExpiringValues): WriteResult {
   const expiring: DueKey[] = [];
-  for (const { key } of needsOfEntry(entry)) {
+  for (const { key } of entryDependencies(entry)) {
     const expiresAt = values.current(key)?.expiresAt ?? 0;
     if (expiresAt > 0) expiring.push({ key, expiresAt });
   }
   if (expiring.length === 0) return applyRequest(entry, values);
-  const result = applyRequest(entry, withoutExpired(values, entry.timestamp));
+  const result = applyRequest(entry, hideExpired(values, entry.timestamp));
   for (const row of expiring) {
     const stored = values.current(row.key);
     const isWritten = stored === null || stored.version === entry.index;
@@ -78,7 +85,7 @@ export function applyCheckingExpiry(entry: Entry, values: ExpiringValues): Write
   return result;
 }
 
-function withoutExpired(values: Values, time: number): Values {
+function hideExpired(values: Values, time: number): Values {
   return {
     current: (key) => {
       const stored = values.current(key);

@@ -7,7 +7,7 @@
 import { assert, type ErrorCode } from '../../../common/errors.ts';
 import { CODEC_COUNTER, isInt64, parseCounter } from '../../../common/text.ts';
 import { type Command, type Entry, isSaltCommand, type KeyCommand, keyCommands } from './entry.ts';
-import { encodeRecord, repeat } from './idempotency.ts';
+import { encodeRecord, replayRecord } from './idempotency.ts';
 import type { StoredValue } from './layout.ts';
 import type { ItemResult, WriteResult } from './result.ts';
 import { saltKeys } from './sub-rows.ts';
@@ -33,8 +33,8 @@ export interface Values {
 export function applyRequest({ command, index, epoch }: Entry, values: Values): WriteResult {
   if (command.kind !== 'once') return applyWrite(command, index, epoch, values);
   const { record, fingerprint, keptUntil } = command;
-  const before = values.current(record);
-  if (before !== null) return repeat(before.value, fingerprint);
+  const existing = values.current(record);
+  if (existing !== null) return replayRecord(existing.value, fingerprint);
   const result = applyWrite(command.write, index, epoch, values);
   // What was refused has no effect, and may be tried again.
   if (result.kind === 'refused') return result;
@@ -53,7 +53,7 @@ function applyWrite(command: Command, index: number, epoch: number, values: Valu
 
 /** Carries out all commands of a batch or none. */
 function applyBatch(items: readonly KeyCommand[], index: number, epoch: number, values: Values): WriteResult {
-  if (!items.some(depends)) {
+  if (!items.some(dependsOnValue)) {
     // Runs are such batches, and most of all writes.
     for (const item of items) {
       const decision = decide(item, index, epoch, null);
@@ -70,7 +70,7 @@ function applyBatch(items: readonly KeyCommand[], index: number, epoch: number, 
 }
 
 function currentFor(command: KeyCommand, values: Values): StoredValue | null {
-  return depends(command) ? values.current(command.key) : null;
+  return dependsOnValue(command) ? values.current(command.key) : null;
 }
 
 /**
@@ -83,31 +83,31 @@ export function decide(
   epoch: number,
   current: StoredValue | null,
 ): Decision {
-  if ('condition' in command && !holds(command, current)) {
+  if ('condition' in command && !conditionHolds(command, current)) {
     return { kind: 'condition', version: current?.version ?? 0 };
   }
   switch (command.kind) {
     case 'put': {
       const { codec, expiresAt, value } = command;
       if (codec === CODEC_COUNTER)
-        return write({ ...counterOfDigits(value), version: index, epoch, expiresAt });
-      return write({ kind: 'value', codec, value, version: index, epoch, expiresAt });
+        return writeDecision({ ...encodeCounterDigits(value), version: index, epoch, expiresAt });
+      return writeDecision({ kind: 'value', codec, value, version: index, epoch, expiresAt });
     }
     case 'delete':
-      return write(null);
+      return writeDecision(null);
     case 'check':
       return { kind: 'keep', version: current?.version ?? 0 };
     case 'touch': {
       const { expiresAt } = command;
-      return write({ ...current!, version: index, epoch, expiresAt });
+      return writeDecision({ ...current!, version: index, epoch, expiresAt });
     }
     case 'increment': {
       if (current !== null && current.kind !== 'counter') return { kind: 'refused', code: 'NOT_A_COUNTER' };
-      const sum = countOf(current) + command.delta;
+      const sum = readCounter(current) + command.delta;
       if (!isInt64(sum)) return { kind: 'refused', code: 'COUNTER_OVERFLOW' };
       const expiresAt = current === null ? command.expiresAt : current.expiresAt;
       // One plain literal: a spread costs microseconds.
-      const { kind, codec, value } = counterOf(sum);
+      const { kind, codec, value } = encodeCounter(sum);
       return {
         kind: 'write',
         stored: { kind, codec, value, version: index, epoch, expiresAt },
@@ -117,11 +117,14 @@ export function decide(
   }
 }
 
-function write(stored: StoredValue | null): Decision {
+function writeDecision(stored: StoredValue | null): Decision {
   return { kind: 'write', stored, counter: null };
 }
 
-function holds(command: Extract<KeyCommand, { condition: unknown }>, current: StoredValue | null): boolean {
+function conditionHolds(
+  command: Extract<KeyCommand, { condition: unknown }>,
+  current: StoredValue | null,
+): boolean {
   const { condition } = command;
   // Only what is there can be given another time.
   if (command.kind === 'touch' && current === null) return false;
@@ -138,24 +141,24 @@ function holds(command: Extract<KeyCommand, { condition: unknown }>, current: St
 }
 
 /** What a counter has come to; null: it is not there. */
-export function countOf(stored: StoredValue | null): bigint {
+export function readCounter(stored: StoredValue | null): bigint {
   return stored === null ? 0n : Buffer.from(stored.value).readBigInt64LE(0);
 }
 
 type Content = Pick<StoredValue, 'kind' | 'codec' | 'value'>;
 
 /** What a counter stores. `sum`: of 64 bits. */
-export function counterOf(sum: bigint): Content {
+export function encodeCounter(sum: bigint): Content {
   const value = Buffer.allocUnsafe(8);
   value.writeBigInt64LE(sum);
   return { kind: 'counter', codec: 0, value };
 }
 
 /** What a put of a counter stores; its digits were checked before they came into the log. */
-function counterOfDigits(digits: Uint8Array): Content {
+function encodeCounterDigits(digits: Uint8Array): Content {
   const sum = parseCounter(digits);
   assert(sum !== null, 'a counter that is put has digits');
-  return counterOf(sum);
+  return encodeCounter(sum);
 }
 
 /** The result of a write of one key. */
@@ -194,34 +197,35 @@ function itemOf(decision: Decision, index: number): ItemResult {
 }
 
 /** A value that has to be known for a decision; `whole`: with its bytes. */
-export interface Need {
+export interface Dependency {
   readonly key: Uint8Array;
-  readonly whole: boolean;
+  readonly needsBytes: boolean;
 }
 
-const NO_NEEDS: readonly Need[] = [];
+const NO_DEPENDENCIES: readonly Dependency[] = [];
 
 /** Whether what a command on one key does depends on the value that is there. */
-function depends(command: KeyCommand): boolean {
+function dependsOnValue(command: KeyCommand): boolean {
   return command.kind === 'increment' || command.kind === 'touch' || command.condition.kind !== 'none';
 }
 
 /** The current values that a command's decision depends on; none for a blind write. */
-export function needsOf(command: Command): readonly Need[] {
-  if (command.kind === 'expireKeys') return command.due.map(({ key }) => ({ key, whole: false }));
-  if (isSaltCommand(command)) return saltKeys(command).map((key) => ({ key, whole: false }));
-  if (command.kind === 'once') return [{ key: command.record, whole: true }, ...needsOf(command.write)];
+export function commandDependencies(command: Command): readonly Dependency[] {
+  if (command.kind === 'expireKeys') return command.due.map(({ key }) => ({ key, needsBytes: false }));
+  if (isSaltCommand(command)) return saltKeys(command).map((key) => ({ key, needsBytes: false }));
+  if (command.kind === 'once')
+    return [{ key: command.record, needsBytes: true }, ...commandDependencies(command.write)];
   if (command.kind === 'batch')
-    return command.items.some(depends) ? command.items.flatMap(needsOf) : NO_NEEDS;
-  if (!('key' in command) || !depends(command)) return NO_NEEDS;
+    return command.items.some(dependsOnValue) ? command.items.flatMap(commandDependencies) : NO_DEPENDENCIES;
+  if (!('key' in command) || !dependsOnValue(command)) return NO_DEPENDENCIES;
   // What is given another time to live is written anew, whole.
-  return [{ key: command.key, whole: command.kind === 'touch' }];
+  return [{ key: command.key, needsBytes: command.kind === 'touch' }];
 }
 
 /** Whether a command's result is known when it is appended. */
 export function isBlind(command: Command): boolean {
-  if ('key' in command) return !depends(command);
-  return command.kind !== 'once' && !keyCommands(command).some(depends);
+  if ('key' in command) return !dependsOnValue(command);
+  return command.kind !== 'once' && !keyCommands(command).some(dependsOnValue);
 }
 
 /** The user keys whose values a command may change. */
@@ -234,7 +238,7 @@ export function touchedKeys(command: Command): readonly Uint8Array[] {
     .map(({ key }) => key);
 }
 
-const WITHOUT_EFFECTS: ReadonlySet<Command['kind']> = new Set([
+const NO_OP_COMMANDS: ReadonlySet<Command['kind']> = new Set([
   'establish',
   'tick',
   'scrub',
@@ -242,6 +246,6 @@ const WITHOUT_EFFECTS: ReadonlySet<Command['kind']> = new Set([
 ]);
 
 /** Whether an entry says by itself what it does, unless it is refused. */
-export function isEvident({ command, requestId }: Entry): boolean {
-  return requestId === null ? WITHOUT_EFFECTS.has(command.kind) : isBlind(command);
+export function hasImplicitOutcome({ command, requestId }: Entry): boolean {
+  return requestId === null ? NO_OP_COMMANDS.has(command.kind) : isBlind(command);
 }

@@ -57,7 +57,7 @@ const REQUEST_BYTES = 40;
 export class DedupTable {
   readonly #sessions = new Map<string, Session>();
   readonly #limits: DedupLimits;
-  #remembered = 0;
+  #requestCount = 0;
 
   constructor(limits: DedupLimits) {
     this.#limits = limits;
@@ -68,13 +68,13 @@ export class DedupTable {
   }
 
   /** What the table weighs in memory, bytes. */
-  get weight(): number {
-    return this.#sessions.size * SESSION_BYTES + this.#remembered * REQUEST_BYTES;
+  get memoryBytes(): number {
+    return this.#sessions.size * SESSION_BYTES + this.#requestCount * REQUEST_BYTES;
   }
 
   /** Remembered requests of all sessions. */
   get requests(): number {
-    return this.#remembered;
+    return this.#requestCount;
   }
 
   /** Whether the client has a session. */
@@ -83,7 +83,7 @@ export class DedupTable {
   }
 
   /** Whether this very entry has taken effect here and is still remembered. */
-  holds(entry: Entry): boolean {
+  containsEntry(entry: Entry): boolean {
     const { requestId, index } = entry;
     if (requestId === null) return false;
     const seen = this.#sessions.get(requestId.client)?.seen.get(requestId.sequence);
@@ -122,7 +122,7 @@ export class DedupTable {
     }
     session.lastUse = Math.max(session.lastUse, now);
     session.seen.set(id.sequence, index * 2 + (stored ? 1 : 0));
-    this.#remembered++;
+    this.#requestCount++;
     return this.#raiseLowWater(session, Math.min(id.lowWater, id.sequence));
   }
 
@@ -133,7 +133,7 @@ export class DedupTable {
       const value = seen.get(sequence);
       if (value === undefined) return;
       seen.delete(sequence);
-      this.#remembered--;
+      this.#requestCount--;
       if (value % 2 === 1) released.push(sequence);
     };
     const from = session.lowWater;
@@ -154,7 +154,7 @@ export class DedupTable {
     for (const [client, session] of this.#sessions) {
       if (session.lastUse >= before) continue;
       this.#sessions.delete(client);
-      this.#remembered -= session.seen.size;
+      this.#requestCount -= session.seen.size;
       for (const [sequence, value] of session.seen) if (value % 2 === 1) released.push({ client, sequence });
     }
     return released;
@@ -194,7 +194,7 @@ export class DedupTable {
       const seen = new Map<number, number>();
       for (let i = 0; i < flat.length; i += 2) seen.set(flat[i]!, flat[i + 1]!);
       dedup.#sessions.set(client.toString('latin1'), { lowWater, lastUse, openedAt, seen });
-      dedup.#remembered += seen.size;
+      dedup.#requestCount += seen.size;
     }
     return { dedup, index };
   }

@@ -34,7 +34,7 @@
 import { asBuffer, readU64, writeU64 } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
 import type { DueKey } from './layout.ts';
-import { type CounterSet, decodeSet, encodeSet, type SaltSet, setBytes } from './salt-sets.ts';
+import { type CounterSet, decodeSet, encodedSetBytes, encodeSet, type SaltSet } from './salt-sets.ts';
 
 const FORMAT = 1;
 const HEADER_BYTES = 28;
@@ -215,7 +215,7 @@ function bodyBytes(command: Command): number {
     case 'expireKeys':
       return command.due.reduce((sum, { key }) => sum + 12 + key.length, 0);
     case 'salt':
-      return 4 + command.salted.length + setBytes(command.set);
+      return 4 + command.salted.length + encodedSetBytes(command.set);
     case 'sub':
       return 4 + command.salted.length + 17;
     case 'fold':
@@ -332,13 +332,18 @@ function readNested(bytes: Buffer): WriteCommand[] {
     if (!isWrite || condition === undefined || end > bytes.length) {
       throw new UnknownEntryError(`entry with a nested command ${bytes[offset + 4]}`);
     }
-    const held = readCondition(bytes, offset + 6, condition);
+    const nestedCondition = readCondition(bytes, offset + 6, condition);
     const body = offset + NESTED_HEADER_BYTES;
     // The puts of runs are most of all commands: they get no view of their own.
-    if (kind === 'put') commands.push(readPut(bytes, body, end, held));
+    if (kind === 'put') commands.push(readPut(bytes, body, end, nestedCondition));
     else
       commands.push(
-        decodeBody(bytes.subarray(body, end), 0, kind as WriteCommand['kind'], held) as WriteCommand,
+        decodeBody(
+          bytes.subarray(body, end),
+          0,
+          kind as WriteCommand['kind'],
+          nestedCondition,
+        ) as WriteCommand,
       );
     offset = end;
   }
@@ -446,12 +451,12 @@ export function peekEntry(bytes: Uint8Array): { epoch: number; index: number } {
 const EXPIRE_KEYS = COMMANDS.indexOf('expireKeys');
 
 /** Whether an entry can wait: a client's write, or the end of values, and not one that a failover needs; without decoding it. */
-export function canWait(bytes: Uint8Array): boolean {
+export function isDeferrable(bytes: Uint8Array): boolean {
   return ((bytes[3] ?? 0) & 1) !== 0 || bytes[1] === EXPIRE_KEYS;
 }
 
 /** Tells, without decoding it, whether an entry is one that leaders append only behind the protocol gate. */
-export function isGated(bytes: Uint8Array): boolean {
+export function requiresProtocolGate(bytes: Uint8Array): boolean {
   return ((bytes[3] ?? 0) & CHECKS_EXPIRY) !== 0;
 }
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Request } from '../../../wire/protocol/messages.ts';
-import { encodeRecord, fingerprintOf, recordKey, repeat } from './idempotency.ts';
+import { encodeRecord, fingerprintOf, recordKey, replayRecord } from './idempotency.ts';
 import type { WriteResult } from './result.ts';
 
 const put: Request = {
@@ -68,14 +68,14 @@ describe('a record', () => {
   it('tells the first result to the same request, and refuses another one', () => {
     const fingerprint = fingerprintOf(put);
     const record = encodeRecord(fingerprint, result);
-    expect(repeat(record, fingerprint)).toEqual({ ...result, repeated: true });
+    expect(replayRecord(record, fingerprint)).toEqual({ ...result, repeated: true });
     const items = [{ failed: true, version: 4, counter: null }];
     const failed = encodeRecord(fingerprint, { kind: 'condition', index: 8, version: 0, items });
-    expect(repeat(failed, fingerprint)).toEqual({
+    expect(replayRecord(failed, fingerprint)).toEqual({
       ...{ kind: 'condition', index: 8, version: 0, items },
       repeated: true,
     });
     const other = fingerprintOf({ ...put, key: Buffer.from('b') });
-    expect(repeat(record, other)).toEqual({ kind: 'refused', code: 'IDEMPOTENCY_CONFLICT' });
+    expect(replayRecord(record, other)).toEqual({ kind: 'refused', code: 'IDEMPOTENCY_CONFLICT' });
   });
 });

@@ -10,7 +10,7 @@ import { hashTag } from '../../../common/hash.ts';
 import { hashBytes } from '../../../common/native-hash.ts';
 import type { Request } from '../../../wire/protocol/index.ts';
 import { FINGERPRINT_BYTES } from './entry.ts';
-import { RECORD_MARK, userKey } from './layout.ts';
+import { INTERNAL_KEY_PREFIX, userKey } from './layout.ts';
 import { decodeResult, encodeResult, type WriteResult } from './result.ts';
 
 /**
@@ -19,7 +19,7 @@ import { decodeResult, encodeResult, type WriteResult } from './result.ts';
  * `key`: any of those that the request writes.
  */
 export function recordKey(idempotencyKey: Uint8Array, keyspace: string, key: Uint8Array): Buffer {
-  const head = Buffer.of(RECORD_MARK, idempotencyKey.byteLength);
+  const head = Buffer.of(INTERNAL_KEY_PREFIX, idempotencyKey.byteLength);
   return Buffer.concat([head, idempotencyKey, userKey(keyspace, hashTag(key))]);
 }
 
@@ -32,17 +32,20 @@ export function fingerprintOf({ operation, keyspace, batch, ...request }: Reques
       parts.push(Buffer.from(`${bytes.byteLength}:`), bytes);
     }
   };
-  const addOne = (name: string, one: Pick<Request, 'key' | 'condition' | 'put' | 'increment' | 'touch'>) => {
-    add(name, one.key, one.condition?.kind, one.condition?.version);
-    add(one.put?.value, one.put?.codec, one.put?.ttlMs);
-    add(one.increment?.delta, one.increment?.ttlMs, one.touch?.ttlMs);
+  const addOperation = (
+    name: string,
+    item: Pick<Request, 'key' | 'condition' | 'put' | 'increment' | 'touch'>,
+  ) => {
+    add(name, item.key, item.condition?.kind, item.condition?.version);
+    add(item.put?.value, item.put?.codec, item.put?.ttlMs);
+    add(item.increment?.delta, item.increment?.ttlMs, item.touch?.ttlMs);
     // Whoever wants the counter must not be told the result of one that did not.
-    if (one.increment?.unread) add('unread');
+    if (item.increment?.unread) add('unread');
   };
   // A batch of one operation is told another kind of result than the operation alone.
   add(operation, keyspace);
-  if (batch) for (const item of batch.items) addOne(item.operation, item);
-  else addOne(operation, request);
+  if (batch) for (const item of batch.items) addOperation(item.operation, item);
+  else addOperation(operation, request);
   const fingerprint = Buffer.alloc(FINGERPRINT_BYTES);
   fingerprint.writeBigUInt64LE(hashBytes(Buffer.concat(parts)), 0);
   return fingerprint;
@@ -54,7 +57,7 @@ export function encodeRecord(fingerprint: Uint8Array, result: WriteResult): Buff
 }
 
 /** What a write is told that finds a record. */
-export function repeat(record: Uint8Array, fingerprint: Uint8Array): WriteResult {
+export function replayRecord(record: Uint8Array, fingerprint: Uint8Array): WriteResult {
   const bytes = asBuffer(record);
   if (!bytes.subarray(0, FINGERPRINT_BYTES).equals(fingerprint)) {
     return { kind: 'refused', code: 'IDEMPOTENCY_CONFLICT' };

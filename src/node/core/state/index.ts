@@ -1,6 +1,6 @@
 /** The replicated state of a partition: log entries, the state machine that applies them, and how its rows lie in the store. */
-export { answerOf, damagedRead, failedRead, shown } from './answers.ts';
-export { counterOf, countOf, isBlind, needsOf, touchedKeys } from './apply.ts';
+export { buildGetReply, damagedReadError, readError, toClientValue } from './answers.ts';
+export { commandDependencies, encodeCounter, isBlind, readCounter, touchedKeys } from './apply.ts';
 export { changeableKeys, checkedKeys, involvesExpiry, isExpired } from './apply-expiry.ts';
 export { canBeSalted } from './apply-salts.ts';
 export { type DedupLimits, DedupTable, dedupLimits } from './dedup-table.ts';
@@ -8,17 +8,17 @@ export {
   type Ack,
   type Command,
   type Condition,
-  canWait,
   decodeEntry,
   type Entry,
   encodeEntry,
-  isGated,
+  isDeferrable,
   isSaltCommand,
   type KeyCommand,
   keyCommands,
   NO_CONDITION,
   peekEntry,
   type RequestId,
+  requiresProtocolGate,
   UnknownEntryError,
   type WriteCommand,
 } from './entry.ts';
@@ -27,7 +27,8 @@ export { fingerprintOf, recordKey } from './idempotency.ts';
 export {
   type AppliedMark,
   absoluteKey,
-  behindApplied,
+  addRowChecksum,
+  appliedMarkTrailer,
   DamagedRowError,
   type DueKey,
   decodeApplied,
@@ -35,16 +36,15 @@ export {
   encodeApplied,
   expiryRow,
   generationOf,
-  openRow,
-  RECORD_MARK,
+  INTERNAL_KEY_PREFIX,
   relativeKey,
   rowKey,
   type StoredValue,
-  sealRow,
   splitExpiryRow,
   splitUserKey,
   storeKey,
   storeRange,
+  stripRowChecksum,
   TABLE_DEDUP,
   TABLE_EPOCHS,
   TABLE_EXPIRIES,
@@ -58,28 +58,34 @@ export {
 export { entryOf, type LogItem, ReplicaLog } from './log.ts';
 export {
   ALL_KEYS,
+  dependsOnLostKey,
+  describeLostRanges,
+  guardLostKey,
   hasLostKeys,
-  hexOf,
   isLost,
-  lostRefusal,
-  needsLostKey,
-  shownLost,
-  unlessLost,
+  keyToHex,
+  lostKeyError,
 } from './lost-keys.ts';
 export { Machine, type MachineHooks, type MachineState, Outcomes } from './machine.ts';
 export { EXPIRY_ROW_BYTES, type ExpirySummary } from './new-expiries.ts';
-export { effectsOf, type KeyEffect, outcomeRow } from './outcomes.ts';
-export { blankState, readState, replayDedup, restoreProblem, storedCheckpoint } from './recovery.ts';
-export type { ItemResult, WriteResult } from './result.ts';
-export { type CounterSet, isSubSet, type SaltSet, SaltSets, type SubSet } from './salt-sets.ts';
-export { type StoreEffect, type StoreRead, StoreReads } from './store-queue.ts';
+export { decodeEffects, type KeyEffect, outcomeRow } from './outcomes.ts';
 export {
-  closedSubRow,
+  checkRecoveredState,
+  initialState,
+  readCheckpointIndex,
+  readState,
+  replayDedup,
+} from './recovery.ts';
+export type { ItemResult, WriteResult } from './result.ts';
+export { type CounterSet, isSubCounterSet, type SaltSet, SaltSets, type SubCounterSet } from './salt-sets.ts';
+export { type StoreEffect, type StoreRead, StoreReadQueue } from './store-queue.ts';
+export {
+  buildSubCounterIncrement,
+  closedSubCounterKey,
   incrementOf,
   makeSetId,
-  openSubRow,
-  readSubRow,
-  SUB_ROWS,
-  type SubRow,
-  subIncrement,
+  openSubCounterKey,
+  parseSubCounterKey,
+  SUB_COUNTER_PREFIX,
+  type SubCounterKey,
 } from './sub-rows.ts';

@@ -2,17 +2,17 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   absoluteKey,
+  addRowChecksum,
   DamagedRowError,
   decodeApplied,
   decodeValue,
   encodeApplied,
   encodeValue,
-  openRow,
   relativeKey,
-  sealRow,
   splitUserKey,
   storeKey,
   storeRange,
+  stripRowChecksum,
   TABLE_VALUES,
   userKey,
 } from './layout.ts';
@@ -70,14 +70,14 @@ describe('stored rows', () => {
 
   it('come back as they were', () => {
     expect(decodeValue(row, encodeValue(row, stored))).toEqual(stored);
-    expect(openRow(row, sealRow(row, Buffer.from('x')))).toEqual(Buffer.from('x'));
+    expect(stripRowChecksum(row, addRowChecksum(row, Buffer.from('x')))).toEqual(Buffer.from('x'));
     const mark = { index: 5, epoch: 2, logTime: 1_700_000_000_000 };
     expect(decodeApplied(encodeApplied(mark))).toEqual(mark);
   });
 
   it('are never served with any single bit flipped, nor under another key', () => {
     const value = encodeValue(row, stored);
-    const sealed = sealRow(row, Buffer.from('opaque'));
+    const sealed = addRowChecksum(row, Buffer.from('opaque'));
     for (let bit = 0; bit < value.byteLength * 8; bit++) {
       const flipped = Buffer.from(value);
       flipped[bit >> 3]! ^= 1 << (bit & 7);
@@ -86,9 +86,9 @@ describe('stored rows', () => {
     for (let bit = 0; bit < sealed.byteLength * 8; bit++) {
       const flipped = Buffer.from(sealed);
       flipped[bit >> 3]! ^= 1 << (bit & 7);
-      expect(() => openRow(row, flipped), `bit ${bit}`).toThrow(DamagedRowError);
+      expect(() => stripRowChecksum(row, flipped), `bit ${bit}`).toThrow(DamagedRowError);
     }
     expect(() => decodeValue(Buffer.from('other'), value)).toThrow(DamagedRowError);
-    expect(() => openRow(Buffer.from('other'), sealed)).toThrow(DamagedRowError);
+    expect(() => stripRowChecksum(Buffer.from('other'), sealed)).toThrow(DamagedRowError);
   });
 });

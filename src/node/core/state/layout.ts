@@ -31,7 +31,7 @@ export const TABLE_EXPIRIES = 5;
 export const TABLE_EPOCHS = 6;
 export const TABLE_OUTCOMES = 7;
 /** First byte of the keys of records: longer than the name of any keyspace. */
-export const RECORD_MARK = 0xff;
+export const INTERNAL_KEY_PREFIX = 0xff;
 const PREFIX_BYTES = 9;
 const VALUE_HEADER_BYTES = 32;
 const VALUE_FORMAT = 1;
@@ -51,15 +51,15 @@ export interface StoredValue {
 export class DamagedRowError extends Error {}
 
 /** The keyspace that was encoded last: mostly the next one, too. */
-let last = { keyspace: '', prefix: Uint8Array.of(0) };
+let lastKeyspace = { keyspace: '', prefix: Uint8Array.of(0) };
 
 /** Builds a user key from keyspace and key. */
 export function userKey(keyspace: string, key: Uint8Array): Uint8Array {
-  if (keyspace !== last.keyspace) {
+  if (keyspace !== lastKeyspace.keyspace) {
     const name = Buffer.from(keyspace);
-    last = { keyspace, prefix: Uint8Array.of(name.length, ...name) };
+    lastKeyspace = { keyspace, prefix: Uint8Array.of(name.length, ...name) };
   }
-  const { prefix } = last;
+  const { prefix } = lastKeyspace;
   const buffer = Buffer.allocUnsafe(prefix.length + key.length);
   buffer.set(prefix);
   buffer.set(key, prefix.length);
@@ -203,7 +203,7 @@ function crcOfValue(row: Uint8Array, value: Buffer): number {
 }
 
 /** Puts a checksum before opaque bytes (rows of all tables but that of values): u32 CRC32C over row key and bytes. */
-export function sealRow(row: Uint8Array, bytes: Uint8Array): Buffer {
+export function addRowChecksum(row: Uint8Array, bytes: Uint8Array): Buffer {
   const buffer = Buffer.allocUnsafe(4 + bytes.length);
   buffer.set(bytes, 4);
   buffer.writeUInt32LE(crc32c(bytes, crc32c(row)), 0);
@@ -211,8 +211,8 @@ export function sealRow(row: Uint8Array, bytes: Uint8Array): Buffer {
 }
 
 /** Verifies and strips the checksum of `sealRow`; throws `DamagedRowError`. */
-export function openRow(row: Uint8Array, sealed: Uint8Array): Buffer {
-  const buffer = asBuffer(sealed);
+export function stripRowChecksum(row: Uint8Array, checksummed: Uint8Array): Buffer {
+  const buffer = asBuffer(checksummed);
   const bytes = buffer.subarray(4);
   if (buffer.length < 4 || crc32c(bytes, crc32c(row)) !== buffer.readUInt32LE(0)) {
     throw new DamagedRowError('a row fails its checksum');
@@ -224,7 +224,7 @@ export function openRow(row: Uint8Array, sealed: Uint8Array): Buffer {
 export function verifyRow(relative: Uint8Array, bytes: Uint8Array): void {
   const row = relative.subarray(1);
   if (relative[0] === TABLE_VALUES) decodeValue(row, bytes);
-  else openRow(row, bytes);
+  else stripRowChecksum(row, bytes);
 }
 
 const MARK_BYTES = 24;
@@ -248,7 +248,7 @@ export function encodeApplied(mark: AppliedMark, salts: Uint8Array = NO_BYTES): 
 }
 
 /** What stands behind an applied mark. */
-export function behindApplied(bytes: Uint8Array): Uint8Array {
+export function appliedMarkTrailer(bytes: Uint8Array): Uint8Array {
   return bytes.subarray(MARK_BYTES);
 }
 

@@ -99,9 +99,9 @@ describe('a replica’s log', () => {
     log.commitIndex = 200;
     log.evict(150, 20_000);
     expect(log.firstInMemory).toBe(151);
-    expect(log.weightBetween(0, 200)).toBe(log.weightBetween(150, 200));
-    expect(log.weightBetween(150, 200)).toBeLessThan(80_000);
-    expect(log.weightBetween(199, 200)).toBeGreaterThan(1_000);
+    expect(log.memoryBytesBetween(0, 200)).toBe(log.memoryBytesBetween(150, 200));
+    expect(log.memoryBytesBetween(150, 200)).toBeLessThan(80_000);
+    expect(log.memoryBytesBetween(199, 200)).toBeGreaterThan(1_000);
     log.evict(200, 0);
     expect(log.firstInMemory).toBe(201);
     append(log, 1, 1);
@@ -115,7 +115,7 @@ describe('a replica’s log', () => {
     kept.rebase(6, 1, 1_006);
     expect([kept.firstInMemory, kept.lastIndex, kept.commitIndex]).toEqual([7, 10, 6]);
     append(kept, 1, 2);
-    expect(kept.weightBetween(6, 12)).toBe(6 * kept.weightBetween(11, 12));
+    expect(kept.memoryBytesBetween(6, 12)).toBe(6 * kept.memoryBytesBetween(11, 12));
     const dropped = makeLog().log;
     append(dropped, 1, 10);
     dropped.rebase(20, 3, 5_000);

@@ -17,10 +17,10 @@ export interface LogItem {
   /** WAL record that holds it; 0 for one that was recovered and is durable. */
   readonly lsn: number;
   /** Weight of this entry and of all before it since the log was opened, bytes. */
-  readonly weightUpTo: number;
+  readonly cumulativeBytes: number;
   entry: Entry | null;
   /** This process, as leader, has acknowledged it before it was committed. */
-  answered: boolean;
+  isAckedEarly: boolean;
 }
 
 /** Returns the decoded entry of an item. Throws `UnknownEntryError`. */
@@ -35,7 +35,7 @@ const EVICT_BYTES_MIN = 64 * 1024;
 /** What an entry in memory weighs besides its bytes, for each key: the item, the buffer's head, its place in arrays. */
 const ITEM_BYTES = 256;
 
-function weightOf(bytes: Uint8Array, { command }: Entry): number {
+function memoryBytesOf(bytes: Uint8Array, { command }: Entry): number {
   const keys = 'key' in command ? 1 : Math.max(1, keyCommands(command).length);
   return bytes.length + ITEM_BYTES * keys;
 }
@@ -60,7 +60,7 @@ export class ReplicaLog {
   /** Log time just below the entries in memory. */
   #floorTimestamp: number;
   /** `weightUpTo` just below the entries in memory. */
-  #floorWeight = 0;
+  #floorBytes = 0;
   /** Of the entries that came since the log was opened. */
   #count = 0;
   #bytes = 0;
@@ -98,7 +98,7 @@ export class ReplicaLog {
     this.lastTimestamp = start.logTime;
   }
 
-  #measure(entry: Uint8Array): void {
+  #recordEntrySize(entry: Uint8Array): void {
     this.#count++;
     this.#bytes += entry.length;
   }
@@ -112,14 +112,14 @@ export class ReplicaLog {
     return this.#epochs[this.#epochs.length - 1]!.epoch;
   }
 
-  #weightAt(index: number): number {
+  #cumulativeBytesAt(index: number): number {
     const at = Math.min(index - this.firstInMemory, this.#items.length - 1);
-    return this.#items[at]?.weightUpTo ?? this.#floorWeight;
+    return this.#items[at]?.cumulativeBytes ?? this.#floorBytes;
   }
 
   /** What the entries in memory with `from < index <= to` weigh, bytes. */
-  weightBetween(from: number, to: number): number {
-    return Math.max(0, this.#weightAt(to) - this.#weightAt(from));
+  memoryBytesBetween(from: number, to: number): number {
+    return Math.max(0, this.#cumulativeBytesAt(to) - this.#cumulativeBytesAt(from));
   }
 
   /** Lowest index whose entry is in memory; lastIndex + 1 when none is. */
@@ -151,14 +151,22 @@ export class ReplicaLog {
   load(items: readonly { index: number; epoch: number; payload: Uint8Array }[]): void {
     const last = items[items.length - 1];
     assert(last === undefined || last.index === this.lastIndex, 'recovered entries end at lastIndex');
-    let weightUpTo = 0;
+    let cumulativeBytes = 0;
     for (const { index, epoch, payload } of items) {
       // Understood before anybody relies on it; kept in its encoded form, which is the smaller one.
       const decoded = decodeEntry(payload);
       this.lastTimestamp = decoded.timestamp;
-      weightUpTo += weightOf(payload, decoded);
-      this.#measure(payload);
-      this.#items.push({ index, epoch, bytes: payload, lsn: 0, weightUpTo, entry: null, answered: false });
+      cumulativeBytes += memoryBytesOf(payload, decoded);
+      this.#recordEntrySize(payload);
+      this.#items.push({
+        index,
+        epoch,
+        bytes: payload,
+        lsn: 0,
+        cumulativeBytes,
+        entry: null,
+        isAckedEarly: false,
+      });
     }
   }
 
@@ -166,15 +174,15 @@ export class ReplicaLog {
   append(epoch: number, bytes: Uint8Array, entry: Entry | null): LogItem {
     const index = this.lastIndex + 1;
     this.#pushEpoch(index, epoch);
-    const known = entry ?? decodeEntry(bytes);
+    const decoded = entry ?? decodeEntry(bytes);
     const lsn = this.#emit({ type: 'entry', partition: this.partition, index, epoch, payload: bytes });
-    const below = this.#items[this.#items.length - 1]?.weightUpTo ?? this.#floorWeight;
-    const weightUpTo = below + weightOf(bytes, known);
-    const item: LogItem = { index, epoch, bytes, lsn, weightUpTo, entry: known, answered: false };
+    const below = this.#items[this.#items.length - 1]?.cumulativeBytes ?? this.#floorBytes;
+    const cumulativeBytes = below + memoryBytesOf(bytes, decoded);
+    const item: LogItem = { index, epoch, bytes, lsn, cumulativeBytes, entry: decoded, isAckedEarly: false };
     this.#items.push(item);
-    this.#measure(bytes);
+    this.#recordEntrySize(bytes);
     this.lastIndex = index;
-    const { timestamp } = known;
+    const { timestamp } = decoded;
     assert(timestamp >= this.lastTimestamp, 'log time never decreases');
     this.lastTimestamp = timestamp;
     return item;
@@ -231,19 +239,19 @@ export class ReplicaLog {
   /** Forgets entries at or below `index` until at most `keepBytes` of weight remain in memory. */
   evict(index: number, keepBytes: number): void {
     const limit = Math.min(index, this.durableIndex);
-    const excess = this.weightBetween(0, this.lastIndex) - keepBytes;
+    const excess = this.memoryBytesBetween(0, this.lastIndex) - keepBytes;
     if (limit < this.firstInMemory || excess <= 0) return;
     let count = 0;
     while (count < this.#items.length && this.#items[count]!.index <= limit) {
-      if (this.#items[count]!.weightUpTo - this.#floorWeight > excess) break;
+      if (this.#items[count]!.cumulativeBytes - this.#floorBytes > excess) break;
       count++;
     }
     const last = this.#items[count - 1];
     // In few, larger steps: every one moves the rest of the array.
-    const few = last === undefined || last.weightUpTo - this.#floorWeight < EVICT_BYTES_MIN;
-    if (last === undefined || (few && count < this.#items.length)) return;
+    const isTooSmall = last === undefined || last.cumulativeBytes - this.#floorBytes < EVICT_BYTES_MIN;
+    if (last === undefined || (isTooSmall && count < this.#items.length)) return;
     this.#floorTimestamp = entryOf(last).timestamp;
-    this.#floorWeight = last.weightUpTo;
+    this.#floorBytes = last.cumulativeBytes;
     this.#items.splice(0, count);
   }
 
@@ -251,7 +259,7 @@ export class ReplicaLog {
   rebase(index: number, epoch: number, logTime: number): void {
     this.#floorTimestamp = logTime;
     if (this.epochAt(index) === epoch && index >= this.firstInMemory - 1) {
-      this.#floorWeight = this.#weightAt(index);
+      this.#floorBytes = this.#cumulativeBytesAt(index);
       this.#items.splice(0, Math.max(index + 1 - this.firstInMemory, 0));
       const kept = this.#epochs.filter((change) => change.index > index);
       this.#epochs = [{ index, epoch }, ...kept];
@@ -259,7 +267,7 @@ export class ReplicaLog {
     } else {
       this.#items = [];
       this.truncations++;
-      this.#floorWeight = 0;
+      this.#floorBytes = 0;
       this.#epochs = [{ index, epoch }];
       this.lastIndex = index;
       this.durableIndex = index;

@@ -5,12 +5,12 @@
  * INVARIANT: a write that depends on one is refused before it is appended: decisions still depend on log and store alone.
  */
 import { asBuffer } from '../../../common/bytes.ts';
-import type { KeyPlace, LostRange } from '../../../common/damage.ts';
+import type { KeyPosition, LostRange } from '../../../common/damage.ts';
 import { DiskError } from '../../../common/disk/disk.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import type { RowRange } from '../../store/index.ts';
 import type { LostKeys, ReplicaMeta } from '../../wal/index.ts';
-import { needsOf } from './apply.ts';
+import { commandDependencies } from './apply.ts';
 import type { Command } from './entry.ts';
 import { rowKey, splitUserKey, versionOf } from './layout.ts';
 import type { StoreRead } from './store-queue.ts';
@@ -18,7 +18,7 @@ import type { StoreRead } from './store-queue.ts';
 /** Every key: `g` lies behind all hexadecimal digits. */
 export const ALL_KEYS: LostKeys = ['', 'g'];
 /** Where the keys begin that no client can name. */
-const RECORDS = 'ff';
+const INTERNAL_KEYS_HEX = 'ff';
 
 /** What the read of such a key ends with. */
 export class LostKeyError extends DiskError {
@@ -28,30 +28,30 @@ export class LostKeyError extends DiskError {
 }
 
 /** Returns a user key as ranges have it. */
-export function hexOf(key: Uint8Array): string {
+export function keyToHex(key: Uint8Array): string {
   return asBuffer(key).toString('hex');
 }
 
 /** Tells whether a user key lies in one of the ranges. */
 export function isLost(lost: readonly LostKeys[], key: Uint8Array): boolean {
-  const hex = hexOf(key);
+  const hex = keyToHex(key);
   return lost.some(([from, to]) => from <= hex && hex < to);
 }
 
 /** Tells whether a range of user keys has lost ones. */
 export function hasLostKeys({ lost }: ReplicaMeta, range: RowRange): boolean {
   if (lost === undefined) return false;
-  const [first, end] = [hexOf(range.from), hexOf(range.to)];
+  const [first, end] = [keyToHex(range.from), keyToHex(range.to)];
   return first < end && lost.some(([from, to]) => from < end && first < to);
 }
 
 /** Tells whether what a command does depends on a lost key. */
-export function needsLostKey(lost: readonly LostKeys[], command: Command): boolean {
-  return needsOf(command).some(({ key }) => isLost(lost, key));
+export function dependsOnLostKey(lost: readonly LostKeys[], command: Command): boolean {
+  return commandDependencies(command).some(({ key }) => isLost(lost, key));
 }
 
 /** Returns the read of a value such that it ends with `LostKeyError` where the store's answer says nothing. */
-export function unlessLost({ lost, baseIndex }: ReplicaMeta, read: StoreRead): StoreRead {
+export function guardLostKey({ lost, baseIndex }: ReplicaMeta, read: StoreRead): StoreRead {
   if (lost === undefined || !isLost(lost, rowKey(read.key))) return read;
   return {
     ...read,
@@ -63,22 +63,22 @@ export function unlessLost({ lost, baseIndex }: ReplicaMeta, read: StoreRead): S
 }
 
 /** Returns what clients are told. `voters: 1` says that asking again is of no use. */
-export function lostRefusal(partition: number): RingkeepError {
+export function lostKeyError(partition: number): RingkeepError {
   const text = `the only replica of partition ${partition} has lost keys that this needs; \`ringkeep damage\` names them`;
   return new RingkeepError('DAMAGED', text, 'not_applied', { partition, voters: 1, reached: 0 });
 }
 
 /** Returns what operators are told. */
-export function shownLost(partition: number, { lost = [] }: ReplicaMeta): LostRange[] {
-  const placeOf = (hex: string): KeyPlace | null => {
-    if (hex === '' || hex >= RECORDS) return null;
+export function describeLostRanges(partition: number, { lost = [] }: ReplicaMeta): LostRange[] {
+  const toKeyBound = (hex: string): KeyPosition | null => {
+    if (hex === '' || hex >= INTERNAL_KEYS_HEX) return null;
     const { keyspace, key } = splitUserKey(Buffer.from(hex, 'hex'));
     return { keyspace, key: asBuffer(key).toString('base64') };
   };
   return lost.map(([from, to]) => ({
     partition,
-    from: placeOf(from),
-    to: placeOf(to),
-    internal: from >= RECORDS,
+    from: toKeyBound(from),
+    to: toKeyBound(to),
+    internal: from >= INTERNAL_KEYS_HEX,
   }));
 }

@@ -9,7 +9,14 @@ import { toLatin1 } from '../../../common/bytes.ts';
 import { hashBytes } from '../../../common/native-hash.ts';
 import { type Command, type Condition, type KeyCommand, keyCommands } from './entry.ts';
 import { recordKey } from './idempotency.ts';
-import { decodeValue, expiryRow, RECORD_MARK, storeKey, TABLE_EXPIRIES, TABLE_VALUES } from './layout.ts';
+import {
+  decodeValue,
+  expiryRow,
+  INTERNAL_KEY_PREFIX,
+  storeKey,
+  TABLE_EXPIRIES,
+  TABLE_VALUES,
+} from './layout.ts';
 import { entryOf } from './log.ts';
 import type { WriteResult } from './result.ts';
 
@@ -63,7 +70,7 @@ type Step = typeof step extends fc.Arbitrary<infer S> ? S : never;
 type Item = typeof item extends fc.Arbitrary<infer I> ? I : never;
 
 /** How the store keys of records begin. */
-const RECORDS = storeKey(1, 1, TABLE_VALUES, Buffer.of(RECORD_MARK)).toString('latin1');
+const RECORDS = storeKey(1, 1, TABLE_VALUES, Buffer.of(INTERNAL_KEY_PREFIX)).toString('latin1');
 
 /** What the machine should come to. */
 class Model {

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { increment, key, MachineBench, put } from '../../../../test/support/fixtures/machine-bench.ts';
 import { NO_CONDITION } from './entry.ts';
 import { storeKey, TABLE_RESULTS, TABLE_VALUES } from './layout.ts';
-import { storedCheckpoint } from './recovery.ts';
+import { readCheckpointIndex } from './recovery.ts';
 import type { WriteResult } from './result.ts';
 
 let bench: MachineBench;
@@ -240,7 +240,7 @@ it('stores the deduplication table between checkpoints, the less often the large
       indexes.add(bench.machine.checkpointIndex);
     }
     const store = { getSync: (row: Uint8Array) => bench.rows.get(Buffer.from(row).toString('latin1')) };
-    expect(storedCheckpoint(store, 1, 1)).toBe(bench.machine.checkpointIndex);
+    expect(readCheckpointIndex(store, 1, 1)).toBe(bench.machine.checkpointIndex);
     return indexes.size - 1;
   };
   expect([tables((index) => index), tables(() => 1)]).toEqual([9, 2]);

@@ -13,14 +13,20 @@ import { DiskError } from '../../../common/disk/disk.ts';
 import { assert } from '../../../common/errors.ts';
 import { CLIENT_ID_BYTES } from '../../../common/limits.ts';
 import type { StoreView, StoreWrite, ViewScope } from '../../store/index.ts';
-import { applyRequest, isBlind, isEvident, type Need } from './apply.ts';
-import { applyCheckingExpiry, applyExpireKeys, type ExpiringValues, needsOfEntry } from './apply-expiry.ts';
+import { applyRequest, type Dependency, hasImplicitOutcome, isBlind } from './apply.ts';
+import {
+  applyCheckingExpiry,
+  applyExpireKeys,
+  type ExpiringValues,
+  entryDependencies,
+} from './apply-expiry.ts';
 import { applySalt } from './apply-salts.ts';
 import type { DedupTable } from './dedup-table.ts';
 import { type Entry, isSaltCommand, type RequestId } from './entry.ts';
 import type { EpochStarts } from './epoch-starts.ts';
 import {
   type AppliedMark,
+  addRowChecksum,
   DamagedRowError,
   decodeValue,
   encodeApplied,
@@ -28,7 +34,6 @@ import {
   expiryRow,
   resultRow,
   type StoredValue,
-  sealRow,
   storeKey,
   storeRange,
   TABLE_DEDUP,
@@ -41,10 +46,10 @@ import {
 } from './layout.ts';
 import { entryOf, type ReplicaLog } from './log.ts';
 import { NewExpiries } from './new-expiries.ts';
-import { type KeyEffect, outcomeOf, outcomeRow } from './outcomes.ts';
+import { encodeOutcome, type KeyEffect, outcomeRow } from './outcomes.ts';
 import { Overlay } from './overlay.ts';
 import { PendingReads } from './pending-reads.ts';
-import { encodeResult, openResult, type WriteResult } from './result.ts';
+import { decodeResultRow, encodeResult, type WriteResult } from './result.ts';
 import type { SaltSets } from './salt-sets.ts';
 import type { StoreEffect, StoreRead } from './store-queue.ts';
 
@@ -52,16 +57,16 @@ import type { StoreEffect, StoreRead } from './store-queue.ts';
 export interface MachineHooks {
   store(effect: StoreEffect): void;
   /** Reads a value in its turn, if it is still `wanted` then; without `wanted`, before those (store-queue.ts). */
-  read(read: StoreRead, wanted?: () => boolean): void;
+  read(read: StoreRead, isWanted?: () => boolean): void;
   /** An entry was decided; `result` is null for entries without a request id. */
-  decided(entry: Entry, result: WriteResult | null): void;
+  onDecided(entry: Entry, result: WriteResult | null): void;
   /** The store finished everything up to `index`. */
-  applied(index: number): void;
+  onApplied(index: number): void;
   /** A committed write of a client's changed a value: the bytes of its key (keyspace included) and value. */
-  wrote(bytes: number): void;
+  countClientBytes(bytes: number): void;
   /** More entries can be decided now (a value that a condition needed has arrived). */
   resume(): void;
-  damaged(reason: string): void;
+  onDamaged(reason: string): void;
 }
 
 /** What the machine of one copy begins with: all of it as of `mark`, which the store has applied. */
@@ -95,7 +100,7 @@ interface Fetch {
   /** Its key was written meanwhile. */
   stale: boolean;
   /** The bytes of the value are wanted, too. */
-  whole: boolean;
+  needsBytes: boolean;
 }
 
 /** A batch costs a turn of the store's thread and a mark of its own: fewer rows and bytes wait for the tick. */
@@ -109,14 +114,14 @@ const FETCH_AHEAD_ENTRIES = 64;
  * since the last time have so many bytes for each of its entries, and for so many more: that adds about a hundredth to them.
  */
 const BYTES_PER_DEDUP_ENTRY = 1_024;
-const DEDUP_ENTRIES_BESIDES = 16;
+const DEDUP_ENTRIES_BASE = 16;
 
 function resultName(client: string, sequence: number): string {
   return `${client}${sequence}`;
 }
 
 /** All of a value that conditions and increments look at. */
-function withoutBytes(stored: StoredValue | null): StoredValue | null {
+function stripValueBytes(stored: StoredValue | null): StoredValue | null {
   return stored === null || stored.kind === 'counter' ? stored : { ...stored, value: NO_BYTES };
 }
 
@@ -133,9 +138,9 @@ export class Machine {
   readonly #hooks: MachineHooks;
   readonly #overlay = new Overlay<KeyEffect>();
   /** Values fetched for undecided writes; without their bytes, unless these were wanted. Null: absent. */
-  readonly #bases = new Map<string, StoredValue | null>();
+  readonly #fetched = new Map<string, StoredValue | null>();
   /** Undecided entries that need a value, by its key. A hint: a wrong count costs a fetch, never a wrong value. */
-  readonly #needed = new Map<string, number>();
+  readonly #dependentCounts = new Map<string, number>();
   readonly #fetching = new Map<string, Fetch>();
   readonly #pendingReads = new PendingReads();
   readonly #values: ExpiringValues = {
@@ -154,8 +159,8 @@ export class Machine {
   #bytesSinceDedup = 0;
   /** The expiry rows that were written since the leader last took note of them. */
   readonly newExpiries = new NewExpiries();
-  #handedIndex: number;
-  #waiting = false;
+  #submittedIndex: number;
+  #waitsForFetch = false;
   #closed = false;
   /** Last decided entry. */
   mark: AppliedMark;
@@ -172,7 +177,7 @@ export class Machine {
     this.outcomes = state.outcomes;
     this.mark = state.mark;
     this.appliedIndex = state.mark.index;
-    this.#handedIndex = state.mark.index;
+    this.#submittedIndex = state.mark.index;
     this.checkpointIndex = state.checkpointIndex;
     this.#hooks = hooks;
   }
@@ -193,36 +198,36 @@ export class Machine {
 
   /** Starts fetching what a freshly appended entry will need, so that its decision need not wait. */
   prefetch(entry: Pick<Entry, 'command' | 'checksExpiry'>): void {
-    for (const { key, whole } of needsOfEntry(entry)) {
+    for (const { key, needsBytes } of entryDependencies(entry)) {
       const name = toLatin1(key);
-      this.#needed.set(name, (this.#needed.get(name) ?? 0) + 1);
-      this.#isKnown(name, key, whole);
+      this.#dependentCounts.set(name, (this.#dependentCounts.get(name) ?? 0) + 1);
+      this.#ensureFetched(name, key, needsBytes);
     }
   }
 
   /** Forgets what was fetched for entries that were truncated; what is still needed is fetched again. */
-  forgetFetched(): void {
-    this.#bases.clear();
-    this.#needed.clear();
+  clearFetched(): void {
+    this.#fetched.clear();
+    this.#dependentCounts.clear();
   }
 
   /** Decides entries up to `limit` (committed and durable); stops early when a value has to be fetched first. */
   advance(log: ReplicaLog, limit: number): void {
-    this.#waiting = false;
+    this.#waitsForFetch = false;
     while (this.mark.index < limit) {
       const item = log.at(this.mark.index + 1);
       assert(item !== undefined, 'an undecided entry is in memory');
       const entry = entryOf(item);
-      const needs = needsOfEntry(entry);
-      if (needs.length > 0 && !this.#areKnown(needs)) {
-        this.#waiting = true;
+      const dependencies = entryDependencies(entry);
+      if (dependencies.length > 0 && !this.#ensureAllFetched(dependencies)) {
+        this.#waitsForFetch = true;
         return this.#fetchAhead(log, Math.min(limit, entry.index + FETCH_AHEAD_ENTRIES));
       }
       if (entry.epoch !== this.mark.epoch) this.#startEpoch(entry);
       this.mark = { index: entry.index, epoch: entry.epoch, logTime: entry.timestamp };
-      const result = this.#decideAndKeep(entry);
-      for (const { key } of needs) this.#release(toLatin1(key));
-      this.#hooks.decided(entry, result);
+      const result = this.#decideAndRecord(entry);
+      for (const { key } of dependencies) this.#release(toLatin1(key));
+      this.#hooks.onDecided(entry, result);
       // Its bytes may stay for followers; what was decoded from them weighs more than a small entry itself.
       item.entry = null;
     }
@@ -233,52 +238,55 @@ export class Machine {
   /** The log waits for a value anyway: asks for what the next entries lack, too. Recovered ones were never prefetched. */
   #fetchAhead(log: ReplicaLog, limit: number): void {
     for (let index = this.mark.index + 2; index <= limit; index++)
-      this.#areKnown(needsOfEntry(entryOf(log.at(index)!)).filter(({ whole }) => !whole));
+      this.#ensureAllFetched(
+        entryDependencies(entryOf(log.at(index)!)).filter(({ needsBytes }) => !needsBytes),
+      );
   }
 
   /** An entry that needed a value is decided. */
   #release(name: string): void {
-    const left = (this.#needed.get(name) ?? 1) - 1;
-    if (left > 0) this.#needed.set(name, left);
+    const left = (this.#dependentCounts.get(name) ?? 1) - 1;
+    if (left > 0) this.#dependentCounts.set(name, left);
     else {
-      this.#needed.delete(name);
-      this.#bases.delete(name);
+      this.#dependentCounts.delete(name);
+      this.#fetched.delete(name);
     }
   }
 
   /** Whether all that is needed is at hand; what is not is being fetched then. */
-  #areKnown(needs: readonly Need[]): boolean {
-    let known = true;
-    for (const { key, whole } of needs) if (!this.#isKnown(toLatin1(key), key, whole)) known = false;
-    return known;
+  #ensureAllFetched(dependencies: readonly Dependency[]): boolean {
+    let rowIndex = true;
+    for (const { key, needsBytes } of dependencies)
+      if (!this.#ensureFetched(toLatin1(key), key, needsBytes)) rowIndex = false;
+    return rowIndex;
   }
 
-  #isKnown(name: string, key: Uint8Array, whole: boolean): boolean {
+  #ensureFetched(name: string, key: Uint8Array, needsBytes: boolean): boolean {
     if (this.#overlay.get(name) !== undefined) return true;
-    const base = this.#bases.get(name);
-    if (base !== undefined && (!whole || base === null || base.value !== NO_BYTES)) return true;
-    this.#fetch(name, key, whole);
+    const fetched = this.#fetched.get(name);
+    if (fetched !== undefined && (!needsBytes || fetched === null || fetched.value !== NO_BYTES)) return true;
+    this.#fetch(name, key, needsBytes);
     return false;
   }
 
-  #fetch(name: string, key: Uint8Array, whole: boolean): void {
+  #fetch(name: string, key: Uint8Array, needsBytes: boolean): void {
     const running = this.#fetching.get(name);
     if (running !== undefined) {
-      running.whole ||= whole;
+      running.needsBytes ||= needsBytes;
       return;
     }
-    const fetch: Fetch = { stale: false, whole };
+    const fetch: Fetch = { stale: false, needsBytes };
     this.#fetching.set(name, fetch);
     const done: StoreRead['done'] = (error, bytes) => {
       if (this.#closed) return;
       this.#fetching.delete(name);
-      if (error !== null) return this.#readFailed(error);
+      if (error !== null) return this.#onReadError(error);
       if (!fetch.stale) {
-        const value = this.#verified(decodeValue, key, bytes);
+        const value = this.#decodeOrReportDamage(decodeValue, key, bytes);
         if (value === 'damaged') return;
-        this.#bases.set(name, fetch.whole ? value : withoutBytes(value));
+        this.#fetched.set(name, fetch.needsBytes ? value : stripValueBytes(value));
       }
-      if (this.#waiting) this.#hooks.resume();
+      if (this.#waitsForFetch) this.#hooks.resume();
     };
     this.#hooks.read({ kind: 'get', key: this.keyOf(TABLE_VALUES, key), done });
   }
@@ -288,23 +296,27 @@ export class Machine {
     const name = toLatin1(key);
     const written = this.#overlay.get(name);
     if (written !== undefined) return written.stored;
-    const base = this.#bases.get(name);
-    assert(base !== undefined, 'a write that depends on a value is decided with it known');
-    return base;
+    const fetched = this.#fetched.get(name);
+    assert(fetched !== undefined, 'a write that depends on a value is decided with it known');
+    return fetched;
   }
 
-  #readFailed(error: DiskError): void {
+  #onReadError(error: DiskError): void {
     if (error.code !== 'EIO') throw error;
-    this.#hooks.damaged(`store read: ${error.message}`);
+    this.#hooks.onDamaged(`store read: ${error.message}`);
   }
 
-  #verified<T>(decode: (row: Uint8Array, bytes: Uint8Array) => T, row: Uint8Array, bytes?: Uint8Array) {
+  #decodeOrReportDamage<T>(
+    decode: (row: Uint8Array, bytes: Uint8Array) => T,
+    row: Uint8Array,
+    bytes?: Uint8Array,
+  ) {
     if (bytes === undefined) return null;
     try {
       return decode(row, bytes);
     } catch (error) {
       if (!(error instanceof DamagedRowError)) throw error;
-      this.#hooks.damaged(error.message);
+      this.#hooks.onDamaged(error.message);
       return 'damaged' as const;
     }
   }
@@ -317,15 +329,15 @@ export class Machine {
   }
 
   /** Decides an entry, and keeps what it has done for those who watch, where it does not say so by itself. */
-  #decideAndKeep(entry: Entry): WriteResult | null {
-    this.#effects = isEvident(entry) ? null : [];
+  #decideAndRecord(entry: Entry): WriteResult | null {
+    this.#effects = hasImplicitOutcome(entry) ? null : [];
     const result = this.#decide(entry);
     // An empty row says that an evident entry had no effect.
     let row: Buffer | null = null;
-    if (this.#effects !== null) row = outcomeOf(entry, this.#effects);
+    if (this.#effects !== null) row = encodeOutcome(entry, this.#effects);
     else if (result !== null && result.kind !== 'applied') row = Buffer.alloc(0);
     if (row !== null) {
-      this.outcomes.note(entry.index, row);
+      this.outcomes.set(entry.index, row);
       this.#pushRow(TABLE_OUTCOMES, outcomeRow(entry.index), row);
     }
     return result;
@@ -333,7 +345,7 @@ export class Machine {
 
   #pushRow(table: number, row: Uint8Array, bytes: Uint8Array): void {
     const key = this.keyOf(table, row);
-    this.#dirtyRows.push({ key, value: sealRow(row, bytes) });
+    this.#dirtyRows.push({ key, value: addRowChecksum(row, bytes) });
   }
 
   #decide(entry: Entry): WriteResult | null {
@@ -385,7 +397,7 @@ export class Machine {
     if (fetch !== undefined) fetch.stale = true;
     this.#effects?.push(write);
     this.#dirtyBytes += stored?.value.length ?? 0;
-    this.#hooks.wrote(key.length + (stored?.value.length ?? 0));
+    this.#hooks.countClientBytes(key.length + (stored?.value.length ?? 0));
     if (stored === null || stored.expiresAt === 0) return;
     this.#pushRow(TABLE_EXPIRIES, expiryRow(stored.expiresAt, key), NO_BYTES);
     this.newExpiries.add(key, stored.expiresAt);
@@ -404,7 +416,7 @@ export class Machine {
 
   /** Hands what was decided to the store, unless a batch is in flight already: then it goes with the next one. Returns whether it did. */
   flush(): boolean {
-    const isDue = this.#overlay.batches === 0 && this.#handedIndex < this.mark.index;
+    const isDue = this.#overlay.batches === 0 && this.#submittedIndex < this.mark.index;
     if (isDue) this.#writeBatch(false);
     return isDue;
   }
@@ -440,7 +452,7 @@ export class Machine {
   ): void {
     const mark = this.mark;
     const withDedup = purpose === 'snapshot';
-    if (withDedup || this.#handedIndex < mark.index) this.#writeBatch(withDedup);
+    if (withDedup || this.#submittedIndex < mark.index) this.#writeBatch(withDedup);
     const scope =
       purpose === 'page' ? undefined : { range: storeRange(this.partition, this.generation), purpose };
     this.#hooks.store({ kind: 'openView', scope, done: (error, view) => done(error, mark, view) });
@@ -449,11 +461,11 @@ export class Machine {
   #writeBatch(needsDedup: boolean): void {
     const { mark, dedup } = this;
     this.#bytesSinceDedup += this.#dirtyBytes;
-    const entries = dedup.size + dedup.requests + DEDUP_ENTRIES_BESIDES;
+    const entries = dedup.size + dedup.requests + DEDUP_ENTRIES_BASE;
     const withDedup = needsDedup || this.#bytesSinceDedup >= entries * BYTES_PER_DEDUP_ENTRY;
     if (withDedup) this.#bytesSinceDedup = 0;
     const values = this.#overlay.take();
-    this.#pushRow(TABLE_OUTCOMES, NO_BYTES, this.outcomes.coverage(mark.index));
+    this.#pushRow(TABLE_OUTCOMES, NO_BYTES, this.outcomes.encodeCoverage(mark.index));
     this.#pushRow(TABLE_META, NO_BYTES, encodeApplied(mark, this.salts.encoded));
     if (withDedup) this.#pushRow(TABLE_DEDUP, NO_BYTES, this.dedup.encode(mark.index));
     const batch = this.#dirtyRows;
@@ -466,34 +478,34 @@ export class Machine {
     }
     for (const [name, { result }] of results) {
       const row = resultRow(name.slice(0, CLIENT_ID_BYTES), Number(name.slice(CLIENT_ID_BYTES)));
-      const value = result === null ? null : sealRow(row, encodeResult(result));
+      const value = result === null ? null : addRowChecksum(row, encodeResult(result));
       batch.push({ key: this.keyOf(TABLE_RESULTS, row), value });
     }
-    this.#handedIndex = mark.index;
+    this.#submittedIndex = mark.index;
     this.#hooks.store({
       kind: 'write',
       batch,
-      done: (error) => this.#written(error, { index: mark.index, values, results, withDedup }),
+      done: (error) => this.#onBatchWritten(error, { index: mark.index, values, results, withDedup }),
     });
   }
 
-  #written(error: DiskError | null, { index, values, results, withDedup }: Batch): void {
+  #onBatchWritten(error: DiskError | null, { index, values, results, withDedup }: Batch): void {
     if (this.#closed) return;
     if (error !== null) throw error;
     this.#overlay.finish(values);
     this.#results.finish(results);
     this.appliedIndex = index;
     if (withDedup) this.checkpointIndex = index;
-    if (this.#needed.size + this.#bases.size > 0) this.#keepNeeded(values);
-    this.#hooks.applied(index);
+    if (this.#dependentCounts.size + this.#fetched.size > 0) this.#refreshFetched(values);
+    this.#hooks.onApplied(index);
     this.flushIfLarge();
   }
 
   /** Values have left the overlay: what was fetched of their keys is outdated, and undecided entries may count on them. */
-  #keepNeeded(values: Batch['values']): void {
+  #refreshFetched(values: Batch['values']): void {
     for (const [name, { stored }] of values) {
-      if (this.#needed.has(name)) this.#bases.set(name, withoutBytes(stored));
-      else this.#bases.delete(name);
+      if (this.#dependentCounts.has(name)) this.#fetched.set(name, stripValueBytes(stored));
+      else this.#fetched.delete(name);
     }
   }
 
@@ -505,7 +517,7 @@ export class Machine {
    */
   read(
     key: Uint8Array,
-    wanted: () => boolean,
+    isWanted: () => boolean,
     done: (error: DiskError | null, value: StoredValue | null, index: number) => void,
   ): void {
     const name = toLatin1(key);
@@ -519,15 +531,15 @@ export class Machine {
         this.#pendingReads.end(pending);
         // The rows of a copy that was replaced are being cleared: their absence means nothing.
         if (this.#closed) return done(new DiskError('EOTHER', 'this copy is not in use any more'), null, 0);
-        if (error !== null && error.code === 'EIO') this.#hooks.damaged(error.message);
+        if (error !== null && error.code === 'EIO') this.#hooks.onDamaged(error.message);
         if (error !== null) return done(error, null, 0);
-        const value = this.#verified(decodeValue, key, bytes);
+        const value = this.#decodeOrReportDamage(decodeValue, key, bytes);
         if (value === 'damaged') done(new DiskError('EIO', 'a value failed its checksum'), null, 0);
         else done(null, value, this.#pendingReads.indexOf(pending, value));
       },
     };
     this.#hooks.read(read, () => {
-      if (wanted()) return true;
+      if (isWanted()) return true;
       this.#pendingReads.end(pending);
       return false;
     });
@@ -543,8 +555,8 @@ export class Machine {
       key: this.keyOf(TABLE_RESULTS, row),
       done: (error, bytes) => {
         if (this.#closed) return done(null);
-        if (error !== null) this.#readFailed(error);
-        const result = error === null ? this.#verified(openResult, row, bytes) : null;
+        if (error !== null) this.#onReadError(error);
+        const result = error === null ? this.#decodeOrReportDamage(decodeResultRow, row, bytes) : null;
         done(result === 'damaged' ? null : result);
       },
     });
@@ -558,17 +570,17 @@ export class Outcomes {
   /** Rows of entries behind `forgotten`; an entry without one needs none. */
   readonly #rows = new Map<number, Buffer>();
   /** What was decided up to here is in the store alone. */
-  forgotten: number;
+  evictedIndex: number;
 
   /** `index`: of the last entry that the store has applied; `covered`: what `coverage` had said in the store, null if nothing. */
   constructor(index: number, covered: Uint8Array | null) {
-    const isWhole = covered !== null && readU64(asBuffer(covered), 8) === index;
-    this.since = isWhole ? readU64(asBuffer(covered), 0) : index;
-    this.forgotten = index;
+    const isComplete = covered !== null && readU64(asBuffer(covered), 8) === index;
+    this.since = isComplete ? readU64(asBuffer(covered), 0) : index;
+    this.evictedIndex = index;
   }
 
   /** What is told of the table with every batch, `through` the last entry in it. */
-  coverage(through: number): Buffer {
+  encodeCoverage(through: number): Buffer {
     const bytes = Buffer.allocUnsafe(16);
     writeU64(bytes, 0, this.since);
     writeU64(bytes, 8, through);
@@ -576,22 +588,22 @@ export class Outcomes {
   }
 
   /** Keeps the row of an entry that was decided. */
-  note(index: number, row: Buffer): void {
+  set(index: number, row: Buffer): void {
     this.#rows.set(index, row);
   }
 
   /** Of an entry behind `forgotten`; null: it needs none. */
-  of(index: number): Buffer | null {
+  get(index: number): Buffer | null {
     return this.#rows.get(index) ?? null;
   }
 
   /** The store has finished what was decided up to `index`, and nobody is read the entries from memory any more. */
-  forget(index: number): void {
-    if (index <= this.forgotten) return;
-    this.forgotten = index;
-    for (const known of this.#rows.keys()) {
-      if (known > index) return;
-      this.#rows.delete(known);
+  evict(index: number): void {
+    if (index <= this.evictedIndex) return;
+    this.evictedIndex = index;
+    for (const rowIndex of this.#rows.keys()) {
+      if (rowIndex > index) return;
+      this.#rows.delete(rowIndex);
     }
   }
 

@@ -3,17 +3,17 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { key, MachineBench } from '../../../../test/support/fixtures/machine-bench.ts';
 import { toLatin1 } from '../../../common/bytes.ts';
-import { changesOf, type Wanted } from '../reads/changes.ts';
+import { changesOf, type WatchFilter } from '../reads/changes.ts';
 import { rangeOf } from '../reads/key-range.ts';
 import type { Command, Condition, KeyCommand } from './entry.ts';
 import { recordKey } from './idempotency.ts';
-import { decodeValue, openRow, storeKey, TABLE_OUTCOMES, TABLE_VALUES } from './layout.ts';
+import { decodeValue, storeKey, stripRowChecksum, TABLE_OUTCOMES, TABLE_VALUES } from './layout.ts';
 import { entryOf } from './log.ts';
 import { Outcomes } from './machine.ts';
-import { effectsOf, outcomeRow } from './outcomes.ts';
+import { decodeEffects, outcomeRow } from './outcomes.ts';
 
 const NAMES = ['a', 'b', 'c'];
-const ALL: Wanted = { range: rangeOf('', { allKeyspaces: true }), keysOnly: false };
+const ALL: WatchFilter = { range: rangeOf('', { allKeyspaces: true }), keysOnly: false };
 const TTL_MAX = 6;
 
 const CONDITIONS = fc.oneof(
@@ -78,10 +78,10 @@ function decide(bench: MachineBench, told: Map<string, string>): void {
   bench.machine.flush();
   bench.store();
   const { lastIndex } = bench.log;
-  const row = bench.machine.outcomes.of(lastIndex);
+  const row = bench.machine.outcomes.get(lastIndex);
   const stored = bench.rows.get(toLatin1(storeKey(1, 1, TABLE_OUTCOMES, outcomeRow(lastIndex))));
-  expect(stored === undefined ? null : openRow(outcomeRow(lastIndex), stored)).toEqual(row);
-  const effects = effectsOf(entryOf(bench.log.at(lastIndex)!), row);
+  expect(stored === undefined ? null : stripRowChecksum(outcomeRow(lastIndex), stored)).toEqual(row);
+  const effects = decodeEffects(entryOf(bench.log.at(lastIndex)!), row);
   for (const change of changesOf(lastIndex, effects, ALL)) {
     const { version, expiresAt, deleted, touched } = change;
     const name = toLatin1(change.key);
@@ -129,7 +129,7 @@ describe('outcomes', () => {
 
   it('are not known where another build has applied entries since', () => {
     const outcomes = new Outcomes(7, null);
-    const covered = outcomes.coverage(9);
+    const covered = outcomes.encodeCoverage(9);
     expect(new Outcomes(9, covered).since).toBe(7);
     expect(new Outcomes(12, covered).since).toBe(12);
   });

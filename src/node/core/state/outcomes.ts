@@ -13,9 +13,15 @@
  */
 
 import { asBuffer, NO_BYTES } from '../../../common/bytes.ts';
-import { decide, isEvident } from './apply.ts';
+import { decide, hasImplicitOutcome } from './apply.ts';
 import { type Entry, type KeyCommand, keyCommands, NO_CONDITION } from './entry.ts';
-import { DamagedRowError, decodeValue, encodeValue, RECORD_MARK, type StoredValue } from './layout.ts';
+import {
+  DamagedRowError,
+  decodeValue,
+  encodeValue,
+  INTERNAL_KEY_PREFIX,
+  type StoredValue,
+} from './layout.ts';
 
 /** What an entry has made of a key; `stored` null: nothing. */
 export interface KeyEffect {
@@ -37,21 +43,21 @@ export function outcomeRow(index: number): Buffer {
 }
 
 /** Returns the row of an entry that is not evident; null: it needs none. `effects`: what it wrote, in order. */
-export function outcomeOf(entry: Entry, effects: readonly KeyEffect[]): Buffer | null {
-  const seen = effects.filter(({ key }) => key[0] !== RECORD_MARK);
-  if (seen.length === 0) return null;
+export function encodeOutcome(entry: Entry, effects: readonly KeyEffect[]): Buffer | null {
+  const visible = effects.filter(({ key }) => key[0] !== INTERNAL_KEY_PREFIX);
+  if (visible.length === 0) return null;
   const commands = keyCommands(entry.command);
   const parts: Buffer[] = [];
   let at = 0;
-  for (const { key, stored } of seen) {
+  for (const { key, stored } of visible) {
     // Effects come in the order of the commands, under the very keys of these.
-    const place = commands.findIndex((command, index) => index >= at && command.key === key);
-    if (place >= 0) at = place + 1;
-    const kind = commands[place]?.kind;
+    const position = commands.findIndex((command, index) => index >= at && command.key === key);
+    if (position >= 0) at = position + 1;
+    const kind = commands[position]?.kind;
     // The log has the value of a put or a touch already. If its key was removed instead, because it had expired, the row must say so.
-    const isAsSaid = stored === null ? kind === 'delete' : kind === 'put' || kind === 'touch';
-    if (isAsSaid) parts.push(u16(place));
-    else parts.push(explicit(key, stored));
+    const matchesCommand = stored === null ? kind === 'delete' : kind === 'put' || kind === 'touch';
+    if (matchesCommand) parts.push(u16(position));
+    else parts.push(encodeExplicitEffect(key, stored));
   }
   return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
 }
@@ -62,7 +68,7 @@ function u16(number: number): Buffer {
   return bytes;
 }
 
-function explicit(key: Uint8Array, stored: StoredValue | null): Buffer {
+function encodeExplicitEffect(key: Uint8Array, stored: StoredValue | null): Buffer {
   const value = stored === null ? NO_BYTES : encodeValue(key, stored);
   const part = Buffer.allocUnsafe(10 + key.length + value.length);
   part.writeUInt16LE(EXPLICIT, 0);
@@ -74,18 +80,19 @@ function explicit(key: Uint8Array, stored: StoredValue | null): Buffer {
 }
 
 /** Returns what an entry has done, in its order. `row`: what `outcomeOf` made of it, without a checksum. Throws `DamagedRowError`. */
-export function effectsOf(entry: Entry, row: Uint8Array | null): readonly KeyEffect[] {
+export function decodeEffects(entry: Entry, row: Uint8Array | null): readonly KeyEffect[] {
   const commands = keyCommands(entry.command);
-  if (row === null) return isEvident(entry) ? commands.map((command) => said(command, entry)) : [];
+  if (row === null)
+    return hasImplicitOutcome(entry) ? commands.map((command) => effectOfCommand(command, entry)) : [];
   const buffer = asBuffer(row);
   const effects: KeyEffect[] = [];
   for (let at = 0; at < buffer.length; ) {
-    const place = buffer.readUInt16LE(at);
+    const position = buffer.readUInt16LE(at);
     at += 2;
-    if (place !== EXPLICIT) {
-      const command = commands[place];
+    if (position !== EXPLICIT) {
+      const command = commands[position];
       if (command === undefined) throw new DamagedRowError('an outcome of a command that is not there');
-      effects.push(said(command, entry));
+      effects.push(effectOfCommand(command, entry));
       continue;
     }
     const keyEnd = at + 4 + buffer.readUInt32LE(at);
@@ -99,7 +106,7 @@ export function effectsOf(entry: Entry, row: Uint8Array | null): readonly KeyEff
 }
 
 /** What a put, a delete or a touch does that takes effect. */
-function said(command: KeyCommand, { index, epoch }: Entry): KeyEffect {
+function effectOfCommand(command: KeyCommand, { index, epoch }: Entry): KeyEffect {
   const { key } = command;
   if (command.kind === 'touch') {
     const { expiresAt } = command;

@@ -12,11 +12,11 @@ import { decodeEntry } from './entry.ts';
 import { EpochStarts } from './epoch-starts.ts';
 import {
   type AppliedMark,
-  behindApplied,
+  appliedMarkTrailer,
   DamagedRowError,
   decodeApplied,
-  openRow,
   storeKey,
+  stripRowChecksum,
   TABLE_DEDUP,
   TABLE_EPOCHS,
   TABLE_META,
@@ -25,26 +25,26 @@ import {
 import { type MachineState, Outcomes } from './machine.ts';
 import { SaltSets } from './salt-sets.ts';
 
-const BLANK: AppliedMark = { index: 0, epoch: 0, logTime: 0 };
+const INITIAL_MARK: AppliedMark = { index: 0, epoch: 0, logTime: 0 };
 
 /** Returns the state before the first entry. */
-export function blankState(limits: DedupLimits): MachineState {
+export function initialState(limits: DedupLimits): MachineState {
   const tables = { epochs: new EpochStarts(), salts: new SaltSets(), outcomes: new Outcomes(0, null) };
-  return { mark: BLANK, dedup: new DedupTable(limits), ...tables, checkpointIndex: 0 };
+  return { mark: INITIAL_MARK, dedup: new DedupTable(limits), ...tables, checkpointIndex: 0 };
 }
 
 /** Reads what the store has applied of a copy; `get` returns the only row of a table. Throws `DamagedRowError`, and what `get` throws. */
 export function readState(get: (table: number) => Uint8Array | undefined, limits: DedupLimits): MachineState {
   const rowOf = (table: number): Buffer | null => {
     const bytes = get(table);
-    return bytes === undefined ? null : openRow(NO_BYTES, bytes);
+    return bytes === undefined ? null : stripRowChecksum(NO_BYTES, bytes);
   };
   const [applied, table, starts] = [TABLE_META, TABLE_DEDUP, TABLE_EPOCHS].map(rowOf);
   const { dedup, index } = table
     ? DedupTable.decode(table, limits)
     : { dedup: new DedupTable(limits), index: 0 };
-  const mark = applied ? decodeApplied(applied) : BLANK;
-  const salts = SaltSets.decode(behindApplied(applied ?? NO_BYTES));
+  const mark = applied ? decodeApplied(applied) : INITIAL_MARK;
+  const salts = SaltSets.decode(appliedMarkTrailer(applied ?? NO_BYTES));
   const epochs = EpochStarts.decode(starts ?? NO_BYTES);
   if (epochs.lastEpoch !== mark.epoch)
     throw new DamagedRowError('the starts of epochs do not fit the applied mark');
@@ -53,14 +53,14 @@ export function readState(get: (table: number) => Uint8Array | undefined, limits
 }
 
 /** Returns the index above which a start reads a replica's log: that of its stored deduplication table; 0 where that cannot be read. */
-export function storedCheckpoint(
+export function readCheckpointIndex(
   store: Pick<Store, 'getSync'>,
   partition: number,
   generation: number,
 ): number {
   try {
     const row = store.getSync(storeKey(partition, generation, TABLE_DEDUP, NO_BYTES));
-    return row === undefined ? 0 : DedupTable.indexOf(openRow(NO_BYTES, row));
+    return row === undefined ? 0 : DedupTable.indexOf(stripRowChecksum(NO_BYTES, row));
   } catch (error) {
     if (error instanceof DamagedRowError || (error instanceof DiskError && error.code === 'EIO')) return 0;
     throw error;
@@ -84,7 +84,7 @@ export function replayDedup(
 }
 
 /** Why what was recovered cannot be a state this replica was in; null when it is consistent. */
-export function restoreProblem(
+export function checkRecoveredState(
   recovered: RecoveredReplica,
   applied: AppliedMark,
   tableIndex: number,

@@ -5,7 +5,7 @@
 
 import { Packr } from 'msgpackr';
 import type { ErrorCode } from '../../../common/errors.ts';
-import { DamagedRowError, openRow } from './layout.ts';
+import { DamagedRowError, stripRowChecksum } from './layout.ts';
 
 const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false });
 
@@ -18,7 +18,7 @@ export interface ItemResult {
   readonly counter: bigint | null;
 }
 
-interface Decided {
+interface DecidedResult {
   readonly index: number;
   /** Of a batch that depends on what is there, in its order. */
   readonly items?: readonly ItemResult[];
@@ -28,9 +28,9 @@ interface Decided {
 
 /** What the state machine decided for a write. */
 export type WriteResult =
-  | (Decided & { readonly kind: 'applied'; readonly epoch: number; readonly counter: bigint | null })
+  | (DecidedResult & { readonly kind: 'applied'; readonly epoch: number; readonly counter: bigint | null })
   /** A condition did not hold; `version` is the current one, 0 when absent and of a batch. */
-  | (Decided & { readonly kind: 'condition'; readonly version: number })
+  | (DecidedResult & { readonly kind: 'condition'; readonly version: number })
   /** No effect, for the reason in `code`. */
   | { readonly kind: 'refused'; readonly code: ErrorCode }
   /** The same request was decided at `index`; `stored`: its result is a row. */
@@ -49,7 +49,7 @@ type Packed =
   | [kind: 2, index: number, version: number, items: PackedItem[] | null, repeated: boolean]
   | [kind: 3, code: ErrorCode];
 
-function packItems({ items }: Decided): PackedItem[] | null {
+function packItems({ items }: DecidedResult): PackedItem[] | null {
   if (items === undefined) return null;
   return items.map(({ failed, version, counter }) => [failed, version, counterText(counter)]);
 }
@@ -58,7 +58,7 @@ function counterText(counter: bigint | null): string | null {
   return counter === null ? null : String(counter);
 }
 
-function packed(result: WriteResult): Packed {
+function packResult(result: WriteResult): Packed {
   switch (result.kind) {
     case 'applied': {
       const { index, epoch, counter, repeated = false } = result;
@@ -75,15 +75,19 @@ function packed(result: WriteResult): Packed {
 
 /** Encodes a result. */
 export function encodeResult(result: WriteResult): Uint8Array {
-  return packr.pack(packed(result));
+  return packr.pack(packResult(result));
 }
 
-function counterOf(text: string | null): bigint | null {
+function parseCounterText(text: string | null): bigint | null {
   return text === null ? null : BigInt(text);
 }
 
-function rest(items: PackedItem[] | null, repeated: boolean): Omit<Decided, 'index'> {
-  const list = items?.map(([failed, version, text]) => ({ failed, version, counter: counterOf(text) }));
+function unpackOptionalFields(items: PackedItem[] | null, repeated: boolean): Omit<DecidedResult, 'index'> {
+  const list = items?.map(([failed, version, text]) => ({
+    failed,
+    version,
+    counter: parseCounterText(text),
+  }));
   return { ...(list === undefined ? {} : { items: list }), ...(repeated ? { repeated } : {}) };
 }
 
@@ -93,10 +97,21 @@ export function decodeResult(bytes: Uint8Array): WriteResult {
   switch (result[0]) {
     case 1: {
       const [, index, epoch, counter, items, repeated] = result;
-      return { kind: 'applied', index, epoch, counter: counterOf(counter), ...rest(items, repeated) };
+      return {
+        kind: 'applied',
+        index,
+        epoch,
+        counter: parseCounterText(counter),
+        ...unpackOptionalFields(items, repeated),
+      };
     }
     case 2:
-      return { kind: 'condition', index: result[1], version: result[2], ...rest(result[3], result[4]) };
+      return {
+        kind: 'condition',
+        index: result[1],
+        version: result[2],
+        ...unpackOptionalFields(result[3], result[4]),
+      };
     case 3:
       return { kind: 'refused', code: result[1] };
     default:
@@ -105,6 +120,6 @@ export function decodeResult(bytes: Uint8Array): WriteResult {
 }
 
 /** Decodes and verifies a stored result; throws `DamagedRowError`. */
-export function openResult(row: Uint8Array, sealed: Uint8Array): WriteResult {
-  return decodeResult(openRow(row, sealed));
+export function decodeResultRow(row: Uint8Array, checksummed: Uint8Array): WriteResult {
+  return decodeResult(stripRowChecksum(row, checksummed));
 }

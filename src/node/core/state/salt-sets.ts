@@ -25,7 +25,7 @@ export interface SaltSet {
 }
 
 /** A set of sub-counters. */
-export type SubSet = SaltSet & { readonly counter: CounterSet };
+export type SubCounterSet = SaltSet & { readonly counter: CounterSet };
 
 const AUTOMATIC = 1;
 const COUNTER = 2;
@@ -35,14 +35,14 @@ function headBytes({ counter }: SaltSet): number {
 }
 
 /** Bytes of an encoded set. */
-export function setBytes(set: SaltSet): number {
+export function encodedSetBytes(set: SaltSet): number {
   return headBytes(set) + 4 * set.partitions.length;
 }
 
 /** Encodes a set: u8 flags (bit 0 automatic, bit 1 sub-counters), of sub-counters u64 id and i64 delta, u32 per partition. */
 export function encodeSet(set: SaltSet): Buffer {
   const { partitions, automatic, counter } = set;
-  const buffer = Buffer.alloc(setBytes(set));
+  const buffer = Buffer.alloc(encodedSetBytes(set));
   buffer[0] = (automatic ? AUTOMATIC : 0) | (counter === null ? 0 : COUNTER);
   if (counter !== null) {
     writeU64(buffer, 1, counter.id);
@@ -65,7 +65,7 @@ export function decodeSet(buffer: Buffer): SaltSet {
 }
 
 /** Whether a set is one of sub-counters. */
-export function isSubSet(set: SaltSet | undefined): set is SubSet {
+export function isSubCounterSet(set: SaltSet | undefined): set is SubCounterSet {
   return set !== undefined && set.counter !== null;
 }
 
@@ -85,7 +85,7 @@ export class SaltSets {
   /** The key has this set from now on. */
   set(key: Uint8Array, set: SaltSet): void {
     const name = toLatin1(key);
-    if (set.counter !== null || isSubSet(this.#sets.get(name))) this.revision++;
+    if (set.counter !== null || isSubCounterSet(this.#sets.get(name))) this.revision++;
     if (set.partitions.length === 0) this.#sets.delete(name);
     else this.#sets.set(name, set);
     this.encoded = this.#encode();
@@ -96,9 +96,9 @@ export class SaltSets {
   }
 
   /** The sub-counters of a key; null: it has none. */
-  subSetOf(key: Uint8Array): SubSet | null {
+  subCounterSetOf(key: Uint8Array): SubCounterSet | null {
     const set = this.#sets.size === 0 ? undefined : this.#sets.get(toLatin1(key));
-    return isSubSet(set) ? set : null;
+    return isSubCounterSet(set) ? set : null;
   }
 
   /** User keys (latin1) and their sets. */

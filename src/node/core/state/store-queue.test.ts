@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
-import { type StoreRead, StoreReads } from './store-queue.ts';
+import { type StoreRead, StoreReadQueue } from './store-queue.ts';
 
 /** A store that answers when it is told to. */
 function bench(most: number) {
   const inStore: StoreRead[] = [];
   const finished: number[] = [];
-  const reads = new StoreReads(most, (read) => inStore.push(read));
+  const reads = new StoreReadQueue(most, (read) => inStore.push(read));
   const make = (n: number): StoreRead => ({
     kind: 'get',
     key: Uint8Array.of(n),

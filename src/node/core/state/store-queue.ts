@@ -41,27 +41,27 @@ export type StoreEffect =
 export type StoreRead = Extract<StoreEffect, { kind: 'get' }>;
 
 /** Places of started reads before they are freed. */
-const TRIM = 4_096;
+const COMPACT_THRESHOLD = 4_096;
 
-interface Queued {
+interface QueuedRead {
   readonly read: StoreRead;
-  readonly wanted: () => boolean;
+  readonly isWanted: () => boolean;
 }
 
 /** First in, first out, without moving everything at each step. */
 class Queue {
-  #items: Queued[] = [];
+  #items: QueuedRead[] = [];
   #head = 0;
 
-  push(item: Queued): void {
+  push(item: QueuedRead): void {
     this.#items.push(item);
   }
 
-  shift(): Queued | undefined {
+  shift(): QueuedRead | undefined {
     const item = this.#items[this.#head];
     if (item === undefined) return undefined;
     this.#head++;
-    if (this.#head === this.#items.length || this.#head >= TRIM) {
+    if (this.#head === this.#items.length || this.#head >= COMPACT_THRESHOLD) {
       this.#items = this.#items.slice(this.#head);
       this.#head = 0;
     }
@@ -70,17 +70,17 @@ class Queue {
 }
 
 /** Queue of reads in front of the store. */
-export class StoreReads {
-  readonly #most: number;
+export class StoreReadQueue {
+  readonly #concurrencyMax: number;
   readonly #start: (read: StoreRead) => void;
   #running = 0;
   readonly #urgent = new Queue();
-  readonly #patient = new Queue();
+  readonly #normal = new Queue();
 
   /** `start` hands a read to the store. */
-  constructor(most: number, start: (read: StoreRead) => void) {
-    assert(most >= 1, 'something is read');
-    this.#most = most;
+  constructor(concurrencyMax: number, start: (read: StoreRead) => void) {
+    assert(concurrencyMax >= 1, 'something is read');
+    this.#concurrencyMax = concurrencyMax;
     this.#start = start;
   }
 
@@ -88,15 +88,15 @@ export class StoreReads {
    * Reads a value for a client, now or later: as of the call or of a later state. If `wanted` says no when its turn has
    * come, it is dropped and its `done` is never called.
    */
-  add(read: StoreRead, wanted: () => boolean): void {
-    if (this.#running < this.#most) this.#begin(read);
-    else this.#patient.push({ read, wanted });
+  add(read: StoreRead, isWanted: () => boolean): void {
+    if (this.#running < this.#concurrencyMax) this.#begin(read);
+    else this.#normal.push({ read, isWanted });
   }
 
   /** Reads what the log cannot go on without, before everything that clients wait for. */
   addUrgent(read: StoreRead): void {
-    if (this.#running < this.#most) this.#begin(read);
-    else this.#urgent.push({ read, wanted: () => true });
+    if (this.#running < this.#concurrencyMax) this.#begin(read);
+    else this.#urgent.push({ read, isWanted: () => true });
   }
 
   #begin(read: StoreRead): void {
@@ -107,17 +107,17 @@ export class StoreReads {
       done: (error, value) => {
         this.#running--;
         assert(this.#running >= 0, 'a read ends once');
-        this.#next();
+        this.#startQueued();
         read.done(error, value);
       },
     });
   }
 
-  #next(): void {
-    while (this.#running < this.#most) {
-      const queued = this.#urgent.shift() ?? this.#patient.shift();
+  #startQueued(): void {
+    while (this.#running < this.#concurrencyMax) {
+      const queued = this.#urgent.shift() ?? this.#normal.shift();
       if (queued === undefined) return;
-      if (queued.wanted()) this.#begin(queued.read);
+      if (queued.isWanted()) this.#begin(queued.read);
     }
   }
 }

@@ -5,12 +5,12 @@
 
 import { asBuffer, readU64, writeU64 } from '../../../common/bytes.ts';
 import type { Command, KeyCommand, SaltCommand, WriteCommand } from './entry.ts';
-import { RECORD_MARK } from './layout.ts';
+import { INTERNAL_KEY_PREFIX } from './layout.ts';
 import type { CounterSet } from './salt-sets.ts';
 
 const OPEN = 0;
 const CLOSED = 1;
-const STATE_AT = 18;
+const STATE_OFFSET = 18;
 const HEAD_BYTES = 19;
 const ID_DIGITS = 12;
 
@@ -19,18 +19,18 @@ export function makeSetId(unique: string, delta: bigint): number {
   return 2 * (1 + Number.parseInt(unique.slice(0, ID_DIGITS), 16)) + (delta === 0n ? 0 : 1);
 }
 
-function takesAnything(id: number): boolean {
+function acceptsAnyDelta(id: number): boolean {
   return id % 2 === 0;
 }
 
-function rowName(state: number, { id, delta }: CounterSet, key: Uint8Array): Buffer {
+function buildRowKey(state: number, { id, delta }: CounterSet, key: Uint8Array): Buffer {
   const buffer = Buffer.alloc(HEAD_BYTES + key.byteLength);
   // Records of idempotency keys have their length there.
-  buffer[0] = RECORD_MARK;
-  buffer[1] = RECORD_MARK;
+  buffer[0] = INTERNAL_KEY_PREFIX;
+  buffer[1] = INTERNAL_KEY_PREFIX;
   writeU64(buffer, 2, id);
   buffer.writeBigInt64LE(delta, 10);
-  buffer[STATE_AT] = state;
+  buffer[STATE_OFFSET] = state;
   buffer.set(key, HEAD_BYTES);
   return buffer;
 }
@@ -39,20 +39,20 @@ function rowName(state: number, { id, delta }: CounterSet, key: Uint8Array): Buf
  * User key of a sub-counter while it is open: u8 0xff, u8 0xff, u64 id of its set, i64 what each of its increments adds, 0 for anything, u8 0, user
  * key of the counter.
  */
-export function openSubRow(counter: CounterSet, key: Uint8Array): Buffer {
-  return rowName(OPEN, counter, key);
+export function openSubCounterKey(counter: CounterSet, key: Uint8Array): Buffer {
+  return buildRowKey(OPEN, counter, key);
 }
 
 /** The same of one that is closed: with u8 1. */
-export function closedSubRow(counter: CounterSet, key: Uint8Array): Buffer {
-  return rowName(CLOSED, counter, key);
+export function closedSubCounterKey(counter: CounterSet, key: Uint8Array): Buffer {
+  return buildRowKey(CLOSED, counter, key);
 }
 
 /** The beginning of both. */
-export const SUB_ROWS: Uint8Array = Buffer.of(RECORD_MARK, RECORD_MARK);
+export const SUB_COUNTER_PREFIX: Uint8Array = Buffer.of(INTERNAL_KEY_PREFIX, INTERNAL_KEY_PREFIX);
 
 /** What such a row is of. */
-export interface SubRow {
+export interface SubCounterKey {
   readonly counter: CounterSet;
   readonly isOpen: boolean;
   /** User key of the counter. */
@@ -60,15 +60,15 @@ export interface SubRow {
 }
 
 /** Reads the user key of a sub-counter. */
-export function readSubRow(row: Uint8Array): SubRow {
+export function parseSubCounterKey(row: Uint8Array): SubCounterKey {
   const buffer = asBuffer(row);
   const counter = { id: readU64(buffer, 2), delta: buffer.readBigInt64LE(10) };
-  return { counter, isOpen: buffer[STATE_AT] === OPEN, key: buffer.subarray(HEAD_BYTES) };
+  return { counter, isOpen: buffer[STATE_OFFSET] === OPEN, key: buffer.subarray(HEAD_BYTES) };
 }
 
 /** An increment of a sub-counter: one that is not open takes none, and none takes another delta than that of its set. */
-export function subIncrement(id: number, key: Uint8Array, delta: bigint): WriteCommand {
-  const row = openSubRow({ id, delta: takesAnything(id) ? 0n : delta }, key);
+export function buildSubCounterIncrement(id: number, key: Uint8Array, delta: bigint): WriteCommand {
+  const row = openSubCounterKey({ id, delta: acceptsAnyDelta(id) ? 0n : delta }, key);
   const items: KeyCommand[] = [
     { kind: 'check', key: row, condition: { kind: 'exists' } },
     { kind: 'increment', key: row, delta, expiresAt: 0 },
@@ -79,7 +79,8 @@ export function subIncrement(id: number, key: Uint8Array, delta: bigint): WriteC
 /** The user keys whose values such a command may change, or depends on. */
 export function saltKeys(command: SaltCommand): readonly Uint8Array[] {
   const { kind, salted } = command;
-  if (kind === 'sub') return [openSubRow(command.counter, salted), closedSubRow(command.counter, salted)];
+  if (kind === 'sub')
+    return [openSubCounterKey(command.counter, salted), closedSubCounterKey(command.counter, salted)];
   return kind === 'salt' && command.set.counter === null ? [] : [salted];
 }
 

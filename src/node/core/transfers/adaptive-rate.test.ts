@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
-import { AdaptiveRate, ALONE_MS } from './adaptive-rate.ts';
+import { AdaptiveRate, NO_CLIENTS_MS } from './adaptive-rate.ts';
 
 const MIB = 1024 * 1024;
 const RATE = 64 * MIB;
-const LEAST = 512 * 1024;
+const RATE_MIN = 512 * 1024;
 
 /** How things are: what clients' requests take at a pace of copies (null: there are none), how late timers run, what copies use of their limit. */
-interface Weather {
+interface Conditions {
   readonly tookMs?: (bytesPerSecond: number) => number;
   readonly lateMs?: number;
   readonly part?: number;
@@ -14,13 +14,13 @@ interface Weather {
 
 /** A node with ticks of 20 ms. */
 function node(rate = RATE) {
-  const adaptive = new AdaptiveRate(LEAST);
+  const adaptive = new AdaptiveRate(RATE_MIN);
   let [now, moved] = [0, 0];
-  return (seconds: number, { tookMs, lateMs = 0, part = 1 }: Weather): number => {
+  return (seconds: number, { tookMs, lateMs = 0, part = 1 }: Conditions): number => {
     for (const end = now + seconds * 1_000; now < end; now += 20) {
       adaptive.tick(now, lateMs, rate, moved);
       moved += (part * adaptive.limit * 20) / 1_000;
-      if (tookMs) adaptive.answered(tookMs(part * adaptive.limit));
+      if (tookMs) adaptive.recordLatency(tookMs(part * adaptive.limit));
     }
     return adaptive.limit;
   };
@@ -28,17 +28,17 @@ function node(rate = RATE) {
 
 it('has the whole rate without clients, however late its own copying makes timers', () => {
   const run = node();
-  expect(run(ALONE_MS / 1_000 + 0.3, { part: 0 })).toBe(RATE);
+  expect(run(NO_CLIENTS_MS / 1_000 + 0.3, { part: 0 })).toBe(RATE);
   expect(run(10, { lateMs: 200 })).toBe(RATE);
 });
 
 it('begins slowly among clients, and has the whole rate after some seconds in which they take as long as ever', () => {
   const run = node();
   const slowAnyway = { tookMs: () => 30, lateMs: 10 };
-  expect(run(3, { ...slowAnyway, part: 0 })).toBe(4 * LEAST);
+  expect(run(3, { ...slowAnyway, part: 0 })).toBe(4 * RATE_MIN);
   expect(run(5, slowAnyway)).toBe(RATE);
   // Nothing to copy: the next one begins slowly.
-  expect(run(1, { ...slowAnyway, part: 0 })).toBe(4 * LEAST);
+  expect(run(1, { ...slowAnyway, part: 0 })).toBe(4 * RATE_MIN);
 });
 
 it('settles at the pace from which on clients wait, and takes the rate again when they have gone', () => {
@@ -67,24 +67,24 @@ it('gives way to clients who come during a move, down to the least, where it lea
   const run = node();
   run(3, {});
   const limits = Array.from({ length: 60 }, () => run(0.26, { tookMs: () => 15 }));
-  expect(Math.min(...limits)).toBeLessThanOrEqual(1.5 * LEAST);
-  expect(Math.min(...limits)).toBeGreaterThanOrEqual(LEAST);
+  expect(Math.min(...limits)).toBeLessThanOrEqual(1.5 * RATE_MIN);
+  expect(Math.min(...limits)).toBeGreaterThanOrEqual(RATE_MIN);
   expect(limits.at(-1)).toBe(RATE);
 });
 
 it('does not take clients who get no answer at all for none', () => {
   let now = 0;
-  const adaptive = new AdaptiveRate(LEAST, () => now);
+  const adaptive = new AdaptiveRate(RATE_MIN, () => now);
   for (let moved = 0; now < 2_000; now += 20) {
     adaptive.tick(now, 0, RATE, moved);
     moved += adaptive.limit / 50;
-    expect(adaptive.limit).toBeLessThanOrEqual(4 * LEAST);
+    expect(adaptive.limit).toBeLessThanOrEqual(4 * RATE_MIN);
   }
 });
 
 it('never stands still, and has no least above the rate', () => {
   let tookMs = 1;
   const worseAndWorse = { tookMs: () => (tookMs *= 1.1) };
-  expect(node()(10, worseAndWorse)).toBe(LEAST);
-  expect(node(LEAST / 2)(10, worseAndWorse)).toBe(LEAST / 2);
+  expect(node()(10, worseAndWorse)).toBe(RATE_MIN);
+  expect(node(RATE_MIN / 2)(10, worseAndWorse)).toBe(RATE_MIN / 2);
 });

@@ -13,10 +13,10 @@ function sendAll(
 ): number {
   const before = budget.sentBytes;
   for (let now = from; now < from + ms; now += 20) {
-    if (tookMs) budget.answered(tookMs(now));
+    if (tookMs) budget.recordLatency(tookMs(now));
     budget.refill(now, rate);
     const chunk = budget.chunkBytes(true);
-    while (budget.send(chunk, true, X)) budget.sentBytes += chunk;
+    while (budget.reserveSend(chunk, true, X)) budget.sentBytes += chunk;
   }
   return budget.sentBytes - before;
 }
@@ -45,15 +45,15 @@ it('gives way where clients wait, with smaller chunks, down to two whole chunks 
   expect(sent).toBeLessThan(34_000);
   // What was lost has to be replaced all the same.
   expect(budget.chunkBytes(false)).toBe(1_600);
-  expect([1, 2, 3].map(() => budget.send(80_000, false, X))).toEqual([true, true, true]);
+  expect([1, 2, 3].map(() => budget.reserveSend(80_000, false, X))).toEqual([true, true, true]);
 });
 
 it('keeps what is urgent and the two directions of moves apart', () => {
   const budget = new TransferBudget(4_000, 500);
   budget.refill(0, 500);
-  expect([budget.send(500, true, X), budget.send(500, true, X)]).toEqual([true, false]);
-  expect([budget.receive(500, X), budget.receive(500, X)]).toEqual([true, false]);
-  expect([1, 2, 3].map(() => budget.send(500, false, X))).toEqual([true, true, false]);
+  expect([budget.reserveSend(500, true, X), budget.reserveSend(500, true, X)]).toEqual([true, false]);
+  expect([budget.reserveReceive(500, X), budget.reserveReceive(500, X)]).toEqual([true, false]);
+  expect([1, 2, 3].map(() => budget.reserveSend(500, false, X))).toEqual([true, true, false]);
 });
 
 it('holds to a rate of moves above its own, for what is urgent as well', () => {
@@ -62,7 +62,7 @@ it('holds to a rate of moves above its own, for what is urgent as well', () => {
   budget.refill(10_000, 5_000);
   for (const moves of [true, false]) {
     let sent = 0;
-    while (budget.send(100, moves, X)) sent += 100;
+    while (budget.reserveSend(100, moves, X)) sent += 100;
     expect(sent).toBe(1_200);
   }
 });
@@ -70,11 +70,11 @@ it('holds to a rate of moves above its own, for what is urgent as well', () => {
 it('lets a chunk through that is more than a second’s worth, in its time', () => {
   const budget = new TransferBudget(1_000_000, 1_000);
   budget.refill(0, 100);
-  expect(budget.receive(1_000, X)).toBe(true);
+  expect(budget.reserveReceive(1_000, X)).toBe(true);
   budget.refill(9_900, 100);
-  expect(budget.receive(1_000, X)).toBe(false);
+  expect(budget.reserveReceive(1_000, X)).toBe(false);
   budget.refill(10_000, 100);
-  expect(budget.receive(1_000, X)).toBe(true);
+  expect(budget.reserveReceive(1_000, X)).toBe(true);
 });
 
 it('serves those who wait in turns, whoever asks first', () => {
@@ -82,7 +82,8 @@ it('serves those who wait in turns, whoever asks first', () => {
   const served = new Map([X, Y, Z].map((who) => [who, 0]));
   for (let now = 20; now <= 60_000; now += 20) {
     budget.refill(now, 1_000);
-    for (const who of served.keys()) if (budget.send(1_000, true, who)) served.set(who, served.get(who)! + 1);
+    for (const who of served.keys())
+      if (budget.reserveSend(1_000, true, who)) served.set(who, served.get(who)! + 1);
   }
   const counts = [...served.values()];
   expect(Math.min(...counts)).toBeGreaterThanOrEqual(19);
@@ -92,29 +93,29 @@ it('serves those who wait in turns, whoever asks first', () => {
 it('lets nobody wait behind one who has gone, nor where there is enough for all', () => {
   const budget = new TransferBudget(1_000_000, 1_000);
   budget.refill(0, 1_000);
-  expect([budget.receive(1_000, X), budget.receive(1_000, Y)]).toEqual([true, false]);
+  expect([budget.reserveReceive(1_000, X), budget.reserveReceive(1_000, Y)]).toEqual([true, false]);
   budget.refill(1_000, 1_000);
   // It is the turn of Y, which asks no more.
-  expect(budget.receive(1_000, X)).toBe(false);
+  expect(budget.reserveReceive(1_000, X)).toBe(false);
   budget.refill(2_001, 1_000);
-  expect(budget.receive(1_000, X)).toBe(true);
+  expect(budget.reserveReceive(1_000, X)).toBe(true);
   budget.refill(3_001, 12_000);
-  expect(budget.receive(600, Y)).toBe(true);
-  expect(budget.receive(400, X)).toBe(true);
+  expect(budget.reserveReceive(600, Y)).toBe(true);
+  expect(budget.reserveReceive(400, X)).toBe(true);
 });
 
 it('counts what was really sent and received', () => {
   const budget = new TransferBudget(1_000_000, 1_000);
   budget.refill(0, 1_000);
-  expect(budget.send(1_000, true, X)).toBe(true);
-  budget.sentLess(900, true);
-  expect([budget.send(900, true, X), budget.send(1, true, X)]).toEqual([true, false]);
-  expect(budget.receive(1_000, X)).toBe(true);
-  budget.receivedLess(-1_000);
+  expect(budget.reserveSend(1_000, true, X)).toBe(true);
+  budget.refundSend(900, true);
+  expect([budget.reserveSend(900, true, X), budget.reserveSend(1, true, X)]).toEqual([true, false]);
+  expect(budget.reserveReceive(1_000, X)).toBe(true);
+  budget.refundReceive(-1_000);
   budget.refill(1_500, 1_000);
-  expect(budget.receive(1_000, X)).toBe(false);
+  expect(budget.reserveReceive(1_000, X)).toBe(false);
   budget.refill(2_000, 1_000);
-  expect(budget.receive(1_000, X)).toBe(true);
+  expect(budget.reserveReceive(1_000, X)).toBe(true);
 });
 
 it('takes a copy on the node of a voter for a replacement', () => {

@@ -14,10 +14,10 @@ import {
 import { AdaptiveRate } from './adaptive-rate.ts';
 
 /** Who has not asked again for so long, ms, does not wait any more; everybody asks at every tick. */
-const GONE_MS = 1_000;
+const WAITER_TIMEOUT_MS = 1_000;
 
 /** What more was needed than was taken is waited for, but for no longer than that, s: nobody is given up for it. */
-const DEBT_S = 5;
+const DEBT_S_MAX = 5;
 
 /** What was not used is kept for so long, s. */
 const BURST_S = 0.25;
@@ -25,14 +25,14 @@ const BURST_S = 0.25;
 /** The node does nothing else while it reads, checks and packs a chunk: of a small rate chunks are smaller, this part of a second's worth. */
 const CHUNK_S = 1 / 32;
 /** But no smaller than this part of a whole one. */
-const CHUNK_LEAST = 1 / 16;
+const CHUNK_FRACTION_MIN = 1 / 16;
 /** So many whole chunks per second may be moved however long clients wait. */
-const LEAST_CHUNKS = 2;
+const CHUNKS_PER_SECOND_MIN = 2;
 
 /** Whoever takes part in a transfer: the identity of its object is its place in the queue. */
 type Claimant = object;
 
-class Bucket {
+class TokenBucket {
   #tokens: number;
   #rate: number;
   readonly #chunk: number;
@@ -43,10 +43,10 @@ class Bucket {
   constructor(rate: number, chunk: number) {
     this.#rate = rate;
     this.#chunk = chunk;
-    this.#tokens = this.#most;
+    this.#tokens = this.#capacity;
   }
 
-  get #most(): number {
+  get #capacity(): number {
     return Math.max(this.#rate * BURST_S, this.#chunk);
   }
 
@@ -55,26 +55,27 @@ class Bucket {
     this.#now = now;
     this.#rate = rate;
     this.add((rate * elapsed) / 1_000);
-    for (const [who, { at }] of this.#waiting) if (now - at > GONE_MS) this.#waiting.delete(who);
+    for (const [claimant, { at }] of this.#waiting)
+      if (now - at > WAITER_TIMEOUT_MS) this.#waiting.delete(claimant);
   }
 
   /** Gives back what was taken and not needed; negative: so much more was needed, which the next ones wait for. */
   add(bytes: number): void {
-    const tokens = Math.min(this.#most, this.#tokens + bytes);
-    this.#tokens = Math.max(tokens, -this.#rate * DEBT_S);
+    const tokens = Math.min(this.#capacity, this.#tokens + bytes);
+    this.#tokens = Math.max(tokens, -this.#rate * DEBT_S_MAX);
   }
 
-  take(bytes: number, who: Claimant): boolean {
+  take(bytes: number, claimant: Claimant): boolean {
     let ahead = 0;
-    for (const [other, wanted] of this.#waiting) {
-      if (other === who) break;
-      ahead += wanted.bytes;
+    for (const [other, waiter] of this.#waiting) {
+      if (other === claimant) break;
+      ahead += waiter.bytes;
     }
     if (this.#tokens < ahead + bytes) {
-      this.#waiting.set(who, { bytes, at: this.#now });
+      this.#waiting.set(claimant, { bytes, at: this.#now });
       return false;
     }
-    this.#waiting.delete(who);
+    this.#waiting.delete(claimant);
     this.#tokens -= bytes;
     return true;
   }
@@ -91,23 +92,23 @@ export class TransferBudget {
   readonly #urgentRate: number;
   readonly #chunk: number;
   readonly #adaptive: AdaptiveRate;
-  readonly #urgent: Bucket;
-  readonly #outward: Bucket;
-  readonly #inward: Bucket;
+  readonly #urgent: TokenBucket;
+  readonly #outbound: TokenBucket;
+  readonly #inbound: TokenBucket;
 
   /** `chunk`: what is taken at a time, at most. `openMs`: how long the oldest request of a client has been open; null: none is. */
-  constructor(urgentRate: number, chunk: number, openMs?: () => number | null) {
+  constructor(urgentRate: number, chunk: number, oldestRequestMs?: () => number | null) {
     this.#urgentRate = urgentRate;
     this.#chunk = chunk;
-    this.#adaptive = new AdaptiveRate(LEAST_CHUNKS * chunk, openMs);
-    this.#urgent = new Bucket(urgentRate, chunk);
-    this.#outward = new Bucket(LEAST_CHUNKS * chunk, chunk);
-    this.#inward = new Bucket(LEAST_CHUNKS * chunk, chunk);
+    this.#adaptive = new AdaptiveRate(CHUNKS_PER_SECOND_MIN * chunk, oldestRequestMs);
+    this.#urgent = new TokenBucket(urgentRate, chunk);
+    this.#outbound = new TokenBucket(CHUNKS_PER_SECOND_MIN * chunk, chunk);
+    this.#inbound = new TokenBucket(CHUNKS_PER_SECOND_MIN * chunk, chunk);
   }
 
   /** A client's request was answered after so many ms. */
-  answered(tookMs: number): void {
-    this.#adaptive.answered(tookMs);
+  recordLatency(latencyMs: number): void {
+    this.#adaptive.recordLatency(latencyMs);
   }
 
   /** Time has passed, at a timer that ran so much late; `moveRate` is that of the cluster for moves. */
@@ -116,10 +117,10 @@ export class TransferBudget {
     const received = this.receivedBytes + this.receivedLogBytes;
     this.#adaptive.tick(now, lateMs, moveRate, Math.max(sent, received));
     // The default is no rate that anybody has chosen for repairs.
-    const isSet = moveRate !== MOVE_SETTINGS.bytesPerSecond;
-    this.#urgent.refill(now, Math.max(this.#urgentRate, isSet ? moveRate : this.moveLimit));
-    this.#outward.refill(now, this.moveLimit);
-    this.#inward.refill(now, this.moveLimit);
+    const isCustomRate = moveRate !== MOVE_SETTINGS.bytesPerSecond;
+    this.#urgent.refill(now, Math.max(this.#urgentRate, isCustomRate ? moveRate : this.moveLimit));
+    this.#outbound.refill(now, this.moveLimit);
+    this.#inbound.refill(now, this.moveLimit);
   }
 
   /** Bytes per second that moves may use now, in each direction. */
@@ -128,29 +129,29 @@ export class TransferBudget {
   }
 
   /** How many bytes of rows the next chunk should have. */
-  chunkBytes(moves: boolean): number {
-    const fitting = Math.max(this.moveLimit * CHUNK_S, this.#chunk * CHUNK_LEAST);
-    return moves ? Math.min(this.#chunk, Math.ceil(fitting)) : this.#chunk;
+  chunkBytes(isForMove: boolean): number {
+    const fitting = Math.max(this.moveLimit * CHUNK_S, this.#chunk * CHUNK_FRACTION_MIN);
+    return isForMove ? Math.min(this.#chunk, Math.ceil(fitting)) : this.#chunk;
   }
 
   /** Takes the room to send so much; false: it is not `who`'s turn yet, and it has to ask again at the next tick. */
-  send(bytes: number, moves: boolean, who: Claimant): boolean {
-    return (moves ? this.#outward : this.#urgent).take(bytes, who);
+  reserveSend(bytes: number, isForMove: boolean, claimant: Claimant): boolean {
+    return (isForMove ? this.#outbound : this.#urgent).take(bytes, claimant);
   }
 
   /** Gives room back that was taken to send and not needed, or owes what more was sent (negative). */
-  sentLess(bytes: number, moves: boolean): void {
-    (moves ? this.#outward : this.#urgent).add(bytes);
+  refundSend(bytes: number, isForMove: boolean): void {
+    (isForMove ? this.#outbound : this.#urgent).add(bytes);
   }
 
   /** Takes the room to receive so much of a move; false: it is not `who`'s turn yet, and it has to ask again at the next tick. */
-  receive(bytes: number, who: Claimant): boolean {
-    return this.#inward.take(bytes, who);
+  reserveReceive(bytes: number, claimant: Claimant): boolean {
+    return this.#inbound.take(bytes, claimant);
   }
 
   /** The same as `sentLess`, of what was received. */
-  receivedLess(bytes: number): void {
-    this.#inward.add(bytes);
+  refundReceive(bytes: number): void {
+    this.#inbound.add(bytes);
   }
 }
 

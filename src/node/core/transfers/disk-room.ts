@@ -4,34 +4,34 @@
  * INVARIANT: a transfer that was given up for want of room, which its removal gives back, is not begun again before there is more room than
  * it has had.
  */
-export class DiskRoom {
+export class DiskHeadroom {
   readonly #reserveBytes: number;
   /** Free bytes below which none is taken. */
-  #wantedBytes: number;
+  #requiredBytes: number;
   #freeBytes = Number.POSITIVE_INFINITY;
 
   constructor(reserveBytes: number) {
     this.#reserveBytes = reserveBytes;
-    this.#wantedBytes = reserveBytes;
+    this.#requiredBytes = reserveBytes;
   }
 
-  look(freeBytes: number): void {
+  update(freeBytes: number): void {
     this.#freeBytes = freeBytes;
-    if (freeBytes >= this.#wantedBytes) this.#wantedBytes = this.#reserveBytes;
+    if (freeBytes >= this.#requiredBytes) this.#requiredBytes = this.#reserveBytes;
   }
 
   /** No transfers are taken now. */
-  get full(): boolean {
-    return this.#freeBytes < this.#wantedBytes;
+  get isExhausted(): boolean {
+    return this.#freeBytes < this.#requiredBytes;
   }
 
   /** The disk has nothing to spare: nothing is kept on it that could be done without. */
-  get tight(): boolean {
+  get isBelowReserve(): boolean {
     return this.#freeBytes < this.#reserveBytes;
   }
 
   /** A transfer was given up; `bytes` of it had come. */
-  gaveUp(bytes: number): void {
-    this.#wantedBytes = Math.max(this.#wantedBytes, this.#freeBytes + this.#reserveBytes) + bytes;
+  onTransferAborted(bytes: number): void {
+    this.#requiredBytes = Math.max(this.#requiredBytes, this.#freeBytes + this.#reserveBytes) + bytes;
   }
 }

@@ -1,7 +1,7 @@
 /** What a leader does for those who are being filled from it, and what it does not do. */
 import { describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
-import { DiskRoom } from './disk-room.ts';
+import { DiskHeadroom } from './disk-room.ts';
 import { WalHolds } from './wal-holds.ts';
 
 const KIB = 1024;
@@ -15,7 +15,9 @@ function withLearner(): CoreBench {
   bench.learning.add('d');
   bench.lead('a', 1, bench.trio);
   bench.advance(500);
-  expect(bench.node('a').driver.leadership!.leader.levelLearners()).toEqual([bench.node('d').replicaName.id]);
+  expect(bench.node('a').driver.leadership!.leader.caughtUpLearners()).toEqual([
+    bench.node('d').replicaName.id,
+  ]);
   return bench;
 }
 
@@ -34,11 +36,11 @@ describe('writers', () => {
     bench.node('d').disk = false;
     write(bench, 1, 3_000);
     bench.advance(600);
-    expect(a.core.figures().slowedPartitions).toBe(1);
+    expect(a.core.stats().slowedPartitions).toBe(1);
     expect(a.eventNames.filter((name) => name.startsWith('writers_'))).toEqual(['writers_slowed']);
     bench.node('d').disk = true;
     bench.advance(2_000);
-    expect(a.core.figures().slowedPartitions).toBe(0);
+    expect(a.core.stats().slowedPartitions).toBe(0);
     expect(a.eventNames.filter((name) => name.startsWith('writers_'))).toEqual([
       'writers_slowed',
       'writers_not_slowed',
@@ -48,7 +50,7 @@ describe('writers', () => {
   it('are not slowed down for a learner whose disk is full', () => {
     const bench = withLearner();
     const a = bench.node('a');
-    bench.node('d').core.diskFullChanged(true);
+    bench.node('d').core.setDiskFull(true);
     write(bench, 1, 3_000);
     bench.advance(1_000);
     expect(a.eventNames).not.toContain('writers_slowed');
@@ -59,7 +61,7 @@ describe('the WAL', () => {
   it('is kept from the opening of a snapshot until its receiver follows', () => {
     const bench = withLearner();
     const [a, , c] = bench.trio;
-    a.core.walSize(0, 1_000, () => 1);
+    a.core.onWalSize(0, 1_000, () => 1);
     bench.cut.add('c');
     write(bench, 1, 600, 8 * KIB);
     bench.advance(200);
@@ -68,25 +70,25 @@ describe('the WAL', () => {
     bench.cut.delete('c');
     bench.advance(1_000);
     expect(c.eventNames).toContain('snapshot_started');
-    a.core.walSize(0, 5_000, () => 1);
-    expect(a.core.holds.bytes).toBe(4_000);
+    a.core.onWalSize(0, 5_000, () => 1);
+    expect(a.core.walHolds.bytes).toBe(4_000);
     c.disk = true;
     bench.advance(2_000);
     expect(c.eventNames).toContain('snapshot_installed');
-    expect(a.core.holds.bytes).toBe(0);
+    expect(a.core.walHolds.bytes).toBe(0);
   });
 
   it('is kept up to the bound, and no further', () => {
     const holds = new WalHolds(1_000);
-    holds.wrote(500);
+    holds.setWrittenBytes(500);
     holds.begin('r');
-    holds.wrote(1_500);
-    expect([holds.bytes, holds.of('r')]).toEqual([1_000, { grown: 1_000, most: 1_000 }]);
-    holds.wrote(1_501);
-    expect([holds.bytes, holds.of('r')]).toEqual([0, null]);
+    holds.setWrittenBytes(1_500);
+    expect([holds.bytes, holds.get('r')]).toEqual([1_000, { heldBytes: 1_000, bytesMax: 1_000 }]);
+    holds.setWrittenBytes(1_501);
+    expect([holds.bytes, holds.get('r')]).toEqual([0, null]);
     // Another snapshot begins anew.
     holds.begin('r');
-    holds.wrote(1_600);
+    holds.setWrittenBytes(1_600);
     expect(holds.bytes).toBe(99);
     holds.end('r');
     expect(holds.bytes).toBe(0);
@@ -113,7 +115,7 @@ describe('a new learner', () => {
 
   it('is sent a snapshot where the log would be longer than the rows', () => {
     const bench = filled(160, 64 * KIB);
-    const { receivedBytes, receivedLogBytes } = bench.node('d').core.figures();
+    const { receivedBytes, receivedLogBytes } = bench.node('d').core.stats();
     expect(bench.node('d').eventNames).toContain('snapshot_installed');
     expect(receivedBytes).toBeGreaterThan(64 * KIB);
     expect(receivedBytes + receivedLogBytes).toBeLessThan(200 * KIB);
@@ -127,33 +129,33 @@ describe('a new learner', () => {
       const bench = filled(count, rowsBytes);
       const learner = bench.node('d');
       expect(learner.eventNames).not.toContain('snapshot_installed');
-      expect(learner.core.figures().receivedLogBytes).toBeGreaterThan(count * 64 * KIB);
+      expect(learner.core.stats().receivedLogBytes).toBeGreaterThan(count * 64 * KIB);
       expect(learner.replica.copiedBytes).toBeGreaterThan(count * 64 * KIB);
-      expect(bench.node('a').core.figures().sentLogBytes).toBeGreaterThan(count * 64 * KIB);
+      expect(bench.node('a').core.stats().sentLogBytes).toBeGreaterThan(count * 64 * KIB);
     }
   });
 });
 
 describe('room for copies', () => {
   it('is there above the reserve', () => {
-    const room = new DiskRoom(100);
-    expect(room.full).toBe(false);
-    room.look(99);
-    expect(room.full).toBe(true);
-    room.look(100);
-    expect(room.full).toBe(false);
+    const room = new DiskHeadroom(100);
+    expect(room.isExhausted).toBe(false);
+    room.update(99);
+    expect(room.isExhausted).toBe(true);
+    room.update(100);
+    expect(room.isExhausted).toBe(false);
   });
 
   it('is not there for a copy that was given up, before there is more than it had', () => {
-    const room = new DiskRoom(100);
-    room.look(90);
-    room.gaveUp(5_000);
-    room.look(5_090);
-    expect([room.full, room.tight]).toEqual([true, false]);
-    room.look(5_190);
-    expect(room.full).toBe(false);
-    room.look(150);
-    expect(room.full).toBe(false);
+    const room = new DiskHeadroom(100);
+    room.update(90);
+    room.onTransferAborted(5_000);
+    room.update(5_090);
+    expect([room.isExhausted, room.isBelowReserve]).toEqual([true, false]);
+    room.update(5_190);
+    expect(room.isExhausted).toBe(false);
+    room.update(150);
+    expect(room.isExhausted).toBe(false);
   });
 
   it('is not there on a node that still takes writes: what has come is removed, and nothing more is taken', () => {
@@ -167,22 +169,22 @@ describe('room for copies', () => {
     bench.node('a').replica.log.evict(65, 0);
     const d = bench.node('d');
     // So that it comes chunk by chunk.
-    d.core.transfers.receivedLess(-100 * MIB);
+    d.core.transfers.refundReceive(-100 * MIB);
     bench.cut.delete('d');
     for (let tick = 0; tick < 500 && d.core.transfers.receivedBytes === 0; tick++) bench.advance(20);
     expect(d.replica.copiedBytes).toBeGreaterThan(0);
-    d.core.diskSpace(RESERVE - 1);
+    d.core.onDiskSpace(RESERVE - 1);
     bench.advance(5_000);
     expect(d.eventNames).toContain('snapshot_given_up');
     expect(d.eventNames.filter((name) => name === 'snapshot_started')).toHaveLength(1);
     expect(d.rows.size).toBe(0);
-    expect([d.core.room.full, d.core.diskFull]).toEqual([true, false]);
+    expect([d.core.diskHeadroom.isExhausted, d.core.diskFull]).toEqual([true, false]);
     expect(d.eventNames).toContain('no_room_for_copies');
     // The space of what was removed is not enough.
-    d.core.diskSpace(RESERVE + MIB / 2);
+    d.core.onDiskSpace(RESERVE + MIB / 2);
     bench.advance(5_000);
     expect(d.replica.machine.appliedIndex).toBe(0);
-    d.core.diskSpace(100 * MIB);
+    d.core.onDiskSpace(100 * MIB);
     bench.advance(5_000);
     expect(d.replica.machine.appliedIndex).toBe(65);
   });
@@ -193,7 +195,7 @@ describe('room for copies', () => {
     bench.lead('a', 1, bench.nodes.slice(0, 2));
     write(bench, 1, 50);
     const [, , c] = bench.trio;
-    c.core.diskSpace(0);
+    c.core.onDiskSpace(0);
     bench.cut.delete('c');
     bench.advance(1_000);
     expect(c.replica.machine.appliedIndex).toBe(51);

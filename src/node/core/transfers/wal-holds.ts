@@ -6,52 +6,53 @@
  */
 
 /** What is held for one replica: bytes written since it began, of how many at most. */
-export interface Hold {
-  readonly grown: number;
-  readonly most: number;
+export interface WalHold {
+  readonly heldBytes: number;
+  readonly bytesMax: number;
 }
 
 /** The holds of one node, by replica id. */
 export class WalHolds {
   readonly #bytesMax: number;
   /** What had been written when a hold began. */
-  readonly #since = new Map<string, number>();
-  #written = 0;
+  readonly #writtenAtStart = new Map<string, number>();
+  #writtenBytes = 0;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
   /** Takes note of the bytes that were written to the WAL since the process began. */
-  wrote(written: number): void {
-    this.#written = written;
+  setWrittenBytes(writtenBytes: number): void {
+    this.#writtenBytes = writtenBytes;
   }
 
   /** Keeps what is written from now on. What was held for this replica before is not needed any more. */
   begin(replica: string): void {
-    this.#since.set(replica, this.#written);
+    this.#writtenAtStart.set(replica, this.#writtenBytes);
   }
 
   end(replica: string): void {
-    this.#since.delete(replica);
+    this.#writtenAtStart.delete(replica);
   }
 
   has(replica: string): boolean {
-    return this.#since.has(replica);
+    return this.#writtenAtStart.has(replica);
   }
 
   /** What is held for a replica; null: nothing, or it was more than may be. */
-  of(replica: string): Hold | null {
-    const since = this.#since.get(replica);
-    if (since === undefined) return null;
-    const grown = this.#written - since;
-    return grown > this.#bytesMax ? null : { grown, most: this.#bytesMax };
+  get(replica: string): WalHold | null {
+    const writtenAtStart = this.#writtenAtStart.get(replica);
+    if (writtenAtStart === undefined) return null;
+    const heldBytes = this.#writtenBytes - writtenAtStart;
+    return heldBytes > this.#bytesMax ? null : { heldBytes, bytesMax: this.#bytesMax };
   }
 
   /** Bytes at the end of the WAL that are held, for all of them. */
   get bytes(): number {
-    let most = 0;
-    for (const replica of this.#since.keys()) most = Math.max(most, this.of(replica)?.grown ?? 0);
-    return most;
+    let largest = 0;
+    for (const replica of this.#writtenAtStart.keys())
+      largest = Math.max(largest, this.get(replica)?.heldBytes ?? 0);
+    return largest;
   }
 }

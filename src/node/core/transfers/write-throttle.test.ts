@@ -10,12 +10,12 @@ function run(offered: number, taken: number, seconds: number, lag = 20_000) {
   let open = 0;
   for (let now = 0; now < seconds * 1_000; now += 10) {
     open += offered / 100;
-    for (; open >= 1 && pace.take(now); open -= 1) {
+    for (; open >= 1 && pace.tryAcquire(now); open -= 1) {
       last += 1;
       written += 1;
     }
     match = Math.min(last, match + taken / 100);
-    pace.look(now, last, [{ id: 'l', match: Math.floor(match) }]);
+    pace.updateLearners(now, last, [{ id: 'l', match: Math.floor(match) }]);
     open = Math.min(open, 1_000);
   }
   return { lag: last - match, perSecond: written / seconds, pace };
@@ -41,19 +41,19 @@ describe('writers', () => {
   it('go on a little though it takes nothing, and are free once it is not heard of', () => {
     const { pace } = run(5_000, 0, 9);
     expect(pace.limit).toBe(20);
-    pace.look(9_000, 100_000, []);
+    pace.updateLearners(9_000, 100_000, []);
     expect(pace.limit).toBe(Number.POSITIVE_INFINITY);
-    expect(pace.take(9_000)).toBe(true);
+    expect(pace.tryAcquire(9_000)).toBe(true);
   });
 
   it('are free once it has taken nothing for ten seconds, until it takes something again', () => {
     const { pace } = run(5_000, 0, 11);
     expect(pace.limit).toBe(Number.POSITIVE_INFINITY);
-    pace.look(60_000, 200_000, [{ id: 'l', match: 0 }]);
-    pace.look(61_000, 205_000, [{ id: 'l', match: 0 }]);
+    pace.updateLearners(60_000, 200_000, [{ id: 'l', match: 0 }]);
+    pace.updateLearners(61_000, 205_000, [{ id: 'l', match: 0 }]);
     expect(pace.limit).toBe(Number.POSITIVE_INFINITY);
-    pace.look(62_000, 210_000, [{ id: 'l', match: 500 }]);
-    pace.look(63_000, 215_000, [{ id: 'l', match: 1_500 }]);
+    pace.updateLearners(62_000, 210_000, [{ id: 'l', match: 500 }]);
+    pace.updateLearners(63_000, 215_000, [{ id: 'l', match: 1_500 }]);
     expect(pace.limit).toBe(800);
   });
 });
@@ -70,26 +70,26 @@ describe('while the WAL is kept for a snapshot, writers', () => {
     let freely = 0;
     for (let now = 0; now < seconds * 1_000; now += 10) {
       open = Math.min(1_000, open + offered / 100);
-      for (; open >= 1 && pace.take(now); open -= 1) {
+      for (; open >= 1 && pace.tryAcquire(now); open -= 1) {
         last += 1;
         grown += 1_000;
       }
       grown += others / 100;
-      pace.lookAtHold(now, last, { grown, most: MOST });
-      if (!pace.isSlowed) freely = grown;
+      pace.updateHold(now, last, { heldBytes: grown, bytesMax: MOST });
+      if (!pace.isThrottled) freely = grown;
     }
     return { grown, freely, pace };
   }
 
   it('are left alone up to half of what may be kept', () => {
-    expect(hold(1_000, 0, 49).pace.isSlowed).toBe(false);
+    expect(hold(1_000, 0, 49).pace.isThrottled).toBe(false);
     expect(hold(1_000, 0, 600).freely).toBeGreaterThan(MOST / 2);
   });
 
   it('are slowed down near that, so that it is never too much', () => {
     for (const seconds of [60, 120, 200]) {
       const { grown, pace } = hold(10_000, 0, seconds);
-      expect(pace.isSlowed).toBe(true);
+      expect(pace.isThrottled).toBe(true);
       expect(grown).toBeLessThan(MOST);
     }
     expect(hold(2_000, 300_000, 120).grown).toBeLessThan(MOST);
@@ -97,7 +97,7 @@ describe('while the WAL is kept for a snapshot, writers', () => {
 
   it('are free again when it is over', () => {
     const { pace } = hold(10_000, 0, 60);
-    pace.lookAtHold(60_000, 0, null);
-    expect(pace.isSlowed).toBe(false);
+    pace.updateHold(60_000, 0, null);
+    expect(pace.isThrottled).toBe(false);
   });
 });

@@ -5,7 +5,7 @@
  * INVARIANT: who is not heard of, has a full disk, or has taken nothing for `STALLED_MS`, slows nobody down.
  */
 
-import type { Hold } from './wal-holds.ts';
+import type { WalHold } from './wal-holds.ts';
 
 /** A learner this close to the end of the log holds nobody up. */
 export const NEAR_ENTRIES = 256;
@@ -14,16 +14,16 @@ const HORIZON_MS = 10_000;
 /** Rates are taken over at least so long, ms. */
 const WINDOW_MS = 500;
 /** Of what the learner takes, so much is left to writers. */
-const SHARE = 0.8;
+const WRITER_SHARE = 0.8;
 /** Writers are never slowed down below that, per second. */
-const LEAST_PER_SECOND = 20;
+const WRITES_PER_SECOND_MIN = 20;
 /** What was not used is kept for so long, ms. */
 const BURST_MS = 50;
 /** A learner that has taken nothing for so long, ms, slows nobody down before it takes something again. */
 export const STALLED_MS = 10_000;
 /** The part of what may be held from which on writers are slowed down, and how long the rest has to last at any time, s. */
-const HELD_FREELY = 0.5;
-const HELD_LASTS_S = 60;
+const HOLD_THROTTLE_FRACTION = 0.5;
+const HOLD_HORIZON_S = 60;
 
 /** A learner that takes entries, as its leader sees it. */
 export interface LearnerMatch {
@@ -49,22 +49,22 @@ export class WriteThrottle {
   readonly #stalls = new Map<string, Stall>();
   /** By learner: writes per second. */
   readonly #limits = new Map<string, number>();
-  #heldSample: { readonly at: number; readonly grown: number; readonly last: number } | null = null;
-  #heldLimit = Number.POSITIVE_INFINITY;
+  #holdSample: { readonly at: number; readonly heldBytes: number; readonly last: number } | null = null;
+  #holdLimit = Number.POSITIVE_INFINITY;
   #tokens = 0;
   #refilledAt = 0;
 
   /** Writes per second that are taken; infinite: nobody is slowed down. */
   get limit(): number {
-    return this.#limits.size === 0 ? this.#heldLimit : Math.min(this.#heldLimit, ...this.#limits.values());
+    return this.#limits.size === 0 ? this.#holdLimit : Math.min(this.#holdLimit, ...this.#limits.values());
   }
 
-  get isSlowed(): boolean {
+  get isThrottled(): boolean {
     return this.limit !== Number.POSITIVE_INFINITY;
   }
 
   /** Looks at the learners that take entries now, and at the end of the log. */
-  look(now: number, last: number, learners: readonly LearnerMatch[]): void {
+  updateLearners(now: number, last: number, learners: readonly LearnerMatch[]): void {
     for (const id of this.#stalls.keys())
       if (!learners.some((learner) => learner.id === id)) {
         this.#stalls.delete(id);
@@ -75,7 +75,7 @@ export class WriteThrottle {
       if (last - match <= NEAR_ENTRIES || this.#isStalled(id, match, now)) this.#forget(id);
       else if (before === undefined) this.#samples.set(id, { at: now, match, last });
       else if (now - before.at >= WINDOW_MS) {
-        this.#judge(id, now, before, { at: now, match, last });
+        this.#adjustLimit(id, now, before, { at: now, match, last });
         this.#samples.set(id, { at: now, match, last });
       }
     }
@@ -93,45 +93,45 @@ export class WriteThrottle {
     this.#limits.delete(id);
   }
 
-  #judge(id: string, now: number, before: Sample, { match, last }: Sample): void {
+  #adjustLimit(id: string, now: number, before: Sample, { match, last }: Sample): void {
     const elapsed = now - before.at;
-    const taken = match - before.match;
-    const gained = taken - (last - before.last);
+    const replicated = match - before.match;
+    const gained = replicated - (last - before.last);
     const isNearInTime = gained * (HORIZON_MS / elapsed) >= last - match;
     // Once slowed down, writers stay so until it is near: else the two would take turns.
     if (isNearInTime && !this.#limits.has(id)) return;
-    this.#limits.set(id, Math.max(LEAST_PER_SECOND, (taken * SHARE * 1_000) / elapsed));
+    this.#limits.set(id, Math.max(WRITES_PER_SECOND_MIN, (replicated * WRITER_SHARE * 1_000) / elapsed));
   }
 
   /**
    * Looks at what the WAL keeps for a transfer of this partition that is under way; null: nothing. The WAL is that of all partitions of the
    * node: of its growth these writers give up the same part as all would have to.
    */
-  lookAtHold(now: number, last: number, hold: Hold | null): void {
-    if (hold === null || hold.grown < hold.most * HELD_FREELY) {
-      this.#heldSample = null;
-      this.#heldLimit = Number.POSITIVE_INFINITY;
+  updateHold(now: number, last: number, hold: WalHold | null): void {
+    if (hold === null || hold.heldBytes < hold.bytesMax * HOLD_THROTTLE_FRACTION) {
+      this.#holdSample = null;
+      this.#holdLimit = Number.POSITIVE_INFINITY;
       return;
     }
-    const { grown, most } = hold;
-    const before = this.#heldSample;
-    if (before !== null && grown >= before.grown && now - before.at < WINDOW_MS) return;
-    this.#heldSample = { at: now, grown, last };
-    if (before === null || grown < before.grown) return;
+    const { heldBytes, bytesMax } = hold;
+    const before = this.#holdSample;
+    if (before !== null && heldBytes >= before.heldBytes && now - before.at < WINDOW_MS) return;
+    this.#holdSample = { at: now, heldBytes, last };
+    if (before === null || heldBytes < before.heldBytes) return;
     const seconds = (now - before.at) / 1_000;
-    const growth = (grown - before.grown) / seconds;
-    const allowed = (most - grown) / HELD_LASTS_S;
+    const growth = (heldBytes - before.heldBytes) / seconds;
+    const allowed = (bytesMax - heldBytes) / HOLD_HORIZON_S;
     const entries = (last - before.last) / seconds;
-    if (growth <= allowed && this.#heldLimit === Number.POSITIVE_INFINITY) return;
-    this.#heldLimit = Math.max(LEAST_PER_SECOND, (entries * allowed) / Math.max(1, growth));
+    if (growth <= allowed && this.#holdLimit === Number.POSITIVE_INFINITY) return;
+    this.#holdLimit = Math.max(WRITES_PER_SECOND_MIN, (entries * allowed) / Math.max(1, growth));
   }
 
   /** Takes the room for a write; false: none is taken now. */
-  take(now: number): boolean {
+  tryAcquire(now: number): boolean {
     const { limit } = this;
     if (limit === Number.POSITIVE_INFINITY) return true;
-    const most = Math.max(1, (limit * BURST_MS) / 1_000);
-    this.#tokens = Math.min(most, this.#tokens + (limit * (now - this.#refilledAt)) / 1_000);
+    const tokensMax = Math.max(1, (limit * BURST_MS) / 1_000);
+    this.#tokens = Math.min(tokensMax, this.#tokens + (limit * (now - this.#refilledAt)) / 1_000);
     this.#refilledAt = now;
     if (this.#tokens < 1) return false;
     this.#tokens -= 1;

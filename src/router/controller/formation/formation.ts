@@ -25,7 +25,7 @@ export interface Formation {
   readonly waitingFor: string;
 }
 
-function carriesData(node: NodeState): boolean {
+function hasData(node: NodeState): boolean {
   return node.clusterId !== '' || node.knownTopology !== null || node.reports.size > 0;
 }
 
@@ -36,8 +36,8 @@ function clusterOf(node: NodeState): string {
 /** One step while the store has no cluster record. */
 export function stepFormation(context: Context, newClusterId: string): Formation {
   const attached = context.nodes.attached().filter((node) => context.nodes.live(node.id) !== null);
-  const withData = attached.filter(carriesData);
-  if (withData.length > 0) return bringBack(context, withData);
+  const withData = attached.filter(hasData);
+  if (withData.length > 0) return restoreCluster(context, withData);
   const { initialNodes } = context.options.bootstrap;
   const founders = attached.filter(({ register }) => !register.joins);
   if (founders.length < initialNodes) {
@@ -46,11 +46,11 @@ export function stepFormation(context: Context, newClusterId: string): Formation
     const missing = `${initialNodes - founders.length} more of ${initialNodes} nodes`;
     return { mode: 'waiting', waitingFor: missing + others };
   }
-  return form(context, founders, newClusterId);
+  return formCluster(context, founders, newClusterId);
 }
 
 /** Restores the cluster record from what the nodes were last pushed. */
-function bringBack(context: Context, nodes: readonly NodeState[]): Formation {
+function restoreCluster(context: Context, nodes: readonly NodeState[]): Formation {
   const clusters = [...new Set(nodes.map(clusterOf).filter((id) => id !== ''))];
   if (clusters.length > 1) {
     return { mode: 'fatal', waitingFor: `nodes of different clusters: ${clusters.sort().join(', ')}` };
@@ -70,7 +70,7 @@ function bringBack(context: Context, nodes: readonly NodeState[]): Formation {
   }
   const { clusterId, partitions, replicationFactor, acks = null, moves = null } = newest;
   const access = topologies.reduce<StoredAccess | null>((later, one) => laterAccess(later, one.access), null);
-  if (!context.store.busy('cluster')) {
+  if (!context.store.isBusy('cluster')) {
     emit(context, 'warn', 'cluster_record_rebuilt', { clusterId, partitions, replicationFactor });
     context.store.writeCluster({
       clusterId,
@@ -90,18 +90,18 @@ function hasPartitions(context: Context): boolean {
   const { partitions } = context.options.bootstrap;
   if (context.store.partitions().length > 0) return true;
   return Array.from({ length: partitions }).some((_, partition) =>
-    context.store.busy(`partition/${partition}`),
+    context.store.isBusy(`partition/${partition}`),
   );
 }
 
 /** Creates what is missing: partition records in chunks, then the cluster record. */
-function form(context: Context, nodes: readonly NodeState[], clusterId: string): Formation {
+function formCluster(context: Context, nodes: readonly NodeState[], clusterId: string): Formation {
   const { bootstrap, bootstrapChunk } = context.options;
   const { partitions } = bootstrap;
   const missing: number[] = [];
-  let busy = context.store.busy('cluster');
+  let busy = context.store.isBusy('cluster');
   for (let partition = 0; partition < partitions; partition += 1) {
-    if (context.store.busy(`partition/${partition}`)) busy = true;
+    if (context.store.isBusy(`partition/${partition}`)) busy = true;
     else if (context.store.partition(partition) === null) missing.push(partition);
   }
   const progress = `${partitions - missing.length} of ${partitions} partition records`;
@@ -124,7 +124,7 @@ function form(context: Context, nodes: readonly NodeState[], clusterId: string):
     const first = placement.leaders[partition]!;
     // The voter that should lead first stands first.
     const order = [first, ...placement.voters[partition]!.filter((node) => node !== first)];
-    const voters = order.map((node) => context.nodes.mintReplica(node, context.random));
+    const voters = order.map((node) => context.nodes.allocateReplica(node, context.random));
     const record = bootstrapRecord(partition, voters);
     checkTransition(null, record);
     return { key: `partition/${partition}`, revision: 1, value: record };

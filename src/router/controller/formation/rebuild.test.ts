@@ -33,7 +33,7 @@ describe('a store that has lost everything', () => {
     for (let partition = 0; partition < 4; partition += 1) cluster.write(partition, 2);
     cluster.run(200);
     const before = cluster.store.records();
-    const { clusterId } = cluster.runs[0]!.controller.topology();
+    const { clusterId } = cluster.instances[0]!.controller.topology();
     cluster.stopControllers();
     cluster.store.restore([]);
     const { controller } = cluster.start({}, 9);
@@ -50,11 +50,11 @@ describe('a store that has lost everything', () => {
 
   it('is rebuilt above a reservation that only the router has heard of', () => {
     const cluster = settledCluster();
-    const known = cluster.runs[0]!.controller.topology();
+    const known = cluster.instances[0]!.controller.topology();
     const lost = { ...known.records[0]!, epoch: 40, leader: null, established: false };
     cluster.stopControllers();
     cluster.store.restore([]);
-    cluster.start({}, 9).controller.routerKnows({ ...known, records: [lost] });
+    cluster.start({}, 9).controller.observeRouterTopology({ ...known, records: [lost] });
     cluster.until('rebuild', () => cluster.settled(), 5_000);
     expect(cluster.store.record(lost.partition).epoch).toBeGreaterThan(40);
   });
@@ -103,7 +103,7 @@ describe('a store that has lost everything', () => {
     Object.assign(a!, { voters: [old[0]!, fresh], previousVoters: old.slice(0, 2) });
     cluster.start({}, 9);
     cluster.run(3_000);
-    const status = cluster.runs[0]!.controller.status().partitions[0]!;
+    const status = cluster.instances[0]!.controller.status().partitions[0]!;
     expect(status.unavailable).toMatch(/1 of 2 voters heard of; waiting for n9/);
     expect(cluster.store.records()).toEqual([]);
   });
@@ -126,7 +126,7 @@ describe('a store that went back in time', () => {
     cluster.until('all served above the lost epochs', () => {
       return cluster.settled() && lost.every((old) => cluster.store.record(old.partition).epoch >= old.epoch);
     });
-    expect(cluster.named('store_has_forgotten').length).toBeGreaterThan(0);
+    expect(cluster.eventsNamed('store_has_forgotten').length).toBeGreaterThan(0);
     for (const old of lost) {
       const record = cluster.store.record(old.partition);
       if (old.epoch > 1) expect(record.epoch).toBeGreaterThan(old.epoch);
@@ -196,7 +196,9 @@ describe('a store that went back in time', () => {
     for (const { node } of [stays!, leaves!]) cluster.node(node).restart();
     cluster.run(5_000);
     expect(cluster.store.record(0).leader?.node).not.toBe(stays!.node);
-    expect(cluster.runs[0]!.controller.status().partitions[0]!.unavailable).toMatch(/waiting for .*(n\d)/);
+    expect(cluster.instances[0]!.controller.status().partitions[0]!.unavailable).toMatch(
+      /waiting for .*(n\d)/,
+    );
     for (const { node } of [leader!, { node: newcomer! }]) cluster.node(node).restart();
     cluster.until('rebuild', () => cluster.settled(), 5_000);
     expect(cluster.store.record(0).voters.map(({ node }) => node)).toContain(newcomer);
@@ -280,7 +282,7 @@ describe('a store that went back in time', () => {
     cluster.node(leader!.node).restart();
     cluster.linked = () => true;
     cluster.until('rebuild', () => cluster.settled(), 5_000);
-    expect(cluster.named('store_has_forgotten')).not.toEqual([]);
+    expect(cluster.eventsNamed('store_has_forgotten')).not.toEqual([]);
   });
 
   it('is noticed by promises of its own epoch for another reservation', () => {
@@ -299,7 +301,7 @@ describe('a store that went back in time', () => {
     ]);
     cluster.start({}, 9);
     cluster.until('rebuild', () => cluster.settled(), 5_000);
-    expect(cluster.named('record_rebuilt')).toHaveLength(1);
+    expect(cluster.eventsNamed('record_rebuilt')).toHaveLength(1);
     expect(cluster.store.record(0).epoch).toBe(3);
   });
 });

@@ -18,7 +18,7 @@ import {
 } from '../state/index.ts';
 
 /** Nodes that run have all been heard by then: what is still missing needs a person. */
-const TELL_AFTER_MS = 5_000;
+const LOG_AFTER_MS = 5_000;
 
 /** A promise or a record that once was in a store: at `epoch` these sets were reserved. */
 interface Evidence {
@@ -32,14 +32,14 @@ interface Evidence {
   readonly led: boolean;
 }
 
-function ofReport(report: ReplicaReport): Evidence {
+function evidenceFromReport(report: ReplicaReport): Evidence {
   const { configuration, voters, previousVoters } = report;
   const epoch = report.promiseEpoch;
   const established = report.ledEpoch === epoch && report.established;
   return { epoch, configuration, voters, previousVoters, established, led: report.lastEpoch === epoch };
 }
 
-function ofRecord(record: PartitionRecord): Evidence {
+function evidenceFromRecord(record: PartitionRecord): Evidence {
   const { epoch, configuration, voters, previousVoters, established, leader } = record;
   return { epoch, configuration, voters, previousVoters, established, led: leader !== null };
 }
@@ -57,10 +57,10 @@ function reportsOf(context: Context, partition: number): Map<string, ReplicaRepo
 }
 
 /** What the highest evidence says, or what is missing to know it. */
-type Finding = Pick<Evidence, 'voters' | 'previousVoters' | 'configuration'>;
+type RebuiltSets = Pick<Evidence, 'voters' | 'previousVoters' | 'configuration'>;
 
-function unheard(set: readonly Replica[], heard: ReadonlyMap<string, ReplicaReport>): Replica[] {
-  return set.filter((replica) => !heard.has(replica.id));
+function silentReplicas(set: readonly Replica[], reports: ReadonlyMap<string, ReplicaReport>): Replica[] {
+  return set.filter((replica) => !reports.has(replica.id));
 }
 
 /** Evidence with the same configuration and voters belongs together. */
@@ -81,9 +81,9 @@ function covers(one: Evidence, others: readonly Evidence[]): boolean {
  * Returns, of the evidence at the highest epoch, the part that holds: a store that went back may have reserved one epoch
  * twice, for different sets. That of a leader's entry wins; else sets that cover all; else everybody has to be heard.
  */
-function settle(
+function resolveEvidence(
   highest: readonly Evidence[],
-  silent: (set: readonly Replica[]) => Replica[],
+  awaitedReplicas: (set: readonly Replica[]) => Replica[],
 ): Evidence[] | string {
   const group = (key: string): Evidence[] => highest.filter((evidence) => groupKey(evidence) === key);
   if (new Set(highest.map(groupKey)).size === 1) return [...highest];
@@ -91,7 +91,9 @@ function settle(
   if (led.size === 1) return group([...led][0]!);
   const covering = highest.find((evidence) => covers(evidence, highest));
   if (covering !== undefined) return group(groupKey(covering));
-  const missing = silent(highest.flatMap((evidence) => [...evidence.voters, ...evidence.previousVoters]));
+  const missing = awaitedReplicas(
+    highest.flatMap((evidence) => [...evidence.voters, ...evidence.previousVoters]),
+  );
   if (missing.length > 0) {
     const nodes = new Set(missing.map((replica) => replica.node));
     return `promises of one epoch disagree; waiting for ${[...nodes].join(', ')}`;
@@ -100,33 +102,34 @@ function settle(
   return group(groupKey(last));
 }
 
-function find(
+function findVoterSets(
   evidence: readonly Evidence[],
-  heard: ReadonlyMap<string, ReplicaReport>,
+  reports: ReadonlyMap<string, ReplicaReport>,
   isLost: (replica: Replica) => boolean,
-): Finding | string {
+): RebuiltSets | string {
   const known = evidence.filter(({ voters }) => voters.length > 0);
   if (known.length === 0) return 'no node has told of this partition';
   const epoch = Math.max(...known.map((one) => one.epoch));
-  const settled = settle(
+  const resolved = resolveEvidence(
     known.filter((one) => one.epoch === epoch),
-    (set) => unheard(set, heard).filter((replica) => !isLost(replica)),
+    (set) => silentReplicas(set, reports).filter((replica) => !isLost(replica)),
   );
-  if (typeof settled === 'string') return settled;
-  const { voters, configuration } = settled[0]!;
+  if (typeof resolved === 'string') return resolved;
+  const { voters, configuration } = resolved[0]!;
   const established =
-    settled.some((one) => one.established) ||
-    isHeldByQuorum({ epoch, configuration, voters }, ({ id }) => heard.get(id));
+    resolved.some((one) => one.established) ||
+    isHeldByQuorum({ epoch, configuration, voters }, ({ id }) => reports.get(id));
   // A promise that was raised by an append knows no previous voters; one that was sealed does.
-  const paired = settled.find((one) => one.previousVoters.length > 0);
+  const paired = resolved.find((one) => one.previousVoters.length > 0);
   const previousVoters = established ? [] : (paired?.previousVoters ?? []);
   for (const [name, set] of quorumSets(voters, previousVoters)) {
-    const silent = unheard(set, heard);
+    const silent = silentReplicas(set, reports);
     const have = set.length - silent.length;
     if (have >= quorumSize(set.length)) continue;
     const nodes = silent.map((replica) => replica.node).join(', ');
-    const canCome = have + silent.filter((replica) => !isLost(replica)).length >= quorumSize(set.length);
-    const action = canCome
+    const isQuorumPossible =
+      have + silent.filter((replica) => !isLost(replica)).length >= quorumSize(set.length);
+    const action = isQuorumPossible
       ? 'start them, or mend the network to them'
       : 'too many of their replicas are lost: restore a newer backup of the topology store';
     return `${have} of ${quorumSize(set.length)} ${name} heard of; waiting for ${nodes}; ${action}`;
@@ -137,28 +140,33 @@ function find(
 /** One step of a fenced partition: writes the rebuilt record once enough has been heard, else says what is missing. */
 export function stepRebuild(context: Context, state: PartitionState, now: number): void {
   const { partition } = state;
-  const heard = reportsOf(context, partition);
-  const records = state.record === null ? state.hearsay : [...state.hearsay, state.record];
-  const evidence = [...[...heard.values()].map(ofReport), ...records.map(ofRecord)];
-  const found = find(evidence, heard, (replica) => context.nodes.health(partition, replica) === 'lost');
-  if (typeof found === 'string') {
-    state.unavailable = `fenced until rebuilt: ${found}`;
-    state.fenced ??= { since: now, told: '' };
-    if (now - state.fenced.since < TELL_AFTER_MS || state.fenced.told === found) return;
-    state.fenced.told = found;
-    return emit(context, 'error', 'partition_fenced', { partition, reason: found });
+  const reports = reportsOf(context, partition);
+  const records =
+    state.record === null ? state.unverifiedRecords : [...state.unverifiedRecords, state.record];
+  const evidence = [...[...reports.values()].map(evidenceFromReport), ...records.map(evidenceFromRecord)];
+  const result = findVoterSets(
+    evidence,
+    reports,
+    (replica) => context.nodes.health(partition, replica) === 'lost',
+  );
+  if (typeof result === 'string') {
+    state.unavailableReason = `fenced until rebuilt: ${result}`;
+    state.fenced ??= { since: now, loggedReason: '' };
+    if (now - state.fenced.since < LOG_AFTER_MS || state.fenced.loggedReason === result) return;
+    state.fenced.loggedReason = result;
+    return emit(context, 'error', 'partition_fenced', { partition, reason: result });
   }
   state.fenced = null;
-  const epoch = Math.max(state.promiseHeard, ...evidence.map((one) => one.epoch)) + 1;
+  const epoch = Math.max(state.highestPromise, ...evidence.map((one) => one.epoch)) + 1;
   const revisions = records.map((record) => record.revision);
   const next: PartitionRecord = {
     partition,
     revision: Math.max(context.store.revisionOf(`partition/${partition}`), ...revisions) + REVISION_JUMP,
     epoch,
     reservationId: context.random.id(),
-    configuration: found.configuration,
-    voters: found.voters,
-    previousVoters: found.previousVoters,
+    configuration: result.configuration,
+    voters: result.voters,
+    previousVoters: result.previousVoters,
     led: true,
     learners: [],
     leader: null,
@@ -166,6 +174,6 @@ export function stepRebuild(context: Context, state: PartitionState, now: number
   };
   checkRebuilt(state.record, next);
   const { configuration } = next;
-  emit(context, 'warn', 'record_rebuilt', { partition, epoch, configuration, heard: heard.size });
+  emit(context, 'warn', 'record_rebuilt', { partition, epoch, configuration, heard: reports.size });
   context.store.write([{ key: `partition/${partition}`, revision: next.revision, value: next }]);
 }

@@ -15,32 +15,32 @@ import {
   neverLed,
   type PartitionState,
   quorumSets,
+  replicasToSeal,
   sameLeader,
   sameRecord,
-  sealedReplicas,
 } from '../state/index.ts';
 
 /** Returns who has still to be heard before a found record is gone on from, or the empty text. */
-export function compareFound(context: Context, state: PartitionState): string {
+export function checkLoadedRecord(context: Context, state: PartitionState): string {
   const record = state.record!;
-  if (!state.found) return '';
-  const missing = missingOf(context, record);
-  if (missing === '') state.found = false;
+  if (!state.needsQuorumCheck) return '';
+  const missing = missingReports(context, record);
+  if (missing === '') state.needsQuorumCheck = false;
   return missing;
 }
 
-function missingOf(context: Context, record: PartitionRecord): string {
+function missingReports(context: Context, record: PartitionRecord): string {
   const health = (replica: Replica) => context.nodes.health(record.partition, replica);
   // Replicas that were never made, because all processes ended in the middle of the formation, are not waited for.
   if (neverLed(record) && record.voters.every((voter) => ['healthy', 'lost'].includes(health(voter))))
     return '';
   for (const [name, set] of quorumSets(record.voters, record.previousVoters)) {
     const have = set.filter((replica) => health(replica) === 'healthy').length;
-    const left = set.filter((replica) => health(replica) !== 'lost');
+    const remaining = set.filter((replica) => health(replica) !== 'lost');
     // One more than a quorum can do without.
-    const needed = Math.min(set.length - quorumSize(set.length) + 1, left.length);
+    const needed = Math.min(set.length - quorumSize(set.length) + 1, remaining.length);
     if (have >= needed) continue;
-    const silent = left.filter((replica) => health(replica) !== 'healthy');
+    const silent = remaining.filter((replica) => health(replica) !== 'healthy');
     const nodes = silent.map(({ node }) => node).join(', ');
     return `${have} of ${needed} ${name} heard of since the start; waiting for ${nodes}`;
   }
@@ -50,14 +50,14 @@ function missingOf(context: Context, record: PartitionRecord): string {
 /** Returns whether a replica of a found record has sworn to, or holds, what the record would have to tell of. */
 export function isContradictedByReplicas(context: Context, state: PartitionState): boolean {
   const record = state.record!;
-  if (!state.found) return false;
-  return sealedReplicas(record).some((replica) => {
+  if (!state.needsQuorumCheck) return false;
+  return replicasToSeal(record).some((replica) => {
     if (context.nodes.health(record.partition, replica) !== 'healthy') return false;
-    return saysMore(context.nodes.reportOf(record.partition, replica)!, record);
+    return reportContradicts(context.nodes.reportOf(record.partition, replica)!, record);
   });
 }
 
-function saysMore(report: ReplicaReport, record: PartitionRecord): boolean {
+function reportContradicts(report: ReplicaReport, record: PartitionRecord): boolean {
   if (record.leader !== null || report.promiseEpoch !== record.epoch) return false;
   return report.lastEpoch === record.epoch || report.reservationId !== record.reservationId;
 }
@@ -75,7 +75,8 @@ export function contradicts(other: PartitionRecord, record: PartitionRecord): bo
 /** Returns whether something heard contradicts the record: our copy is old, or the store has forgotten. */
 export function isContradicted(state: PartitionState): boolean {
   const record = state.record!;
-  if (state.promiseHeard > record.epoch) return true;
-  if (record.leader === null && state.refused === `${record.epoch}/${record.reservationId}`) return true;
-  return state.hearsay.some((other) => contradicts(other, record));
+  if (state.highestPromise > record.epoch) return true;
+  if (record.leader === null && state.refusedReservation === `${record.epoch}/${record.reservationId}`)
+    return true;
+  return state.unverifiedRecords.some((other) => contradicts(other, record));
 }

@@ -44,7 +44,7 @@ function cluster(requests: readonly number[]): LoadedLeadership[] {
 }
 
 /** What would be led where after the moves. */
-function handed(
+function applyHandovers(
   leaderships: readonly LoadedLeadership[],
   moves: readonly { partition: number; to: string }[],
 ): LoadedLeadership[] {
@@ -107,7 +107,7 @@ describe('findLoadMoves', () => {
         let busiest = Math.max(...loadsOf(leaderships).values());
         let rounds = 0;
         for (let moves = find(leaderships); moves.length > 0; moves = find(leaderships)) {
-          leaderships = handed(leaderships, moves);
+          leaderships = applyHandovers(leaderships, moves);
           const counts = [...countLeaders(NODES, leaderships).values()];
           expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(1);
           const now = Math.max(...loadsOf(leaderships).values());
@@ -127,7 +127,9 @@ describe('findLoadMoves', () => {
               .filter(({ leader, candidates }) => leader === to && candidates.includes(top[0]))
               .map(({ partition }) => [{ partition, to: top[0] }]);
             for (const back of tried) {
-              const loadsThen = loadsOf(handed(leaderships, [{ partition: one.partition, to }, ...back]));
+              const loadsThen = loadsOf(
+                applyHandovers(leaderships, [{ partition: one.partition, to }, ...back]),
+              );
               const then = Math.max(loadsThen.get(top[0])!, loadsThen.get(to)!);
               expect(then).toBeGreaterThan(top[1] - Math.max(1, mean * 0.1));
             }

@@ -86,13 +86,13 @@ function shortestPath(
     }
     const ends = next.filter((node) => counts.get(node)! <= targetCountMax);
     ends.sort((a, b) => counts.get(a)! - counts.get(b)! || (a < b ? -1 : 1));
-    if (ends[0] !== undefined) return unwind(ends[0], arrivedBy);
+    if (ends[0] !== undefined) return tracePath(ends[0], arrivedBy);
     level = next;
   }
   return [];
 }
 
-function unwind(end: string, arrivedBy: ReadonlyMap<string, Handover | null>): Handover[] {
+function tracePath(end: string, arrivedBy: ReadonlyMap<string, Handover | null>): Handover[] {
   const path: Handover[] = [];
   let handover = arrivedBy.get(end);
   while (handover !== null && handover !== undefined) {
@@ -106,7 +106,7 @@ function unwind(end: string, arrivedBy: ReadonlyMap<string, Handover | null>): H
  * Returns one hand-over that brings a leader to the nodes that are preferred, to the one with the fewest that can take it; empty when
  * none can come. `preferred` has their numbers of leaders.
  */
-export function gatherLeaders(
+export function balanceByZone(
   preferred: ReadonlyMap<string, number>,
   leaderships: readonly Leadership[],
 ): Handover[] {
@@ -121,8 +121,8 @@ export function gatherLeaders(
 }
 
 /** A node may take so much more than the mean before leaders are handed over for it, and a hand-over has to gain so much of the mean. */
-const EXCESS = 0.2;
-const GAIN = 0.1;
+const LOAD_EXCESS_MAX = 0.2;
+const LOAD_GAIN_MIN = 0.1;
 
 /**
  * Returns one hand-over, or two that swap leaders between two nodes, that take most of a node that takes more than its share of requests,
@@ -132,7 +132,7 @@ const GAIN = 0.1;
 export function balanceByLoad(
   counts: ReadonlyMap<string, number>,
   leaderships: readonly LoadedLeadership[],
-  least: number,
+  gainMin: number,
 ): Handover[] {
   const loads = new Map([...counts.keys()].map((node) => [node, 0]));
   const led = new Map<string, LoadedLeadership[]>([...counts.keys()].map((node) => [node, []]));
@@ -145,8 +145,12 @@ export function balanceByLoad(
   const mean = [...loads.values()].reduce((sum, load) => sum + load, 0) / loads.size;
   const busiest = [...loads].sort((a, b) => b[1] - a[1] || (a[0] < b[0] ? -1 : 1));
   for (const [node, load] of busiest) {
-    if (load <= mean * (1 + EXCESS)) break;
-    const handovers = bestRelief(node, { counts, loads, led }, Math.max(least, mean * GAIN));
+    if (load <= mean * (1 + LOAD_EXCESS_MAX)) break;
+    const handovers = bestLoadHandovers(
+      node,
+      { counts, loads, led },
+      Math.max(gainMin, mean * LOAD_GAIN_MIN),
+    );
     if (handovers.length > 0) return handovers;
   }
   return [];
@@ -159,7 +163,7 @@ interface LoadView {
 }
 
 /** What lowers the larger of two nodes' loads most, one of them `from`, by at least `gain`. */
-function bestRelief(from: string, { counts, loads, led }: LoadView, gain: number): Handover[] {
+function bestLoadHandovers(from: string, { counts, loads, led }: LoadView, gain: number): Handover[] {
   let best: Handover[] = [];
   let lowest = loads.get(from)! - gain;
   const consider = (to: string, shift: number, handovers: () => Handover[]): void => {

@@ -14,20 +14,20 @@ import {
   backoff,
   type Context,
   confirmEstablished,
-  countLeader,
   emit,
-  establish,
   hasReplica,
-  hearPromise,
   isAdmitted,
-  isDue,
+  isResendDue,
   neverLed,
-  noteSent,
   type PartitionState,
   quorumSets,
+  recordPromise,
+  recordSend,
+  replicasToSeal,
   reserve,
   sameSet,
-  sealedReplicas,
+  updateLeaderCount,
+  withLeader,
   writeRecord,
 } from '../state/index.ts';
 import { isInLeaderZone } from './leader-zone.ts';
@@ -45,13 +45,13 @@ export function reserveEpoch(
 ): void {
   const record = state.record!;
   const reservationId = context.random.id();
-  const epoch = Math.max(record.epoch, state.promiseHeard) + 1;
+  const epoch = Math.max(record.epoch, state.highestPromise) + 1;
   if (record.leader !== null && !record.established) state.failures += 1;
   if (state.change !== null) state.change.reservationId = reservationId;
   const next = reserve(record, { epoch, reservationId, voters });
   const fields = { partition: state.partition, epoch, reason, configuration: next.configuration };
   emit(context, state.change === null ? 'warn' : 'info', 'epoch_reserving', fields);
-  if (state.change === null) state.unavailable = reason;
+  if (state.change === null) state.unavailableReason = reason;
   writeRecord(context, state, next);
 }
 
@@ -69,32 +69,34 @@ export function leaderProblem(context: Context, state: PartitionState, now: numb
   if (health === 'lost') return `leader's replica on ${leader.node} is lost`;
   const report = context.nodes.reportOf(state.partition, leader);
   if (report?.ledEpoch !== record.epoch) {
-    const limit = backoff(context.options.ledMs, context.options.establishMsMax, state.failures);
-    return now - state.recordSince < limit ? '' : `${leader.node} does not lead after ${limit} ms`;
+    const timeoutMs = backoff(context.options.leadTimeoutMs, context.options.establishMsMax, state.failures);
+    return now - state.recordSince < timeoutMs ? '' : `${leader.node} does not lead after ${timeoutMs} ms`;
   }
   if (report.established) return '';
   // Another epoch would only begin the copy to its learner anew.
   if (leadsAlone(context, record)) return '';
   const { establishMs, establishMsMax } = context.options;
-  const limit = backoff(establishMs, establishMsMax, state.failures);
-  return now - state.recordSince < limit ? '' : `${leader.node} has committed nothing after ${limit} ms`;
+  const timeoutMs = backoff(establishMs, establishMsMax, state.failures);
+  return now - state.recordSince < timeoutMs
+    ? ''
+    : `${leader.node} has committed nothing after ${timeoutMs} ms`;
 }
 
 /** Fails an established or recorded leader over. A pair of sets that could not be established in time is reverted. */
 export function failOver(context: Context, state: PartitionState, now: number, reason: string): void {
   const record = state.record!;
   emit(context, 'warn', 'failover_started', { partition: state.partition, epoch: record.epoch, reason });
-  context.quietSince = now;
+  context.stableSince = now;
   // Nobody was asked to pause yet: nothing obliges the change to go on.
-  if (state.change !== null && state.change.prepared === undefined && state.change.reservationId === '')
+  if (state.change !== null && state.change.lastPrepare === undefined && state.change.reservationId === '')
     state.change = null;
-  const late = now - state.configurationSince >= context.options.reconfigureMs;
-  const futile = hasLostOneOfTwo(context, state.partition, record.previousVoters);
-  if (record.previousVoters.length > 0 && late && !futile) revert(context, state);
+  const isOverdue = now - state.configurationSince >= context.options.reconfigureMs;
+  const isRevertFutile = hasLostOneOfTwo(context, state.partition, record.previousVoters);
+  if (record.previousVoters.length > 0 && isOverdue && !isRevertFutile) revertReconfiguration(context, state);
   else reserveEpoch(context, state, reason);
 }
 
-function revert(context: Context, state: PartitionState): void {
+function revertReconfiguration(context: Context, state: PartitionState): void {
   const { partition, epoch, configuration, led, previousVoters } = state.record!;
   emit(context, 'warn', 'reconfiguration_reverted', { partition, epoch, configuration, led });
   if (state.change === null) state.changeFailures += 1;
@@ -134,7 +136,7 @@ export function isHeldByQuorum(
  * Takes leave of the previous voters before a failover, where those that follow hold an entry of the epoch though no leader
  * has told so. The previous voters may have dropped their replicas by a record that a restored store has forgotten.
  */
-export function confirmHeld(context: Context, state: PartitionState): boolean {
+export function confirmIfQuorumHolds(context: Context, state: PartitionState): boolean {
   const record = state.record!;
   if (record.leader === null || record.previousVoters.length === 0) return false;
   const held = isHeldByQuorum(record, (replica) =>
@@ -147,13 +149,13 @@ export function confirmHeld(context: Context, state: PartitionState): boolean {
 }
 
 /** One step of an epoch that has no leader yet: seal, wait for quorums and grace, choose the leader. */
-export function revoke(context: Context, state: PartitionState, now: number): void {
+export function stepSealing(context: Context, state: PartitionState, now: number): void {
   const record = state.record!;
-  if (record.epoch === 0 || (neverLed(record) && replaceLostUnled(context, record) !== null)) {
+  if (record.epoch === 0 || (neverLed(record) && replaceLostInitialVoters(context, record) !== null)) {
     const reason = record.epoch === 0 ? 'new partition' : 'a voter was lost before the first leader';
-    return reserveEpoch(context, state, reason, replaceLostUnled(context, record) ?? record.voters);
+    return reserveEpoch(context, state, reason, replaceLostInitialVoters(context, record) ?? record.voters);
   }
-  if (state.foundLeaderless) {
+  if (state.loadedLeaderless) {
     // Joining is for duelling controllers. Found at the start, the reservation may be all that a restored store
     // remembers of an epoch that had a leader, and equal epochs are answered again by replicas without its entries.
     reserveEpoch(context, state, 'reservation found at the start');
@@ -164,8 +166,8 @@ export function revoke(context: Context, state: PartitionState, now: number): vo
   const missing = missingQuorum(context, record, replies);
   if (missing !== '') {
     state.quorumAt = null;
-    state.unavailable = missing;
-    if (giveUpVoters(context, state, now, replies)) revert(context, state);
+    state.unavailableReason = missing;
+    if (shouldRevertVoters(context, state, now, replies)) revertReconfiguration(context, state);
     return;
   }
   state.quorumAt ??= now;
@@ -174,29 +176,29 @@ export function revoke(context: Context, state: PartitionState, now: number): vo
 }
 
 /** While nothing was ever led, lost voters are simply made anew on the same nodes; null when none is lost. */
-function replaceLostUnled(context: Context, record: PartitionRecord): Replica[] | null {
+function replaceLostInitialVoters(context: Context, record: PartitionRecord): Replica[] | null {
   let lost = false;
   const voters = record.voters.map((replica) => {
     if (context.nodes.health(record.partition, replica) !== 'lost') return replica;
     lost = true;
-    return context.nodes.mintReplica(replica.node, context.random);
+    return context.nodes.allocateReplica(replica.node, context.random);
   });
   return lost ? voters : null;
 }
 
 function sendSeals(context: Context, state: PartitionState, now: number): void {
   const { partition, epoch, reservationId, configuration, voters, previousVoters } = state.record!;
-  for (const replica of sealedReplicas(state.record!)) {
+  for (const replica of replicasToSeal(state.record!)) {
     const node = context.nodes.get(replica.node);
     if (node === undefined || !node.attached) continue;
     // It would not answer.
     if (!isAdmitted(context.store.node(node.id), node)) continue;
-    const reply = state.replies.get(replica.id);
+    const reply = state.sealReplies.get(replica.id);
     // A promise of an earlier process run holds, but its boot id could not lead: ask again.
     if (reply !== undefined && reply.boot === node.boot) continue;
-    const sent = state.sealed.get(replica.id);
-    if (!isDue(sent, now, node.stream)) continue;
-    state.sealed.set(replica.id, noteSent(context, sent, now, node.stream));
+    const sent = state.sealsSent.get(replica.id);
+    if (!isResendDue(sent, now, node.stream)) continue;
+    state.sealsSent.set(replica.id, recordSend(context, sent, now, node.stream));
     const seal = {
       partition,
       replica: replica.id,
@@ -213,8 +215,8 @@ function sendSeals(context: Context, state: PartitionState, now: number): void {
 /** The answers that count: of replicas whose node is not known dead and runs as it did when it answered. */
 function countedReplies(context: Context, state: PartitionState): Map<string, SealReply> {
   const counted = new Map<string, SealReply>();
-  for (const replica of sealedReplicas(state.record!)) {
-    const reply = state.replies.get(replica.id);
+  for (const replica of replicasToSeal(state.record!)) {
+    const reply = state.sealReplies.get(replica.id);
     if (reply === undefined || !context.nodes.isAlive(replica.node)) continue;
     const node = context.nodes.get(replica.node);
     if (node?.attached === true && node.boot !== reply.boot) continue;
@@ -239,7 +241,7 @@ function missingQuorum(context: Context, record: PartitionRecord, replies: Repli
 }
 
 /** Whether new voters that never led are to be given up because they do not answer in time. */
-function giveUpVoters(context: Context, state: PartitionState, now: number, replies: Replies): boolean {
+function shouldRevertVoters(context: Context, state: PartitionState, now: number, replies: Replies): boolean {
   const { led, previousVoters, voters } = state.record!;
   if (led || previousVoters.length === 0) return false;
   if (now - state.configurationSince < context.options.reconfigureMs) return false;
@@ -249,7 +251,7 @@ function giveUpVoters(context: Context, state: PartitionState, now: number, repl
 /** The grace of G3: replicas that may still answer are waited for, briefly. */
 function awaitsOthers(context: Context, state: PartitionState, now: number, replies: Replies): boolean {
   if (now - state.quorumAt! >= context.options.sealGraceMs) return false;
-  return sealedReplicas(state.record!).some(
+  return replicasToSeal(state.record!).some(
     (replica) =>
       !replies.has(replica.id) &&
       context.nodes.isAlive(replica.node) &&
@@ -262,8 +264,8 @@ function awaitsOldLeader(context: Context, state: PartitionState, now: number, r
   const change = state.change;
   if (change === null || change.unplanned || replies.has(change.leader.replica)) return false;
   const since = change.reservedAt ?? now;
-  const patient = now - since < context.options.requiredSealMs;
-  if (patient && context.nodes.isAlive(change.leader.node)) return true;
+  const isWithinTimeout = now - since < context.options.requiredSealMs;
+  if (isWithinTimeout && context.nodes.isAlive(change.leader.node)) return true;
   change.unplanned = true;
   emit(context, 'error', 'planned_change_became_unplanned', {
     partition: state.partition,
@@ -278,7 +280,7 @@ function awaitsOldLeader(context: Context, state: PartitionState, now: number, r
 function chooseLeader(context: Context, state: PartitionState, replies: Replies): void {
   const record = state.record!;
   let best: { replica: Replica; reply: SealReply } | null = null;
-  for (const replica of sealedReplicas(record)) {
+  for (const replica of replicasToSeal(record)) {
     const reply = replies.get(replica.id);
     if (reply === undefined) continue;
     const order = best === null ? 1 : compareLogs(reply, best.reply);
@@ -288,7 +290,7 @@ function chooseLeader(context: Context, state: PartitionState, replies: Replies)
   const { replica, reply } = best!;
   if (context.nodes.live(replica.node) === null) {
     // It has just gone: it comes back, or the detector's verdict takes its answer out of the count.
-    state.unavailable = `winner's node ${replica.node} is not connected`;
+    state.unavailableReason = `winner's node ${replica.node} is not connected`;
     return;
   }
   emit(context, 'info', 'leader_chosen', {
@@ -299,9 +301,9 @@ function chooseLeader(context: Context, state: PartitionState, replies: Replies)
     lastIndex: reply.lastIndex,
     answers: replies.size,
   });
-  countLeader(context, state, replica.node);
+  updateLeaderCount(context, state, replica.node);
   const leader = { replica: replica.id, node: replica.node, boot: reply.boot };
-  writeRecord(context, state, establish(record, leader));
+  writeRecord(context, state, withLeader(record, leader));
 }
 
 function compareLogs(a: SealReply, b: SealReply): number {
@@ -310,10 +312,10 @@ function compareLogs(a: SealReply, b: SealReply): number {
 
 /** Whether `a` is the better leader than `b` when their logs are level. */
 function winsTie(context: Context, state: PartitionState, a: Replica, b: Replica): boolean {
-  const better = rank(context, state, a);
-  const present = rank(context, state, b);
-  for (const [index, value] of better.entries()) {
-    if (value !== present[index]!) return value < present[index]!;
+  const rankA = rank(context, state, a);
+  const rankB = rank(context, state, b);
+  for (const [index, value] of rankA.entries()) {
+    if (value !== rankB[index]!) return value < rankB[index]!;
   }
   return a.id < b.id;
 }
@@ -321,34 +323,34 @@ function winsTie(context: Context, state: PartitionState, a: Replica, b: Replica
 /** Smaller is better, first difference decides. */
 function rank(context: Context, state: PartitionState, replica: Replica): number[] {
   const record = state.record!;
-  const no = (condition: boolean): number => (condition ? 0 : 1);
+  const penaltyUnless = (condition: boolean): number => (condition ? 0 : 1);
   const first = record.configuration === 1 && state.lastLeader === null;
   return [
-    no(hasReplica(record.voters, replica.id)),
-    no(context.nodes.live(replica.node) !== null),
-    no(!context.nodes.isDraining(replica.node)),
-    no(state.change?.preferred === replica.id),
-    no(isInLeaderZone(context, replica.node)),
-    no(state.lastLeader?.replica === replica.id),
-    no(first && record.voters[0]!.id === replica.id),
+    penaltyUnless(hasReplica(record.voters, replica.id)),
+    penaltyUnless(context.nodes.live(replica.node) !== null),
+    penaltyUnless(!context.nodes.isDraining(replica.node)),
+    penaltyUnless(state.change?.preferred === replica.id),
+    penaltyUnless(isInLeaderZone(context, replica.node)),
+    penaltyUnless(state.lastLeader?.replica === replica.id),
+    penaltyUnless(first && record.voters[0]!.id === replica.id),
     context.leaderCounts.get(replica.node) ?? 0,
   ];
 }
 
 /** Takes an answer to a Seal. A refusal is remembered; `partition-steps.ts` then asks the store what is true. */
-export function takeSealReply(context: Context, state: PartitionState, node: string, reply: SealReply): void {
+export function onSealReply(context: Context, state: PartitionState, node: string, reply: SealReply): void {
   const record = state.record;
-  if (!reply.accepted) hearPromise(state, reply.promiseEpoch);
+  if (!reply.accepted) recordPromise(state, reply.promiseEpoch);
   if (record === null || record.leader !== null) return;
   if (reply.epoch !== record.epoch || reply.reservationId !== record.reservationId) return;
-  const replica = sealedReplicas(record).find((candidate) => candidate.id === reply.replica);
+  const replica = replicasToSeal(record).find((candidate) => candidate.id === reply.replica);
   if (replica === undefined || replica.node !== node) return;
   if (reply.accepted) {
-    state.replies.set(replica.id, reply);
+    state.sealReplies.set(replica.id, reply);
     return;
   }
   state.verifiedRevision = 0;
-  state.refused = `${reply.epoch}/${reply.reservationId}`;
+  state.refusedReservation = `${reply.epoch}/${reply.reservationId}`;
   const { epoch, promiseEpoch } = reply;
   emit(context, 'warn', 'seal_refused', { partition: state.partition, node, epoch, promiseEpoch });
 }

@@ -5,5 +5,5 @@
 export { spreadLeaders } from './balance-rule.ts';
 export { balanceLeaders, drainLeaders } from './balance-steps.ts';
 export * from './failover.ts';
-export { bestTarget, countChanges, finishChange, prepare, startChange } from './planned-change.ts';
-export { leadsAlone, strayOn } from './two-voters.ts';
+export { bestTarget, countChanges, finishChange, startChange, stepPrepare } from './planned-change.ts';
+export { findStrayReplica, leadsAlone } from './two-voters.ts';

@@ -2,9 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import {
   configure,
-  type Lab,
+  createMovesFixture,
   LIMIT_MS,
-  lab,
+  type MovesFixture,
   PARTITIONS,
 } from '../../../../test/support/fixtures/moves-lab.ts';
 import { CONTROLLER_DEFAULTS } from '../state/index.ts';
@@ -12,28 +12,28 @@ import { CONTROLLER_DEFAULTS } from '../state/index.ts';
 const SIX = ['a1', 'a2', 'b1', 'b2', 'c1', 'c2'];
 
 /** The first letter of a node is its zone. */
-function zoned(nodes: readonly string[]): Lab {
-  return lab(
+function zoned(nodes: readonly string[]): MovesFixture {
+  return createMovesFixture(
     nodes,
     {},
     nodes.map((id) => id[0]!),
   );
 }
 
-function leaders({ cluster }: Lab): string[] {
+function leaders({ cluster }: MovesFixture): string[] {
   return cluster.store.records().map(({ leader }) => leader?.node ?? '');
 }
 
-function ledIn(one: Lab, prefix: string): number {
+function ledIn(one: MovesFixture, prefix: string): number {
   return leaders(one).filter((id) => id.startsWith(prefix)).length;
 }
 
 /** Lets leaders go where they belong, and checks that they stay there. */
-function rest({ cluster }: Lab, ms = 8_000): void {
+function expectStableLeaders({ cluster }: MovesFixture, ms = 8_000): void {
   cluster.run(ms);
-  const changes = cluster.named('leader_chosen').length;
+  const changes = cluster.eventsNamed('leader_chosen').length;
   cluster.run(ms);
-  expect(cluster.named('leader_chosen')).toHaveLength(changes);
+  expect(cluster.eventsNamed('leader_chosen')).toHaveLength(changes);
   expect(cluster.settled()).toBe(true);
 }
 
@@ -41,11 +41,11 @@ describe('a leader zone', () => {
   it('gets all leaders, and gives them back when it is cleared', () => {
     const one = zoned(['a1', 'b1', 'c1']);
     configure(one, { leaderZone: 'b' });
-    rest(one);
+    expectStableLeaders(one);
     expect(ledIn(one, 'b')).toBe(PARTITIONS);
-    expect(one.cluster.named('planned_change_started')).toHaveLength(8);
+    expect(one.cluster.eventsNamed('planned_change_started')).toHaveLength(8);
     configure(one, { leaderZone: '' });
-    rest(one);
+    expectStableLeaders(one);
     expect(['a', 'b', 'c'].map((zone) => ledIn(one, zone))).toEqual([4, 4, 4]);
   });
 
@@ -53,7 +53,7 @@ describe('a leader zone', () => {
     const one = zoned(['a1', 'b1', 'c1']);
     one.cluster.linked = (_from, to) => to !== 'c2';
     one.cluster.join('c2');
-    one.cluster.until('transfers', () => one.cluster.named('learner_added').length === 2, LIMIT_MS);
+    one.cluster.until('transfers', () => one.cluster.eventsNamed('learner_added').length === 2, LIMIT_MS);
     const { leader } = one.cluster.store.records().find(({ learners }) => learners.length > 0)!;
     const zone = leader!.node === 'a1' ? 'b' : 'a';
     configure(one, { leaderZone: zone });
@@ -64,11 +64,11 @@ describe('a leader zone', () => {
   it('has them balanced among its nodes, by number and by load, and gives none away for that', () => {
     const one = zoned(['a1', 'a2', 'b1']);
     configure(one, { leaderZone: 'a' });
-    rest(one);
+    expectStableLeaders(one);
     expect([ledIn(one, 'a1'), ledIn(one, 'a2')]).toEqual([6, 6]);
     const hot = [...leaders(one).keys()].filter((partition) => leaders(one)[partition] === 'a1').slice(0, 2);
     for (const node of one.cluster.nodes.values()) node.loadOf = (at) => (hot.includes(at) ? 5_000 : 10);
-    rest(one, CONTROLLER_DEFAULTS.loadSteadyMs + 5_000);
+    expectStableLeaders(one, CONTROLLER_DEFAULTS.loadSteadyMs + 5_000);
     expect(hot.map((partition) => leaders(one)[partition]).sort()).toEqual(['a1', 'a2']);
     expect([ledIn(one, 'a1'), ledIn(one, 'a2')]).toEqual([6, 6]);
   });
@@ -76,33 +76,33 @@ describe('a leader zone', () => {
   it('is replaced by the others while it is lost, and leads again when it is back', () => {
     const one = zoned(SIX);
     configure(one, { leaderZone: 'a', lostAfterSeconds: 0 });
-    rest(one);
+    expectStableLeaders(one);
     expect(ledIn(one, 'a')).toBe(PARTITIONS);
     for (const id of ['a1', 'a2']) one.cluster.node(id).up = false;
-    rest(one);
+    expectStableLeaders(one);
     expect(SIX.map((id) => ledIn(one, id))).toEqual([0, 0, 3, 3, 3, 3]);
     for (const id of ['a1', 'a2']) one.cluster.node(id).restart();
-    rest(one);
+    expectStableLeaders(one);
     expect(ledIn(one, 'a')).toBe(PARTITIONS);
   });
 
   it.each(['fails', 'drains'])('keeps the leaders of a node there that %s', (how) => {
     const one = zoned(['a1', 'a2', 'b1']);
     configure(one, { leaderZone: 'a' });
-    rest(one);
-    const before = one.cluster.named('leader_chosen').length;
+    expectStableLeaders(one);
+    const before = one.cluster.eventsNamed('leader_chosen').length;
     if (how === 'fails') one.cluster.node('a1').up = false;
     else one.cluster.node('a1').draining = true;
-    rest(one);
-    const chosen = one.cluster.named('leader_chosen').slice(before);
+    expectStableLeaders(one);
+    const chosen = one.cluster.eventsNamed('leader_chosen').slice(before);
     expect(chosen.map(({ node }) => node)).toEqual(new Array(6).fill('a2'));
   });
 
   it('has to be that of a node', () => {
     const { moves } = zoned(SIX).controller;
     expect(() => moves.configure({ leaderZone: 'd' })).toThrow('no node is in zone d; there are a, b, c');
-    expect(() => lab(['n1'], {}, ['']).controller.moves.configure({ leaderZone: 'd' })).toThrow(
-      'no node is in zone d; none was started with --zone',
-    );
+    expect(() =>
+      createMovesFixture(['n1'], {}, ['']).controller.moves.configure({ leaderZone: 'd' }),
+    ).toThrow('no node is in zone d; none was started with --zone');
   });
 });

@@ -9,17 +9,17 @@ import {
   type Context,
   emit,
   hasReplica,
-  isDue,
-  noteSent,
+  isResendDue,
   type PartitionState,
   type PlannedChange,
+  recordSend,
   sameSet,
 } from '../state/index.ts';
 import { reserveEpoch } from './failover.ts';
 import { isInLeaderZone } from './leader-zone.ts';
 
 /** Entries by which a follower may trail and still count as a good target: a Prepare closes such a gap in a moment. */
-const LAG_SMALL = 1_000;
+const TARGET_LAG_MAX = 1_000;
 
 /** Begins a planned change of an established partition that has none. */
 export function startChange(
@@ -31,16 +31,16 @@ export function startChange(
   voters: readonly Replica[] | null,
 ): void {
   const { epoch, leader } = state.record!;
-  const stays = voters !== null && hasReplica(voters, leader!.replica);
+  const leaderStays = voters !== null && hasReplica(voters, leader!.replica);
   state.change = {
     reason,
     epoch,
     leader: leader!,
     target,
-    preferred: stays ? leader!.replica : target,
+    preferred: leaderStays ? leader!.replica : target,
     voters,
     startedAt: now,
-    prepared: undefined,
+    lastPrepare: undefined,
     reservationId: '',
     reservedAt: null,
     unplanned: false,
@@ -49,31 +49,36 @@ export function startChange(
 }
 
 /** Sends Prepare until the leader says that the target is level, or time is up; then reserves. */
-export function prepare(context: Context, state: PartitionState, change: PlannedChange, now: number): void {
+export function stepPrepare(
+  context: Context,
+  state: PartitionState,
+  change: PlannedChange,
+  now: number,
+): void {
   const record = state.record!;
   const report = context.nodes.reportOf(state.partition, change.leader);
-  const level =
+  const isCaughtUp =
     report?.ledEpoch === change.epoch &&
     report.paused &&
     report.levelTarget === change.target &&
-    change.prepared !== undefined;
-  const late = now - change.startedAt >= context.options.prepareMs;
-  if (level || late) {
+    change.lastPrepare !== undefined;
+  const isOverdue = now - change.startedAt >= context.options.prepareMs;
+  if (isCaughtUp || isOverdue) {
     const { epoch, target } = change;
-    if (!level)
+    if (!isCaughtUp)
       emit(context, 'warn', 'planned_change_not_level', { partition: state.partition, epoch, target });
     // A target that did not become level must not be needed for the quorum of new voters, and another controller may
     // have dropped it from the learners meanwhile.
     const possible =
-      level &&
+      isCaughtUp &&
       change.voters?.every(({ id }) => hasReplica(record.voters, id) || hasReplica(record.learners, id));
     const voters = possible === true && change.voters !== null ? change.voters : record.voters;
     reserveEpoch(context, state, `planned: ${change.reason}`, voters);
     return;
   }
   const node = context.nodes.get(change.leader.node);
-  if (node === undefined || !node.attached || !isDue(change.prepared, now, node.stream)) return;
-  change.prepared = noteSent(context, change.prepared, now, node.stream);
+  if (node === undefined || !node.attached || !isResendDue(change.lastPrepare, now, node.stream)) return;
+  change.lastPrepare = recordSend(context, change.lastPrepare, now, node.stream);
   const message = { partition: state.partition, epoch: change.epoch, target: change.target };
   context.outbox.prepares.push({ node: change.leader.node, prepare: message });
 }
@@ -110,7 +115,7 @@ export function bestTarget(context: Context, state: PartitionState): Replica | n
   const lastIndex = (replica: Replica): number =>
     context.nodes.reportOf(state.partition, replica)?.lastIndex ?? 0;
   const highest = Math.max(...candidates.map(lastIndex));
-  const behind = (replica: Replica): number => (highest - lastIndex(replica) > LAG_SMALL ? 1 : 0);
+  const behind = (replica: Replica): number => (highest - lastIndex(replica) > TARGET_LAG_MAX ? 1 : 0);
   const leaders = (replica: Replica): number => context.leaderCounts.get(replica.node) ?? 0;
   const outside = (replica: Replica): number => (isInLeaderZone(context, replica.node) ? 0 : 1);
   candidates.sort(
@@ -132,8 +137,8 @@ export function canLead(context: Context, state: PartitionState, replica: Replic
 }
 
 /** Returns how many planned changes of some kind are under way. */
-export function countChanges(context: Context, counts: (change: PlannedChange) => boolean): number {
+export function countChanges(context: Context, matches: (change: PlannedChange) => boolean): number {
   let active = 0;
-  for (const { change } of context.partitions.values()) if (change !== null && counts(change)) active += 1;
+  for (const { change } of context.partitions.values()) if (change !== null && matches(change)) active += 1;
   return active;
 }

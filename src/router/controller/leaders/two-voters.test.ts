@@ -22,7 +22,7 @@ function damage(cluster: ScriptedCluster, node: string): string {
   return replica.id;
 }
 
-function expectMended(cluster: ScriptedCluster, lost: string): void {
+function expectRepaired(cluster: ScriptedCluster, lost: string): void {
   cluster.until('the replacement', () => {
     const { voters } = cluster.store.record(0);
     expect(voters).toHaveLength(2);
@@ -35,7 +35,7 @@ describe('two voters', () => {
   describe.each(['leader', 'follower'] as const)('whose %s is lost', (role) => {
     it('replace it after damage', () => {
       const { cluster, [role]: node } = formed();
-      expectMended(cluster, damage(cluster, node));
+      expectRepaired(cluster, damage(cluster, node));
     });
 
     it('replace it after a wipe', () => {
@@ -43,7 +43,7 @@ describe('two voters', () => {
       const { id } = cluster.replica(node, 0);
       cluster.node(node).wipe();
       cluster.node(node).restart();
-      expectMended(cluster, id);
+      expectRepaired(cluster, id);
     });
 
     it.each(['n1', 'n2', 'the controller'])('replace it whenever %s restarts', (who) => {
@@ -55,7 +55,7 @@ describe('two voters', () => {
           cluster.stopControllers();
           cluster.start({}, 99);
         } else cluster.node(who).restart();
-        expectMended(cluster, lost);
+        expectRepaired(cluster, lost);
       }
     });
   });
@@ -69,10 +69,10 @@ describe('two voters', () => {
     cluster.write(0);
     cluster.run(100_000);
     expect([cluster.store.record(0).epoch, cluster.committedCount(0)]).toEqual([epoch, 6]);
-    expect(cluster.runs[0]!.controller.status().partitions[0]!.unavailable).toMatch(/one of two voters/);
+    expect(cluster.instances[0]!.controller.status().partitions[0]!.unavailable).toMatch(/one of two voters/);
     damage(cluster, leader);
     cluster.linked = () => true;
-    expectMended(cluster, lost);
+    expectRepaired(cluster, lost);
   });
 
   it('wait for one that is only silent', () => {
@@ -100,11 +100,11 @@ describe('two voters', () => {
     const { cluster, leader } = formed();
     const backup = cluster.store.all();
     const lost = damage(cluster, leader);
-    expectMended(cluster, lost);
+    expectRepaired(cluster, lost);
     cluster.stopControllers();
     cluster.store.restore(backup);
     cluster.start({}, 99);
-    expectMended(cluster, lost);
-    expect(cluster.named('record_rebuilt')).toHaveLength(1);
+    expectRepaired(cluster, lost);
+    expect(cluster.eventsNamed('record_rebuilt')).toHaveLength(1);
   });
 });

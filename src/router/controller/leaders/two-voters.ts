@@ -16,7 +16,7 @@ export function hasLostOneOfTwo(context: Context, partition: number, set: readon
  * Returns the healthy replica that keeps `node` from making a learner, or null: one that the record names no more. Only an
  * established record would make the node drop it.
  */
-export function strayOn({ nodes }: Context, record: PartitionRecord, node: string): Replica | null {
+export function findStrayReplica({ nodes }: Context, record: PartitionRecord, node: string): Replica | null {
   if (record.established) return null;
   const { partition, voters, learners } = record;
   const ids = [...(nodes.get(node)?.reports.get(partition)?.keys() ?? [])];

@@ -5,8 +5,8 @@ import type { MovesCall } from '../../../wire/protocol/admin-calls.ts';
 import type { MovesReply } from '../../../wire/protocol/messages.ts';
 import type { Controller } from '../controller.ts';
 import type { ControllerOptions } from '../state/options.ts';
-import type { Order } from './move-orders.ts';
-import { Meter, type TransferSizes, Transfers } from './move-status.ts';
+import type { PendingReply } from './move-orders.ts';
+import { RateMeter, TransferProgress, type TransferSizes } from './move-status.ts';
 
 const LIMIT_MS = 60_000;
 const NONE = {
@@ -32,7 +32,7 @@ class Lab {
   readonly cluster: ScriptedCluster;
   readonly controller: Controller;
   readonly sizes = new Sizes();
-  readonly #waiting = new Map<Order<MovesReply>, () => void>();
+  readonly #waiting = new Map<PendingReply<MovesReply>, () => void>();
 
   constructor(nodes: readonly string[], options: Partial<ControllerOptions> = {}) {
     this.cluster = new ScriptedCluster(nodes, 12);
@@ -44,13 +44,13 @@ class Lab {
   run(ms: number): void {
     for (const end = this.cluster.now + ms; this.cluster.now < end; ) {
       this.cluster.run(20);
-      this.controller.moves.measure(this.cluster.now, this.sizes);
+      this.controller.moves.sampleTransfers(this.cluster.now, this.sizes);
       for (const [order, answer] of this.#waiting) if (order.isStored?.()) answer();
     }
   }
 
   async #answer(call: MovesCall): Promise<MovesReply> {
-    const order = this.controller.moves.take(this.cluster.now, { ...NONE, ...call }, this.sizes);
+    const order = this.controller.moves.handle(this.cluster.now, { ...NONE, ...call }, this.sizes);
     if (order.isStored) await new Promise<void>((resolve) => this.#waiting.set(order, resolve));
     this.#waiting.delete(order);
     return order.reply();
@@ -163,19 +163,19 @@ describe('the progress of a plan', () => {
     lab.cluster.join('n4');
     const replies = [await lab.until('a plan', ({ state }) => state === 'running')];
     const { moves } = lab.controller;
-    const look = (): MovesReply => {
-      replies.push(moves.take(lab.cluster.now, { ...NONE, order: 'MOVES_TELL' }, lab.sizes).reply());
+    const poll = (): MovesReply => {
+      replies.push(moves.handle(lab.cluster.now, { ...NONE, order: 'MOVES_TELL' }, lab.sizes).reply());
       return replies.at(-1)!;
     };
-    lab.cluster.until('a move', () => look().moves.some(({ state }) => state === 'done'));
-    const { partition } = look().moves.find(({ state }) => state === 'done')!;
+    lab.cluster.until('a move', () => poll().moves.some(({ state }) => state === 'done'));
+    const { partition } = poll().moves.find(({ state }) => state === 'done')!;
     // Its partition stays without an established leader, and the plan goes on.
     lab.cluster.linked = () => false;
     const record = () => lab.cluster.store.records().find((one) => one.partition === partition)!;
     lab.cluster.node(record().leader!.node).restart();
-    lab.cluster.until('a failover', () => look().state === 'running' && !record().established);
+    lab.cluster.until('a failover', () => poll().state === 'running' && !record().established);
     lab.run(200);
-    expect([look().state, record().established]).toEqual(['running', false]);
+    expect([poll().state, record().established]).toEqual(['running', false]);
     const done = replies.map((reply) => reply.moves.filter(({ state }) => state === 'done').length);
     expect(done).toEqual(done.toSorted((a, b) => a - b));
     expect(new Set(replies.flatMap((reply) => reply.moves.map(({ bytes }) => bytes)))).toEqual(
@@ -228,8 +228,8 @@ describe('what is told of copies', () => {
     sizes.bytes = 1_000;
     const own = async (): Promise<number> => {
       lab.run(1_100);
-      const told = await lab.ask({ order: 'MOVES_TELL' });
-      return told.moves.find((move) => move.partition === partition && move.to === to)!.copied;
+      const movesReply = await lab.ask({ order: 'MOVES_TELL' });
+      return movesReply.moves.find((move) => move.partition === partition && move.to === to)!.copied;
     };
     sizes.copied.set(`${partition} ${to}`, 400);
     expect(await own()).toBe(400);
@@ -244,22 +244,22 @@ describe('what is told of copies', () => {
   });
 
   it('is of one plan', () => {
-    const copies = new Transfers();
+    const copies = new TransferProgress();
     const move = { partition: 3, from: 'n1', to: 'n4' };
-    copies.look('p1', [move, { partition: 4, from: 'n1', to: null }], () => 70);
-    copies.look('p1', [move], () => 0);
-    expect([copies.of(move), copies.total]).toEqual([70, 70]);
-    copies.look('p2', [move], () => 20);
-    expect([copies.of(move), copies.total]).toEqual([20, 20]);
+    copies.sample('p1', [move, { partition: 4, from: 'n1', to: null }], () => 70);
+    copies.sample('p1', [move], () => 0);
+    expect([copies.copiedBytes(move), copies.totalBytes]).toEqual([70, 70]);
+    copies.sample('p2', [move], () => 20);
+    expect([copies.copiedBytes(move), copies.totalBytes]).toEqual([20, 20]);
   });
 });
 
 describe('the meter of copies', () => {
   it('tells the rate of the last seconds, and asks once a second at most', () => {
-    const meter = new Meter();
+    const meter = new RateMeter();
     let asked = 0;
     const at = (now: number, value: number): void =>
-      meter.look(now, 'p1', () => {
+      meter.sample(now, 'p1', () => {
         asked += 1;
         return value;
       });
@@ -279,16 +279,16 @@ describe('the meter of copies', () => {
   });
 
   it('begins anew with another plan, and where a move is none any more', () => {
-    const meter = new Meter();
+    const meter = new RateMeter();
     for (const [now, plan, value] of [
       [0, 'p1', 1_000],
       [1_000, 'p1', 2_000],
       [2_000, 'p2', 9_000],
       [3_000, 'p2', 9_100],
     ] as const)
-      meter.look(now, plan, () => value);
+      meter.sample(now, plan, () => value);
     expect(meter.rate).toBe(100);
-    meter.look(4_000, 'p2', () => 50);
+    meter.sample(4_000, 'p2', () => 50);
     expect(meter.rate).toBe(0);
   });
 });

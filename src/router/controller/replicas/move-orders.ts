@@ -18,18 +18,18 @@ import { type Context, emit, isGone, isMember, type MoveConfiguration, writeNode
 import { explainReplicas } from './explain.ts';
 import { previewMoves } from './move-plan.ts';
 import {
-  Meter,
+  findOverfullNodes,
   type MoveStatus,
-  overfullNow,
   type PlanStatus,
   planStatus,
+  RateMeter,
+  TransferProgress,
   type TransferSizes,
-  Transfers,
 } from './move-status.ts';
 import type { PlacementPlan } from './placement-rule.ts';
 
 /** An order that was taken. */
-export interface Order<Reply> {
+export interface PendingReply<Reply> {
   /** Absent: it only asks, and is answered at once. */
   isStored?(): boolean;
   /** @throws RingkeepError if it has come to nothing */
@@ -37,21 +37,21 @@ export interface Order<Reply> {
 }
 
 /** Part of one controller run. Only once the cluster is formed; what cannot be done throws RingkeepError INVALID_ARGUMENT. */
-export class MoveOrders {
+export class MoveCommands {
   readonly #context: Context;
-  readonly #meter = new Meter();
-  readonly #transfers = new Transfers();
+  readonly #meter = new RateMeter();
+  readonly #transfers = new TransferProgress();
 
   constructor(context: Context) {
     this.#context = context;
   }
 
   /** Takes an order as it comes over the wire. */
-  take(now: number, request: MovesRequest, sizes: TransferSizes): Order<MovesReply> {
-    const { order, node, partition } = request;
+  handle(now: number, request: MovesRequest, sizes: TransferSizes): PendingReply<MovesReply> {
+    const { order: command, node, partition } = request;
     const reply = (): MovesReply => this.#reply(now, sizes);
-    const isStored = (): boolean => this.configured;
-    switch (order) {
+    const isStored = (): boolean => this.isConfigurationStored;
+    switch (command) {
       case 'MOVES_TELL':
         return { reply };
       case 'MOVES_PREVIEW':
@@ -63,17 +63,20 @@ export class MoveOrders {
       }
       case 'MOVES_RUN':
       case 'MOVES_ABORT':
-        return this.#runOrAbort(order === 'MOVES_RUN', reply);
+        return this.#runOrAbort(command === 'MOVES_RUN', reply);
       case 'MOVES_CONFIGURE':
-        this.configure(changeOf(request));
+        this.configure(configurationFrom(request));
         return { isStored, reply };
       case 'MOVES_MEMBERSHIP':
         this.setMembership(now, node, request.membership);
         return { isStored, reply };
       case 'MOVES_FORGET': {
         this.#forget(now, node);
-        const isBack = (): boolean => !isGone(this.#context.store.node(node));
-        return { isStored, reply: () => (isBack() ? refuse(`${node} has come back meanwhile`) : reply()) };
+        const hasReturned = (): boolean => !isGone(this.#context.store.node(node));
+        return {
+          isStored,
+          reply: () => (hasReturned() ? refuse(`${node} has come back meanwhile`) : reply()),
+        };
       }
       default:
         return refuse('unknown order');
@@ -82,25 +85,25 @@ export class MoveOrders {
 
   /** Asks for a plan to be made and begun now, also after one was aborted; `status` tells what comes of it. */
   run(): void {
-    this.#context.pending.plan = true;
+    this.#context.pending.planRequested = true;
   }
 
   /** Asks for the plan that runs to be ended: what has been begun is taken back, or ended where it cannot be. */
   abort(): void {
-    this.#context.pending.abort = true;
+    this.#context.pending.abortRequested = true;
   }
 
   /** Tells of the plan that is begun or ended only: of an earlier one nobody has asked. */
-  #runOrAbort(isRun: boolean, reply: () => MovesReply): Order<MovesReply> {
+  #runOrAbort(isRun: boolean, reply: () => MovesReply): PendingReply<MovesReply> {
     const { store, pending } = this.#context;
     const before = store.movePlan();
     if (isRun) this.run();
     else this.abort();
     const isOpen = before?.state === 'running' || (!isRun && before?.state === 'aborting');
-    const isMeant = (): boolean => isOpen || (isRun && store.movePlan()?.id !== before?.id);
+    const isAffected = (): boolean => isOpen || (isRun && store.movePlan()?.id !== before?.id);
     return {
-      isStored: () => !pending.plan && !pending.abort && !store.busy('cluster'),
-      reply: () => (isMeant() ? reply() : { ...reply(), state: 'none', reason: '', moves: [], plan: '' }),
+      isStored: () => !pending.planRequested && !pending.abortRequested && !store.isBusy('cluster'),
+      reply: () => (isAffected() ? reply() : { ...reply(), state: 'none', reason: '', moves: [], plan: '' }),
     };
   }
 
@@ -139,22 +142,22 @@ export class MoveOrders {
     const record = store.node(id);
     if (record === null || isGone(record)) refuse(`there is no node ${id}`);
     if (nodes.get(id)?.attached === true) refuse(`${id} runs: stop it first`);
-    let named = 0;
+    let referenceCount = 0;
     for (const state of partitions.values()) {
       if (state.record === null || state.rebuilding)
         throw new RingkeepError('NOT_READY', 'not all records of partitions are known yet');
       const { voters, previousVoters, learners } = state.record;
-      if ([...voters, ...previousVoters, ...learners].some(({ node }) => node === id)) named += 1;
+      if ([...voters, ...previousVoters, ...learners].some(({ node }) => node === id)) referenceCount += 1;
     }
-    const replicas = named === 1 ? 'a replica' : `replicas of ${named} partitions`;
-    if (named > 0)
+    const replicas = referenceCount === 1 ? 'a replica' : `replicas of ${referenceCount} partitions`;
+    if (referenceCount > 0)
       refuse(`${id} still has ${replicas}: let it give them away first, by ringkeep drain ${id}`);
     pending.membership.set(id, 'NODE_GONE');
     writeNodes(this.#context, now);
   }
 
   /** Whether all that was asked for of nodes and settings is stored. */
-  get configured(): boolean {
+  get isConfigurationStored(): boolean {
     const { membership, configuration } = this.#context.pending;
     return membership.size === 0 && Object.keys(configuration).length === 0;
   }
@@ -170,20 +173,20 @@ export class MoveOrders {
   }
 
   /** Samples how far the transfers are. To be called at least once a second. */
-  measure(now: number, sizes: TransferSizes): void {
+  sampleTransfers(now: number, sizes: TransferSizes): void {
     const plan = this.#context.store.movePlan()?.id ?? '';
-    this.#meter.look(now, plan, () => {
-      this.#transfers.look(plan, this.status(now).moves, (partition, node) =>
+    this.#meter.sample(now, plan, () => {
+      this.#transfers.sample(plan, this.status(now).moves, (partition, node) =>
         sizes.copiedOf(partition, node),
       );
-      return this.#transfers.total;
+      return this.#transfers.totalBytes;
     });
   }
 
   #previewReply(now: number, sizes: TransferSizes): MovesReply {
     const { moves: planned, stuck } = this.preview(now);
-    const moves = planned.map((move) => this.#shown({ ...move, state: 'waiting', reason: '' }, sizes));
-    const overfull = overfullNow(this.#context, now, planned);
+    const moves = planned.map((move) => this.#toWireMove({ ...move, state: 'waiting', reason: '' }, sizes));
+    const overfull = findOverfullNodes(this.#context, now, planned);
     return { ...this.#reply(now, sizes), state: 'preview', reason: '', moves, stuck, plan: '', overfull };
   }
 
@@ -192,23 +195,24 @@ export class MoveOrders {
     const status = this.status(now);
     return {
       ...status,
-      moves: status.moves.map((move) => this.#shown(move, sizes)),
+      moves: status.moves.map((move) => this.#toWireMove(move, sizes)),
       settings: store.moveSettings(),
       replicationFactor: store.cluster()!.replicationFactor,
       choices: [],
       bytesPerSecond: Math.round(this.#meter.rate),
       plan: store.movePlan()?.id ?? '',
-      overfull: overfullNow(this.#context, now, []),
+      overfull: findOverfullNodes(this.#context, now, []),
     };
   }
 
-  #shown({ partition, from, to, state, reason }: MoveStatus, sizes: TransferSizes): Move {
+  #toWireMove({ partition, from, to, state, reason }: MoveStatus, sizes: TransferSizes): Move {
     const { leader, voters = [] } = this.#context.partitions.get(partition)?.record ?? {};
     const sender = leader?.node ?? '';
     // Not the leader's alone: there is none during a hand-over, and a new voter has yet to look at its copy.
     const bytes = to === null ? 0 : Math.max(0, ...voters.map(({ node }) => sizes.bytesOf(partition, node)));
     // Rows are larger than the tables that they come from, which are compressed.
-    const copied = state === 'done' ? bytes : Math.min(bytes, this.#transfers.of({ partition, from, to }));
+    const copied =
+      state === 'done' ? bytes : Math.min(bytes, this.#transfers.copiedBytes({ partition, from, to }));
     return { partition, from: from ?? '', to: to ?? '', state, reason, bytes, copied, sender };
   }
 }
@@ -217,7 +221,7 @@ export class MoveOrders {
 export function stepConfiguration(context: Context): void {
   const { store, pending } = context;
   const cluster = store.cluster();
-  if (Object.keys(pending.configuration).length === 0 || cluster === null || store.busy('cluster')) return;
+  if (Object.keys(pending.configuration).length === 0 || cluster === null || store.isBusy('cluster')) return;
   const { replicationFactor = cluster.replicationFactor, ...settings } = pending.configuration;
   const moves = { ...store.moveSettings(), ...settings };
   const next = { ...cluster, replicationFactor, moves };
@@ -230,7 +234,7 @@ export function stepConfiguration(context: Context): void {
 }
 
 /** Only what is named: the rest stays, whoever else changes it at the same time. */
-function changeOf({ settings, replicationFactor }: MovesRequest): MoveConfiguration {
+function configurationFrom({ settings, replicationFactor }: MovesRequest): MoveConfiguration {
   const change: { -readonly [Name in keyof MoveSettings]?: MoveSettings[Name] } = {};
   const { bytesPerSecond, perNode, lostAfterSeconds, automatic, leaderZone }: MoveChange = settings ?? {};
   if (bytesPerSecond !== undefined) change.bytesPerSecond = bytesPerSecond;
@@ -241,9 +245,9 @@ function changeOf({ settings, replicationFactor }: MovesRequest): MoveConfigurat
   return replicationFactor === 0 ? change : { ...change, replicationFactor };
 }
 
-function checkRange(what: string, value: number | undefined, least: number, most: number): void {
-  if (value === undefined || (Number.isSafeInteger(value) && value >= least && value <= most)) return;
-  refuse(`${what} is a whole number from ${least} to ${most}`);
+function checkRange(label: string, value: number | undefined, min: number, max: number): void {
+  if (value === undefined || (Number.isSafeInteger(value) && value >= min && value <= max)) return;
+  refuse(`${label} is a whole number from ${min} to ${max}`);
 }
 
 /** A misspelt zone would be no preference at all, silently. */

@@ -2,20 +2,20 @@
 import { describe, expect, it } from 'vitest';
 import {
   configure,
-  type Lab,
+  countPlans,
+  countVoters,
+  createMovesFixture,
   LIMIT_MS,
-  lab,
-  loads,
-  plans,
-  rebalanced,
+  type MovesFixture,
   THREE,
+  waitForRebalance,
 } from '../../../../test/support/fixtures/moves-lab.ts';
 import type { Controller } from '../controller.ts';
 
 const FIVE = [...THREE, 'n4', 'n5'];
 
 /** Another controller, which knows nothing but the store. */
-function takeOver({ cluster }: Lab, seed: number): Controller {
+function takeOver({ cluster }: MovesFixture, seed: number): Controller {
   cluster.stopControllers();
   cluster.run(300);
   return cluster.start({}, seed).controller;
@@ -24,30 +24,30 @@ function takeOver({ cluster }: Lab, seed: number): Controller {
 describe('a lost node', () => {
   it('stays lost for the next controller, wherever the last one stops: nothing is put on it, or copied twice', () => {
     for (let stop = 0; stop < 3_000; stop += 500) {
-      const one = lab(FIVE);
+      const one = createMovesFixture(FIVE);
       configure(one, { lostAfterSeconds: 5, perNode: 1 });
-      const { n5 } = loads(one.cluster);
+      const { n5 } = countVoters(one.cluster);
       one.cluster.node('n5').up = false;
-      one.cluster.until('a plan', () => plans(one.cluster) > 0, LIMIT_MS);
+      one.cluster.until('a plan', () => countPlans(one.cluster) > 0, LIMIT_MS);
       one.cluster.run(stop);
       const controller = takeOver(one, 70 + stop);
       one.cluster.until('the end', () => controller.moves.status(one.cluster.now).state === 'done', LIMIT_MS);
       one.cluster.run(20_000);
-      expect(loads(one.cluster).n5).toBe(0);
-      expect(one.cluster.named('learner_added')).toHaveLength(n5!);
-      expect(plans(one.cluster)).toBe(1);
+      expect(countVoters(one.cluster).n5).toBe(0);
+      expect(one.cluster.eventsNamed('learner_added')).toHaveLength(n5!);
+      expect(countPlans(one.cluster)).toBe(1);
     }
   });
 
   it('gets its share when the next controller hears of it', () => {
-    const one = lab(FIVE);
+    const one = createMovesFixture(FIVE);
     configure(one, { lostAfterSeconds: 5 });
     one.cluster.node('n5').up = false;
-    rebalanced(one);
+    waitForRebalance(one);
     const controller = takeOver(one, 7);
     one.cluster.node('n5').restart();
-    rebalanced({ ...one, controller }, 1);
-    expect(loads(one.cluster).n5).toBeGreaterThan(0);
+    waitForRebalance({ ...one, controller }, 1);
+    expect(countVoters(one.cluster).n5).toBeGreaterThan(0);
   });
 });
 
@@ -55,7 +55,7 @@ describe('a plan', () => {
   it.each([true, false])(
     'is gone on with though the nodes are others meanwhile; its target is not heard of yet: %s',
     (stalled) => {
-      const one = lab();
+      const one = createMovesFixture();
       // Transfers to n4 do not come to their end before the controller does.
       one.cluster.linked = (_from, to) => to !== 'n4';
       const n4 = one.cluster.join('n4');
@@ -74,12 +74,12 @@ describe('a plan', () => {
       one.cluster.run(100);
       n4.stalled = false;
       one.cluster.run(2_000);
-      expect(plans(one.cluster)).toBe(2);
+      expect(countPlans(one.cluster)).toBe(2);
       expect(learning()).toEqual(begun);
       one.cluster.linked = () => true;
-      rebalanced({ ...one, controller }, 1);
+      waitForRebalance({ ...one, controller }, 1);
       const copies = one.cluster
-        .named('learner_added')
+        .eventsNamed('learner_added')
         .map(({ partition, instead }) => `${partition} ${instead}`);
       expect(new Set(copies).size).toBe(copies.length);
     },
@@ -89,7 +89,7 @@ describe('a plan', () => {
 describe('transfers under way', () => {
   /** Two transfers to n4 that do not end. */
   function copying() {
-    const one = lab();
+    const one = createMovesFixture();
     one.cluster.linked = (_from, to) => to !== 'n4';
     one.cluster.join('n4');
     const copied = () => one.cluster.store.records().filter(({ learners }) => learners.length > 0);
@@ -115,38 +115,38 @@ describe('transfers under way', () => {
     cluster.node(leader!.node).draining = true;
     cluster.run(5_000);
     expect(cluster.store.records()[partition]!.leader!.node).not.toBe(leader!.node);
-    expect(cluster.named('learner_added')).toHaveLength(2);
+    expect(cluster.eventsNamed('learner_added')).toHaveLength(2);
   });
 });
 
 describe('a node that is lost while it is moved to', () => {
   it('gets its share when it comes back, though nothing was left of the plan without it', () => {
-    const one = lab();
+    const one = createMovesFixture();
     configure(one, { lostAfterSeconds: 5 });
     const n4 = one.cluster.join('n4');
     one.cluster.linked = (_from, to) => to !== 'n4';
-    one.cluster.until('a plan', () => plans(one.cluster) > 0, LIMIT_MS);
+    one.cluster.until('a plan', () => countPlans(one.cluster) > 0, LIMIT_MS);
     n4.up = false;
     one.cluster.linked = () => true;
     const status = () => one.controller.moves.status(one.cluster.now);
     one.cluster.until('nothing to do', () => status().state === 'done', LIMIT_MS);
     n4.restart();
-    rebalanced(one, 1);
-    expect(loads(one.cluster).n4).toBeGreaterThanOrEqual(7);
+    waitForRebalance(one, 1);
+    expect(countVoters(one.cluster).n4).toBeGreaterThanOrEqual(7);
   });
 });
 
 describe('a voter is given up', () => {
   it('not while another one is dead, though it was chosen when all were well', () => {
-    const one = lab(THREE, { plannedMax: 1 });
+    const one = createMovesFixture(THREE, { plannedMax: 1 });
     configure(one, { replicationFactor: 2, lostAfterSeconds: 0 });
-    one.cluster.until('a plan', () => plans(one.cluster) > 0, LIMIT_MS);
+    one.cluster.until('a plan', () => countPlans(one.cluster) > 0, LIMIT_MS);
     // All are chosen, one is begun.
     one.cluster.run(40);
     one.cluster.node('n2').up = false;
     one.cluster.run(15_000);
     const started = (): number =>
-      one.cluster.named('planned_change_started').filter(({ reason }) => reason === 'move').length;
+      one.cluster.eventsNamed('planned_change_started').filter(({ reason }) => reason === 'move').length;
     const before = started();
     one.cluster.run(120_000);
     expect(started()).toBe(before);
@@ -159,20 +159,20 @@ describe('a voter is given up', () => {
     const reasons = new Set(moves.filter(({ state }) => state !== 'done').map(({ reason }) => reason));
     expect([...reasons]).toEqual(['n2 has to be well before a voter is given up']);
     one.cluster.node('n2').restart();
-    rebalanced(one);
+    waitForRebalance(one);
     for (const { voters } of one.cluster.store.records()) expect(voters).toHaveLength(2);
   });
 });
 
 describe('a partition without a quorum', () => {
   /** Of five nodes two are down for good, so that some partitions have lost their quorum, and a sixth joins. */
-  function halfDown(): Lab {
-    const one = lab(FIVE);
+  function halfDown(): MovesFixture {
+    const one = createMovesFixture(FIVE);
     configure(one, { lostAfterSeconds: 0 });
     for (const id of ['n1', 'n2']) one.cluster.node(id).up = false;
     one.cluster.run(3_000);
     one.cluster.join('n6');
-    one.cluster.until('a plan', () => plans(one.cluster) > 0, LIMIT_MS);
+    one.cluster.until('a plan', () => countPlans(one.cluster) > 0, LIMIT_MS);
     return one;
   }
 
@@ -209,7 +209,7 @@ describe('a partition without a quorum', () => {
 
 describe('a target whose disk gets full while it is copied to', () => {
   it('is given its room back, told, and tried again later and later', () => {
-    const one = lab();
+    const one = createMovesFixture();
     const n4 = one.cluster.join('n4');
     // Nothing arrives there, so that copies go on until the disk is full.
     one.cluster.linked = (_from, to) => to !== 'n4';
@@ -219,7 +219,7 @@ describe('a target whose disk gets full while it is copied to', () => {
     for (let round = 1; round <= 4; round += 1) {
       n4.diskFull = true;
       one.cluster.until('rolled back', () => learning() === 0);
-      expect(one.cluster.named('move_rolled_back').at(-1)).toMatchObject({
+      expect(one.cluster.eventsNamed('move_rolled_back').at(-1)).toMatchObject({
         ...{ target: 'n4', reason: 'the disk of n4 is full' },
       });
       // The room is back at once, and filled again by nobody for a while.
@@ -234,7 +234,7 @@ describe('a target whose disk gets full while it is copied to', () => {
       expect(one.cluster.now - before).toBeGreaterThanOrEqual(2_000 * 2 ** (round - 1) - 1_200);
     }
     one.cluster.linked = () => true;
-    rebalanced(one);
-    expect(loads(one.cluster).n4).toBeGreaterThanOrEqual(7);
+    waitForRebalance(one);
+    expect(countVoters(one.cluster).n4).toBeGreaterThanOrEqual(7);
   });
 });

@@ -16,10 +16,10 @@ import {
 import { isMovePossible, lostVoter, unhealthyVoter } from './reconfiguration.ts';
 
 /** A partition that has had no leader for longer than this is not about to get one. */
-const PLACE_KEPT_MS = 2_000;
+const SLOT_KEPT_MS = 2_000;
 
 /** Of a move that has been begun there is a learner, or a change of voters is on its way. */
-export function isUnderWay({ record, change, move }: PartitionState, { from, to }: VoterMove): boolean {
+export function isInProgress({ record, change, move }: PartitionState, { from, to }: VoterMove): boolean {
   if (change?.reason === 'move') return move?.from === from && move.to === to;
   return to !== null && record?.learners.some(({ node }) => node === to) === true;
 }
@@ -32,7 +32,7 @@ export function isDone({ voters, established }: PartitionRecord, { from, to }: V
 }
 
 /** Returns the moves of a plan that are not known to be done. */
-export function openMoves({ partitions }: Context, { moves }: MovePlan): VoterMove[] {
+export function pendingMoves({ partitions }: Context, { moves }: MovePlan): VoterMove[] {
   return moves.filter((move) => {
     const record = partitions.get(move.partition)!.record;
     return record === null || !isDone(record, move);
@@ -40,7 +40,7 @@ export function openMoves({ partitions }: Context, { moves }: MovePlan): VoterMo
 }
 
 /** Returns moves by their partitions, in their order. */
-export function byPartition(moves: readonly VoterMove[]): Map<number, VoterMove[]> {
+export function groupByPartition(moves: readonly VoterMove[]): Map<number, VoterMove[]> {
   const found = new Map<number, VoterMove[]>();
   for (const move of moves) {
     const known = found.get(move.partition);
@@ -52,7 +52,7 @@ export function byPartition(moves: readonly VoterMove[]): Map<number, VoterMove[
 
 /** Whether voters are others than a plan goes by: of some partition no move is possible any more. */
 export function isOutdated(context: Context, plan: MovePlan): boolean {
-  return [...byPartition(openMoves(context, plan))].some(([partition, moves]) => {
+  return [...groupByPartition(pendingMoves(context, plan))].some(([partition, moves]) => {
     const { record, change } = context.partitions.get(partition)!;
     if (change !== null || record?.established !== true) return false;
     return !moves.some((move) => isMovePossible(record, move));
@@ -64,18 +64,18 @@ function obstacleOf(context: Context, state: PartitionState, move: VoterMove, no
   const { record } = state;
   if (record === null || state.rebuilding) return 'the partition’s record is being rebuilt';
   if (record.leader === null || !record.established)
-    return state.unavailable || 'the partition has no leader now';
+    return state.unavailableReason || 'the partition has no leader now';
   if (!isMovePossible(record, move)) return 'its voters are others than when it was planned';
   const lost = lostVoter(context, state, move, now);
   if (lost !== null) return `the lost replica of ${lost.node} is replaced first`;
   if (move.to === null) {
-    const ill = unhealthyVoter(context, state, move.from);
-    if (ill !== null) return `${ill.node} has to be well before a voter is given up`;
+    const unhealthy = unhealthyVoter(context, state, move.from);
+    if (unhealthy !== null) return `${unhealthy.node} has to be well before a voter is given up`;
   } else {
     const target = context.nodes.live(move.to);
     if (target === null)
       return `${move.to} does not answer: ${context.nodes.verdict(move.to).reason || 'away'}`;
-    if (isFull(context, move.to)) return `the disk of ${move.to} is full`;
+    if (isDiskFull(context, move.to)) return `the disk of ${move.to} is full`;
     const until = context.moves.full.get(move.to)?.until ?? now;
     if (now < until)
       return `the disk of ${move.to} was full, it is tried again in ${Math.ceil((until - now) / 1_000)} s`;
@@ -85,12 +85,12 @@ function obstacleOf(context: Context, state: PartitionState, move: VoterMove, no
   return '';
 }
 
-function isFull({ nodes }: Context, node: string | null): boolean {
+function isDiskFull({ nodes }: Context, node: string | null): boolean {
   return node !== null && nodes.live(node)?.heartbeat?.diskFull === true;
 }
 
 /** A target that got full while it was copied to is given its room back, and tried again later and later. */
-function backOffFull(
+function backOffFullDisk(
   context: Context,
   state: PartitionState,
   { to, partition }: VoterMove,
@@ -127,12 +127,12 @@ function nextMove(
   }
   const obstacles = new Map(moves.map((move) => [move, obstacleOf(context, state, move, now)]));
   // What has been copied so far is not given up for another move: a target that is away comes back.
-  const begun = moves.find((move) => isUnderWay(state, move));
+  const begun = moves.find((move) => isInProgress(state, move));
   const next = begun ?? moves.find((move) => obstacles.get(move) === '');
   for (const move of moves)
     if (move !== next) waiting.set(move, obstacles.get(move) || 'another move of its partition comes first');
-  const isKept = begun !== undefined && (state.change !== null || !isFull(context, begun.to));
-  if (begun !== undefined && !isKept) backOffFull(context, state, begun, now);
+  const isKept = begun !== undefined && (state.change !== null || !isDiskFull(context, begun.to));
+  if (begun !== undefined && !isKept) backOffFullDisk(context, state, begun, now);
   // Chosen before there was an obstacle, maybe.
   if (state.change === null) state.move = isKept ? begun : null;
   if (next === undefined) return null;
@@ -150,8 +150,8 @@ function interruptedMove(
 ): VoterMove | undefined {
   const { record, change, recordSince } = state;
   const changesLeaders =
-    record?.established === false && now - recordSince < PLACE_KEPT_MS && change?.reason !== 'move';
-  return changesLeaders ? moves.find((move) => isUnderWay(state, move)) : undefined;
+    record?.established === false && now - recordSince < SLOT_KEPT_MS && change?.reason !== 'move';
+  return changesLeaders ? moves.find((move) => isInProgress(state, move)) : undefined;
 }
 
 /** Begins and goes on with as many moves as the nodes may take part in; replicas of nodes that are away first. */
@@ -166,15 +166,15 @@ export function stepMoves(context: Context, plan: MovePlan, now: number): void {
   };
   waiting.clear();
   const ready: VoterMove[] = [];
-  for (const [partition, moves] of byPartition(openMoves(context, plan))) {
+  for (const [partition, moves] of groupByPartition(pendingMoves(context, plan))) {
     const state = partitions.get(partition)!;
     const found = nextMove(context, state, moves, now);
     if (found?.begun === false) ready.push(found.move);
     const begun = found?.begun ? found.move : interruptedMove(state, moves, now);
     if (begun !== undefined) occupy(state, begun);
   }
-  const isUrgent = ({ from }: VoterMove): number => (from !== null && nodes.live(from) === null ? 0 : 1);
-  for (const move of ready.sort((a, b) => isUrgent(a) - isUrgent(b))) {
+  const priority = ({ from }: VoterMove): number => (from !== null && nodes.live(from) === null ? 0 : 1);
+  for (const move of ready.sort((a, b) => priority(a) - priority(b))) {
     const state = partitions.get(move.partition)!;
     if (nodesOf(state, move).every(isFree)) {
       state.move = move;
@@ -190,17 +190,18 @@ export function stepMoves(context: Context, plan: MovePlan, now: number): void {
  * partition that has no leader keeps nobody waiting, its learner is dropped when it has one.
  */
 export function stepAbort(context: Context, plan: MovePlan, now: number): boolean {
-  let left = false;
-  for (const partition of byPartition(plan.moves).keys()) {
+  let hasPendingWork = false;
+  for (const partition of groupByPartition(plan.moves).keys()) {
     const state = context.partitions.get(partition)!;
     const { record, change } = state;
     if (change === null) state.move = null;
-    if (change?.reason === 'move' && now - change.startedAt < context.options.reconfigureMs) left = true;
+    if (change?.reason === 'move' && now - change.startedAt < context.options.reconfigureMs)
+      hasPendingWork = true;
     if (record?.established !== true || state.rebuilding) continue;
     // One that replaces a lost voter stays, and is nothing of the plan's.
     const isNeeded = record.voters.some((voter) => context.nodes.health(partition, voter) === 'lost');
     const learns = record.learners.some(({ node }) => context.nodes.live(node) !== null);
-    if (learns && !isNeeded) left = true;
+    if (learns && !isNeeded) hasPendingWork = true;
   }
-  return !left;
+  return !hasPendingWork;
 }

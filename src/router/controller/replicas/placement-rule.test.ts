@@ -28,7 +28,7 @@ function loads(voters: readonly (readonly string[])[], nodes: readonly RingNode[
 }
 
 /** The voters after these moves, each of which has to be possible when its turn comes. */
-function applied(voters: readonly (readonly string[])[], moves: readonly VoterMove[]): string[][] {
+function applyMoves(voters: readonly (readonly string[])[], moves: readonly VoterMove[]): string[][] {
   const after = voters.map((set) => [...set]);
   for (const { partition, from, to } of moves) {
     const set = after[partition]!;
@@ -142,7 +142,7 @@ describe('placePartitions', () => {
         const { voters } = placePartitions({ ...shape, nodes: inZones(before) });
         expect(zonesOf(voters)).toEqual(new Set(['abc']));
         const { moves } = planMoves(voters, { ...shape, nodes: inZones(now) });
-        expect(zonesOf(applied(voters, moves))).toEqual(new Set(['abc']));
+        expect(zonesOf(applyMoves(voters, moves))).toEqual(new Set(['abc']));
       }),
     );
   });
@@ -197,7 +197,7 @@ describe('planMoves', () => {
     expect(loads(current, nodes)).toEqual([12, 6, 6]);
     const { moves } = planMoves(current, { partitions: 24, replicationFactor: 1, nodes });
     expect(moves.map(({ from }) => from)).toEqual(['node-0', 'node-0']);
-    expect(Math.max(...loads(applied(current, moves), nodes))).toBe(10);
+    expect(Math.max(...loads(applyMoves(current, moves), nodes))).toBe(10);
   });
 
   it('replaces the voters of a node that leaves, and little else', () => {
@@ -208,7 +208,7 @@ describe('planMoves', () => {
     const { moves } = planMoves(before.voters, { partitions: 96, replicationFactor: 3, nodes: left });
     expect(moves.filter(({ from }) => from === 'node-0')).toHaveLength(gone);
     expect(moves.length).toBeLessThanOrEqual(gone + Math.ceil((96 * 3) / 7) * (LOAD_BOUND_DEFAULT - 1));
-    const after = applied(before.voters, moves);
+    const after = applyMoves(before.voters, moves);
     for (const set of after) expect(new Set(set).size).toBe(3);
     expect(Math.max(...loads(after, left))).toBeLessThanOrEqual(Math.ceil((LOAD_BOUND_DEFAULT * 96 * 3) / 7));
   });
@@ -231,7 +231,7 @@ describe('planMoves', () => {
         const from = placePartitions({ ...shape, replicationFactor: before, nodes: of(old, zonesBefore) });
         const next = { ...shape, replicationFactor: after, nodes: of(now, zones) };
         const { moves, stuck } = planMoves(from.voters, next);
-        const voters = applied(from.voters, moves);
+        const voters = applyMoves(from.voters, moves);
         const zoneOf = new Map(next.nodes.map(({ id, zone }) => [id, zone]));
         const here = new Set(next.nodes.map(({ zone }) => zone)).size;
         for (const [partition, set] of voters.entries()) {
@@ -284,10 +284,10 @@ describe('planMoves', () => {
       const { voters } = placePartitions({ ...base, nodes });
       check(voters, nodes);
       const more = nodesOf(count + 1, count + 1);
-      const grown = applied(voters, planMoves(voters, { ...base, nodes: more }).moves);
+      const grown = applyMoves(voters, planMoves(voters, { ...base, nodes: more }).moves);
       check(grown, more);
       const fewer = more.slice(1);
-      check(applied(grown, planMoves(grown, { ...base, nodes: fewer }).moves), fewer);
+      check(applyMoves(grown, planMoves(grown, { ...base, nodes: fewer }).moves), fewer);
     },
   );
 
@@ -369,8 +369,8 @@ describe('explainPartition', () => {
     const shape = { partitions: 1, replicationFactor: 3, nodes };
     const [order] = placePartitions({ ...shape, replicationFactor: 4 }).voters;
     const [first, second, third, fourth] = order!;
-    const told = explainPartition(0, [[second!, third!, fourth!]], shape);
-    expect(told).toEqual([
+    const choices = explainPartition(0, [[second!, third!, fourth!]], shape);
+    expect(choices).toEqual([
       {
         node: first,
         votes: false,

@@ -36,15 +36,15 @@ export interface PlacementPlan {
 }
 
 /** The working state: loads change as voters are placed. Nodes are their places in the list of the input. */
-export class Board {
+export class ReplicaLayout {
   readonly nodes: readonly RingNode[];
   readonly voters: number[][];
   /** Voters that each partition can have. */
-  readonly votersEach: number;
+  readonly votersPerPartition: number;
   readonly load: Uint32Array;
   readonly capacity: readonly number[];
   /** Below this a node is short of voters. */
-  readonly least: readonly number[];
+  readonly loadMin: readonly number[];
   /** The partitions that a node votes on. */
   readonly #held: readonly Set<number>[];
   readonly #ring: Ring;
@@ -57,21 +57,21 @@ export class Board {
     assert(loadBound > 1, 'the load bound is above 1');
     assert(nodes.length > 0 && partitions >= 1 && replicationFactor >= 1, 'something to place somewhere');
     this.nodes = nodes;
-    const places = new Map(nodes.map(({ id }, place) => [id, place]));
-    this.voters = current.map((ids) => ids.map((id) => places.get(id)).filter((at) => at !== undefined));
-    this.votersEach = Math.min(replicationFactor, nodes.length);
+    const indexById = new Map(nodes.map(({ id }, index) => [id, index]));
+    this.voters = current.map((ids) => ids.map((id) => indexById.get(id)).filter((at) => at !== undefined));
+    this.votersPerPartition = Math.min(replicationFactor, nodes.length);
     this.#ring = new Ring(nodes, input.vnodes);
     this.#orders = new Array<Uint16Array | undefined>(partitions);
     this.#ranks = new Array<Uint16Array | undefined>(partitions);
-    const slots = partitions * this.votersEach;
+    const slots = partitions * this.votersPerPartition;
     const weights = nodes.reduce((sum, { weight = 1 }) => sum + weight, 0);
     const shares = nodes.map(({ weight = 1 }) => (slots * weight) / weights);
     this.capacity = shares.map((share) => Math.ceil(loadBound * share));
-    this.least = shares.map((share) => Math.floor(share / loadBound));
+    this.loadMin = shares.map((share) => Math.floor(share / loadBound));
     this.load = new Uint32Array(nodes.length);
     this.#held = nodes.map(() => new Set());
     for (const [partition, set] of this.voters.entries())
-      for (const node of set) this.#count(partition, node);
+      for (const node of set) this.#addLoad(partition, node);
   }
 
   /** All nodes in the order in which the ring offers them to a partition. */
@@ -85,7 +85,7 @@ export class Board {
     let ranks = this.#ranks[partition];
     if (ranks === undefined) {
       ranks = new Uint16Array(this.nodes.length);
-      for (const [place, id] of this.order(partition).entries()) ranks[id] = place;
+      for (const [index, id] of this.order(partition).entries()) ranks[id] = index;
       this.#ranks[partition] = ranks;
     }
     return ranks[node]!;
@@ -93,14 +93,14 @@ export class Board {
 
   /** Whether the voters would be in fewer zones with `to` in the place of `from`. */
   losesZone(partition: number, from: number, to: number): boolean {
-    let others = false;
-    let doubled = false;
+    let hasFromZone = false;
+    let hasToZone = false;
     for (const node of this.voters[partition]!) {
       if (node === from) continue;
-      if (this.zone(node) === this.zone(from)) others = true;
-      if (this.zone(node) === this.zone(to)) doubled = true;
+      if (this.zone(node) === this.zone(from)) hasFromZone = true;
+      if (this.zone(node) === this.zone(to)) hasToZone = true;
     }
-    return doubled && !others;
+    return hasToZone && !hasFromZone;
   }
 
   partitionsOf(node: number): ReadonlySet<number> {
@@ -119,44 +119,44 @@ export class Board {
     return new Set(nodes.map((node) => this.zone(node))).size;
   }
 
-  hasRoom(node: number): boolean {
+  hasCapacity(node: number): boolean {
     return this.load[node]! < this.capacity[node]!;
   }
 
-  fill(node: number): number {
+  utilization(node: number): number {
     return this.load[node]! / this.capacity[node]!;
   }
 
   add(partition: number, node: number): void {
     this.voters[partition]!.push(node);
-    this.#count(partition, node);
+    this.#addLoad(partition, node);
   }
 
   remove(partition: number, node: number): void {
     const voters = this.voters[partition]!;
     voters.splice(voters.indexOf(node), 1);
-    this.#discount(partition, node);
+    this.#removeLoad(partition, node);
   }
 
   replace(partition: number, from: number, to: number): void {
     const voters = this.voters[partition]!;
     voters[voters.indexOf(from)] = to;
-    this.#discount(partition, from);
-    this.#count(partition, to);
+    this.#removeLoad(partition, from);
+    this.#addLoad(partition, to);
   }
 
-  #count(partition: number, node: number): void {
+  #addLoad(partition: number, node: number): void {
     this.load[node]! += 1;
     this.#held[node]!.add(partition);
   }
 
-  #discount(partition: number, node: number): void {
+  #removeLoad(partition: number, node: number): void {
     this.load[node]! -= 1;
     this.#held[node]!.delete(partition);
   }
 
   /** The next voter for a partition that has `chosen`: least used zone first, then room, then ring order. -1: no node is left. */
-  next(partition: number, chosen: readonly number[]): number {
+  nextVoter(partition: number, chosen: readonly number[]): number {
     const use = new Map<string, number>();
     for (const node of chosen) use.set(this.zone(node), (use.get(this.zone(node)) ?? 0) + 1);
     let best = -1;
@@ -174,8 +174,8 @@ export class Board {
 
   /** Of two in zones that are used alike, `other` first in the ring's order: one with room, else the emptiest. */
   #isBetter(node: number, other: number): boolean {
-    if (this.hasRoom(other)) return false;
-    return this.hasRoom(node) || this.fill(node) < this.fill(other);
+    if (this.hasCapacity(other)) return false;
+    return this.hasCapacity(node) || this.utilization(node) < this.utilization(other);
   }
 
   /** The voter that a partition misses least: of a zone that has others, of a full node, late in the ring's order. */
@@ -184,64 +184,66 @@ export class Board {
     const order = this.order(partition);
     const zonesLeft = (node: number): number => this.zoneCount(voters.filter((other) => other !== node));
     return voters.reduce((best, node) => {
-      const by = zonesLeft(node) - zonesLeft(best) || this.fill(node) - this.fill(best);
+      const by = zonesLeft(node) - zonesLeft(best) || this.utilization(node) - this.utilization(best);
       return by > 0 || (by === 0 && order.indexOf(node) > order.indexOf(best)) ? node : best;
     });
   }
 }
 
 /** Gives a partition voters until it has enough; returns the new ones. */
-function fillUp(board: Board, partition: number): number[] {
-  const voters = board.voters[partition]!;
+function addMissingVoters(layout: ReplicaLayout, partition: number): number[] {
+  const voters = layout.voters[partition]!;
   const added: number[] = [];
-  while (voters.length < board.votersEach) {
-    const node = board.next(partition, voters);
-    board.add(partition, node);
+  while (voters.length < layout.votersPerPartition) {
+    const node = layout.nextVoter(partition, voters);
+    layout.add(partition, node);
     added.push(node);
   }
   return added;
 }
 
 /** Moves one voter from `from` to `to` where the ring likes `to` best and no zone spread is lost; null if nowhere. */
-function moveOne(board: Board, from: number, to: number): number | null {
+function moveOne(layout: ReplicaLayout, from: number, to: number): number | null {
   let best: number | null = null;
   let bestRank = Number.POSITIVE_INFINITY;
-  const sameZone = board.zone(from) === board.zone(to);
-  for (const partition of board.partitionsOf(from)) {
-    const voters = board.voters[partition]!;
-    const rank = board.rank(partition, to);
+  const sameZone = layout.zone(from) === layout.zone(to);
+  for (const partition of layout.partitionsOf(from)) {
+    const voters = layout.voters[partition]!;
+    const rank = layout.rank(partition, to);
     if (rank > bestRank || (rank === bestRank && partition > best!)) continue;
-    if (voters.includes(to) || (!sameZone && board.losesZone(partition, from, to))) continue;
+    if (voters.includes(to) || (!sameZone && layout.losesZone(partition, from, to))) continue;
     best = partition;
     bestRank = rank;
   }
-  if (best !== null) board.replace(best, from, to);
+  if (best !== null) layout.replace(best, from, to);
   return best;
 }
 
-type Moved = (partition: number, from: number, to: number) => void;
+type OnMove = (partition: number, from: number, to: number) => void;
 
 /** Relieves nodes above their capacity, and fills nodes below their least share, from the fullest to the emptiest. */
-function level(board: Board, moved: Moved): void {
-  const { load, least, capacity } = board;
+function balanceLoad(layout: ReplicaLayout, onMove: OnMove): void {
+  const { load, loadMin, capacity } = layout;
   const isOver = (node: number): boolean => load[node]! > capacity[node]!;
-  const isShort = (node: number): boolean => load[node]! < least[node]!;
-  const mayGo = (from: number, to: number): boolean => {
-    if (!isOver(from) && (!isShort(to) || load[from]! <= least[from]!)) return false;
-    return board.hasRoom(to) && load[from]! > load[to]! + 1;
+  const isUnder = (node: number): boolean => load[node]! < loadMin[node]!;
+  const canMove = (from: number, to: number): boolean => {
+    if (!isOver(from) && (!isUnder(to) || load[from]! <= loadMin[from]!)) return false;
+    return layout.hasCapacity(to) && load[from]! > load[to]! + 1;
   };
-  const byFill = (): number[] =>
-    board.nodes
+  const byUtilization = (): number[] =>
+    layout.nodes
       .map((_, node) => node)
-      .sort((a, b) => board.fill(a) - board.fill(b) || (board.id(a) < board.id(b) ? -1 : 1));
+      .sort(
+        (a, b) => layout.utilization(a) - layout.utilization(b) || (layout.id(a) < layout.id(b) ? -1 : 1),
+      );
   const step = (): boolean => {
-    const ascending = byFill();
+    const ascending = byUtilization();
     for (const from of ascending.toReversed()) {
       for (const to of ascending) {
-        if (!mayGo(from, to)) continue;
-        const partition = moveOne(board, from, to);
+        if (!canMove(from, to)) continue;
+        const partition = moveOne(layout, from, to);
         if (partition === null) continue;
-        moved(partition, from, to);
+        onMove(partition, from, to);
         return true;
       }
     }
@@ -255,44 +257,49 @@ function level(board: Board, moved: Moved): void {
  *  voters allow it. */
 export function placePartitions(input: PlacementInput): Placement {
   const empty = Array.from({ length: input.partitions }, () => []);
-  const board = new Board(input, empty);
-  for (const partition of empty.keys()) fillUp(board, partition);
-  level(board, () => {});
+  const layout = new ReplicaLayout(input, empty);
+  for (const partition of empty.keys()) addMissingVoters(layout, partition);
+  balanceLoad(layout, () => {});
   const ids = input.nodes.map(({ id }) => id);
-  const voters = board.voters.map((set) => set.map((node) => ids[node]!));
+  const voters = layout.voters.map((set) => set.map((node) => ids[node]!));
   return { voters, leaders: spreadLeaders(voters, ids) };
 }
 
 /** Mends a partition with voters whose nodes are gone, too few voters, or too many. */
-function resize(board: Board, partition: number, gone: readonly string[], wanted: number): PlacementPlan {
-  const added = fillUp(board, partition);
+function resize(
+  layout: ReplicaLayout,
+  partition: number,
+  gone: readonly string[],
+  wanted: number,
+): PlacementPlan {
+  const added = addMissingVoters(layout, partition);
   // Of those that should go, as many as can be spared; where there are too few nodes, the others stay: nobody is there to take over.
-  const spared = Math.max(0, board.voters[partition]!.length + gone.length - wanted);
-  const open = gone.slice(0, spared);
+  const removableCount = Math.max(0, layout.voters[partition]!.length + gone.length - wanted);
+  const open = gone.slice(0, removableCount);
   const moves = added.map(
-    (node): VoterMove => ({ partition, from: open.shift() ?? null, to: board.id(node) }),
+    (node): VoterMove => ({ partition, from: open.shift() ?? null, to: layout.id(node) }),
   );
   for (const from of open) moves.push({ partition, from, to: null });
-  while (board.voters[partition]!.length > wanted) {
-    const node = board.leastNeeded(partition);
-    board.remove(partition, node);
-    moves.push({ partition, from: board.id(node), to: null });
+  while (layout.voters[partition]!.length > wanted) {
+    const node = layout.leastNeeded(partition);
+    layout.remove(partition, node);
+    moves.push({ partition, from: layout.id(node), to: null });
   }
-  return { moves, stuck: gone.slice(spared).map((node) => ({ partition, node })) };
+  return { moves, stuck: gone.slice(removableCount).map((node) => ({ partition, node })) };
 }
 
 /** Moves voters that share a zone although another has none. */
-function spreadOverZones(board: Board, partition: number, moved: Moved): void {
+function spreadOverZones(layout: ReplicaLayout, partition: number, onMove: OnMove): void {
   for (;;) {
-    const voters = board.voters[partition]!;
-    const zones = board.zoneCount(voters);
+    const voters = layout.voters[partition]!;
+    const zones = layout.zoneCount(voters);
     if (zones === voters.length) return;
-    const crowded = board.leastNeeded(partition);
-    const others = voters.filter((node) => node !== crowded);
-    const to = board.next(partition, others);
-    if (to === crowded || board.zoneCount([...others, to]) <= zones) return;
-    board.replace(partition, crowded, to);
-    moved(partition, crowded, to);
+    const redundant = layout.leastNeeded(partition);
+    const others = voters.filter((node) => node !== redundant);
+    const to = layout.nextVoter(partition, others);
+    if (to === redundant || layout.zoneCount([...others, to]) <= zones) return;
+    layout.replace(partition, redundant, to);
+    onMove(partition, redundant, to);
   }
 }
 
@@ -303,20 +310,20 @@ function spreadOverZones(board: Board, partition: number, moved: Moved): void {
  */
 export function planMoves(current: readonly (readonly string[])[], input: PlacementInput): PlacementPlan {
   assert(current.length === input.partitions, 'one entry per partition');
-  const board = new Board(input, current);
+  const layout = new ReplicaLayout(input, current);
   const listed = new Set(input.nodes.map(({ id }) => id));
   const moves: VoterMove[] = [];
   const stuck: StuckVoter[] = [];
-  const moved: Moved = (partition, from, to) =>
-    moves.push({ partition, from: board.id(from), to: board.id(to) });
+  const onMove: OnMove = (partition, from, to) =>
+    moves.push({ partition, from: layout.id(from), to: layout.id(to) });
   for (const [partition, voters] of current.entries()) {
     const gone = voters.filter((id) => !listed.has(id));
-    const resized = resize(board, partition, gone, input.replicationFactor);
+    const resized = resize(layout, partition, gone, input.replicationFactor);
     moves.push(...resized.moves);
     stuck.push(...resized.stuck);
-    spreadOverZones(board, partition, moved);
+    spreadOverZones(layout, partition, onMove);
   }
-  level(board, moved);
+  balanceLoad(layout, onMove);
   return { moves: composeMoves(moves), stuck };
 }
 
@@ -347,8 +354,8 @@ export function overfullNodes(
   current: readonly (readonly string[])[],
   input: PlacementInput,
 ): OverfullNode[] {
-  const board = new Board(input, current);
-  return board.nodes
-    .map(({ id }, node) => ({ node: id, voters: board.load[node]!, bound: board.capacity[node]! }))
+  const layout = new ReplicaLayout(input, current);
+  return layout.nodes
+    .map(({ id }, node) => ({ node: id, voters: layout.load[node]!, bound: layout.capacity[node]! }))
     .filter(({ voters, bound }) => voters > bound);
 }

@@ -36,7 +36,7 @@ export class Ring {
   readonly #owners: Uint16Array;
   readonly #nodeCount: number;
   /** Scratch of a walk. */
-  readonly #met: Uint8Array;
+  readonly #visited: Uint8Array;
 
   constructor(nodes: readonly RingNode[], vnodes: number = VNODES_DEFAULT) {
     assert(Number.isInteger(vnodes) && vnodes >= 1, 'at least one vnode');
@@ -54,7 +54,7 @@ export class Ring {
     });
     this.#tokens = BigUint64Array.from(points, (point) => point.token);
     this.#owners = Uint16Array.from(points, (point) => point.owner);
-    this.#met = new Uint8Array(nodes.length);
+    this.#visited = new Uint8Array(nodes.length);
     this.#nodeCount = nodes.length;
   }
 
@@ -64,14 +64,14 @@ export class Ring {
    */
   walk(token: bigint): Uint16Array {
     const owners = this.#owners;
-    const met = this.#met;
+    const visited = this.#visited;
     const order = new Uint16Array(this.#nodeCount);
-    met.fill(0);
+    visited.fill(0);
     let found = 0;
     for (let at = this.#firstAtOrAfter(token); found < order.length; at += 1) {
       const owner = owners[at % owners.length]!;
-      if (met[owner] === 1) continue;
-      met[owner] = 1;
+      if (visited[owner] === 1) continue;
+      visited[owner] = 1;
       order[found++] = owner;
     }
     return order;

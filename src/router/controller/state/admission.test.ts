@@ -16,7 +16,7 @@ function begin() {
     const register = { ...place, admittedBoot: 0, runs, durableLsn, joins: false };
     const rest = { protocol: cluster.node('n2').protocol, clusterId: '', reports: [], knownTopology: null };
     controller.nodeAttached(cluster.now, 'n2', { incarnation, boot: 1, register, ...rest });
-    return controller.take();
+    return controller.takeEffects();
   };
   return { cluster, controller, attach };
 }
@@ -78,9 +78,9 @@ describe('a node that attaches', () => {
     };
     controller.storeChanged(cluster.now, entry);
     controller.casResult(cluster.now, writing!.tag, 'conflict');
-    const asked = controller.take();
+    const asked = controller.takeEffects();
     for (const { tag } of asked.reads) controller.readResult(cluster.now, tag, [entry]);
-    const overtaken = controller.take();
+    const overtaken = controller.takeEffects();
     const rejections = [...asked.rejections, ...overtaken.rejections];
     expect(rejections).toMatchObject([{ node: 'n2', code: 'UNAVAILABLE' }]);
     expect(writtenRuns(overtaken)).not.toContain('a1');

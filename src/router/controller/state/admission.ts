@@ -6,8 +6,8 @@ import { LOG_END_LOST } from '../../../common/damage.ts';
 import type { Membership, NodeRecord } from '../../../common/topology.ts';
 import { type Context, emit } from './context.ts';
 import type { NodeState } from './nodes.ts';
-import { sealedReplicas } from './record-rules.ts';
-import { formerRuns, isAdmitted, isOvertaken, rollbackProblem } from './runs.ts';
+import { replicasToSeal } from './record-rules.ts';
+import { isAdmitted, isSupersededStart, nextFormerRuns, rollbackProblem } from './runs.ts';
 
 /**
  * Keeps the stored node records true, and refuses runs on old copies of directories. Death is written for every node, life
@@ -17,49 +17,49 @@ export function writeNodes(context: Context, now: number): void {
   const { nodes, store, pending } = context;
   for (const id of nodes.watchedIds()) {
     const key = `node/${id}` as const;
-    refuseRun(context, now, id);
+    rejectStaleStart(context, now, id);
     const stored = store.node(id);
-    if (store.busy(key)) continue;
+    if (store.isBusy(key)) continue;
     const verdict = nodes.verdict(id);
     const present = nodes.recordOf(id);
-    const membership = membershipOf(pending.membership.get(id), stored, present !== null);
+    const membership = resolveMembership(pending.membership.get(id), stored, present !== null);
     const known =
       stored !== null && !verdict.alive ? { ...stored, alive: false, reason: verdict.reason } : stored;
-    const heard =
-      present === null ? known : { ...present, formerRuns: formerRuns(stored, present.incarnation) };
-    const wanted = heard === null ? null : { ...heard, membership };
-    if (wanted === null || (stored !== null && sameNode(stored, wanted))) {
+    const updated =
+      present === null ? known : { ...present, formerRuns: nextFormerRuns(stored, present.incarnation) };
+    const next = updated === null ? null : { ...updated, membership };
+    if (next === null || (stored !== null && sameNode(stored, next))) {
       pending.membership.delete(id);
       continue;
     }
-    store.write([{ key, revision: store.revisionOf(key) + 1, value: wanted }]);
+    store.write([{ key, revision: store.revisionOf(key) + 1, value: next }]);
   }
 }
 
 /** What is ordered, else what is stored; who comes back is not gone. */
-function membershipOf(
-  ordered: Membership | undefined,
+function resolveMembership(
+  requested: Membership | undefined,
   stored: NodeRecord | null,
   isPresent: boolean,
 ): Membership {
   const { membership = 'NODE_MEMBER' } = stored ?? {};
-  if (!isPresent) return ordered ?? membership;
-  const asked = ordered === 'NODE_GONE' ? undefined : ordered;
-  return asked ?? (membership === 'NODE_GONE' ? 'NODE_MEMBER' : membership);
+  if (!isPresent) return requested ?? membership;
+  const effective = requested === 'NODE_GONE' ? undefined : requested;
+  return effective ?? (membership === 'NODE_GONE' ? 'NODE_MEMBER' : membership);
 }
 
 /** Ends the stream of a run that may not take part. Before anything of it counts: also while its record is being written. */
-export function refuseRun(context: Context, now: number, id: string): void {
+export function rejectStaleStart(context: Context, now: number, id: string): void {
   const node = context.nodes.get(id);
   const stored = context.store.node(id);
   if (node?.attached !== true) return;
-  if (isOvertaken(stored, node)) {
+  if (isSupersededStart(stored, node)) {
     const message = `another run of ${id} has been admitted since this one attached`;
     context.outbox.rejections.push({ node: id, code: 'UNAVAILABLE', message });
     context.nodes.refuse(now, id);
     return;
   }
-  const problem = rollbackProblem(stored, node) || node.regressed || lostEndProblem(context, node);
+  const problem = rollbackProblem(stored, node) || node.walRegression || lostWalTailProblem(context, node);
   if (problem === '') return;
   const message = `the data directory of ${id} is an old copy: ${problem}`;
   context.outbox.rejections.push({ node: id, code: 'ROLLED_BACK', message });
@@ -68,9 +68,9 @@ export function refuseRun(context: Context, now: number, id: string): void {
 }
 
 /** A node may go on without the end of its log only where nobody else counts on what it has promised. */
-function lostEndProblem({ partitions, store }: Context, node: NodeState): string {
+function lostWalTailProblem({ partitions, store }: Context, node: NodeState): string {
   if (node.register.durableLsn !== LOG_END_LOST || isAdmitted(store.node(node.id), node)) return '';
-  const sets = [...partitions.values()].map(({ record }) => (record === null ? [] : sealedReplicas(record)));
+  const sets = [...partitions.values()].map(({ record }) => (record === null ? [] : replicasToSeal(record)));
   const isShared = sets.some((set) => set.length > 1 && set.some((replica) => replica.node === node.id));
   return isShared ? 'the end of its WAL is lost, and it votes with others' : '';
 }

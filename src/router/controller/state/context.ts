@@ -21,10 +21,10 @@ import type { Goal, VoterMove } from './store-entries.ts';
 import { StoreView } from './store-view.ts';
 
 /** When something was last sent to a node, on which of its streams, and how long to wait before sending it again. */
-export interface Sent {
+export interface LastSend {
   readonly at: number;
   readonly stream: number;
-  readonly pauseMs: number;
+  readonly backoffMs: number;
 }
 
 /** A planned change under way. From the first Prepare on, a new epoch always follows. */
@@ -40,7 +40,7 @@ export interface PlannedChange {
   /** The new voters, or null for a hand-over. */
   readonly voters: readonly Replica[] | null;
   readonly startedAt: number;
-  prepared: Sent | undefined;
+  lastPrepare: LastSend | undefined;
   /** The reservation that was sent for it, and when it was confirmed: then the old leader's Seal answer is waited for. */
   reservationId: string;
   reservedAt: number | null;
@@ -55,24 +55,24 @@ export class PartitionState {
   /** Since when the record has its present epoch and leader, and its present configuration, for this controller. */
   recordSince = 0;
   configurationSince = 0;
-  readonly replies = new Map<string, SealReply>();
-  readonly sealed = new Map<string, Sent>();
+  readonly sealReplies = new Map<string, SealReply>();
+  readonly sealsSent = new Map<string, LastSend>();
   quorumAt: number | null = null;
   change: PlannedChange | null = null;
   /** Highest promise heard of; `refused` is the (epoch, reservation) that some replica would not seal. */
-  promiseHeard = 0;
-  refused = '';
+  highestPromise = 0;
+  refusedReservation = '';
   /** Record revision that a fresh read has confirmed although promises contradict it. */
   verifiedRevision = 0;
   rebuilding = false;
   /** Since when a rebuild has lacked evidence, and what was last logged of that. */
-  fenced: { readonly since: number; told: string } | null = null;
+  fenced: { readonly since: number; loggedReason: string } | null = null;
   /** Records of this partition known from elsewhere: nodes' topologies, a store that went back. Newest by epoch. */
-  hearsay: PartitionRecord[] = [];
+  unverifiedRecords: PartitionRecord[] = [];
   /** The reservation was found, not made, at the start: it is not joined (a restored store may have forgotten its leader). */
-  foundLeaderless = false;
+  loadedLeaderless = false;
   /** The record was found at the start, and not compared yet with what a quorum of its sets has sworn to (`stale-records.ts`). */
-  found = false;
+  needsQuorumCheck = false;
   lastLeader: Leader | null = null;
   /** Since when the leader has been paused although no change of ours is under way. */
   pausedSince: number | null = null;
@@ -82,8 +82,8 @@ export class PartitionState {
   /** The move that is under way or is to begin. */
   move: VoterMove | null = null;
   /** Node that this partition is counted for in `leaderCounts`. */
-  countedFor: string | null = null;
-  unavailable = 'not led yet';
+  countedLeader: string | null = null;
+  unavailableReason = 'not led yet';
 
   constructor(partition: number) {
     this.partition = partition;
@@ -94,7 +94,7 @@ export class PartitionState {
 export type MoveConfiguration = Partial<MoveSettings & { readonly replicationFactor: number }>;
 
 /** What operators have asked for and the store does not have yet. */
-class PendingOrders {
+class PendingCommands {
   /** Default levels by keyspace; the empty one is the cluster. */
   readonly acks = new Map<string, AckName>();
   readonly membership = new Map<string, Membership>();
@@ -102,25 +102,25 @@ class PendingOrders {
   /** The latest policy that was offered. */
   access: StoredAccess | null = null;
   /** To plan at once, also after an abort; to end the plan that runs. */
-  plan = false;
-  abort = false;
+  planRequested = false;
+  abortRequested = false;
 }
 
 /** What this run knows of moves beside the stored plan. */
-class MoveMemory {
+class MovePlannerState {
   /** When it was last looked whether anything is to be moved, and as of which configurations. */
-  lookedAt = Number.NEGATIVE_INFINITY;
-  lookedAs = '';
+  checkedAt = Number.NEGATIVE_INFINITY;
+  checkedKey = '';
   /** The goal as text, and since when it is that. */
-  goal = '';
+  goalKey = '';
   goalSince = 0;
   /** The last goal that nothing had to be moved for. */
-  settled: Goal | null = null;
+  settledGoal: Goal | null = null;
   /** Grows with every change of a partition's voters. */
-  configurations = 0;
+  configurationChanges = 0;
   /** Voters that should go and have nowhere to go, and as of which configurations and nodes. */
   stuck: readonly StuckVoter[] = [];
-  stuckAs = '';
+  stuckKey = '';
   /** Nodes whose disk got full while something was copied to them: until when nothing is, and how often it has happened. */
   readonly full = new Map<string, { readonly until: number; readonly times: number }>();
   /** Of moves that do not go on: why. */
@@ -136,15 +136,15 @@ export class Context {
   readonly partitions = new Map<number, PartitionState>();
   readonly leaderCounts = new Map<string, number>();
   /** Since when no failover was needed and no node came or went. */
-  quietSince = 0;
+  stableSince = 0;
   /** When it was last looked at what leaders take. */
-  loadLookedAt = Number.NEGATIVE_INFINITY;
+  loadCheckedAt = Number.NEGATIVE_INFINITY;
   /** Confirmed since the last push. */
   readonly dirtyRecords = new Set<number>();
   readonly dirtyNodes = new Set<string>();
   dirtyCluster = false;
-  readonly pending = new PendingOrders();
-  readonly moves = new MoveMemory();
+  readonly pending = new PendingCommands();
+  readonly moves = new MovePlannerState();
   outbox = new Outbox();
 
   constructor(options: ControllerOptions, random: Random) {
@@ -171,35 +171,40 @@ export function writeRecord(context: Context, state: PartitionState, next: Parti
 }
 
 /** Counts the partition's leadership for `node` (null: nobody), so that ties can go to the node with the fewest. */
-export function countLeader(context: Context, state: PartitionState, node: string | null): void {
+export function updateLeaderCount(context: Context, state: PartitionState, node: string | null): void {
   const add = (id: string | null, by: number): void => {
     if (id !== null) context.leaderCounts.set(id, (context.leaderCounts.get(id) ?? 0) + by);
   };
-  add(state.countedFor, -1);
+  add(state.countedLeader, -1);
   add(node, 1);
-  state.countedFor = node;
+  state.countedLeader = node;
 }
 
 /** Returns whether a message is due again: never sent, sent on an older stream, or unanswered for its pause. */
-export function isDue(sent: Sent | undefined, now: number, stream: number): boolean {
-  return sent?.stream !== stream || now - sent.at >= sent.pauseMs;
+export function isResendDue(sent: LastSend | undefined, now: number, stream: number): boolean {
+  return sent?.stream !== stream || now - sent.at >= sent.backoffMs;
 }
 
 /** Returns the note for a message sent now: its pause doubles up to the longest one. */
-export function noteSent(context: Context, sent: Sent | undefined, now: number, stream: number): Sent {
+export function recordSend(
+  context: Context,
+  sent: LastSend | undefined,
+  now: number,
+  stream: number,
+): LastSend {
   const { resendMs, resendMsMax } = context.options;
-  const again = sent?.stream === stream;
-  return { at: now, stream, pauseMs: again ? Math.min(sent.pauseMs * 2, resendMsMax) : resendMs };
+  const isResend = sent?.stream === stream;
+  return { at: now, stream, backoffMs: isResend ? Math.min(sent.backoffMs * 2, resendMsMax) : resendMs };
 }
 
 /** Returns `first` doubled `times` times, at most `most`. */
-export function backoff(first: number, most: number, times: number): number {
-  return Math.min(most, first * 2 ** Math.min(times, 30));
+export function backoff(initialMs: number, maxMs: number, doublings: number): number {
+  return Math.min(maxMs, initialMs * 2 ** Math.min(doublings, 30));
 }
 
 /** Remembers a promise. A higher one than before makes an earlier check of the store worthless. */
-export function hearPromise(state: PartitionState, epoch: number): void {
-  if (epoch <= state.promiseHeard) return;
-  state.promiseHeard = epoch;
+export function recordPromise(state: PartitionState, epoch: number): void {
+  if (epoch <= state.highestPromise) return;
+  state.highestPromise = epoch;
   if (state.record === null || epoch > state.record.epoch) state.verifiedRevision = 0;
 }

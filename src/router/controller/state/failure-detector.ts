@@ -10,7 +10,7 @@ import {
   FIRST_CONTACT_MS,
   HEARTBEAT_MS,
   PHI_THRESHOLD,
-  PULSE_MS,
+  SLOW_TICK_MS,
   SUSPECT_FLOOR_MS,
 } from '../../../common/limits.ts';
 
@@ -39,14 +39,14 @@ export interface Verdict {
   readonly phi: number;
 }
 
-interface Watched {
+interface WatchedNode {
   connected: boolean;
   /** Null until the first sign of life. */
-  heardAt: number | null;
-  since: number;
+  lastSeenAt: number | null;
+  watchedSince: number;
   disconnectedAt: number;
   /** A stall of ours fell into the present interval: it is no sample. */
-  tainted: boolean;
+  skipsSample: boolean;
   readonly intervals: number[];
 }
 
@@ -54,12 +54,12 @@ interface Watched {
 const DEVIATION_MIN_MS = HEARTBEAT_MS / 2;
 
 /** A pulse that takes longer than this, ms, is late. */
-const PULSE_MS_MAX = PULSE_MS + 50;
+const SLOW_TICK_MS_MAX = SLOW_TICK_MS + 50;
 
 /** Watches nodes. Times are monotonic ms given by the caller. */
 export class FailureDetector {
   readonly #options: DetectorOptions;
-  readonly #nodes = new Map<string, Watched>();
+  readonly #nodes = new Map<string, WatchedNode>();
   #tickedAt: number | null = null;
   /** A longer gap before the next tick is a stall. */
   #gapMsMax: number;
@@ -75,10 +75,10 @@ export class FailureDetector {
     if (this.#nodes.has(node)) return;
     this.#nodes.set(node, {
       connected: false,
-      heardAt: null,
-      since: now,
+      lastSeenAt: null,
+      watchedSince: now,
       disconnectedAt: now,
-      tainted: false,
+      skipsSample: false,
       intervals: [],
     });
   }
@@ -88,8 +88,8 @@ export class FailureDetector {
     this.watch(now, node);
     const watched = this.#nodes.get(node)!;
     watched.connected = true;
-    watched.heardAt = now;
-    watched.tainted = true;
+    watched.lastSeenAt = now;
+    watched.skipsSample = true;
   }
 
   /** The node's control stream is closed. */
@@ -104,38 +104,38 @@ export class FailureDetector {
     const watched = this.#nodes.get(node);
     if (watched === undefined || !watched.connected) return;
     const stalled = this.#tickedAt !== null && now - this.#tickedAt > this.#gapMsMax;
-    if (watched.heardAt !== null && !watched.tainted && !stalled) {
+    if (watched.lastSeenAt !== null && !watched.skipsSample && !stalled) {
       // A long silence is kept at the floor: one stall must not blunt the detector for a whole window.
-      watched.intervals.push(Math.min(now - watched.heardAt, this.#options.floorMs));
+      watched.intervals.push(Math.min(now - watched.lastSeenAt, this.#options.floorMs));
       if (watched.intervals.length > this.#options.window) watched.intervals.shift();
     }
-    watched.heardAt = now;
-    watched.tainted = stalled;
+    watched.lastSeenAt = now;
+    watched.skipsSample = stalled;
   }
 
   /** To be called regularly, a few times per heartbeat interval. Forgives everybody the time of our own stall. */
   tick(now: number): void {
-    const gap = this.#tickedAt === null ? 0 : now - this.#tickedAt;
+    const gapMs = this.#tickedAt === null ? 0 : now - this.#tickedAt;
     this.#tickedAt = now;
-    if (gap <= this.#gapMsMax) return;
+    if (gapMs <= this.#gapMsMax) return;
     for (const watched of this.#nodes.values()) {
-      watched.since = Math.min(now, watched.since + gap);
-      watched.disconnectedAt = Math.min(now, watched.disconnectedAt + gap);
-      if (watched.heardAt !== null) watched.heardAt = Math.min(now, watched.heardAt + gap);
-      watched.tainted = true;
+      watched.watchedSince = Math.min(now, watched.watchedSince + gapMs);
+      watched.disconnectedAt = Math.min(now, watched.disconnectedAt + gapMs);
+      if (watched.lastSeenAt !== null) watched.lastSeenAt = Math.min(now, watched.lastSeenAt + gapMs);
+      watched.skipsSample = true;
     }
   }
 
   /** Says whether the next tick may be a pulse away; only while all nodes that are alive are fresh. */
-  expectRareTicks(areRare: boolean): void {
-    this.#gapMsMax = Math.max(this.#options.stallMs, areRare ? PULSE_MS_MAX : 0);
+  expectSlowTicks(areSlow: boolean): void {
+    this.#gapMsMax = Math.max(this.#options.stallMs, areSlow ? SLOW_TICK_MS_MAX : 0);
   }
 
   /** Whether a node was heard of within a pulse: one more of silence leaves it below the floor. */
   isFresh(now: number, node: string): boolean {
     const watched = this.#nodes.get(node);
-    const freshMs = Math.min(PULSE_MS_MAX, this.#options.floorMs - PULSE_MS_MAX);
-    return watched?.connected === true && now - watched.heardAt! <= freshMs;
+    const freshMs = Math.min(SLOW_TICK_MS_MAX, this.#options.floorMs - SLOW_TICK_MS_MAX);
+    return watched?.connected === true && now - watched.lastSeenAt! <= freshMs;
   }
 
   /** Returns the verdict on a watched node. */
@@ -143,32 +143,36 @@ export class FailureDetector {
     const watched = this.#nodes.get(node);
     assert(watched !== undefined, `node ${node} is watched`);
     const { floorMs, disconnectMs, firstContactMs, phiThreshold } = this.#options;
-    if (watched.heardAt === null) {
-      const silence = now - watched.since;
-      if (silence < firstContactMs) return { alive: true, reason: '', phi: 0 };
-      return { alive: false, reason: `not heard of for ${Math.round(silence)} ms`, phi: phiThreshold };
+    if (watched.lastSeenAt === null) {
+      const silenceMs = now - watched.watchedSince;
+      if (silenceMs < firstContactMs) return { alive: true, reason: '', phi: 0 };
+      return { alive: false, reason: `not heard of for ${Math.round(silenceMs)} ms`, phi: phiThreshold };
     }
-    const silence = Math.max(0, now - watched.heardAt);
-    const phi = this.#phi(watched, silence);
+    const silenceMs = Math.max(0, now - watched.lastSeenAt);
+    const phi = this.#phi(watched, silenceMs);
     if (!watched.connected) {
-      const gone = now - watched.disconnectedAt;
-      if (gone < disconnectMs) return { alive: true, reason: '', phi };
-      return { alive: false, reason: `control stream closed for ${Math.round(gone)} ms`, phi };
+      const disconnectedMs = now - watched.disconnectedAt;
+      if (disconnectedMs < disconnectMs) return { alive: true, reason: '', phi };
+      return { alive: false, reason: `control stream closed for ${Math.round(disconnectedMs)} ms`, phi };
     }
     // One whose heartbeats come with the pulse may stall as long as one that is awake.
-    const isResting = (watched.intervals.at(-1) ?? 0) > (HEARTBEAT_MS + PULSE_MS) / 2;
-    if (silence < floorMs + (isResting ? PULSE_MS - HEARTBEAT_MS : 0) || phi < phiThreshold)
+    const isQuiescent = (watched.intervals.at(-1) ?? 0) > (HEARTBEAT_MS + SLOW_TICK_MS) / 2;
+    if (silenceMs < floorMs + (isQuiescent ? SLOW_TICK_MS - HEARTBEAT_MS : 0) || phi < phiThreshold)
       return { alive: true, reason: '', phi };
-    return { alive: false, reason: `no heartbeat for ${Math.round(silence)} ms, phi ${phi.toFixed(1)}`, phi };
+    return {
+      alive: false,
+      reason: `no heartbeat for ${Math.round(silenceMs)} ms, phi ${phi.toFixed(1)}`,
+      phi,
+    };
   }
 
-  #phi(watched: Watched, silence: number): number {
+  #phi(watched: WatchedNode, silenceMs: number): number {
     const samples = watched.intervals;
     const count = samples.length;
     const mean = count === 0 ? HEARTBEAT_MS : samples.reduce((sum, sample) => sum + sample, 0) / count;
     const variance = count === 0 ? 0 : samples.reduce((sum, sample) => sum + (sample - mean) ** 2, 0) / count;
     const deviation = Math.max(Math.sqrt(variance), DEVIATION_MIN_MS);
-    const y = (silence - mean) / deviation;
+    const y = (silenceMs - mean) / deviation;
     const e = Math.exp(-y * (1.5976 + 0.070566 * y * y));
     const tail = y > 0 ? e / (1 + e) : 1 - 1 / (1 + e);
     // Beyond what a double can hold the suspicion is simply very high.

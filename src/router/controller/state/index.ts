@@ -1,16 +1,16 @@
 /** What the controller knows of the store, the nodes and each partition, and the rules for writing their records. */
-export { refuseRun, writeNodes } from './admission.ts';
+export { rejectStaleStart, writeNodes } from './admission.ts';
 export {
   backoff,
   Context,
-  countLeader,
   emit,
-  hearPromise,
-  isDue,
+  isResendDue,
   type MoveConfiguration,
-  noteSent,
   PartitionState,
   type PlannedChange,
+  recordPromise,
+  recordSend,
+  updateLeaderCount,
   writeRecord,
 } from './context.ts';
 export {
@@ -29,18 +29,18 @@ export {
   checkRebuilt,
   checkTransition,
   confirmEstablished,
-  establish,
   hasReplica,
   hasTwoVotersOnly,
   neverLed,
+  nextVoterSets,
   quorumSets,
   REVISION_JUMP,
+  replicasToSeal,
   reserve,
   sameLeader,
   sameRecord,
   sameSet,
-  sealedReplicas,
-  setsFor,
+  withLeader,
   withLearners,
 } from './record-rules.ts';
 export { isAdmitted } from './runs.ts';
@@ -54,4 +54,4 @@ export {
   type StoreKey,
   type VoterMove,
 } from './store-entries.ts';
-export type { Settled } from './store-view.ts';
+export type { ConfirmedKeys } from './store-view.ts';

@@ -36,7 +36,7 @@ export interface NodeState extends Omit<NodeAttachment, 'reports'> {
   /** The run that the store named when it attached; empty: none. */
   readonly storedRun: string;
   /** How its durable position shows its directory to be an old copy; empty if it does not. */
-  readonly regressed: string;
+  readonly walRegression: string;
   readonly heartbeat: Heartbeat | null;
   /** By partition and replica id. */
   readonly reports: ReadonlyMap<number, ReadonlyMap<string, ReplicaReport>>;
@@ -64,8 +64,8 @@ function setReport(reports: Map<number, Map<string, ReplicaReport>>, report: Rep
 }
 
 /** One look is what it is; each later one counts for half. */
-function smoothed(before: number | undefined, now: number): number {
-  return before === undefined || before === 0 ? now : (before + now) / 2;
+function smoothLoad(previous: number | undefined, sample: number): number {
+  return previous === undefined || previous === 0 ? sample : (previous + sample) / 2;
 }
 
 /** All nodes, attached or only known from the store. */
@@ -73,7 +73,7 @@ export class NodeRegistry {
   readonly #detector: FailureDetector;
   readonly #nodes = new Map<string, MutableNode>();
   /** The furthest durable position that a node has told of its directory. */
-  readonly #heard = new Map<string, { incarnation: string; run: string; durableLsn: number }>();
+  readonly #durablePositions = new Map<string, { incarnation: string; run: string; durableLsn: number }>();
   /** Of every node that is watched. */
   readonly #verdicts = new Map<string, Verdict>();
   /** Since when a node has been known to be dead. */
@@ -84,7 +84,7 @@ export class NodeRegistry {
   }
 
   /** Watches a node that records name, so that one that never comes is found dead. */
-  expect(now: number, node: string): void {
+  watch(now: number, node: string): void {
     this.#detector.watch(now, node);
     if (!this.#verdicts.has(node)) this.#verdicts.set(node, this.#detector.verdict(now, node));
   }
@@ -96,9 +96,9 @@ export class NodeRegistry {
     const { incarnation } = attachment;
     const { runs, durableLsn } = attachment.register;
     const run = runs.at(-1) ?? '';
-    const heard = this.#heard.get(id);
-    const lsn = heard?.incarnation === incarnation && heard.run !== run ? heard.durableLsn : 0;
-    const regressed =
+    const known = this.#durablePositions.get(id);
+    const lsn = known?.incarnation === incarnation && known.run !== run ? known.durableLsn : 0;
+    const walRegression =
       durableLsn < lsn ? `its WAL ends at ${durableLsn}, it had told ${lsn} to be durable` : '';
     this.#nodes.set(id, {
       ...attachment,
@@ -107,13 +107,13 @@ export class NodeRegistry {
       stream: (previous?.stream ?? 0) + 1,
       run,
       storedRun,
-      regressed,
+      walRegression,
       heartbeat: null,
       reports,
       loads: new Map(),
     });
-    if (regressed === '') this.#hear(id, durableLsn);
-    this.expect(now, id);
+    if (walRegression === '') this.#recordDurableLsn(id, durableLsn);
+    this.watch(now, id);
     this.#detector.connected(now, id);
     this.#verdicts.set(id, this.#detector.verdict(now, id));
   }
@@ -130,12 +130,12 @@ export class NodeRegistry {
     const node = this.#nodes.get(id);
     if (node === undefined) return;
     node.heartbeat = heartbeat;
-    this.#hear(id, heartbeat.durableLsn);
-    const { figures } = heartbeat;
-    if (figures.length === 0) return;
+    this.#recordDurableLsn(id, heartbeat.durableLsn);
+    const { figures: stats } = heartbeat;
+    if (stats.length === 0) return;
     const { loads } = node;
     node.loads = new Map(
-      figures.map(({ partition, load }) => [partition, smoothed(loads.get(partition), load)]),
+      stats.map(({ partition, load }) => [partition, smoothLoad(loads.get(partition), load)]),
     );
   }
 
@@ -144,11 +144,15 @@ export class NodeRegistry {
     return this.#nodes.get(id)?.loads.get(partition) ?? 0;
   }
 
-  #hear(id: string, durableLsn: number): void {
+  #recordDurableLsn(id: string, durableLsn: number): void {
     const { incarnation, run } = this.#nodes.get(id)!;
-    const heard = this.#heard.get(id);
-    const most = heard?.incarnation === incarnation ? Math.max(heard.durableLsn, durableLsn) : durableLsn;
-    this.#heard.set(id, { incarnation, run, durableLsn: durableLsn === LOG_END_LOST ? 0 : most });
+    const known = this.#durablePositions.get(id);
+    const highest = known?.incarnation === incarnation ? Math.max(known.durableLsn, durableLsn) : durableLsn;
+    this.#durablePositions.set(id, {
+      incarnation,
+      run,
+      durableLsn: durableLsn === LOG_END_LOST ? 0 : highest,
+    });
   }
 
   /** Forgets a node's stream: its run may not take part. */
@@ -179,18 +183,18 @@ export class NodeRegistry {
   }
 
   /** Whether no verdict can change for the worse within a pulse. */
-  isCalm(now: number): boolean {
+  isStable(now: number): boolean {
     for (const [node, { alive }] of this.#verdicts)
       if (alive && !this.#detector.isFresh(now, node)) return false;
     return true;
   }
 
-  expectRareTicks(areRare: boolean): void {
-    this.#detector.expectRareTicks(areRare);
+  expectSlowTicks(areSlow: boolean): void {
+    this.#detector.expectSlowTicks(areSlow);
   }
 
   /** For how long a node has been dead, ms; 0: it is not. */
-  deadFor(now: number, id: string): number {
+  deadForMs(now: number, id: string): number {
     const since = this.#deadSince.get(id);
     return since === undefined || this.isAlive(id) ? 0 : now - since;
   }
@@ -226,7 +230,7 @@ export class NodeRegistry {
   }
 
   /** Nodes that may be given leaderships, sorted. */
-  leadable(): string[] {
+  leaderCandidates(): string[] {
     return this.attached()
       .filter((node) => this.live(node.id) !== null && !this.isDraining(node.id))
       .map((node) => node.id)
@@ -252,7 +256,7 @@ export class NodeRegistry {
   }
 
   /** Names a new replica for the present run of a node that has been attached. */
-  mintReplica(id: string, random: Random): Replica {
+  allocateReplica(id: string, random: Random): Replica {
     const { incarnation, boot } = this.#nodes.get(id)!;
     return { id: makeReplicaId({ node: id, incarnation, boot }, random.id()), node: id };
   }

@@ -25,7 +25,7 @@ export const CONTROLLER_DEFAULTS = {
   sealGraceMs: SEAL_GRACE_MS,
   /** A recorded leader that does not lead within this is failed over. */
   // A push and one fsync: a second is long even on a stalled machine.
-  ledMs: 1_500,
+  leadTimeoutMs: 1_500,
   /** One that leads but has committed nothing within this is failed over; doubled with every failure in a row. */
   // Followers may have to cut and refill their logs first.
   establishMs: 3_000,
@@ -50,7 +50,7 @@ export const CONTROLLER_DEFAULTS = {
   // Several looks of the nodes at what they take, every 5 s.
   loadSteadyMs: 20_000,
   // A hundred requests cost a node some 10 ms of a second; a hand-over keeps the partition's writers waiting about as long.
-  loadLeast: 100,
+  loadGainMin: 100,
   /** Nodes have neither come nor gone for this long before moves are planned by themselves. */
   // Several nodes that join together are planned for together.
   settleMs: 3_000,
@@ -65,7 +65,7 @@ export const CONTROLLER_DEFAULTS = {
   storeRetryMs: 1_000,
   /** Nothing has been done for this long before ticks become rare. */
   // Longer than `settleMs` and `balanceAfterMs`: what follows a change is not delayed.
-  restAfterMs: 4_000,
+  quiesceAfterMs: 4_000,
   /** Keys in one compare-and-swap while the cluster is formed (etcd allows 128 operations). */
   bootstrapChunk: 100,
   /** The highest protocol version that the router speaks. The protocol gate is never above it. */

@@ -46,7 +46,7 @@ describe('the protocol gate', () => {
   it('is part of the first record of a new cluster', () => {
     const cluster = formed();
     expect(gates(cluster)).toEqual(RAISED);
-    expect(cluster.named('protocol_gate_raised')).toEqual([]);
+    expect(cluster.eventsNamed('protocol_gate_raised')).toEqual([]);
   });
 
   it('rises when the last node is upgraded', () => {
@@ -109,7 +109,7 @@ describe('the protocol gate', () => {
     const cluster = formed();
     cluster.join('n4').protocol = UNGATED_PROTOCOL;
     restart(cluster, 'n3', UNGATED_PROTOCOL);
-    expect(cluster.named('node_below_protocol_gate').map(({ node }) => node)).toEqual(['n3', 'n4']);
+    expect(cluster.eventsNamed('node_below_protocol_gate').map(({ node }) => node)).toEqual(['n3', 'n4']);
     expect([isAdmitted(cluster, 'n3'), isAdmitted(cluster, 'n4')]).toEqual([false, false]);
     expect(gates(cluster)).toEqual(RAISED);
     restart(cluster, 'n3', PROTOCOL_MAX);
@@ -132,7 +132,7 @@ describe('the protocol gate', () => {
     for (const id of NODES) cluster.node(id).protocol = UNGATED_PROTOCOL;
     cluster.start();
     cluster.run(1_000);
-    expect(cluster.named('node_below_protocol_gate')).toEqual([]);
+    expect(cluster.eventsNamed('node_below_protocol_gate')).toEqual([]);
     expect(gates(cluster)).toEqual(LOWERED);
     for (const id of NODES) restart(cluster, id, PROTOCOL_MAX);
     expect(gates(cluster)).toEqual(RAISED);

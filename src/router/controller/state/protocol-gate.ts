@@ -33,7 +33,7 @@ export function protocolGate(context: Context): number {
 export function stepProtocolGate(context: Context): void {
   const { store, nodes } = context;
   const cluster = store.cluster();
-  if (cluster === null || store.busy('cluster')) return;
+  if (cluster === null || store.isBusy('cluster')) return;
   const [from, to] = [storedGate(context), supportedProtocol(context)];
   if (to === from) return;
   // A store that is being rebuilt lacks the records of nodes that have not attached yet. Their versions are unknown.

@@ -5,12 +5,12 @@ import {
   checkRebuilt,
   checkTransition,
   confirmEstablished,
-  establish,
   isSingleStep,
+  nextVoterSets,
   REVISION_JUMP,
   reserve,
-  setsFor,
   transitionProblem,
+  withLeader,
   withLearners,
 } from './record-rules.ts';
 
@@ -30,13 +30,13 @@ function leaderOf(replica: Replica, boot = 1): { replica: string; node: string; 
 
 const first = bootstrapRecord(7, P);
 const reserved = reserve(first, { epoch: 1, reservationId: 'r1' });
-const recorded = establish(reserved, leaderOf(A));
+const recorded = withLeader(reserved, leaderOf(A));
 const steady = confirmEstablished(recorded);
 const learning = withLearners(steady, [D]);
 /** V reserved over P, not led. */
 const unled = reserve(learning, { epoch: 2, reservationId: 'r2', voters: V });
 /** V led over P. */
-const led = establish(unled, leaderOf(A));
+const led = withLeader(unled, leaderOf(A));
 
 function problem(old: PartitionRecord | null, next: Partial<PartitionRecord>): string {
   const base = old ?? first;
@@ -100,8 +100,8 @@ describe('within an epoch', () => {
   });
 
   it('takes the leader from one of the two sets and nothing else with it', () => {
-    expect(transitionProblem(unled, establish(unled, leaderOf(C)))).toBe('');
-    expect(transitionProblem(unled, establish(unled, leaderOf(E)))).toBe('leader is in neither set');
+    expect(transitionProblem(unled, withLeader(unled, leaderOf(C)))).toBe('');
+    expect(transitionProblem(unled, withLeader(unled, leaderOf(E)))).toBe('leader is in neither set');
     expect(problem(unled, { leader: leaderOf(A), led: true, previousVoters: [] })).toBe(
       'more than the leader changed',
     );
@@ -142,7 +142,7 @@ describe('a new epoch', () => {
   });
 
   it('changes one voter at a time, to a replica that was a learner, under a new configuration id', () => {
-    expect(setsFor(steady, [A, D, E])).toBe('voters change by more than one replica');
+    expect(nextVoterSets(steady, [A, D, E])).toBe('voters change by more than one replica');
     const sets = { voters: V, previousVoters: P, led: false };
     expect(problem(learning, { ...next, ...sets, configuration: 2, learners: [] })).toBe('');
     expect(problem(learning, { ...next, ...sets, learners: [] })).toMatch(/^configuration id/);
@@ -151,15 +151,17 @@ describe('a new epoch', () => {
   });
 
   it('lets unled voters be replaced while the previous ones stay, and ends the pair by returning to them', () => {
-    expect(setsFor(unled, [A, B, E])).toEqual({ voters: [A, B, E], previousVoters: P, led: false });
-    expect(setsFor(unled, [A, D, E])).toBe('voters differ from the previous ones by more than one replica');
+    expect(nextVoterSets(unled, [A, B, E])).toEqual({ voters: [A, B, E], previousVoters: P, led: false });
+    expect(nextVoterSets(unled, [A, D, E])).toBe(
+      'voters differ from the previous ones by more than one replica',
+    );
     const back = reserve(unled, { epoch: 3, reservationId: 'r3', voters: P });
     checkTransition(unled, back);
     expect(back).toMatchObject({ voters: P, previousVoters: [], led: true, configuration: 3, learners: [D] });
   });
 
   it('lets led voters only be swapped or kept, and counts the set swapped in as led', () => {
-    expect(setsFor(led, [A, B, E])).toBe('voters were led: only the two sets of the pair are allowed');
+    expect(nextVoterSets(led, [A, B, E])).toBe('voters were led: only the two sets of the pair are allowed');
     const swapped = reserve(led, { epoch: 3, reservationId: 'r3', voters: P });
     checkTransition(led, swapped);
     expect(swapped).toMatchObject({
@@ -169,8 +171,8 @@ describe('a new epoch', () => {
       configuration: 3,
       learners: [],
     });
-    expect(setsFor(swapped, V)).toEqual({ voters: V, previousVoters: P, led: true });
-    expect(setsFor(swapped, [A, B, E])).toMatch(/only the two sets/);
+    expect(nextVoterSets(swapped, V)).toEqual({ voters: V, previousVoters: P, led: true });
+    expect(nextVoterSets(swapped, [A, B, E])).toMatch(/only the two sets/);
   });
 
   it('lets voters be made anew freely before anything was ever led', () => {

@@ -24,7 +24,7 @@ export function hasReplica(set: readonly Replica[], id: string): boolean {
 }
 
 /** Returns the replicas that a failover of `record` has to hear of: voters and previous voters, each once. */
-export function sealedReplicas(record: PartitionRecord): Replica[] {
+export function replicasToSeal(record: PartitionRecord): Replica[] {
   const previous = record.previousVoters.filter((replica) => !hasReplica(record.voters, replica.id));
   return [...record.voters, ...previous];
 }
@@ -52,7 +52,7 @@ export function hasTwoVotersOnly(record: PartitionRecord): boolean {
 }
 
 /** The sets of a new epoch. */
-export interface Sets {
+export interface VoterSets {
   readonly voters: readonly Replica[];
   readonly previousVoters: readonly Replica[];
   readonly led: boolean;
@@ -62,7 +62,7 @@ export interface Sets {
  * Returns the sets with which `voters` can be the voters of the next epoch, or a reason why they cannot.
  * The one place that knows the reconfiguration rules.
  */
-export function setsFor(record: PartitionRecord, voters: readonly Replica[]): Sets | string {
+export function nextVoterSets(record: PartitionRecord, voters: readonly Replica[]): VoterSets | string {
   const { voters: present, previousVoters: previous, led } = record;
   if (sameSet(voters, present)) return { voters: present, previousVoters: previous, led };
   if (neverLed(record)) return { voters, previousVoters: [], led: false };
@@ -105,12 +105,12 @@ export interface Reservation {
 
 /** Returns the record that reserves an epoch: no leader, a fresh reservation id, sets by the reconfiguration rules. */
 export function reserve(record: PartitionRecord, reservation: Reservation): PartitionRecord {
-  const sets = setsFor(record, reservation.voters ?? record.voters);
+  const sets = nextVoterSets(record, reservation.voters ?? record.voters);
   assert(typeof sets !== 'string', `partition ${record.partition}: ${sets}`);
   const changed = !sameSet(sets.voters, record.voters);
   // Unled voters that are given up go on as learners: their data is good for the next attempt.
-  const dismissed = changed && !record.led ? record.voters : [];
-  const learners = [...record.learners, ...dismissed].filter(
+  const demoted = changed && !record.led ? record.voters : [];
+  const learners = [...record.learners, ...demoted].filter(
     (replica) => !hasReplica(sets.voters, replica.id) && !hasReplica(sets.previousVoters, replica.id),
   );
   return {
@@ -127,7 +127,7 @@ export function reserve(record: PartitionRecord, reservation: Reservation): Part
 }
 
 /** Returns the record with the winner of its epoch as leader. */
-export function establish(record: PartitionRecord, leader: Leader): PartitionRecord {
+export function withLeader(record: PartitionRecord, leader: Leader): PartitionRecord {
   return { ...record, revision: record.revision + 1, leader, led: true };
 }
 
@@ -180,7 +180,7 @@ export function rebuiltProblem(old: PartitionRecord | null, next: PartitionRecor
   return old !== null && next.epoch <= old.epoch ? 'an epoch that is not new' : '';
 }
 
-function distinct(values: readonly string[]): boolean {
+function areDistinct(values: readonly string[]): boolean {
   return new Set(values).size === values.length;
 }
 
@@ -188,10 +188,10 @@ function shapeProblem(record: PartitionRecord): string {
   const { voters, previousVoters, learners, leader } = record;
   if (voters.length === 0) return 'no voters';
   for (const set of [voters, previousVoters, learners]) {
-    if (!distinct(set.map((replica) => replica.id))) return 'a replica is named twice';
-    if (!distinct(set.map((replica) => replica.node))) return 'two replicas of a set share a node';
+    if (!areDistinct(set.map((replica) => replica.id))) return 'a replica is named twice';
+    if (!areDistinct(set.map((replica) => replica.node))) return 'two replicas of a set share a node';
   }
-  const voting = sealedReplicas(record);
+  const voting = replicasToSeal(record);
   if (learners.some((replica) => hasReplica(voting, replica.id))) return 'a learner votes';
   if (previousVoters.length > 0 && !isSingleStep(previousVoters, voters))
     return 'the pair is not a single step';
@@ -216,10 +216,10 @@ export function sameLeader(a: Leader | null, b: Leader | null): boolean {
 
 /** Returns whether two records are equal in every field. */
 export function sameRecord(a: PartitionRecord, b: PartitionRecord): boolean {
-  return a.partition === b.partition && a.revision === b.revision && sameButRevision(a, b);
+  return a.partition === b.partition && a.revision === b.revision && sameExceptRevision(a, b);
 }
 
-function sameButRevision(a: PartitionRecord, b: PartitionRecord): boolean {
+function sameExceptRevision(a: PartitionRecord, b: PartitionRecord): boolean {
   return (
     a.epoch === b.epoch &&
     a.reservationId === b.reservationId &&
@@ -238,18 +238,18 @@ function sameEpochProblem(old: PartitionRecord, next: PartitionRecord): string {
   if (old.leader !== null && !sameLeader(old.leader, next.leader)) return 'leader changed within an epoch';
   if (old.leader === null) {
     if (next.leader === null) return 'nothing may change while an epoch has no leader';
-    if (!sealedReplicas(old).some((replica) => isOf(next.leader!, replica)))
+    if (!replicasToSeal(old).some((replica) => isSameReplica(next.leader!, replica)))
       return 'leader is in neither set';
-    return sameButRevision(next, establish(old, next.leader)) ? '' : 'more than the leader changed';
+    return sameExceptRevision(next, withLeader(old, next.leader)) ? '' : 'more than the leader changed';
   }
   if (!old.established && next.established) {
-    return sameButRevision(next, confirmEstablished(old)) ? '' : 'more than established changed';
+    return sameExceptRevision(next, confirmEstablished(old)) ? '' : 'more than established changed';
   }
-  if (!sameButRevision(next, withLearners(old, next.learners))) return 'more than the learners changed';
+  if (!sameExceptRevision(next, withLearners(old, next.learners))) return 'more than the learners changed';
   return old.established || hasTwoVotersOnly(old) ? '' : 'learners change in established epochs only';
 }
 
-function isOf(leader: Leader, replica: Replica): boolean {
+function isSameReplica(leader: Leader, replica: Replica): boolean {
   return leader.replica === replica.id && leader.node === replica.node;
 }
 
@@ -257,7 +257,7 @@ function newEpochProblem(old: PartitionRecord, next: PartitionRecord): string {
   if (next.leader !== null || next.established) return 'a new epoch starts without a leader';
   if (next.reservationId === '' || next.reservationId === old.reservationId)
     return 'reservation id is not fresh';
-  const sets = setsFor(old, next.voters);
+  const sets = nextVoterSets(old, next.voters);
   if (typeof sets === 'string') return sets;
   if (!sameReplicas(sets.previousVoters, next.previousVoters)) return 'previous voters are wrong';
   if (sets.led !== next.led) return 'led is wrong';
@@ -265,7 +265,7 @@ function newEpochProblem(old: PartitionRecord, next: PartitionRecord): string {
   if (changed !== next.configuration > old.configuration)
     return 'configuration id must grow with the voters only';
   if (neverLed(old)) return next.learners.length === 0 ? '' : 'learners before the first leader';
-  const joined = next.voters.filter((replica) => !hasReplica(sealedReplicas(old), replica.id));
+  const joined = next.voters.filter((replica) => !hasReplica(replicasToSeal(old), replica.id));
   if (joined.some((replica) => !hasReplica(old.learners, replica.id))) return 'a new voter was not a learner';
   const named = [...old.learners, ...old.voters];
   if (next.learners.some((replica) => !hasReplica(named, replica.id))) return 'a learner came from nowhere';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { FormerRun, NodeRecord } from '../../../common/topology.ts';
-import { FORMER_RUNS_MAX, formerRuns, isAdmitted, isOvertaken, rollbackProblem } from './runs.ts';
+import { FORMER_RUNS_MAX, isAdmitted, isSupersededStart, nextFormerRuns, rollbackProblem } from './runs.ts';
 
 function stored(incarnation: string, run: string, former: readonly FormerRun[] = [], boot = 9): NodeRecord {
   const address = { address: 'a:1', clientAddress: 'a:1', zone: '', alive: true, reason: '', pid: 1 };
@@ -54,10 +54,10 @@ describe('a directory', () => {
 describe('the store', () => {
   it('names a run of another directory after one has attached: that one may be over', () => {
     const node = { incarnation: 'i', storedRun: 'r1' };
-    expect(isOvertaken(null, node)).toBe(false);
-    expect(isOvertaken(stored('i', 'r2'), node)).toBe(false);
-    expect(isOvertaken(stored('j', 'r1'), node)).toBe(false);
-    expect(isOvertaken(stored('j', 's1'), node)).toBe(true);
+    expect(isSupersededStart(null, node)).toBe(false);
+    expect(isSupersededStart(stored('i', 'r2'), node)).toBe(false);
+    expect(isSupersededStart(stored('j', 'r1'), node)).toBe(false);
+    expect(isSupersededStart(stored('j', 's1'), node)).toBe(true);
   });
 
   it('admits the run that it names, and no other', () => {
@@ -68,16 +68,18 @@ describe('the store', () => {
   });
 
   it('remembers the directories that were used before, the last ones first', () => {
-    expect(formerRuns(null, 'i')).toEqual([]);
+    expect(nextFormerRuns(null, 'i')).toEqual([]);
     const first = { incarnation: 'i', boot: 9, run: 'r2' };
-    expect(formerRuns(stored('i', 'r2'), 'j')).toEqual([first]);
-    expect(formerRuns(stored('j', 's1', [first]), 'j')).toEqual([first]);
-    expect(formerRuns(stored('j', 's1', [first]), 'i')).toEqual([{ incarnation: 'j', boot: 9, run: 's1' }]);
+    expect(nextFormerRuns(stored('i', 'r2'), 'j')).toEqual([first]);
+    expect(nextFormerRuns(stored('j', 's1', [first]), 'j')).toEqual([first]);
+    expect(nextFormerRuns(stored('j', 's1', [first]), 'i')).toEqual([
+      { incarnation: 'j', boot: 9, run: 's1' },
+    ]);
     const many = Array.from({ length: FORMER_RUNS_MAX }, (_, at) => ({
       incarnation: `k${at}`,
       boot: 1,
       run: 'r',
     }));
-    expect(formerRuns(stored('j', 's1', many), 'l')).toHaveLength(FORMER_RUNS_MAX);
+    expect(nextFormerRuns(stored('j', 's1', many), 'l')).toHaveLength(FORMER_RUNS_MAX);
   });
 });

@@ -27,7 +27,7 @@ export function rollbackProblem(
  * Whether a run on another directory of the node has been named since this one attached: this one is over, or nobody knows which
  * of them lives. Whoever does attaches again.
  */
-export function isOvertaken(
+export function isSupersededStart(
   stored: NodeRecord | null,
   { incarnation, storedRun }: Pick<NodeState, 'incarnation' | 'storedRun'>,
 ): boolean {
@@ -43,7 +43,7 @@ export function isAdmitted(
 }
 
 /** Returns the former runs to be stored beside a run on the directory `incarnation`. */
-export function formerRuns(stored: NodeRecord | null, incarnation: string): readonly FormerRun[] {
+export function nextFormerRuns(stored: NodeRecord | null, incarnation: string): readonly FormerRun[] {
   if (stored === null || stored.incarnation === incarnation) return stored?.formerRuns ?? [];
   const others = stored.formerRuns.filter((former) => former.incarnation !== incarnation);
   const { boot, run } = stored;

@@ -15,23 +15,23 @@ describe('StoreView', () => {
 
   it('writes from the confirmed revision and believes only what was confirmed', () => {
     view.write([cluster(4, 8)]);
-    const [effect] = view.take().cas;
+    const [effect] = view.takeEffects().cas;
     expect(effect!.changes).toEqual([{ expectedRevision: 3, entry: cluster(4, 8) }]);
     expect(view.cluster()!.partitions).toBe(4);
     expect(view.casResult(effect!.tag, 'ok')).toEqual({ keys: ['cluster'], ours: true });
     expect(view.cluster()!.partitions).toBe(8);
-    expect(view.busy('cluster')).toBe(false);
+    expect(view.isBusy('cluster')).toBe(false);
   });
 
   it.each(['conflict', 'unknown'] as const)(
     'reads back after %s; the key stays busy until then',
     (outcome) => {
       view.write([cluster(4, 8)]);
-      expect(view.casResult(view.take().cas[0]!.tag, outcome)).toBeNull();
-      const { cas, reads } = view.take();
+      expect(view.casResult(view.takeEffects().cas[0]!.tag, outcome)).toBeNull();
+      const { cas, reads } = view.takeEffects();
       expect(cas).toEqual([]);
       expect(reads).toMatchObject([{ keys: ['cluster'] }]);
-      expect(view.busy('cluster')).toBe(true);
+      expect(view.isBusy('cluster')).toBe(true);
       expect(view.readResult(reads[0]!.tag, [cluster(9, 16)], 0)).toEqual({ keys: ['cluster'], ours: false });
       expect(view.revisionOf('cluster')).toBe(9);
     },
@@ -39,45 +39,45 @@ describe('StoreView', () => {
 
   it('repeats a failed read later, and forgets what a read did not find', () => {
     view.read(['cluster']);
-    expect(view.readResult(view.take().reads[0]!.tag, null, 50)).toBeNull();
+    expect(view.readResult(view.takeEffects().reads[0]!.tag, null, 50)).toBeNull();
     view.tick(49);
-    expect(view.take().reads).toEqual([]);
-    expect(view.busy('cluster')).toBe(true);
+    expect(view.takeEffects().reads).toEqual([]);
+    expect(view.isBusy('cluster')).toBe(true);
     view.tick(50);
-    expect(view.readResult(view.take().reads[0]!.tag, [], 0)).not.toBeNull();
+    expect(view.readResult(view.takeEffects().reads[0]!.tag, [], 0)).not.toBeNull();
     expect(view.cluster()).toBeNull();
   });
 
   it('takes news that it is told if they are newer and nothing is in flight', () => {
-    expect(view.told(cluster(2, 99))).toBeNull();
-    expect(view.told(cluster(5, 16))).toEqual({ keys: ['cluster'], ours: false });
+    expect(view.applyWatchEvent(cluster(2, 99))).toBeNull();
+    expect(view.applyWatchEvent(cluster(5, 16))).toEqual({ keys: ['cluster'], ours: false });
     view.write([cluster(6)]);
-    expect(view.told(cluster(7, 99))).toBeNull();
+    expect(view.applyWatchEvent(cluster(7, 99))).toBeNull();
     expect(view.cluster()!.partitions).toBe(16);
   });
 
   it('reads back what it was told of while its own write was under way, once', () => {
     view.write([cluster(4)]);
-    const [write] = view.take().cas;
+    const [write] = view.takeEffects().cas;
     // Its own write, and one of another controller on top of it: both are told before the answer comes.
-    expect(view.told(cluster(4))).toBeNull();
-    expect(view.told(cluster(5, 16))).toBeNull();
+    expect(view.applyWatchEvent(cluster(4))).toBeNull();
+    expect(view.applyWatchEvent(cluster(5, 16))).toBeNull();
     expect(view.casResult(write!.tag, 'ok')).toEqual({ keys: ['cluster'], ours: true });
-    const { reads } = view.take();
+    const { reads } = view.takeEffects();
     expect(reads).toMatchObject([{ keys: ['cluster'] }]);
-    expect(view.busy('cluster')).toBe(true);
+    expect(view.isBusy('cluster')).toBe(true);
     expect(view.readResult(reads[0]!.tag, [cluster(5, 16)], 0)).toEqual({ keys: ['cluster'], ours: false });
     expect(view.cluster()!.partitions).toBe(16);
-    expect([view.take().reads, view.busy('cluster')]).toEqual([[], false]);
+    expect([view.takeEffects().reads, view.isBusy('cluster')]).toEqual([[], false]);
   });
 
   it('reads again what changed while it was read, and believes a store that has gone back', () => {
     view.read(['cluster']);
-    expect(view.told(cluster(5, 16))).toBeNull();
-    expect(view.readResult(view.take().reads[0]!.tag, [cluster(4, 8)], 0)).not.toBeNull();
-    const [again] = view.take().reads;
+    expect(view.applyWatchEvent(cluster(5, 16))).toBeNull();
+    expect(view.readResult(view.takeEffects().reads[0]!.tag, [cluster(4, 8)], 0)).not.toBeNull();
+    const [again] = view.takeEffects().reads;
     expect(view.readResult(again!.tag, [cluster(4, 8)], 0)).not.toBeNull();
-    expect(view.take().reads).toEqual([]);
+    expect(view.takeEffects().reads).toEqual([]);
     expect(view.cluster()!.partitions).toBe(8);
   });
 

@@ -16,7 +16,7 @@ import type { CasEffect, CasOutcome, ReadEffect } from './effects.ts';
 import type { ClusterRecord, MovePlan, StoreChange, StoreEntry, StoreKey } from './store-entries.ts';
 
 /** What a finished request brought: keys whose confirmed entry is now known (absent ones too). */
-export interface Settled {
+export interface ConfirmedKeys {
   readonly keys: readonly StoreKey[];
   /** False after a conflict, an unknown outcome or a read: the entries are somebody's, maybe ours. */
   readonly ours: boolean;
@@ -29,7 +29,7 @@ export class StoreView {
   readonly #writes = new Map<number, readonly StoreChange[]>();
   readonly #busyKeys = new Set<StoreKey>();
   /** Newest revision that was told of a key since its last request was sent. */
-  readonly #toldRevisions = new Map<StoreKey, number>();
+  readonly #notifiedRevisions = new Map<StoreKey, number>();
   /** Reads that failed, to be sent again at a time. */
   #retries: { at: number; keys: readonly StoreKey[] }[] = [];
   #nextTag = 1;
@@ -75,14 +75,14 @@ export class StoreView {
   }
 
   nodes(): NodeRecord[] {
-    return this.#valuesBelow('node/') as NodeRecord[];
+    return this.#valuesWithPrefix('node/') as NodeRecord[];
   }
 
   partitions(): PartitionRecord[] {
-    return this.#valuesBelow('partition/') as PartitionRecord[];
+    return this.#valuesWithPrefix('partition/') as PartitionRecord[];
   }
 
-  #valuesBelow(prefix: string): StoreEntry['value'][] {
+  #valuesWithPrefix(prefix: string): StoreEntry['value'][] {
     const found = [];
     for (const { key, value } of this.#entries.values()) if (key.startsWith(prefix)) found.push(value);
     return found;
@@ -99,7 +99,7 @@ export class StoreView {
     return this.#entries.get(key)?.revision ?? 0;
   }
 
-  busy(key: StoreKey): boolean {
+  isBusy(key: StoreKey): boolean {
     return this.#busyKeys.has(key);
   }
 
@@ -120,7 +120,7 @@ export class StoreView {
   }
 
   /** Takes the answer to a write; null if it only led to a read. */
-  casResult(tag: number, outcome: CasOutcome): Settled | null {
+  casResult(tag: number, outcome: CasOutcome): ConfirmedKeys | null {
     const changes = this.#writes.get(tag);
     if (changes === undefined) return null;
     const keys = this.#finish(tag);
@@ -130,12 +130,12 @@ export class StoreView {
       return null;
     }
     for (const { entry } of changes) this.#entries.set(entry.key, entry);
-    this.#readOvertaken(keys);
+    this.#rereadStale(keys);
     return { keys, ours: true };
   }
 
   /** Takes the answer to a read: the entries that exist, or null when the read failed and is to be tried at `retryAt`. */
-  readResult(tag: number, found: readonly StoreEntry[] | null, retryAt: number): Settled | null {
+  readResult(tag: number, found: readonly StoreEntry[] | null, retryAt: number): ConfirmedKeys | null {
     if (!this.#outstanding.has(tag) || this.#writes.has(tag)) return null;
     const keys = this.#finish(tag);
     if (found === null) {
@@ -149,7 +149,7 @@ export class StoreView {
       if (entry === undefined) this.#entries.delete(key);
       else this.#entries.set(key, entry);
     }
-    this.#readOvertaken(keys);
+    this.#rereadStale(keys);
     return { keys, ours: false };
   }
 
@@ -157,10 +157,10 @@ export class StoreView {
    * Takes an entry that the store told unasked (a watch); ignored when it is not newer. While the key is busy it is only
    * noted: the answer under way may be older than it, or younger.
    */
-  told(entry: StoreEntry): Settled | null {
+  applyWatchEvent(entry: StoreEntry): ConfirmedKeys | null {
     const { key, revision } = entry;
     if (this.#busyKeys.has(key)) {
-      this.#toldRevisions.set(key, Math.max(revision, this.#toldRevisions.get(key) ?? 0));
+      this.#notifiedRevisions.set(key, Math.max(revision, this.#notifiedRevisions.get(key) ?? 0));
       return null;
     }
     if (revision <= this.revisionOf(key)) return null;
@@ -172,9 +172,9 @@ export class StoreView {
    * Reads keys whose answer is older than news that came before it. Nobody tells them again, and a controller that has
    * nothing to write by what it knows would never meet a conflict.
    */
-  #readOvertaken(keys: readonly StoreKey[]): void {
-    const overtaken = keys.filter((key) => (this.#toldRevisions.get(key) ?? 0) > this.revisionOf(key));
-    if (overtaken.length > 0) this.read(overtaken);
+  #rereadStale(keys: readonly StoreKey[]): void {
+    const stale = keys.filter((key) => (this.#notifiedRevisions.get(key) ?? 0) > this.revisionOf(key));
+    if (stale.length > 0) this.read(stale);
   }
 
   /** Repeats failed reads that are due. */
@@ -187,7 +187,7 @@ export class StoreView {
     }
   }
 
-  take(): { cas: CasEffect[]; reads: ReadEffect[] } {
+  takeEffects(): { cas: CasEffect[]; reads: ReadEffect[] } {
     const taken = { cas: this.#casEffects, reads: this.#readEffects };
     this.#casEffects = [];
     this.#readEffects = [];
@@ -198,7 +198,7 @@ export class StoreView {
     for (const key of keys) {
       assert(!this.#busyKeys.has(key), `one request at a time for ${key}`);
       this.#busyKeys.add(key);
-      this.#toldRevisions.delete(key);
+      this.#notifiedRevisions.delete(key);
     }
     const tag = this.#nextTag;
     this.#nextTag += 1;
