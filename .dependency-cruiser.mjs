@@ -43,7 +43,7 @@ const DIRECTIONS = {
     codecs: ['protocol'],
     dial: ['codecs', 'protocol'],
     server: ['dial', 'codecs', 'protocol'],
-    guard: ['server', 'dial', 'protocol'],
+    auth: ['server', 'dial', 'protocol'],
     etcd: ['dial', 'codecs'],
   },
 
@@ -69,7 +69,7 @@ const DIRECTIONS = {
     controller: [],
     store: ['controller'],
     shell: ['store', 'controller'],
-    seat: ['shell', 'store', 'controller'],
+    election: ['shell', 'store', 'controller'],
   },
 
   'src/router/controller': {
@@ -97,19 +97,19 @@ const DIRECTIONS = {
 export const PURE = [
   '^src/(node/core|router/controller|wire/protocol)/',
   '^src/node/(wal|store)/contract\\.ts$',
-  '^src/router/(proxy/routing|seat/candidacy|shell/hearing|store/topology-store)\\.ts$',
-  '^src/cli/upgrade/(obstacles|plan)\\.ts$',
+  '^src/router/(proxy/routing|election/candidacy|shell/node-liveness|store/topology-store)\\.ts$',
+  '^src/cli/upgrade/(blockers|plan)\\.ts$',
   '^src/client/engine/(retry-policy|dedup|cluster-view|routes)\\.ts$',
   '^src/client/features/cache-state\\.ts$',
   '^src/common/(bytes|crc32c|damage|disk/disk|errors|format|hash|history|limits|native-hash|random|replica-choice|replica-id|text|topology|topology-cache)\\.ts$',
   '^src/common/access/',
-  '^src/wire/guard/(buckets|rates|request-rights|table)\\.ts$',
+  '^src/wire/auth/(buckets|rates|request-rights|rules)\\.ts$',
   '^(lab/report|bench/workload|bench/report)/',
   '^lab/check/(model|interpret|plan|search|brute-force|minimize|key-check|describe|timeline|watch-check)\\.ts$',
-  '^lab/chaos/(plan|figures|bounds|breaches|verdict|summary|text|cluster/health)\\.ts$',
-  '^bench/(load/(arrivals|gaps|histogram|recorder)|profile/budget|servers/sample)\\.ts$',
+  '^lab/chaos/(plan|stats|bounds|violations|verdict|summary|text-report|cluster/health)\\.ts$',
+  '^bench/(load/(arrivals|gaps|histogram|recorder)|profile/cpu-shares|servers/sample)\\.ts$',
   '^bench/compare/(document|etcd-requests|h2load-log|measurements|redis-benchmark|resp)\\.ts$',
-  '^bench/(growth|moves|reads)/(checks|conditions|dimensions|document|figures|memory|page|rules)\\.ts$',
+  '^bench/(growth|moves|reads)/(checks|conditions|dimensions|document|figures|memory|page|results|rules)\\.ts$',
 ];
 const library = (names) => `(^|/)node_modules/(${names})/`;
 const PURE_LIBRARIES = library('msgpackr|@node-rs|hdr-histogram-js');
@@ -120,7 +120,7 @@ const OWNERS = [
   [library('level|classic-level'), '^src/common/disk/'],
   [library('abstract-level'), '^src/level/'],
   [library('snappy'), '^src/common/tables/block'],
-  [library('jose'), '^src/wire/guard/providers'],
+  [library('jose'), '^src/wire/auth/providers'],
   [library('@peculiar'), '^src/cli/certs/'],
   [library('pino'), '^src/common/log'],
   [library('prom-client'), '^src/common/metrics'],

@@ -7,7 +7,7 @@ import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { requireFile } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { type Fields, isFields, parseFields } from '#src/common/json-shape.ts';
-import { detectEncoding } from '#src/common/saved-text.ts';
+import { detectEncoding } from '#src/common/text-encoding.ts';
 import { FORMAT } from './report/document.ts';
 import { type Baseline, type Measured, type MeasuredStep, printable } from './report/measured.ts';
 

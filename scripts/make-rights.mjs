@@ -2,8 +2,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { POLICY_REQUEST_NAMES } from '../src/common/access/index.ts';
-import { REQUESTS } from '../src/wire/guard/request-rights.ts';
-import { CALLS, ORDERS } from '../src/wire/guard/table.ts';
+import { REQUESTS } from '../src/wire/auth/request-rights.ts';
+import { CALLS, ORDERS } from '../src/wire/auth/rules.ts';
 
 const PAGE = join(import.meta.dirname, '../docs/SECURITY.md');
 const BETWEEN = /(?<=<!-- made by `npm run docs:rights` -->\n)[\s\S]*(?=<!-- end -->)/;

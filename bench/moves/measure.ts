@@ -5,7 +5,7 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import type { MovesSummary } from '#src/cli/admin/shown-moves.ts';
+import type { MovesSummary } from '#src/cli/admin/format-moves.ts';
 import { statusAt } from '#src/cli/shared/index.ts';
 import { scaleTo } from '#src/cli/up/scale.ts';
 import { connect } from '#src/client/index.ts';

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { EXIT, print, printNote } from '#src/cli/shared/index.ts';
 import type { BenchmarkDocument, RunJson } from '../report/document.ts';
 import { findRoot } from '../servers/machine.ts';
-import { type CpuProfile, computeShares, detectProcessKind, type ProcessKind } from './budget.ts';
+import { type CpuProfile, computeShares, detectProcessKind, type ProcessKind } from './cpu-shares.ts';
 
 /** What is measured without options: quorum puts of 100 bytes, 256 in flight. */
 const DEFAULTS = [

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { createHistogram, recordMs } from '../load/histogram.ts';
 import type { ReadPace } from './conditions.ts';
 import { createDocument, formatDocument, formatProgress } from './document.ts';
-import type { Measured, PendingReads, ReadStats } from './figures.ts';
 import { chartOf, renderReads } from './page.ts';
+import type { Measured, PendingReads, ReadStats } from './results.ts';
 
 const PACE: ReadPace = {
   ...{ levels: ['linearizable', 'quorum'], rounds: 2, seconds: 3, warmUpSeconds: 1, rate: 1_000 },

@@ -30,7 +30,7 @@ import {
   type ReadStats,
   summarizePending,
   type Verdict,
-} from './figures.ts';
+} from './results.ts';
 
 export const FORMAT = 1;
 

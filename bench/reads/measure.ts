@@ -5,10 +5,10 @@
  */
 import { type Case, type Host, rotateForRound, runCases, type Testbed } from '../study/index.ts';
 import { CONDITIONS, type ReadPace, SLOW, sizeOf } from './conditions.ts';
-import { pauseLeader, slowFollower } from './disturbances.ts';
 import { type Failure, formatProgress, type ReadResults } from './document.ts';
-import { computeReadStats, type Measured, type PendingReads } from './figures.ts';
+import { pauseLeader, slowFollower } from './faults.ts';
 import { PendingKeys } from './pending.ts';
+import { computeReadStats, type Measured, type PendingReads } from './results.ts';
 
 type ReadHost = Host<ReadPace>;
 type ReadCase = Case & Omit<Failure, 'message'>;

@@ -4,12 +4,12 @@
  */
 import { type Chart, formatNumber, LINE_COLOURS, type Line, type Mark } from '#lab/report/index.ts';
 import type { ServerSample } from '../servers/sample.ts';
-import { formatRange } from './answer.ts';
 import type { Pair } from './comparison.ts';
 import type { RunJson, StepJson } from './document.ts';
 import { percentileChart } from './html.ts';
 import { kneeStep, type Measured, type MeasuredRun, type MeasuredStep } from './measured.ts';
 import { spreadOf } from './spread.ts';
+import { formatRange } from './summary.ts';
 
 const MEBIBYTE = 1024 * 1024;
 const TIME = { label: 'seconds since the measured part began', kind: 'linear' } as const;

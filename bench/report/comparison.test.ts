@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { document, runResult, SWEEP } from '../../test/support/fixtures/bench-documents.ts';
 import { createHistogram, recordMs } from '../load/histogram.ts';
-import { changeRow, formatChanges } from './answer.ts';
 import { compare } from './comparison.ts';
 import type { BenchmarkDocument } from './document.ts';
 import type { Step } from './merge.ts';
 import { renderBenchmark } from './page.ts';
+import { changeRow, formatChanges } from './summary.ts';
 import { formatDocument } from './table.ts';
 
 /** A run for each of `latencies`; with null, nothing succeeds in it. */

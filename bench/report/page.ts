@@ -1,15 +1,15 @@
 /**
  * The result of a benchmark as a page: its answer first, then what changed since an earlier one, then figures and charts, and
- * what was measured with. The words are those of answer.ts, the charts those of charts.ts.
+ * what was measured with. The words are those of summary.ts, the charts those of charts.ts.
  */
 import { type Chart, drawChart, escapeHtml, formatNumber, renderPage } from '#lab/report/index.ts';
 import type { Latency } from '../load/histogram.ts';
-import { changeRow, formatChanges, formatSummary, isBetter } from './answer.ts';
 import { comparedCharts, kneeChart, nameOf, percentileCurves, runCharts } from './charts.ts';
 import { type Comparison, pairSteps } from './comparison.ts';
 import type { BenchmarkDocument, StepJson } from './document.ts';
 import { paragraph } from './html.ts';
 import type { Baseline, Measured } from './measured.ts';
+import { changeRow, formatChanges, formatSummary, isBetter } from './summary.ts';
 
 const MEBIBYTE = 1024 * 1024;
 

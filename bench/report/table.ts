@@ -2,8 +2,8 @@
  * The result of a benchmark as text.
  */
 import type { Latency } from '../load/histogram.ts';
-import { formatChanges } from './answer.ts';
 import type { BenchmarkDocument, RunJson, StepJson } from './document.ts';
+import { formatChanges } from './summary.ts';
 
 /** Returns rows as a table: the first column to the left, the others to the right. */
 export function textTable(rows: readonly (readonly string[])[]): string {

@@ -6,7 +6,7 @@
  */
 import type { HistoryEvent } from '#src/common/history.ts';
 import type { Requirement } from './faults/index.ts';
-import { longestGapMs, SHORT_TIMEOUT_PREFIX, type Window } from './figures.ts';
+import { longestGapMs, SHORT_TIMEOUT_PREFIX, type Window } from './stats.ts';
 import type { GuaranteeVerdict } from './verdict.ts';
 
 /** A demand of one fault, measured and judged. */

@@ -24,14 +24,14 @@ import {
   type ProcessCluster,
   type Target,
 } from './cluster/index.ts';
+import { createExternalTarget } from './external-target.ts';
 import { DRIVERS, EXTERNAL_DRIVERS, type SupportedFault, ZONE_DRIVERS } from './faults/index.ts';
-import { createManagedTarget } from './own-target.ts';
-import { renderChaos } from './page.ts';
+import { renderChaos } from './html-report.ts';
+import { createManagedTarget } from './managed-target.ts';
 import { matchesName, SCENARIOS } from './plan.ts';
 import { type ChaosEvent, type ChaosRun, runChaos } from './run.ts';
-import { createExternalTarget } from './running-target.ts';
 import { type ChaosSummary, summarize } from './summary.ts';
-import { formatEvent, formatVerdict } from './text.ts';
+import { formatEvent, formatVerdict } from './text-report.ts';
 
 /** The flags of the command (command.ts). */
 export interface ChaosFlags extends Omit<AccessFlags, 'url'> {

@@ -5,7 +5,7 @@ import type { Topology } from '#src/common/topology.ts';
 import { eventually } from './cluster/process.ts';
 import type { ChaosCluster, ProcessLog } from './cluster/target.ts';
 import { Monitor } from './monitor.ts';
-import { nowUs } from './workload/workbench.ts';
+import { nowUs } from './workload/harness.ts';
 
 const EMPTY: Topology = {
   ...{ clusterId: 'c1', revision: 1, partitions: 0, replicationFactor: 3, full: true, nodes: [] },

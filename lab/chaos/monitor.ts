@@ -4,8 +4,8 @@
  */
 import { readFileSync } from 'node:fs';
 import type { ChaosCluster } from './cluster/index.ts';
-import type { Window } from './figures.ts';
-import { StallDetector } from './standstills.ts';
+import { StallDetector } from './stall-detector.ts';
+import type { Window } from './stats.ts';
 import { nowUs } from './workload/index.ts';
 
 /** A partition has another leader. */

@@ -2,7 +2,7 @@
  * A chaos run from its beginning to its verdict: workloads on a cluster, its own or somebody else's (cluster/target.ts), round after round of
  * faults, each of which has to show that it took effect, has to be undone, and has to be recovered from; then a last look at everything.
  * INVARIANT: whatever happens, all faults are undone and nothing of the run is left in the cluster when `runChaos` has ended.
- * Not here: what is concluded (verdict.ts), and how it is shown (page.ts, text.ts).
+ * Not here: what is concluded (verdict.ts), and how it is shown (html-report.ts, text-report.ts).
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
@@ -21,15 +21,15 @@ import {
   type Tuning,
   UNDETECTED,
 } from './faults/index.ts';
+import { Monitor, type MonitorReport } from './monitor.ts';
+import { planRounds, type Round, type RoundTiming } from './plan.ts';
 import {
   findGaps,
   longestGapMs,
   relaxTtlsIfClocksDiffer,
   SHORT_TIMEOUT_PREFIX,
   type Window,
-} from './figures.ts';
-import { Monitor, type MonitorReport } from './monitor.ts';
-import { planRounds, type Round, type RoundTiming } from './plan.ts';
+} from './stats.ts';
 import {
   AvailabilityProbes,
   Bank,

@@ -6,14 +6,9 @@
 import type { HistoryEvent } from '#src/common/history.ts';
 import type { Counterexample, KeyOperations } from '../check/index.ts';
 import { type Bound, judgeBounds, measureBounds } from './bounds.ts';
-import {
-  findIllegalHistories,
-  findMemoryViolations,
-  findUncountedLosses,
-  findUnservedPartitions,
-  findUnwrittenValues,
-} from './breaches.ts';
 import type { RenewalStats } from './cluster/index.ts';
+import type { LeaderChange } from './monitor.ts';
+import type { ChaosRun, FaultRecord } from './run.ts';
 import {
   computePhaseStats,
   computeQuantiles,
@@ -22,10 +17,15 @@ import {
   slicesOf,
   type Window,
   windowsOutside,
-} from './figures.ts';
-import type { LeaderChange } from './monitor.ts';
-import type { ChaosRun, FaultRecord } from './run.ts';
+} from './stats.ts';
 import { type Evidence, type GuaranteeVerdict, judgeGuarantees, judgeSecurity } from './verdict.ts';
+import {
+  findIllegalHistories,
+  findMemoryViolations,
+  findUncountedLosses,
+  findUnservedPartitions,
+  findUnwrittenValues,
+} from './violations.ts';
 import type { Violation } from './workload/index.ts';
 
 /** What the faults of one kind have done. */

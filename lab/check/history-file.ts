@@ -6,7 +6,7 @@
 import { ERROR_CODES, RingkeepError } from '#src/common/errors.ts';
 import type { HistoryCondition, HistoryEvent, HistoryOutput } from '#src/common/history.ts';
 import { type Fields, isFields, isTooDeep, JSON_DEPTH_MAX } from '#src/common/json-shape.ts';
-import { detectEncoding } from '#src/common/saved-text.ts';
+import { detectEncoding } from '#src/common/text-encoding.ts';
 
 /** More than the JSON of the largest value; a file without line ends is refused before it fills the memory. */
 const LINE_LENGTH_MAX = 64 * 1024 * 1024;

@@ -6,7 +6,7 @@
 import { createHistogram, type Histogram } from 'node:perf_hooks';
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import { assert } from './errors.ts';
-import { watchLateness } from './pulse.ts';
+import { watchLateness } from './slow-tick.ts';
 
 export type { Registry } from 'prom-client';
 export { Counter, Gauge } from 'prom-client';

@@ -8,7 +8,7 @@ import type { ScanPage, ScanRow } from '../client/calls/index.ts';
 import { mapBounded, type PageQuery, partitionsOf, readPage, scanRows } from '../client/features/index.ts';
 import { NO_BYTES } from '../common/bytes.ts';
 import { BATCH_OPERATIONS_MAX } from '../common/limits.ts';
-import type { PointInTimeView } from './rows.ts';
+import type { PointInTimeView } from './row-source.ts';
 import type { WriteGate } from './write-gate.ts';
 
 type Store = Keyspace<Uint8Array>;

@@ -9,7 +9,7 @@ import type { PageQuery, Range } from '../client/features/index.ts';
 import { asBuffer } from '../common/bytes.ts';
 import { levelError } from './errors.ts';
 import { type Layout, rangeAfterSeek, userKeyOf } from './layout.ts';
-import type { AccessPattern, RowSource } from './rows.ts';
+import type { AccessPattern, RowSource } from './row-source.ts';
 
 /** What an iterator is told of what it reads. */
 export interface IteratorPlan {

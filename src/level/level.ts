@@ -1,6 +1,6 @@
 /**
  * A level database on a cluster: abstract-level's private methods, each by what the SDK has for it. Where entries lie is layout.ts, what reads show is
- * rows.ts, and in which order reads and writes go is write-gate.ts.
+ * row-source.ts, and in which order reads and writes go is write-gate.ts.
  * INVARIANT: a batch takes effect as a whole or not at all; one that cannot is refused, never split.
  */
 import { isUint8Array } from 'node:util/types';
@@ -21,7 +21,7 @@ import { clearCurrent, clearSnapshot, clearSpread } from './clear.ts';
 import { LevelError, levelError } from './errors.ts';
 import { type IteratorPlan, RingkeepIterator } from './iterator.ts';
 import { type Bounds, emptyRangeOf, type Layout, layoutOf, storedKey, storedRange } from './layout.ts';
-import { checkCodec, liveRows, PointInTimeView, readRow } from './rows.ts';
+import { checkCodec, liveRows, PointInTimeView, readRow } from './row-source.ts';
 import { RingkeepSnapshot } from './snapshot.ts';
 import { WriteGate } from './write-gate.ts';
 

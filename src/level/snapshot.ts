@@ -1,6 +1,6 @@
 /** Explicit snapshots: a moment that several reads share, until it is closed. */
 import { AbstractSnapshot } from 'abstract-level';
-import type { PointInTimeView } from './rows.ts';
+import type { PointInTimeView } from './row-source.ts';
 
 /** The package's types do not tell what its constructor takes. */
 const Base = AbstractSnapshot as unknown as new (options: object) => AbstractSnapshot;

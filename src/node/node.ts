@@ -8,10 +8,11 @@ import { DiskError } from '../common/disk/disk.ts';
 import { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log } from '../common/log.ts';
-import { onSlowTick } from '../common/pulse.ts';
+import { onSlowTick } from '../common/slow-tick.ts';
 import type { StoreDamage } from '../common/tables/index.ts';
 import { makeTopologyChange, type StoredAccess, type Topology } from '../common/topology.ts';
 import { VERSION } from '../common/version.ts';
+import { ClusterGuard, exposeSecurity, securityStatus } from '../wire/auth/index.ts';
 import {
   advertisedLoopback,
   checkOwnAddresses,
@@ -19,7 +20,6 @@ import {
   isExposed,
   mayListenAnywhere,
 } from '../wire/dial/index.ts';
-import { ClusterGuard, exposeSecurity, securityStatus } from '../wire/guard/index.ts';
 import {
   type Connector,
   type ControllerMessage,

@@ -1,7 +1,7 @@
 /** The calls about users and rights at a router of a secure cluster: the way of a new policy to the controller, and from there to everybody. */
 import { RingkeepError } from '../common/errors.ts';
 import type { NodeRecord, StoredAccess } from '../common/topology.ts';
-import { AccessService, type ClusterGuard } from '../wire/guard/index.ts';
+import { AccessService, type ClusterGuard } from '../wire/auth/index.ts';
 import type { AdminHandler, Peer } from '../wire/protocol/index.ts';
 import { type AdminSources, COMMAND_TIMEOUT_MS, runOnController } from './router-admin.ts';
 

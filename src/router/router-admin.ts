@@ -14,8 +14,8 @@ import {
   type StatusReply,
 } from '../wire/protocol/index.ts';
 import type { ControllerStatus } from './controller/index.ts';
+import type { TopologySource } from './election/index.ts';
 import type { ProxyStats } from './proxy/index.ts';
-import type { TopologySource } from './seat/index.ts';
 import type { AddressProblem, ClusterScrubs, ControllerShell, NodeProtocol } from './shell/index.ts';
 
 /** `StatusReply.json` of a router. */

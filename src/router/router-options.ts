@@ -5,13 +5,13 @@ import { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import type { Log, LogLevel } from '../common/log.ts';
 import { ACK_DEFAULTS, type AckLevel, type Topology } from '../common/topology.ts';
+import { resolveCertificateFiles, type SecurityOptions } from '../wire/auth/index.ts';
 import { checkOwnAddresses, parseAddress } from '../wire/dial/index.ts';
 import type { EtcdCredentials } from '../wire/etcd/index.ts';
-import { resolveCertificateFiles, type SecurityOptions } from '../wire/guard/index.ts';
 import type { Services } from '../wire/protocol/index.ts';
 import type { BootstrapOptions, ControllerOptions } from './controller/index.ts';
+import { type EtcdOptions, etcdAccess, parseLocation, type TopologyLocation } from './election/index.ts';
 import type { ProxyLimits } from './proxy/index.ts';
-import { type EtcdOptions, etcdAccess, parseLocation, type TopologyLocation } from './seat/index.ts';
 
 /** How a router is started. Addresses are HOST:PORT; port 0 takes a free one. */
 export interface RouterOptions {

@@ -12,8 +12,8 @@ import { systemClock } from '../common/clock.ts';
 import { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log } from '../common/log.ts';
-import { onSlowTick } from '../common/pulse.ts';
 import { createRandom } from '../common/random.ts';
+import { onSlowTick } from '../common/slow-tick.ts';
 import {
   ACK_DEFAULTS,
   makeTopologyChange,
@@ -23,8 +23,8 @@ import {
   type Topology,
 } from '../common/topology.ts';
 import { VERSION } from '../common/version.ts';
+import { ClusterGuard, exposeSecurity, securityStatus } from '../wire/auth/index.ts';
 import { grpcConnector, isExposed, isWildcard, mayListenAnywhere, parseAddress } from '../wire/dial/index.ts';
-import { ClusterGuard, exposeSecurity, securityStatus } from '../wire/guard/index.ts';
 import {
   type Connector,
   formatHotJson,
@@ -42,12 +42,12 @@ import {
   type WireServer,
 } from '../wire/server/index.ts';
 import { Controller, type ControllerStatus } from './controller/index.ts';
+import { formatLocation, TopologySource } from './election/index.ts';
 import { RequestProxy } from './proxy/index.ts';
 import { type AccessSources, createAccessHandlers } from './router-access.ts';
 import { createAdminHandlers } from './router-admin.ts';
 import { createRouterMetrics } from './router-metrics.ts';
 import { type RouterOptions, type RouterSettings, settingsOf } from './router-options.ts';
-import { formatLocation, TopologySource } from './seat/index.ts';
 import {
   AddressChecks,
   ClusterScrubs,

@@ -17,15 +17,15 @@ import type { Leader } from '../node/core/index.ts';
 import { type RunningRouter, startRouter } from '../router/index.ts';
 import type { Services } from '../wire/protocol/index.ts';
 import type { LossOptions, TestCluster, TestNode } from './api.ts';
+import { ClusterMonitor } from './cluster-monitor.ts';
 import { intercept } from './intercept.ts';
 import { LeakDetector } from './leak-detector.ts';
 import { LostReplies } from './lost-replies.ts';
 import { Network, ROUTER } from './network.ts';
 import { ANY_PORT, LocalNode, type NodeContext } from './node.ts';
 import { checkDurationMs, NODES_MAX, type Settings, throwInvalid } from './options.ts';
-import { ClusterMonitor } from './overview.ts';
-import { hasExpiredValues, PartitionEraser } from './rows.ts';
-import { TestClock } from './steered-clock.ts';
+import { hasExpiredValues, PartitionEraser } from './partition-eraser.ts';
+import { TestClock } from './test-clock.ts';
 
 /** Nodes that join together do so at once here. */
 const CONTROLLER = { settleMs: 200 };

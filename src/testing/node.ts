@@ -10,7 +10,7 @@ import type { TestNode } from './api.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { MemoryStore } from './memory-store.ts';
 import type { Network } from './network.ts';
-import type { TestClock } from './steered-clock.ts';
+import type { TestClock } from './test-clock.ts';
 
 export const ANY_PORT = '127.0.0.1:0';
 

@@ -1,6 +1,6 @@
 /**
  * Deliberate bugs that a run of `ringkeep chaos` must catch. They show that its workloads notice a violation, which test/mutants/
- * does not. G3, G8 and ranges need none: lab/chaos/breaches.test.ts and lab/check/watch-check.test.ts test their checks directly.
+ * does not. G3, G8 and ranges need none: lab/chaos/violations.test.ts and lab/check/watch-check.test.ts test their checks directly.
  */
 import type { GeneralGuarantee } from '../../lab/chaos/verdict.ts';
 import { expectOne } from '../mutants/edits.ts';

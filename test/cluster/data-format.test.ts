@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { EXPIRY_PROTOCOL, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
-import { InProcessCluster, soon } from '../support/routers.ts';
+import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
 
 const HELD = { protocolMax: UNGATED_PROTOCOL };
 const SHORT_LOG = { walRetentionBytes: 65_536, walSegmentBytes: 65_536, checkpointBytes: 65_536 };

@@ -4,8 +4,8 @@ import type { Topology } from '../../src/common/topology.ts';
 import type { RouterOptions } from '../../src/router/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
 import { keyOf } from '../support/fixtures/router.ts';
-import { CLIENT, InProcessCluster, soon } from '../support/routers.ts';
-import { SecureCluster } from '../support/secure.ts';
+import { CLIENT, InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { SecureCluster } from '../support/secure-cluster.ts';
 
 it('serves, passes orders on, leads a new node to the controller, and goes on without it', async () => {
   const site = new InProcessCluster();

@@ -1,6 +1,6 @@
 /** An orderly restart of the router that has the controller is a planned change (G7): it must not replace any leader. */
 import { expect, it } from 'vitest';
-import { InProcessCluster } from '../support/routers.ts';
+import { InProcessCluster } from '../support/in-process-cluster.ts';
 
 it('stops the controller before it can notice that the router has closed the streams of the nodes', async () => {
   const site = new InProcessCluster();

@@ -3,7 +3,7 @@
  * written and a node dies, and how it is shown. How much faster anything is is not looked at.
  */
 import { expect, it } from 'vitest';
-import type { SaltSummary } from '../../src/cli/admin/shown-salts.ts';
+import type { SaltSummary } from '../../src/cli/admin/format-salts.ts';
 import type { SaltedKey } from '../../src/client/index.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { eventually, type OperatedCluster, openCluster } from '../support/cluster.ts';

@@ -12,7 +12,6 @@ import { parseAddress } from '../../src/wire/dial/address.ts';
 import { encodeFrame, PREFACES } from '../../src/wire/dial/frames.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import { putRequest } from '../support/fixtures/wire.ts';
-import { delimited } from '../support/generators/cut-messages.ts';
 import {
   BrokenClient,
   grpcFrame,
@@ -21,6 +20,7 @@ import {
   sendTcp,
   sendTcpAndReset,
 } from '../support/generators/garbage.ts';
+import { delimited } from '../support/generators/truncated-messages.ts';
 import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
 
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');

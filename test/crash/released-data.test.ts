@@ -7,8 +7,8 @@ import { EXPIRY_PROTOCOL } from '../../src/common/limits.ts';
 import { openCluster } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
 import { expectGolden, goldenDirectory, unpackGolden } from '../support/golden.ts';
+import { soon } from '../support/in-process-cluster.ts';
 import { prepareCluster } from '../support/processes.ts';
-import { soon } from '../support/routers.ts';
 
 const GOLDEN = goldenDirectory<{ lockToken: number }>('151c5b3-plain');
 const EXPORT = join(GOLDEN.folder, '../exports/151c5b3.jsonl');

@@ -7,9 +7,9 @@ import { pick } from '../../lab/chaos/faults/fault.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { checkDatabase } from '../../src/common/tables/table-check.ts';
-import { checkAll, checkRefusals, type Model, restore, writeRound } from './answers.ts';
-import { type Corruption, corruptFile, dropCaches } from './harm.ts';
-import { InProcessCluster, RECOVERY_TIMEOUT_MS } from './inner-cluster.ts';
+import { type Corruption, corruptFile, dropCaches } from './corruption.ts';
+import { InProcessCluster, RECOVERY_TIMEOUT_MS } from './in-process-cluster.ts';
+import { checkAll, checkRefusals, type Model, restore, writeRound } from './workload.ts';
 
 /** The courses, with their nodes. All but `running` damage a cluster that has stopped or, with odd seeds, crashed. */
 export const SCENARIOS = { 'at-rest': 3, running: 3, alone: 1 } as const;

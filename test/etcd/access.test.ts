@@ -8,7 +8,7 @@ import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RouterOptions } from '../../src/router/index.ts';
 import { runCommand } from '../support/command.ts';
 import { makeCertificates, TestEtcd } from '../support/etcd.ts';
-import { InProcessCluster, soon } from '../support/routers.ts';
+import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
 
 const USER = { user: 'ringkeep', password: 'sesame' };
 let etcd: TestEtcd;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { runCommand } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
-import { InProcessCluster, soon } from '../support/routers.ts';
+import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
 
 let etcd: TestEtcd;
 

@@ -7,8 +7,8 @@ import { EXPIRY_PROTOCOL } from '../../src/common/limits.ts';
 import { runCommand } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
 import { expectGolden, goldenDirectory, unpackGolden } from '../support/golden.ts';
+import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
 import { BEFORE_GATE } from '../support/releases.ts';
-import { InProcessCluster, soon } from '../support/routers.ts';
 import { INSTALL_MS, makeProject } from '../support/user-project.ts';
 
 const GOLDEN = goldenDirectory<{ etcd: Record<string, string> }>('151c5b3-etcd');

@@ -5,7 +5,7 @@ import { EtcdKeys } from '../../src/router/store/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
 import { EtcdClient, parseEtcdUrl, put, readPrefix } from '../../src/wire/etcd/index.ts';
 import { TestEtcd } from '../support/etcd.ts';
-import { CLIENT, InProcessCluster, soon } from '../support/routers.ts';
+import { CLIENT, InProcessCluster, soon } from '../support/in-process-cluster.ts';
 
 let etcd: TestEtcd;
 

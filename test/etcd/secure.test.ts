@@ -3,8 +3,8 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { issue } from '../../src/cli/certs/index.ts';
 import { certificateFiles } from '../../src/common/disk/certificate-files.ts';
 import { TestEtcd } from '../support/etcd.ts';
-import { soon } from '../support/routers.ts';
-import { LOOPBACK, outcomeOf, SecureCluster } from '../support/secure.ts';
+import { soon } from '../support/in-process-cluster.ts';
+import { LOOPBACK, outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
 
 describe('a secure cluster with etcd', () => {
   it('keeps its users through a takeover', async () => {

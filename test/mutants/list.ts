@@ -3,14 +3,14 @@
  * way to break it. One that survives means that its check, or the fault that brings it out, is gone.
  */
 import { CLIENT_MUTANTS } from './clients.ts';
+import { COALESCING_MUTANTS } from './coalescing.ts';
 import { CONTROLLER_MUTANTS } from './controller.ts';
+import { ELECTION_MUTANTS } from './election.ts';
 import { EXPIRY_MUTANTS } from './expiry.ts';
 import type { Mutant } from './mutant.ts';
+import { QUIESCENCE_MUTANTS } from './quiescence.ts';
 import { READ_MUTANTS } from './reads.ts';
 import { REPLICATION_MUTANTS } from './replication.ts';
-import { QUIESCENCE_MUTANTS } from './rest.ts';
-import { COALESCING_MUTANTS } from './runs.ts';
-import { ELECTION_MUTANTS } from './seats.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
 
 /** Every mutant that a unit test or the simulation catches. */

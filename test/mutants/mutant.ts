@@ -3,7 +3,7 @@
  * the simulation where one of its own checks is to be shown at work, or where it takes a cluster to bring the bug out.
  * Which mutants there are is list.ts, how their places are found edits.ts, how they are tried trials.ts.
  */
-import type { Guarantee } from '../../lab/chaos/workload/workbench.ts';
+import type { Guarantee } from '../../lab/chaos/workload/harness.ts';
 import type { SimulationOptions } from '../sim/run.ts';
 import { onlyFaults } from '../sim/shrink.ts';
 import type { Edit } from './edits.ts';

@@ -5,9 +5,9 @@ import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { issue } from '../../src/cli/certs/index.ts';
+import { soon } from '../support/in-process-cluster.ts';
 import { requireLinux, requirePackages } from '../support/programs.ts';
-import { soon } from '../support/routers.ts';
-import { LOOPBACK, SecureCluster } from '../support/secure.ts';
+import { LOOPBACK, SecureCluster } from '../support/secure-cluster.ts';
 import { ShellUser } from '../support/shell-user.ts';
 import { ROOT } from '../support/user-project.ts';
 

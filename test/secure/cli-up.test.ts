@@ -7,7 +7,7 @@ import { issue } from '../../src/cli/certs/index.ts';
 import { connect } from '../../src/client/index.ts';
 import { runProgram } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
-import { soon } from '../support/routers.ts';
+import { soon } from '../support/in-process-cluster.ts';
 import { ShellUser } from '../support/shell-user.ts';
 import { allGone, type UpReady } from '../support/up-cluster.ts';
 import { ROOT } from '../support/user-project.ts';

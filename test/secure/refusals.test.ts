@@ -11,8 +11,8 @@ import { connect } from '../../src/client/index.ts';
 import { HANDSHAKES_MAX, HELLO_TIMEOUT_MS } from '../../src/common/limits.ts';
 import { encodeFrame, PREFACES, parseAddress, protocolOptions } from '../../src/wire/dial/index.ts';
 import { type Connector, type Hello, makeHello } from '../../src/wire/protocol/index.ts';
-import { CLIENT, InProcessCluster, soon } from '../support/routers.ts';
-import { httpGet, LOOPBACK, outcomeOf, pemsOf, SecureCluster } from '../support/secure.ts';
+import { CLIENT, InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { httpGet, LOOPBACK, outcomeOf, pemsOf, SecureCluster } from '../support/secure-cluster.ts';
 import { ROOT, runIn } from '../support/user-project.ts';
 
 const ALL = { rights: ['read', 'write'], keyspace: null, prefix: '' } as const;

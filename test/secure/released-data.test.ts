@@ -9,7 +9,7 @@ import { certificateFiles } from '../../src/common/disk/certificate-files.ts';
 import { runCommand } from '../support/command.ts';
 import { expectGolden, goldenDirectory, unpackGolden } from '../support/golden.ts';
 import { BEFORE_GATE } from '../support/releases.ts';
-import { outcomeOf, pemsOf, SecureCluster } from '../support/secure.ts';
+import { outcomeOf, pemsOf, SecureCluster } from '../support/secure-cluster.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
 import { INSTALL_MS, makeProject, runIn } from '../support/user-project.ts';
 

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { Grant } from '../../src/common/access/index.ts';
 import type { Topology } from '../../src/common/topology.ts';
-import { CLIENT, soon } from '../support/routers.ts';
-import { outcomeOf, SecureCluster } from '../support/secure.ts';
+import { CLIENT, soon } from '../support/in-process-cluster.ts';
+import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
 
 const OWN: Grant = { rights: ['read', 'write', 'watch'], keyspace: 'shop', prefix: 'ada/' };
 const DENIED = /^PERMISSION_DENIED: no role of user ada gives the right/;

@@ -12,7 +12,7 @@ import { promisify } from 'node:util';
 import { certificateFiles } from '#src/common/disk/certificate-files.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { PartitionRecord } from '#src/common/topology.ts';
-import type { CertificateAuthority } from './authority.ts';
+import type { CertificateAuthority } from './certificate-authority.ts';
 import { sendHttpRequest } from './http.ts';
 import { eventually, STEP_TIMEOUT_MS } from './process.ts';
 

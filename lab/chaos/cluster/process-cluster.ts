@@ -23,7 +23,7 @@ import {
   type ScrubReply,
   type StatusReply,
 } from '#src/wire/protocol/index.ts';
-import { CertificateAuthority } from './authority.ts';
+import { CertificateAuthority } from './certificate-authority.ts';
 import { findAgreedLeader } from './etcd.ts';
 import { findHealthProblem } from './health.ts';
 import { allDirections, Links } from './links.ts';

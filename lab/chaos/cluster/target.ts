@@ -1,6 +1,6 @@
 /**
- * What a chaos run needs of the cluster that it works on, whether it is of the run's own making (own-target.ts) or somebody
- * else's that runs already (running-cluster.ts). Faults ask for the kind of cluster that they can be made in (fault.ts).
+ * What a chaos run needs of the cluster that it works on, whether it is of the run's own making (managed-target.ts) or somebody
+ * else's that runs already (external-cluster.ts). Faults ask for the kind of cluster that they can be made in (fault.ts).
  * What is not to be had of a cluster is null here, so that nothing is claimed of it.
  */
 import type { AccessOptions } from '#src/client/index.ts';

@@ -4,17 +4,17 @@
  *     zone a: n1 e1 r1      zone b: n2 e2 r2      zone c: n3 e3      no zone: the clients
  *
  * INVARIANT: nobody is told an address that leads past a proxy: `--peer` steers routers and nodes, `--advertise-client` clients, and the
- * members of etcd advertise their doors (peer-door.ts).
+ * members of etcd advertise their doors (peer-listener.ts).
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import type { Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseAddress } from '#src/wire/dial/index.ts';
-import { CertificateAuthority } from './authority.ts';
+import { CertificateAuthority } from './certificate-authority.ts';
 import { EtcdMember, type MemberAddresses, requireEtcd } from './etcd.ts';
 import { allDirections, type Direction, type Endpoint, Links } from './links.ts';
-import { openPeerListener } from './peer-door.ts';
+import { openPeerListener } from './peer-listener.ts';
 import { ClusterProcess, freePort, HOST } from './process.ts';
 import {
   certsFlags,

@@ -1,6 +1,6 @@
 /**
  * Losses that a cluster in zones has to get over within a bound: of a router, of the controller and a node, of etcd's leader and of its
- * quorum, of a whole zone. What they share is in scene.ts; what comes back out of date is in stale-control.ts.
+ * quorum, of a whole zone. What they share is in zone-fault.ts; what comes back out of date is in stale-control.ts.
  */
 import {
   type ClusterProcess,
@@ -12,6 +12,7 @@ import {
 } from '../cluster/index.ts';
 import { nowUs } from '../workload/index.ts';
 import { type FaultDriver, pickSome } from './fault.ts';
+import { confirmCut } from './splits.ts';
 import {
   confirm,
   type FaultScript,
@@ -19,8 +20,7 @@ import {
   succeeds,
   type ZoneFaultContext,
   zoneFault,
-} from './scene.ts';
-import { confirmCut } from './splits.ts';
+} from './zone-fault.ts';
 
 /** The bounds, ms. */
 const OPERATION_MS = 1_000;

@@ -1,6 +1,6 @@
 /** Which faults are possible where. */
 import { describe, expect, it } from 'vitest';
-import type { ExternalCluster } from '../cluster/running-cluster.ts';
+import type { ExternalCluster } from '../cluster/external-cluster.ts';
 import { DRIVERS, EXTERNAL_DRIVERS } from './drivers.ts';
 
 interface Process {

@@ -25,7 +25,7 @@ import {
   waitForStableLeaders,
   type ZoneFaultContext,
   zoneFault,
-} from './scene.ts';
+} from './zone-fault.ts';
 
 const POLL_MS = 200;
 const PAUSE_MS = 30_000;

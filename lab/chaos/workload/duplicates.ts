@@ -8,8 +8,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { HistoryOutput } from '#src/common/history.ts';
 import { CLIENT_ID_BYTES } from '#src/common/limits.ts';
 import type { Receipt, Reply } from '#src/wire/protocol/index.ts';
+import { nowUs, VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './harness.ts';
 import { NodeClient, type NodeClientOptions } from './node-client.ts';
-import { nowUs, VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './workbench.ts';
 
 const WORKERS = 2;
 /** A request that was not acknowledged by then is given up, ms: its outcome is unknown. */

@@ -5,7 +5,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
-import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './workbench.ts';
+import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './harness.ts';
 
 /** What its keys begin with. */
 export const HOT_PREFIX = 'hot';

@@ -1,16 +1,6 @@
-/** What clients do while faults are on, and what must hold of it at the end. workbench.ts has what all workloads share. */
-export { PER_CLIENT_PREFIX, PerClientKeys } from './crowd.ts';
+/** What clients do while faults are on, and what must hold of it at the end. harness.ts has what all workloads share. */
+
 export { Duplicates } from './duplicates.ts';
-export { HOT_PREFIX, HotKeys } from './hot-keys.ts';
-export { Bank, Inserts, LeaderAckWrites } from './inserts.ts';
-export { emptyKeyspace } from './keyspace.ts';
-export { MinorityProbes } from './minority-probes.ts';
-export { describeReplicaValue, readFromNodes } from './node-client.ts';
-export { AvailabilityProbes, READ_PROBE_PREFIX, WeakReads, WRITE_PROBE_PREFIX } from './observers.ts';
-export { rawRequest } from './raw-request.ts';
-export { Counters, Registers } from './registers.ts';
-export { SALTED_COUNTER_PREFIX, SaltedCounters } from './salted-counters.ts';
-export { Watchers } from './watchers.ts';
 export {
   type Guarantee,
   keysIn,
@@ -18,4 +8,15 @@ export {
   type Violation,
   type Workload,
   WorkloadHarness,
-} from './workbench.ts';
+} from './harness.ts';
+export { HOT_PREFIX, HotKeys } from './hot-keys.ts';
+export { Bank, Inserts, LeaderAckWrites } from './inserts.ts';
+export { emptyKeyspace } from './keyspace.ts';
+export { MinorityProbes } from './minority-probes.ts';
+export { describeReplicaValue, readFromNodes } from './node-client.ts';
+export { AvailabilityProbes, READ_PROBE_PREFIX, WeakReads, WRITE_PROBE_PREFIX } from './observers.ts';
+export { PER_CLIENT_PREFIX, PerClientKeys } from './per-client-keys.ts';
+export { rawRequest } from './raw-request.ts';
+export { Counters, Registers } from './registers.ts';
+export { SALTED_COUNTER_PREFIX, SaltedCounters } from './salted-counters.ts';
+export { Watchers } from './watchers.ts';

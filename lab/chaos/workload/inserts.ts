@@ -5,8 +5,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { PutOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
+import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './harness.ts';
 import { describeReplicaValue, readFromNodes } from './node-client.ts';
-import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './workbench.ts';
 
 const WORKERS = 3;
 /** Lanes whose operations have little time, ms: many of them end without an answer. */

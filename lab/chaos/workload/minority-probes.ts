@@ -4,9 +4,9 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Reply } from '#src/wire/protocol/index.ts';
+import { nowUs, type WorkloadHarness } from './harness.ts';
 import { decodeReplicaValue, NodeClient } from './node-client.ts';
 import { registerKeys } from './registers.ts';
-import { nowUs, type WorkloadHarness } from './workbench.ts';
 
 const PACE_MS = 40;
 const PROBES = ['write', 'linearizable read', 'quorum read'] as const;

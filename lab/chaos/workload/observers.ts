@@ -2,7 +2,7 @@
  * Workloads that watch what the weaker read levels show, and how long the cluster is away: sessions whose token is passed on,
  * stale reads and their bound, and two probes of every partition, a write and a quorum read of a key that nobody writes.
  */
-import type { Workload, WorkloadHarness } from './workbench.ts';
+import type { Workload, WorkloadHarness } from './harness.ts';
 
 const ACKS_KEPT = 4_000;
 

@@ -2,7 +2,7 @@
  * Workloads that the linearizability checker judges: registers with conditions and times to live, and counters. What they read at
  * the end is in the history like everything before, so a write that was acknowledged and is gone shows as well.
  */
-import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './workbench.ts';
+import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './harness.ts';
 
 /** Keys of each partition, and lanes that work on the keys of some partitions only: one that is away blocks the lanes of no others. */
 const KEYS_PER_PARTITION = 2;

@@ -3,7 +3,7 @@
  * is cut off there. All adds are equal, so what is read is a sum that the counter has had: the checker judges it like any other history.
  */
 import { RingkeepError } from '#src/common/errors.ts';
-import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './workbench.ts';
+import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './harness.ts';
 
 /** What its keys begin with. */
 export const SALTED_COUNTER_PREFIX = 'spread';

@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Change, Watch } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './workbench.ts';
+import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './harness.ts';
 
 const PREFIX = 'follow-';
 const WRITERS = 4;

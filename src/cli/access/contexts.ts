@@ -32,7 +32,7 @@ import {
   withJson,
   writeConfig,
 } from '../shared/index.ts';
-import { printTable } from './orders.ts';
+import { printTable } from './requests.ts';
 
 interface JsonFlags {
   readonly json: boolean;

@@ -30,8 +30,8 @@ import {
   writeConfig,
 } from '../shared/index.ts';
 import { checkContextName, resolvePaths } from './contexts.ts';
-import { defineAccessCommand, type RequestFlags, sendPolicyRequest, warnIfUnconfirmed } from './orders.ts';
 import { readPassword } from './passwords.ts';
+import { defineAccessCommand, type RequestFlags, sendPolicyRequest, warnIfUnconfirmed } from './requests.ts';
 
 interface LoginFlags extends RequestFlags {
   readonly passwordFile?: string;

@@ -2,7 +2,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { PROVIDER_ALGORITHMS, type Provider } from '../../common/access/index.ts';
 import { durationParser, escapeText, formatHelp, formatTable, printResult } from '../shared/index.ts';
-import { changePolicy, defineAccessCommand, type RequestFlags, sendPolicyRequest } from './orders.ts';
+import { changePolicy, defineAccessCommand, type RequestFlags, sendPolicyRequest } from './requests.ts';
 
 interface SetFlags
   extends RequestFlags,

@@ -10,7 +10,7 @@ import {
   printTable,
   type RequestFlags,
   sendPolicyRequest,
-} from './orders.ts';
+} from './requests.ts';
 
 type SubjectFlags = RequestFlags & { readonly user?: string; readonly keyspace?: string };
 type SetFlags = SubjectFlags & Partial<Pick<Rate, 'requests' | 'bytes'>>;

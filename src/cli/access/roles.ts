@@ -26,7 +26,7 @@ import {
   printTable,
   type RequestFlags,
   sendPolicyRequest,
-} from './orders.ts';
+} from './requests.ts';
 
 interface GrantFlags extends RequestFlags {
   readonly keyspace?: string;

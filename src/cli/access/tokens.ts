@@ -11,7 +11,7 @@ import {
   type RequestFlags,
   sendPolicyRequest,
   warnIfUnconfirmed,
-} from './orders.ts';
+} from './requests.ts';
 
 interface CreateFlags extends RequestFlags {
   readonly ttl: number;

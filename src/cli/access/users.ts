@@ -2,14 +2,14 @@
 import { type Command, Option } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
 import { collect, findTarget, formatHelp, isInteractive, resolveEndpoint } from '../shared/index.ts';
+import { type NewPasswordFlags, readNewPassword, readPassword } from './passwords.ts';
 import {
   changePolicy,
   defineAccessCommand,
   printTable,
   type RequestFlags,
   sendPolicyRequest,
-} from './orders.ts';
-import { type NewPasswordFlags, readNewPassword, readPassword } from './passwords.ts';
+} from './requests.ts';
 
 interface AddFlags extends RequestFlags, NewPasswordFlags {
   readonly role: readonly string[];

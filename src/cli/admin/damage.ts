@@ -18,7 +18,7 @@ import {
   type SetStatus,
   withCluster,
 } from '../shared/index.ts';
-import { damageIn, damageLines, lostLine } from './shown-damage.ts';
+import { damageIn, damageLines, lostLine } from './format-damage.ts';
 import { queryNodes } from './status.ts';
 
 interface DamageFlags extends ClusterOptions {

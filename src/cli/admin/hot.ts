@@ -14,7 +14,7 @@ import {
   withClient,
   withCluster,
 } from '../shared/index.ts';
-import { saltsTable } from './shown-salts.ts';
+import { saltsTable } from './format-salts.ts';
 
 interface HotFlags extends ClusterOptions {
   readonly limit: number;

@@ -11,8 +11,8 @@ import {
   type SetStatus,
   withCluster,
 } from '../shared/index.ts';
+import { type MovesSummary, summarizeMoves } from './format-moves.ts';
 import { moveAll, requestMoves } from './moves.ts';
-import { type MovesSummary, summarizeMoves } from './shown-moves.ts';
 
 interface DrainFlags extends ClusterOptions {
   readonly undo: boolean;

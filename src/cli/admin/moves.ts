@@ -29,7 +29,7 @@ import {
   settingsText,
   summarizeMoves,
   waitingLines,
-} from './shown-moves.ts';
+} from './format-moves.ts';
 
 const POLL_MS = 200;
 /** A router that is away for longer than this ends the command; the moves go on. */

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { formatBytes } from '../../common/format.ts';
-import { computeStorageStats } from '../../node/store/storage-figures.ts';
+import { computeStorageStats } from '../../node/store/storage-stats.ts';
 import { EMPTY_VIEW_STATS } from '../../node/store/views.ts';
 import type { ReplicaReport, StatusReply } from '../../wire/protocol/messages.ts';
-import { routersIn } from './shown-routers.ts';
+import { routersIn } from './format-routers.ts';
 import { protocolText, statusText, storageCells, storageIn, summarizeStatus } from './status.ts';
 
 function report(partition: number, replica: string, commitIndex: number): ReplicaReport {

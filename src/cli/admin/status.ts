@@ -26,9 +26,8 @@ import {
   withCluster,
 } from '../shared/index.ts';
 import { type AcksSummary, summarizeAcks } from './ack.ts';
-import { requestMoves } from './moves.ts';
-import { damageIn, damageLines } from './shown-damage.ts';
-import { type MovesSummary, movesLines, openMoveText, summarizeMoves } from './shown-moves.ts';
+import { damageIn, damageLines } from './format-damage.ts';
+import { type MovesSummary, movesLines, openMoveText, summarizeMoves } from './format-moves.ts';
 import {
   type ControlSummary,
   explainNoController,
@@ -40,14 +39,15 @@ import {
   routerTable,
   storeText,
   summarizeControl,
-} from './shown-routers.ts';
-import { fetchSalts, saltsTable, summarizeSalts } from './shown-salts.ts';
+} from './format-routers.ts';
+import { fetchSalts, saltsTable, summarizeSalts } from './format-salts.ts';
 import {
   highlightExposed,
   type ProcessSecurity,
   securityLines,
   summarizeSecurity,
-} from './shown-security.ts';
+} from './format-security.ts';
+import { requestMoves } from './moves.ts';
 
 /** A node is asked for its figures for no longer than this. */
 const NODE_TIMEOUT_MS = 1_000;

@@ -24,7 +24,7 @@ import {
   shellQuote,
   withJson,
 } from '../shared/index.ts';
-import { initCa, issue, renew } from './authority.ts';
+import { initCa, issue, renew } from './ca.ts';
 import { type CertificateSummary, LOOPBACK_HOSTS, listCertificates } from './listing.ts';
 
 interface CertsFlags {

@@ -6,7 +6,7 @@ import { pipeline, Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import iconv from 'iconv-lite';
 import type { RingkeepError } from '../../common/errors.ts';
-import { detectEncoding } from '../../common/saved-text.ts';
+import { detectEncoding } from '../../common/text-encoding.ts';
 import { invalidArgument } from '../shared/index.ts';
 
 /** Bytes as they come. */

@@ -6,7 +6,7 @@ import { EXIT, print, printJson, printNote, showProgress } from '../shared/index
 import { BAD_LINES_KEPT, type BadLine, type Checkpoint, type ImportProgress } from './checkpoint.ts';
 import { type ImportCounts, Importer, type ImporterOptions } from './importer.ts';
 import type { Input } from './input.ts';
-import { RejectedLines } from './rejected.ts';
+import { RejectedLines } from './rejected-lines.ts';
 
 /** The options of the command that a run goes by. */
 export interface RunFlags {

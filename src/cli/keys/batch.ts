@@ -7,8 +7,8 @@ import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { JsonText } from '../../client/calls/index.ts';
 import type { BatchOperation, BatchReceipt } from '../../client/index.ts';
-import { decodeText } from '../../common/saved-text.ts';
 import { toJson } from '../../common/text.ts';
+import { decodeText } from '../../common/text-encoding.ts';
 import {
   compactJson,
   EXIT,

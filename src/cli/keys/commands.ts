@@ -1,6 +1,6 @@
 /**
  * The commands for one key: `put`, `get`, `incr`, `add`, `expire` and `persist`. How text becomes a value is input-value.ts, the way
- * back is shown-value.ts.
+ * back is format-value.ts.
  * INVARIANT: bytes read from stdin are stored as they are, and `get` prints bytes as they are stored, with nothing added.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
@@ -8,8 +8,8 @@ import type { CodecName } from '../../client/calls/index.ts';
 import { getStored } from '../../client/features/index.ts';
 import type { ReadLevel } from '../../client/index.ts';
 import { TTL_MS_MAX, VALUE_BYTES_CEILING } from '../../common/limits.ts';
-import { encodingFromBom } from '../../common/saved-text.ts';
 import { isInt64, toJson } from '../../common/text.ts';
+import { encodingFromBom } from '../../common/text-encoding.ts';
 import {
   EXIT,
   inKeyspace,
@@ -25,8 +25,8 @@ import {
   withKeyspace,
   write,
 } from '../shared/index.ts';
+import { formatValue } from './format-value.ts';
 import { encodeInput, parseCodec } from './input-value.ts';
-import { formatValue } from './shown-value.ts';
 import {
   DURABILITY_TEXT,
   ifVersionOption,

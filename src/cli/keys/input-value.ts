@@ -1,11 +1,11 @@
 /**
  * What a person types into `put`, as a value: which codec it gets, and the bytes that are stored. The way back to text is
- * shown-value.ts.
+ * format-value.ts.
  */
 import { InvalidArgumentError } from 'commander';
 import { CODEC_TAGS, type CodecName, encodeValue, isCodecName } from '../../client/calls/index.ts';
-import { decodeText, encodingFromBom } from '../../common/saved-text.ts';
 import { textOf } from '../../common/text.ts';
+import { decodeText, encodingFromBom } from '../../common/text-encoding.ts';
 import { invalidArgument, isJson, parseExact } from '../shared/index.ts';
 
 /** Bytes with the tag of their codec, as they are stored. */

@@ -17,7 +17,7 @@ import {
   withKeyspace,
 } from '../shared/index.ts';
 import { countKeys } from './counting.ts';
-import { formatValue } from './shown-value.ts';
+import { formatValue } from './format-value.ts';
 
 interface RangeFlags extends KeyspaceFlags, RangeOptions {
   readonly keys: boolean;

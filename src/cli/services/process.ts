@@ -9,7 +9,7 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { DRAIN_MS } from '../../common/limits.ts';
 import { createLog, type Log, type LogLevel } from '../../common/log.ts';
-import { onSlowTick } from '../../common/pulse.ts';
+import { onSlowTick } from '../../common/slow-tick.ts';
 import {
   asError,
   EXIT,

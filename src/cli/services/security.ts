@@ -1,7 +1,7 @@
 /** The options that make a node or a router secure, and what the process does for its files then. */
 import { chmodSync } from 'node:fs';
 import { type Command, Option } from 'commander';
-import type { SecurityOptions } from '../../wire/guard/index.ts';
+import type { SecurityOptions } from '../../wire/auth/index.ts';
 
 export interface SecurityFlags {
   readonly certs?: string;

@@ -7,11 +7,11 @@ import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, writeFil
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import type { RingkeepError } from '../../common/errors.ts';
-import { decodeText } from '../../common/saved-text.ts';
+import { decodeText } from '../../common/text-encoding.ts';
 import { parseClusterUrl } from '../../wire/dial/index.ts';
 import { messageWithoutCode } from '../../wire/protocol/index.ts';
+import { invalidArgument } from './format-text.ts';
 import { parseJson } from './json-source.ts';
-import { invalidArgument } from './wording.ts';
 
 /** Whom to trust and what to show. All but `token` and `servername` are paths. */
 export interface StoredCredentials {

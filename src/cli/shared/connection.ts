@@ -9,8 +9,8 @@ import {
   messageWithoutCode,
   type StatusReply,
 } from '../../wire/protocol/index.ts';
+import { type ClusterEndpoint, resolveCluster } from './endpoint.ts';
 import type { ClusterOptions, KeyspaceFlags } from './options.ts';
-import { type ClusterEndpoint, resolveCluster } from './reach.ts';
 
 /** A cluster that cannot be reached at all is reported after this, though a request may take longer. */
 export const FIRST_REPLY_TIMEOUT_MS = 3_000;

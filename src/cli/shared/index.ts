@@ -1,7 +1,17 @@
 /** What commands share: their common options, the connection to a cluster, output and exit statuses. No command is in here. */
 export * from './config.ts';
 export * from './connection.ts';
+export * from './endpoint.ts';
 export { nullIfMissing, replaceFile, requireFile, requireWritable } from './files.ts';
+export {
+  asError,
+  escapeText,
+  formatHelp,
+  formatTime,
+  invalidArgument,
+  plural,
+  shellQuote,
+} from './format-text.ts';
 export * from './json-source.ts';
 export * from './local-clusters.ts';
 export * from './options.ts';
@@ -24,13 +34,3 @@ export {
   write,
 } from './output.ts';
 export { formatBar, formatTimeLeft, isProgressVisible, showProgress } from './progress.ts';
-export * from './reach.ts';
-export {
-  asError,
-  escapeText,
-  formatHelp,
-  formatTime,
-  invalidArgument,
-  plural,
-  shellQuote,
-} from './wording.ts';

@@ -2,7 +2,7 @@
  * JSON as it is written. `JSON.parse` rounds numbers, so what is stored is cut from the text instead. Apart from
  * `parseJson` and `isJson`, the functions take valid JSON only.
  */
-import { invalidArgument } from './wording.ts';
+import { invalidArgument } from './format-text.ts';
 
 /** Returns the value of a text; undefined if it is not JSON. */
 export function parseJson(text: string): unknown {

@@ -14,12 +14,12 @@ import { messageWithoutCode } from '../../wire/protocol/index.ts';
 import { unavailableIn } from '../admin/status.ts';
 import { asError, type ClusterEndpoint, plainEndpoint, statsFromStatus, statusAt } from '../shared/index.ts';
 import type { ReadyLine } from './child.ts';
+import { commandFor } from './data-directory.ts';
 import { requireEmptyEtcd } from './empty-etcd.ts';
 import { type Layout, urlOf } from './layout.ts';
-import { commandFor } from './place.ts';
 import { attachedBoots, lacksQuorum, notReadyReason, pendingRouters } from './readiness.ts';
 import { certsIn, ensureCertificates, routerEndpoint } from './secure.ts';
-import { ANY_ADDRESS, type ProcessReporter, SupervisedProcess } from './supervised.ts';
+import { ANY_ADDRESS, type ProcessReporter, SupervisedProcess } from './supervised-process.ts';
 
 export interface ClusterFlags {
   /** Port of the first router; 0 takes a free one. */

@@ -1,6 +1,6 @@
 /**
  * The command `up`: a cluster on this machine, until it is told to stop. The processes are cluster.ts, the directory is layout.ts, what
- * it says is report.ts.
+ * it says is reporter.ts.
  * INVARIANT: it ends within STOP_MS_MAX of the first signal, with status 0 if the cluster ended in order.
  */
 import { type Command, Option } from 'commander';
@@ -23,9 +23,9 @@ import {
 } from '../shared/index.ts';
 import { STOP_SIGNALS, startInBackground } from './background.ts';
 import { Cluster } from './cluster.ts';
+import { DATA_DEFAULT, shortPath } from './data-directory.ts';
 import { type Layout, NODES_MAX, openLayout, type RequestedShape } from './layout.ts';
-import { DATA_DEFAULT, shortPath } from './place.ts';
-import { UpReporter } from './report.ts';
+import { UpReporter } from './reporter.ts';
 import { ROUTERS_MAX } from './routers.ts';
 import { makePrivate, publishCredentials, scheduleRenewal } from './secure.ts';
 import { Watchdog } from './watchdog.ts';

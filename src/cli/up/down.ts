@@ -7,8 +7,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
 import { integerParser, printResult, withJson } from '../shared/index.ts';
+import { commandFor, findCluster, shortPath, withDataOption } from './data-directory.ts';
 import { isInUse, readPid, requestStop } from './layout.ts';
-import { commandFor, findCluster, shortPath, withDataOption } from './place.ts';
 
 interface DownFlags {
   readonly data: string;

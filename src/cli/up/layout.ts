@@ -36,10 +36,18 @@ import {
 import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_DEFAULT, REPLICATION_FACTOR_DEFAULT } from '../../common/limits.ts';
 import { invalidArgument, nullIfMissing, replaceFile } from '../shared/index.ts';
-import { assessLoss, findWiped, formatMissingShape, formatWiped, isMissing } from './deleted.ts';
-import { CERTS_NAME, commandFor, ENV_NAME, findCluster, LOG_FILE, LOGS_NAME, SHAPE_NAME } from './place.ts';
+import {
+  CERTS_NAME,
+  commandFor,
+  ENV_NAME,
+  findCluster,
+  LOG_FILE,
+  LOGS_NAME,
+  SHAPE_NAME,
+} from './data-directory.ts';
+import { assessLoss, findWiped, formatMissingShape, formatWiped, isMissing } from './data-loss.ts';
 import { type RouterShape, Routers, routerNames } from './routers.ts';
-import { ANY_ADDRESS } from './supervised.ts';
+import { ANY_ADDRESS } from './supervised-process.ts';
 
 /** Only a secure cluster has the later one: builds that would start it open refuse it. */
 const FORMAT = 2;

@@ -7,9 +7,9 @@ import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, InvalidArgumentError } from 'commander';
 import { invalidArgument, print, printNote, withJson } from '../shared/index.ts';
+import { findCluster, LOG_FILE, LOGS_NAME, withDataOption } from './data-directory.ts';
 import { entryJson, entryText, type LogEntry, parseEntries } from './log-lines.ts';
 import { LogTail } from './log-tail.ts';
-import { findCluster, LOG_FILE, LOGS_NAME, withDataOption } from './place.ts';
 
 interface LogsFlags {
   readonly data: string;

@@ -2,7 +2,11 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { parseLocation, readLocationFile, writeLocationFile } from '../../router/seat/place.ts';
+import {
+  parseLocation,
+  readLocationFile,
+  writeLocationFile,
+} from '../../router/election/topology-location.ts';
 import { type Layout, openLayout, type RequestedShape, readRunning } from './layout.ts';
 
 const ETCD = 'etcd://a:2379';

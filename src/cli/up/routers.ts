@@ -1,6 +1,6 @@
 /**
  * The routers of `up`: their names, and which of them, or which etcd, has the topology. `ringkeep topology move` changes that behind the
- * back of `up`, and leaves a note in the directory of every router that has seen it (src/router/seat/place.ts).
+ * back of `up`, and leaves a note in the directory of every router that has seen it (src/router/election/topology-location.ts).
  * INVARIANT: the notes count for more than what `up` remembers, and than its option.
  * INVARIANT: the router that has the embedded store is never left out.
  */

@@ -7,9 +7,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
 import { parseUrlAccess } from '../../wire/dial/index.ts';
+import type { MovesSummary } from '../admin/format-moves.ts';
 import { drainNode, formatDrainResult } from '../admin/members.ts';
 import { moveAll, requestMoves } from '../admin/moves.ts';
-import type { MovesSummary } from '../admin/shown-moves.ts';
 import {
   type ClusterEndpoint,
   type ClusterOptions,
@@ -22,8 +22,8 @@ import {
   printResult,
   withJson,
 } from '../shared/index.ts';
+import { commandFor, findCluster, withDataOption } from './data-directory.ts';
 import { isInUse, NODES_MAX, nodeNames, readRunning, requestScale } from './layout.ts';
-import { commandFor, findCluster, withDataOption } from './place.ts';
 import { routerEndpoint } from './secure.ts';
 
 const POLL_MS = 100;

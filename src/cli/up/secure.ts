@@ -16,7 +16,7 @@ import {
   replaceFile,
   secureEndpoint,
 } from '../shared/index.ts';
-import { CERTS_NAME, ENV_NAME, shortPath } from './place.ts';
+import { CERTS_NAME, ENV_NAME, shortPath } from './data-directory.ts';
 import { isRouter } from './routers.ts';
 
 const DAY_MS = 24 * 3_600_000;

@@ -4,7 +4,7 @@
  * INVARIANT: a loss is acted on when two looks in a row have seen the same: an `rm -r` that is under way is not taken for a small loss.
  */
 import { RingkeepError } from '../../common/errors.ts';
-import { assessLoss, findWiped, formatWiped, recreateAdvice } from './deleted.ts';
+import { assessLoss, findWiped, formatWiped, recreateAdvice } from './data-loss.ts';
 import type { Layout } from './layout.ts';
 
 const CHECK_INTERVAL_MS = 200;

@@ -20,7 +20,7 @@ import {
   type SetStatus,
   withCluster,
 } from '../shared/index.ts';
-import type { Blocker, ClusterSurvey, StopDecision } from './obstacles.ts';
+import type { Blocker, ClusterSurvey, StopDecision } from './blockers.ts';
 import { type Check, checkStop, type Plan, planUpgrade, type Step, type Target } from './plan.ts';
 import { surveyCluster } from './survey.ts';
 

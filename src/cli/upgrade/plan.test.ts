@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
-import type { RouterSummary } from '../admin/shown-routers.ts';
-import type { ClusterSurvey, NodeSelfReport } from './obstacles.ts';
+import type { RouterSummary } from '../admin/format-routers.ts';
+import type { ClusterSurvey, NodeSelfReport } from './blockers.ts';
 import { checkStop, planUpgrade, type Target } from './plan.ts';
 
 const NEW = '0.10.0';

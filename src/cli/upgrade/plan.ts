@@ -17,7 +17,7 @@ import {
   membersOf,
   type StopDecision,
   votingPartitions,
-} from './obstacles.ts';
+} from './blockers.ts';
 
 /** What the cluster is to be brought to. */
 export interface Target {

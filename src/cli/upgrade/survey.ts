@@ -8,7 +8,6 @@ import type { Topology } from '../../common/topology.ts';
 import type { RouterStats } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
 import type { StatusReply } from '../../wire/protocol/index.ts';
-import { requestMoves } from '../admin/moves.ts';
 import {
   explainNoController,
   isRouterStatus,
@@ -17,7 +16,8 @@ import {
   ROUTER_TIMEOUT_MS,
   routersIn,
   summarizeControl,
-} from '../admin/shown-routers.ts';
+} from '../admin/format-routers.ts';
+import { requestMoves } from '../admin/moves.ts';
 import { type NodeStatusFields, queryNodes, unavailableIn } from '../admin/status.ts';
 import {
   type ClusterEndpoint,
@@ -29,7 +29,7 @@ import {
   statsFromStatus,
   statusAt,
 } from '../shared/index.ts';
-import type { ClusterSurvey, NodeSelfReport } from './obstacles.ts';
+import type { ClusterSurvey, NodeSelfReport } from './blockers.ts';
 
 /** Between the two looks at the nodes: a follower that needs longer for an entry has not caught up. */
 const CATCH_UP_MS = 500;

@@ -9,7 +9,7 @@ import {
   type WatchHandlers,
 } from '../../wire/protocol/index.ts';
 import type { ClusterInfo } from './cluster-view.ts';
-import { type PipelineOwner, type PipelineSink, RequestPipeline } from './lane.ts';
+import { type PipelineOwner, type PipelineSink, RequestPipeline } from './request-pipeline.ts';
 
 /** The part of the wire that a client needs. */
 export type Transport = Pick<Connector, 'openStream' | 'watchTopology'>;

@@ -10,8 +10,8 @@ import type { Topology } from '../../common/topology.ts';
 import { chooseSaltedTarget, type Subscription, type Welcome } from '../../wire/protocol/index.ts';
 import { type Target, TopologyView } from './cluster-view.ts';
 import type { HotKeys } from './hot-keys.ts';
-import type { RequestPipeline } from './lane.ts';
 import type { Operation } from './operation.ts';
+import type { RequestPipeline } from './request-pipeline.ts';
 import { Rotation } from './rotation.ts';
 import { FatalErrorDetector, isFatal, type Routes, type RoutesHost, type RoutesOptions } from './routes.ts';
 

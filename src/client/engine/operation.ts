@@ -76,7 +76,7 @@ export class Operation implements SequencedWrite, AnsweredOperation {
   /** This attempt has had its second one. */
   isHedged = false;
   hedgeOf: Operation | null = null;
-  /** Of a run: the calls that it carries (runs.ts). */
+  /** Of a run: the calls that it carries (coalescer.ts). */
   members: readonly Operation[] | null = null;
   /** Of a run: above 0, its attempts only ask whether an earlier one has taken effect, by a check of the key of this call, from 1. */
   probeCount = 0;

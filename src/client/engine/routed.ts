@@ -1,6 +1,6 @@
 /**
  * Routed mode: one stream with one router; another one when it ends or says goaway, or when a router is told of that this client likes better
- * (router-book.ts). Which partition lives where is the routers' affair.
+ * (router-directory.ts). Which partition lives where is the routers' affair.
  * INVARIANT: a router that serves is left only for one that has welcomed the client and lists itself; a try that fails is told to nobody.
  * INVARIANT: what is met at an address that was only told ends no operation: from here it may lead anywhere.
  */
@@ -8,8 +8,8 @@
 import { RingkeepError } from '../../common/errors.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import type { Welcome } from '../../wire/protocol/index.ts';
-import type { RequestPipeline } from './lane.ts';
-import { type CurrentRouter, type Dial, RouterDirectory } from './router-book.ts';
+import type { RequestPipeline } from './request-pipeline.ts';
+import { type CurrentRouter, type Dial, RouterDirectory } from './router-directory.ts';
 import { FatalErrorDetector, type Routes, type RoutesHost, type RoutesOptions } from './routes.ts';
 
 /** A client looks for a better router only so long after its first welcome, ms: a short-lived one opens one stream. */

@@ -8,8 +8,8 @@ import { isAuthError } from '../../wire/protocol/index.ts';
 import type { ClusterInfo } from './cluster-view.ts';
 import type { Dialer } from './dialer.ts';
 import type { ClientReporter } from './events.ts';
-import type { RequestPipeline } from './lane.ts';
 import type { Operation } from './operation.ts';
+import type { RequestPipeline } from './request-pipeline.ts';
 
 /** A way to reach the cluster. All connections are opened on demand; none keeps a timer. */
 export interface Routes {

@@ -1,7 +1,7 @@
 /**
  * Moves operations from their call to their end. The way of a put: `submit` admits it, `#dispatch` gives it a route and a sequence and hands it to
  * a lane, `#answered` resolves it. When an attempt fails, or its leader dies, `#failed` asks attempts.ts what follows and dispatches it again.
- * While many are open, they are gathered first, and plain ones are carried by a run (runs.ts), which takes the same way.
+ * While many are open, they are gathered first, and plain ones are carried by a run (coalescer.ts), which takes the same way.
  * One coarse sweep serves every time limit; it runs only while something is open, so an idle client keeps no process alive.
  * INVARIANT: every submitted operation ends exactly once, at the latest one sweep after its deadline.
  * INVARIANT: operations and their bytes are bounded; what is beyond is refused before anything is sent (G9).
@@ -21,19 +21,19 @@ import { AbortListeners } from './abort-listeners.ts';
 import * as attempts from './attempts.ts';
 import { Backlog, weightOf } from './backlog.ts';
 import { ClusterInfo } from './cluster-view.ts';
+import { Coalescer, decideSplit, replyForMember } from './coalescer.ts';
 import { SequenceWindows } from './dedup.ts';
 import { Dialer, type DialOptions } from './dialer.ts';
 import { DirectRoutes } from './direct.ts';
 import type { ClientReporter } from './events.ts';
 import { Hedging, isOverdue, isSlow } from './hedging.ts';
 import { HotKeys } from './hot-keys.ts';
-import type { RequestPipeline } from './lane.ts';
 import { attemptTimeMs, Operation } from './operation.ts';
 import { ReadyWaiters } from './ready-waiters.ts';
+import type { RequestPipeline } from './request-pipeline.ts';
 import { RetryBudget, type RetryOptions, retryClass } from './retry-policy.ts';
 import { RoutedRoutes } from './routed.ts';
 import type { Routes, RoutesHost, RoutesOptions } from './routes.ts';
-import { Coalescer, decideSplit, replyForMember } from './runs.ts';
 import { runTraced, TRACE_CHANNELS } from './tracing.ts';
 
 /** Granularity of all time limits, in ms. */

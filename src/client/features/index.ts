@@ -1,11 +1,11 @@
 /** What is built on single operations: scans, watches, read views, the near cache, leases, locks, updates, calls for many keys, histories. */
 export * from './bulk.ts';
+export { BulkLoader } from './bulk-loader.ts';
 export { mapBounded } from './concurrency.ts';
 export type { KeyspaceContext } from './context.ts';
 export { HistoryRecorder } from './history.ts';
 export { Lease } from './lease.ts';
 export { type LeaseClock, leaseClockFor, processLeaseClock, testClocks } from './lease-clock.ts';
-export { BulkLoader } from './loader.ts';
 export { type Lock, takeLease, takeLock, tryLock } from './lock.ts';
 export { type CacheFigures, type CacheOptions, NearCache, resolveCacheOptions } from './near-cache.ts';
 export {
@@ -36,7 +36,7 @@ export {
   toScannedEntry,
   toScannedKey,
 } from './scan.ts';
-export * from './stored.ts';
+export * from './stored-values.ts';
 export { runUpdate, type UpdateResult } from './update.ts';
 export { type Change, Watch, type WatchOptions } from './watch.ts';
 export { WatchSlots } from './watch-slots.ts';

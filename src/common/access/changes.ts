@@ -5,7 +5,6 @@
  */
 import { RingkeepError } from '../errors.ts';
 import { KEYSPACE_BYTES_MAX, LOGINS_MAX, POLICY_BYTES_MAX } from '../limits.ts';
-import type { PolicyRequest, PolicyRequestName, PolicySummary } from './orders.ts';
 import {
   ADMIN,
   ADMIN_ROLE,
@@ -18,6 +17,7 @@ import {
   type Token,
   type User,
 } from './policy.ts';
+import type { PolicyRequest, PolicyRequestName, PolicySummary } from './requests.ts';
 import { Rights } from './rights.ts';
 
 /** An order whose `password` is a hash by now; those about tokens have become one of two. */

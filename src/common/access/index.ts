@@ -1,5 +1,5 @@
 /** Who may do what: the policy of a cluster, how it is changed, and what it allows. Pure. */
 export * from './changes.ts';
-export * from './orders.ts';
 export * from './policy.ts';
+export * from './requests.ts';
 export * from './rights.ts';

@@ -2,7 +2,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { RingkeepError } from '../errors.ts';
-import { decodeText } from '../saved-text.ts';
+import { decodeText } from '../text-encoding.ts';
 
 /** Whom a certificate is for. Its subject has `OU=ringkeep-ROLE` and `CN=NAME`. */
 export type CertificateRole = 'node' | 'router' | 'user' | 'etcd';

@@ -1,5 +1,5 @@
 /** All that a node decides, without its I/O: events in, effects out. Begin with node-core.ts, then replica-driver.ts. */
-export type { CoreStats } from './figures.ts';
+
 export type { CoreEvent, Effects, NodeCoreOptions } from './host/index.ts';
 export { Salting } from './hot-keys/index.ts';
 export { GENERATIONS_PER_BOOT, NodeCore } from './node-core.ts';
@@ -50,3 +50,4 @@ export {
   UnknownEntryError,
   verifyRow,
 } from './state/index.ts';
+export type { CoreStats } from './stats.ts';

@@ -22,15 +22,6 @@ import {
 } from '../../wire/protocol/index.ts';
 import type { WalAppend } from '../wal/index.ts';
 import {
-  checkClient,
-  checkRequest,
-  createHandle,
-  hasCrossPartitionKey,
-  OpenRequests,
-  partitionFor,
-} from './admission.ts';
-import { type CoreStats, collectLeaderStats } from './figures.ts';
-import {
   type CoreEvent,
   type Effects,
   type Host,
@@ -50,7 +41,16 @@ import { ReplicaSet } from './replica-set.ts';
 import { Checkpoints } from './replication/index.ts';
 import { ScrubScheduler } from './scrub/index.ts';
 import { type StoreEffect, type StoreRead, StoreReadQueue, userKey } from './state/index.ts';
+import { type CoreStats, collectLeaderStats } from './stats.ts';
 import { DiskHeadroom, TransferBudget, WalHolds } from './transfers/index.ts';
+import {
+  checkClient,
+  checkRequest,
+  createHandle,
+  hasCrossPartitionKey,
+  OpenRequests,
+  partitionFor,
+} from './validation.ts';
 
 /** Generations of one process run: boot * this + a counter, as a u32: 262,144 boots. Every snapshot attempt takes one. */
 export const GENERATIONS_PER_BOOT = 16_384;

@@ -1,9 +1,10 @@
 /** What becomes of damaged replicas when a node opens: replaced, rebuilt from the log, or served without their lost keys. */
-export { Findings } from './findings.ts';
+
 export {
   type DamageDecision,
   hasLostRows,
   isSoleVoter,
   OUTCOME_MESSAGES,
   resolveDamage,
-} from './verdicts.ts';
+} from './decisions.ts';
+export { Findings } from './findings.ts';

@@ -42,8 +42,8 @@ import {
   type StoreWrite,
 } from '../store/index.ts';
 import type { RecoveredReplica, ReplicaMeta, WalEntry } from '../wal/index.ts';
-import { SuspectKeys } from './doubts.ts';
 import { redo, writeBatch } from './redo.ts';
+import { SuspectKeys } from './suspect-keys.ts';
 
 const PAGE_BYTES = 1024 * 1024;
 /** Where the end of a log is not known, versions go on so much higher: none that a client holds, as a fence, comes again. */

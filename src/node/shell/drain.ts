@@ -1,7 +1,7 @@
 /** What a node does before it stops in good order: its leaderships go to others, who waits is answered, and a checkpoint is made. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { NodeCore } from '../core/index.ts';
-import type { ControllerLinks } from './controllers.ts';
+import type { ControllerLinks } from './controller-links.ts';
 import type { CoreRunner } from './core-runner.ts';
 
 const POLL_MS = 20;

@@ -1,16 +1,16 @@
 /** The I/O around the core: its directory, real time, streams, metrics. Nothing here decides about data. */
 export { AccessRelay } from './access-relay.ts';
-export { ControllerLinks } from './controllers.ts';
+export { ControllerLinks } from './controller-links.ts';
 export { CoreRunner, type RunnerOutputs } from './core-runner.ts';
 export { DamageService } from './damage-service.ts';
 export { NodeDirectory, randomId } from './directory.ts';
 export { drain } from './drain.ts';
-export { FormatUpgrader } from './format-keeper.ts';
-export { areOnlyOthersCopying } from './moves-first.ts';
+export { FormatUpgrader } from './format-upgrader.ts';
+export { areOnlyOthersCopying } from './move-priority.ts';
 export { NodeMetrics } from './node-metrics.ts';
 export { coreOptions, type NodeOptions } from './options.ts';
-export { PeerLinks } from './peers.ts';
+export { PeerLinks } from './peer-links.ts';
 export { type OpenedNode, type RunningNode, startWithReopening } from './reopening.ts';
 export { ReplicaStatsSampler } from './replica-stats.ts';
 export { adminService, buildHotReply, TopologyWatchers } from './services.ts';
-export type { InMemoryStorage, NodeInternals, NodeTestHooks } from './surroundings.ts';
+export type { InMemoryStorage, NodeInternals, NodeTestHooks } from './test-hooks.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { BatchTimes } from '../store/level-store.ts';
-import { computeStorageStats, type StorageStats } from '../store/storage-figures.ts';
+import { computeStorageStats, type StorageStats } from '../store/storage-stats.ts';
 import { NodeMetrics, type NodeStats } from './node-metrics.ts';
 
 const STATS: NodeStats = {

@@ -4,10 +4,10 @@ import { randomBytes } from 'node:crypto';
 import * as limits from '../../common/limits.ts';
 import type { Log, LogLevel } from '../../common/log.ts';
 import { createRandom } from '../../common/random.ts';
-import type { SecurityOptions } from '../../wire/guard/index.ts';
+import type { SecurityOptions } from '../../wire/auth/index.ts';
 import type { NodeCoreOptions } from '../core/index.ts';
 import type { Format } from '../meta/index.ts';
-import type { NodeTestHooks } from './surroundings.ts';
+import type { NodeTestHooks } from './test-hooks.ts';
 
 /** How a node is started. Addresses are HOST:PORT; port 0 takes a free one. */
 export interface NodeOptions {

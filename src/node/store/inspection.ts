@@ -27,7 +27,7 @@ import {
   tableName,
 } from '../../common/tables/index.ts';
 import type { RowRange } from './contract.ts';
-import { PAGE_BYTES, repairTable } from './table-mend.ts';
+import { PAGE_BYTES, repairTable } from './table-repair.ts';
 
 /** Tables that are read side by side: the disk works while the event loop sums up. */
 const READ_CONCURRENCY = 4;

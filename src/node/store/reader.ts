@@ -15,7 +15,7 @@ import { LiveTables } from './live-tables.ts';
 import type { LevelStoreOptions } from './options.ts';
 import { closedError } from './range-removal.ts';
 import { RecentRows } from './recent-rows.ts';
-import { readPage } from './runs.ts';
+import { readPage } from './sorted-runs.ts';
 import type { TableSet } from './table-set.ts';
 import { OpenViews, type StoreState } from './views.ts';
 

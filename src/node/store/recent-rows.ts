@@ -9,7 +9,7 @@
 import { compareAt, hashOfKey } from '../../common/bytes.ts';
 import { lowerBound } from '../../common/tables/index.ts';
 import type { RowRange, StoreWrite } from './contract.ts';
-import { DELETED, type RunRange, Versions } from './runs.ts';
+import { DELETED, type RunRange, Versions } from './sorted-runs.ts';
 import type { LookupResult } from './table.ts';
 
 const SLAB_BYTES = 2 * 1024 * 1024;

@@ -14,7 +14,7 @@ import {
 } from '../../common/tables/index.ts';
 import type { RowRange } from './contract.ts';
 import type { InspectionResult } from './inspection.ts';
-import type { RunRange, SortedRun, Versions } from './runs.ts';
+import type { RunRange, SortedRun, Versions } from './sorted-runs.ts';
 import { type LookupResult, Table, type TableCaches } from './table.ts';
 
 /** Versions of one row may lie in two neighbours: the one with the newer ones comes first. */

@@ -13,7 +13,7 @@ import {
   type TableLayout,
 } from '../../common/tables/index.ts';
 import type { BlockCache, BlockLoader, CachedBlock } from './block-cache.ts';
-import { DELETED, type RunRange, Versions } from './runs.ts';
+import { DELETED, type RunRange, Versions } from './sorted-runs.ts';
 
 /** Room for the keys of a block, at first. */
 const KEYS_BYTES = 1024;

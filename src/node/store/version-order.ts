@@ -27,7 +27,7 @@ import {
 import { BlockCache, BlockLoader } from './block-cache.ts';
 import type { InspectionResult } from './inspection.ts';
 import type { LevelStoreOptions } from './options.ts';
-import { type Version, visitKeys } from './runs.ts';
+import { type Version, visitKeys } from './sorted-runs.ts';
 import { openTableSet, type TableSet } from './table-set.ts';
 
 /** What the check of a store found. All stale and split keys were repaired. */

@@ -31,8 +31,8 @@ import type { RecoveredWal } from './recovery.ts';
 import { rewritePinningLogs } from './rewrites.ts';
 import { SEGMENT_HEADER_BYTES } from './segment.ts';
 import { SegmentFiles, type SegmentSizes } from './segment-files.ts';
-import { SpaceReserve } from './space.ts';
-import { SummaryWriter } from './summaries.ts';
+import { SpaceReserve } from './space-reserve.ts';
+import { SummaryWriter } from './summary-writer.ts';
 import { firstNeededSegment, PartitionLog, type PendingEntry } from './wal-index.ts';
 
 /** Sizes in bytes, times in ms. */

@@ -1,6 +1,6 @@
 /**
  * The policy of a secure cluster as a part of the cluster's record. The controller keeps it and does not look into it: a router makes the next one
- * (src/wire/guard/orders.ts), and offers it here.
+ * (src/wire/auth/access-service.ts), and offers it here.
  * INVARIANT: of two that were made from the same one, one is stored.
  */
 import { laterAccess, type StoredAccess } from '../../common/topology.ts';

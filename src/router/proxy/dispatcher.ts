@@ -20,11 +20,11 @@ import {
   targetPartition,
   targetsKeyCopy,
   unsentReply,
-} from './forward.ts';
+} from './forwarded-request.ts';
 import { HeldRequests } from './held-requests.ts';
-import { type PipelineEvents, RequestPipeline } from './lane.ts';
 import type { ProxySettings, ProxyStats } from './options.ts';
 import type { RequestCounters } from './request-counters.ts';
+import { type PipelineEvents, RequestPipeline } from './request-pipeline.ts';
 import { type Route, Routing } from './routing.ts';
 import { SaltedReads } from './salted-reads.ts';
 

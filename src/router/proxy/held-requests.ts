@@ -2,7 +2,7 @@
  * Requests whose partition has no known leader, or none that is reached, by partition. Whoever holds them bounds and ends them.
  * INVARIANT: `count` is that of the requests in the state `held` that were added here; those that are done stay until the next `compact`.
  */
-import { copyBuffers, type ForwardedRequest } from './forward.ts';
+import { copyBuffers, type ForwardedRequest } from './forwarded-request.ts';
 
 /** The requests that wait for leaders. */
 export class HeldRequests {

@@ -15,7 +15,7 @@ import {
 import { receiptReply, until } from '../../../test/support/fixtures/wire.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
 import { QUORUM_GET } from '../../wire/protocol/reads.ts';
-import { FORWARDS_MAX } from './forward.ts';
+import { FORWARDS_MAX } from './forwarded-request.ts';
 
 let router: ProxyUnderTest;
 afterEach(() => router.stop());

@@ -26,10 +26,10 @@ import {
   isWrite,
   overloadedReply,
   stoppingReply,
-} from './forward.ts';
+} from './forwarded-request.ts';
 import { PROXY_LIMITS, type ProxyOptions, type ProxySettings, type ProxyStats } from './options.ts';
 import { type Bound, type CallKind, RequestCounters } from './request-counters.ts';
-import { RouterListPublisher } from './router-news.ts';
+import { RouterListPublisher } from './router-list-publisher.ts';
 import { SharedGet, SingleFlight, sharedKey, sharedRequest } from './single-flight.ts';
 
 /** Period of the sweep that expires and repeats, ms. No request has a timer of its own. */

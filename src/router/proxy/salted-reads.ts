@@ -5,9 +5,9 @@
  */
 import type { Clock } from '../../common/clock.ts';
 import { chooseSaltedTarget, type Reply, SaltHints, shouldRetryAtHome } from '../../wire/protocol/index.ts';
-import { type ForwardedRequest, targetPartition } from './forward.ts';
-import type { RequestPipeline } from './lane.ts';
+import { type ForwardedRequest, targetPartition } from './forwarded-request.ts';
 import type { RequestCounters } from './request-counters.ts';
+import type { RequestPipeline } from './request-pipeline.ts';
 import type { Route, Routing } from './routing.ts';
 
 /** What the choice is made from. */

@@ -7,7 +7,7 @@
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { goesToLeader } from '../../common/replica-choice.ts';
 import { LINEARIZABLE_GET, type Reply, type Request } from '../../wire/protocol/index.ts';
-import { copyBuffers, type ForwardedRequest, type ForwardOwner } from './forward.ts';
+import { copyBuffers, type ForwardedRequest, type ForwardOwner } from './forwarded-request.ts';
 
 /** Of one key, so many are under way at a time. */
 export const KEY_IN_FLIGHT_MAX = 4;

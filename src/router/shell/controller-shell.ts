@@ -9,7 +9,7 @@
  */
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log, LogFields } from '../../common/log.ts';
-import { Ticker } from '../../common/pulse.ts';
+import { Ticker } from '../../common/slow-tick.ts';
 import {
   type AckDefaults,
   makeTopologyChange,

@@ -6,7 +6,7 @@ import {
   findDecodeErrors,
   methodsIn,
   samplesOf,
-} from '../../../test/support/generators/cut-messages.ts';
+} from '../../../test/support/generators/truncated-messages.ts';
 import { PROTO_PATH } from '../server/standard-services.ts';
 import { compiledCodecs, failureCodec } from './compiled-codecs.ts';
 import { libraryCodec } from './library-codec.ts';

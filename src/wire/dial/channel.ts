@@ -26,9 +26,9 @@ import {
 import { failureCodec, type Method } from '../codecs/index.ts';
 import { fromFailure } from '../protocol/index.ts';
 import { formatAddress, parseAddress } from './address.ts';
+import { CloseAwareCredentials } from './close-aware-credentials.ts';
 import type { Route } from './route.ts';
 import { handshakeFailure, tlsConnectOptions } from './tls.ts';
-import { CloseAwareCredentials } from './until-closed.ts';
 
 /** Name of the trailer that carries an encoded Failure. */
 export const FAILURE_TRAILER = 'ringkeep-failure-bin';

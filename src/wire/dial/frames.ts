@@ -12,7 +12,7 @@
 import type { Socket } from 'node:net';
 import { RingkeepError } from '../../common/errors.ts';
 import { MESSAGE_BYTES_MAX, SLOW_TICK_MS } from '../../common/limits.ts';
-import { onSlowTick } from '../../common/pulse.ts';
+import { onSlowTick } from '../../common/slow-tick.ts';
 
 /** By the method that they open. */
 export const PREFACES = {

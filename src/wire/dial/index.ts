@@ -8,10 +8,10 @@ export {
   mayListenAnywhere,
 } from './advertised.ts';
 export { FAILURE_TRAILER } from './channel.ts';
+export { CloseAwareCredentials } from './close-aware-credentials.ts';
 export { createConnector, grpcConnector } from './connections.ts';
 export { type Credentials, checkListen } from './credentials.ts';
 export { encodeFrame, FrameReader, Keepalive, PREFACE_BYTES, PREFACES, type StreamName } from './frames.ts';
 export { Outbox, type OutboxOptions } from './outbox.ts';
 export { type ConnectionSignals, keepConnected, type Reconnecting } from './reconnecting.ts';
 export { type CertificateIdentity, describeCertificateError, parseIdentity, protocolOptions } from './tls.ts';
-export { CloseAwareCredentials } from './until-closed.ts';

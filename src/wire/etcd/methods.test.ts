@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { delimited } from '../../../test/support/generators/cut-messages.ts';
+import { delimited } from '../../../test/support/generators/truncated-messages.ts';
 import { etcdMethod } from './methods.ts';
 
 const MALFORMED = 'INVALID_ARGUMENT: malformed message';

@@ -1,6 +1,6 @@
 /**
  * The handshake, checked in one place for every stream and call: versions, cluster, node, role, client id.
- * Pure. Who the caller is, a guard has found out before (src/wire/guard).
+ * Pure. Who the caller is, a guard has found out before (src/wire/auth).
  * INVARIANT: no handler of a service sees a caller of another cluster, of no shared protocol version, or one that
  * meant to reach another node (addresses are reused; ids are not).
  * INVARIANT: what is chosen is the highest version that both sides offer: a side that offers less than its build knows is spoken

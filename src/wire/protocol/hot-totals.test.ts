@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { RingkeepError } from '../../common/errors.ts';
-import { collectHotKeys } from '../../router/shell/cluster-hot.ts';
+import { collectHotKeys } from '../../router/shell/cluster-hot-keys.ts';
 import { formatHotJson, toHotFigures } from './hot-figures.ts';
 import { mergeHot } from './hot-totals.ts';
 import type { HotReply } from './messages.ts';

@@ -522,7 +522,7 @@ export interface SnapshotChunk {
 }
 export interface AccessRequest {
   hello: Hello | null;
-  order: string; // JSON, as src/common/access/orders.ts has it
+  order: string; // JSON, as src/common/access/requests.ts has it
 }
 export interface AccessReply {
   answer: string; // JSON

@@ -7,7 +7,7 @@
  * INVARIANT: at most 2 * inFlightMax requests are with the handler; beyond inFlightMax nothing more is read, and what
  * still arrives in a message already read is refused with OVERLOADED, unseen by the handler.
  * INVARIANT: a client that sends and does not read is not read either beyond replyBytesMax of unsent replies. Its reads
- * start as far as their answers should fit into STREAM_REPLY_ROOM times that (reply-room.ts); what fits into neither
+ * start as far as their answers should fit into STREAM_REPLY_ROOM times that (reply-budget.ts); what fits into neither
  * STREAM_REPLY_OVERRUN times that nor its part of what the server has left is refused when it is answered.
  * Clients that keep to the credit in Welcome, and to STREAM_WAITING_BYTES_MAX while the server is busy with others, are
  * never paused for it, so their cancels and credits always get through.
@@ -30,7 +30,7 @@ import {
   sizeOfRequest,
 } from '../protocol/index.ts';
 import { overloaded, type StreamLimits } from './bounds.ts';
-import { ReplyBudget } from './reply-room.ts';
+import { ReplyBudget } from './reply-budget.ts';
 
 /** Of the reply bytes that the server has left, the part that one stream may hold unread. */
 const FREE_REPLY_FRACTION = 1 / 2;

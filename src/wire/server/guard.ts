@@ -1,4 +1,4 @@
-/** What a server asks of whoever protects it; src/wire/guard has the answers. A server without a guard speaks plain text, and lets everybody in. */
+/** What a server asks of whoever protects it; src/wire/auth has the answers. A server without a guard speaks plain text, and lets everybody in. */
 import type { SecureContextOptions } from 'node:tls';
 import type { CertificateIdentity } from '../dial/index.ts';
 import type { Caller, Hello, Services } from '../protocol/index.ts';

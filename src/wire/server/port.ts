@@ -8,8 +8,8 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { type Address, listenError, PREFACE_BYTES, PREFACES, type StreamName } from '../dial/index.ts';
 import type { Caller } from '../protocol/index.ts';
 import { type AuthRequest, type ConnectionInfo, type Guard, isMemberConnection } from './guard.ts';
-import { UnauthenticatedConnections } from './strangers.ts';
-import { TlsAcceptor } from './tls-door.ts';
+import { TlsAcceptor } from './tls-acceptor.ts';
+import { UnauthenticatedConnections } from './unauthenticated-connections.ts';
 
 const NAMES = Object.keys(PREFACES) as StreamName[];
 const TLS_HANDSHAKE = 0x16;

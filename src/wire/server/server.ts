@@ -27,10 +27,10 @@ import type {
 } from '../protocol/index.ts';
 import { ServerLoad } from './admission.ts';
 import { DEFAULT_LIMITS, overloaded, type StreamLimits } from './bounds.ts';
+import type { ServerContext } from './context.ts';
+import { FramedServerCall } from './framed-server-call.ts';
 import { type Guard, isMemberConnection } from './guard.ts';
-import type { ServerContext } from './host.ts';
 import { Port } from './port.ts';
-import { FramedServerCall } from './served-frames.ts';
 import { StandardServices } from './standard-services.ts';
 import {
   type Call,

@@ -1,8 +1,12 @@
 import { createRequire } from 'node:module';
 import type { Server } from '@grpc/grpc-js';
 import { expect, it } from 'vitest';
-import { findDecodeErrors, methodsIn, samplesOf } from '../../../test/support/generators/cut-messages.ts';
-import type { ServerContext } from './host.ts';
+import {
+  findDecodeErrors,
+  methodsIn,
+  samplesOf,
+} from '../../../test/support/generators/truncated-messages.ts';
+import type { ServerContext } from './context.ts';
 import { StandardServices } from './standard-services.ts';
 
 const { resolve } = createRequire(import.meta.url);

@@ -11,7 +11,7 @@ import type { HealthImplementation } from 'grpc-health-check';
 import type { RingkeepError } from '../../common/errors.ts';
 import { checkRequestSize, checkWellFormed, DECODED_AS, type Layout } from '../codecs/index.ts';
 import { toFailure } from '../protocol/index.ts';
-import { type CallOrigin, type ServerContext, whenAdmitted } from './host.ts';
+import { type CallOrigin, type ServerContext, whenAdmitted } from './context.ts';
 import { toStatus } from './unary.ts';
 
 const load = createRequire(import.meta.url);

@@ -50,10 +50,10 @@ import {
 } from '../protocol/index.ts';
 import { StreamAdmission } from './admission.ts';
 import { overloaded } from './bounds.ts';
+import { type CallOrigin, runOrRefuse, type ServerContext, whenAdmitted } from './context.ts';
 import { isMember } from './guard.ts';
-import { type CallOrigin, runOrRefuse, type ServerContext, whenAdmitted } from './host.ts';
 
-/** What is used of a gRPC server call; served-frames.ts has the same. */
+/** What is used of a gRPC server call; framed-server-call.ts has the same. */
 export interface Call<Message> extends EventEmitter, CallOrigin {
   readonly request?: Hello;
   write(message: Message, onWritten: () => void): void;

@@ -37,7 +37,7 @@ import {
   type Value,
 } from '../protocol/index.ts';
 import { overloaded } from './bounds.ts';
-import { runOrRefuse, type ServerContext, whenAdmitted } from './host.ts';
+import { runOrRefuse, type ServerContext, whenAdmitted } from './context.ts';
 
 const STATUSES: Record<ErrorCode, Status> = {
   INVALID_ARGUMENT: Status.INVALID_ARGUMENT,

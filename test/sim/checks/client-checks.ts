@@ -23,8 +23,8 @@ import type { World } from '../world.ts';
 import { Floors } from './floors.ts';
 import { type GhostPartition, type KeyState, requestName } from './ghost.ts';
 import type { Invariants } from './invariants.ts';
+import { isSaltedCounter, type Pin, SaltedCounterChecks } from './salted-counter-checks.ts';
 import { SeenIndexChecks } from './seen-index.ts';
-import { isSaltedCounter, type Pin, SaltedCounterChecks } from './spread-checks.ts';
 
 /** By how much an acknowledgement tells. */
 const ACK_RANK = { leader: 0, quorum: 1, all: 2 } as const;

@@ -21,7 +21,7 @@ import { encodeRecord } from '../../../src/node/core/state/idempotency.ts';
 import type { DueKey } from '../../../src/node/core/state/layout.ts';
 import type { ItemResult, WriteResult } from '../../../src/node/core/state/result.ts';
 import { isSubCounterSet, type SubCounterSet } from '../../../src/node/core/state/salt-sets.ts';
-import { closedSubCounterKey, openSubCounterKey } from '../../../src/node/core/state/sub-rows.ts';
+import { closedSubCounterKey, openSubCounterKey } from '../../../src/node/core/state/sub-counter-rows.ts';
 import type { World } from '../world.ts';
 
 /** One state of a key: from `index` on (until the next one) it has this content. */

@@ -17,7 +17,7 @@ import type {
 import type { World } from '../world.ts';
 import { type ClientChecks, CODEC_BYTES, type Operation } from './client-checks.ts';
 import type { GhostEntry, GhostPartition, KeyState } from './ghost.ts';
-import { isSaltedCounter } from './spread-checks.ts';
+import { isSaltedCounter } from './salted-counter-checks.ts';
 
 /** First byte of the keys of records, which nobody is told. */
 const RECORD_PREFIX = '\xff';

@@ -51,7 +51,7 @@ export class SeenIndexChecks {
     const state = ghost.stateAt(toLatin1(userKey(keyspace, key)), seenIndex);
     let isEqual: boolean;
     if (!found) isEqual = state.kind === 'absent';
-    // The sum of a salted counter includes other partitions; spread-checks.ts checks it.
+    // The sum of a salted counter includes other partitions; salted-counter-checks.ts checks it.
     else if (version === 0) isEqual = state.kind === 'counter';
     else {
       const isSameWrite = state.kind !== 'absent' && state.index === version;

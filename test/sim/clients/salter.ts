@@ -5,7 +5,7 @@
 import { NO_BYTES } from '../../../src/common/bytes.ts';
 import { createRandom, type Random } from '../../../src/common/random.ts';
 import type { Request, SaltOperation } from '../../../src/wire/protocol/messages.ts';
-import { MIXED_PREFIX } from '../checks/spread-checks.ts';
+import { MIXED_PREFIX } from '../checks/salted-counter-checks.ts';
 import type { SimNode } from '../servers/sim-node.ts';
 import type { World } from '../world.ts';
 import type { Workload } from './workload.ts';

@@ -3,7 +3,7 @@
 import { partitionOf } from '../../../src/common/hash.ts';
 import type { Condition } from '../../../src/wire/protocol/messages.ts';
 import type { ClientChecks, OperationSpec } from '../checks/client-checks.ts';
-import { MIXED_PREFIX } from '../checks/spread-checks.ts';
+import { MIXED_PREFIX } from '../checks/salted-counter-checks.ts';
 import type { World } from '../world.ts';
 import { isBlind, nextItems, nextTtl } from './sim-batch.ts';
 

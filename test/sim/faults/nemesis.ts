@@ -8,12 +8,12 @@
 import { createRandom } from '../../../src/common/random.ts';
 import { type Cluster, isLeased } from '../cluster.ts';
 import * as control from './control-faults.ts';
+import * as seats from './election-faults.ts';
 import { type Fault, Injection, type InjectionHost } from './injection.ts';
 import * as members from './member-faults.ts';
 import * as network from './network-faults.ts';
 import * as process from './process-faults.ts';
 import * as routers from './router-faults.ts';
-import * as seats from './seat-faults.ts';
 import * as storage from './storage-faults.ts';
 
 /** The kinds that need a lease. */

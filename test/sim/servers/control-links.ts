@@ -1,7 +1,7 @@
 /**
  * The links between simulated nodes and controllers: every node dials every controller and keeps redialing, as in
  * production. Its first message tells everything about it; changes follow.
- * A router with a lease answers with a welcome, by which the node decides whether it obeys (`obedience.ts`).
+ * A router with a lease answers with a welcome, by which the node decides whether it obeys (`term-filter.ts`).
  */
 import type { Topology } from '../../../src/common/topology.ts';
 import type { NodeAttachment } from '../../../src/router/controller/state/nodes.ts';
@@ -13,8 +13,8 @@ import type {
   SealReply,
 } from '../../../src/wire/protocol/messages.ts';
 import type { Connection, ConnectionEnd, Network } from '../network.ts';
-import { type ControllerWelcome, TermFilter } from './obedience.ts';
 import type { SimProcess } from './sim-process.ts';
+import { type ControllerWelcome, TermFilter } from './term-filter.ts';
 
 /** From a node: one of the fields is set. */
 export interface ToController {

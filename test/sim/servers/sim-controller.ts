@@ -1,7 +1,7 @@
 /**
  * A simulated controller process: the production controller core over the simulated topology store and links. It can
  * crash and start again. Without a lease several run at once, each believing itself to be the one; with one, a process
- * stands by until its seat (`sim-seat.ts`) begins a controller run, and outlasts that.
+ * stands by until its seat (`sim-election.ts`) begins a controller run, and outlasts that.
  * INVARIANT: a crashed controller's outstanding store requests may still take effect; their answers are lost.
  */
 
@@ -12,15 +12,15 @@ import type { PlanStatus } from '../../../src/router/controller/replicas/move-st
 import type { BootstrapOptions, ControllerOptions } from '../../../src/router/controller/state/options.ts';
 import type { KnownTopology } from '../../../src/router/shell/known-topology.ts';
 import type { StoreCommit, TopologyStore } from '../../../src/router/store/topology-store.ts';
-import type { ElectionChecks } from '../checks/seat-checks.ts';
+import type { ElectionChecks } from '../checks/election-checks.ts';
 import { runGuarded } from '../sim-clock.ts';
 import type { World } from '../world.ts';
 import type { ControlLinks, ToController } from './control-links.ts';
-import type { ControllerWelcome } from './obedience.ts';
+import { type ControllerTerm, SimElection } from './sim-election.ts';
 import type { SimEtcd } from './sim-etcd.ts';
 import type { SimNode } from './sim-node.ts';
 import { SimProcess } from './sim-process.ts';
-import { type ControllerTerm, SimElection } from './sim-seat.ts';
+import type { ControllerWelcome } from './term-filter.ts';
 
 /** Period of the controller's timer, ms. */
 const CONTROLLER_TICK_MS = 30;

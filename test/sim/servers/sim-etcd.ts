@@ -1,6 +1,6 @@
 /**
  * etcd as routers use it: leases, the controller's key, the routers' keys, and the head that guards the entries of the topology store.
- * It is one place of the network, with a quorum or without. Who asks it, and what for, is in `sim-seat.ts` and `term-store.ts`.
+ * It is one place of the network, with a quorum or without. Who asks it, and what for, is in `sim-election.ts` and `term-store.ts`.
  * INVARIANT: no lease ends early, save by `revoke` and `restore`; none ends without a quorum, and all begin anew when that is back.
  * INVARIANT: a call takes effect at most once, perhaps long after its caller has given up.
  */

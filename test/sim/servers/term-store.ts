@@ -7,7 +7,7 @@
 import { RingkeepError } from '../../../src/common/errors.ts';
 import type { StoreChange, StoreEntry, StoreKey } from '../../../src/router/controller/index.ts';
 import type { CasResult, TopologyCallback } from '../../../src/router/store/topology-store.ts';
-import type { ElectionChecks } from '../checks/seat-checks.ts';
+import type { ElectionChecks } from '../checks/election-checks.ts';
 import type { World } from '../world.ts';
 import { call, launch, requireExpected, type Task } from './etcd-caller.ts';
 import type { ElectionKey, EtcdKeys, SimEtcd } from './sim-etcd.ts';

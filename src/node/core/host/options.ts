@@ -19,7 +19,7 @@ export interface NodeCoreOptions {
   readonly walRetentionBytes: number;
   /** WAL bytes kept besides for replicas that are sent a snapshot (wal-holds.ts). */
   readonly walHeldBytes: number;
-  /** Free disk space below which no copies of replicas are taken (disk-room.ts). */
+  /** Free disk space below which no copies of replicas are taken (disk-headroom.ts). */
   readonly copyReserveBytes: number;
   readonly sessionWindowMs: number;
   /** How long idempotency keys are kept. */

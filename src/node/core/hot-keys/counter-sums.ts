@@ -21,7 +21,7 @@ import {
   type StoredValue,
   type SubCounterSet,
 } from '../state/index.ts';
-import type { CounterRequests, CounterResult, PendingCounterRequest } from './counter-orders.ts';
+import type { CounterRequests, CounterResult, PendingCounterRequest } from './counter-requests.ts';
 
 /** A read of a sum waits for so long at the most, ms, until a partition has failed over; then it asks again: its place is for others. */
 const WAIT_MS_MAX = 5_000;

@@ -2,7 +2,7 @@
  * The salted keys of a partition as its leader sees them: it lets the leaders of other partitions hold copies of a key, and has all of them
  * drop these before it appends a write of the key. So while a copy can answer, the log has no newer write of its key than the copy's, and
  * whoever reads, at whatever level, sees nothing that the copy does not (docs/internals/hot-keys.md).
- * INVARIANT: a write of a salted key is appended only while none of its copies can answer (copy-orders.ts). Asserted in `appended`.
+ * INVARIANT: a write of a salted key is appended only while none of its copies can answer (copy-requests.ts). Asserted in `appended`.
  * INVARIANT: a check removes a key that has expired, so it counts as a write once the copies' value may have. No expired value is installed.
  * INVARIANT: a key's copies include those of every set in the log that is not decided here yet: an earlier leader may have decided it.
  * INVARIANT: an install carries what is decided, no entry of the log behind that touches the key, and a quorum has confirmed this leader
@@ -25,7 +25,7 @@ import {
   type SaltSet,
   touchedKeys,
 } from '../state/index.ts';
-import { CopyRequests } from './copy-orders.ts';
+import { CopyRequests } from './copy-requests.ts';
 import type { HomePartition } from './home.ts';
 import { chooseCopyPartitions } from './placement.ts';
 import {

@@ -25,7 +25,7 @@ import {
   readCounter,
   type SubCounterSet,
 } from '../state/index.ts';
-import { CounterRequests } from './counter-orders.ts';
+import { CounterRequests } from './counter-requests.ts';
 import { CounterSums } from './counter-sums.ts';
 import type { HomePartition } from './home.ts';
 import { chooseCopyPartitions } from './placement.ts';
@@ -266,7 +266,7 @@ export class HomeCounters {
     this.#releaseWrites();
   }
 
-  /** It is not salted after all. What was opened for it is cleared away by who has it (sub-sweep.ts). */
+  /** It is not salted after all. What was opened for it is cleared away by who has it (sub-counter-sweeper.ts). */
   #abortSalting(salted: SaltedCounter, code: ErrorCode, message: string): void {
     for (const pending of salted.pendingRequests) this.requests.cancel(pending);
     this.#keys.delete(toLatin1(salted.key));

@@ -3,7 +3,7 @@
 import type { RequestHandle } from '../host/index.ts';
 import type { Proposal } from '../replication/index.ts';
 import { type Command, incrementOf, keyCommands, type SubCounterSet, splitUserKey } from '../state/index.ts';
-import type { PendingCounterRequest } from './counter-orders.ts';
+import type { PendingCounterRequest } from './counter-requests.ts';
 import type { SaltReport } from './salted-key.ts';
 
 /**

@@ -1,6 +1,6 @@
 /**
  * All that one leader does about salted keys. As their home it has keys with copies (home-copies.ts) and counters with sub-counters
- * (home-counters.ts); for other homes it holds copies (held-copies.ts) and sub-counters (sub-counters.ts, sub-sweep.ts).
+ * (home-counters.ts); for other homes it holds copies (held-copies.ts) and sub-counters (sub-counters.ts, sub-counter-sweeper.ts).
  * INVARIANT: it is the leader's `gate` whenever a key of this partition is salted or about to be; otherwise no write comes here.
  */
 
@@ -21,8 +21,8 @@ import type { HomePartition } from './home.ts';
 import { HomeCopies } from './home-copies.ts';
 import { HomeCounters } from './home-counters.ts';
 import type { SaltReport } from './salted-key.ts';
+import { SubCounterSweeper } from './sub-counter-sweeper.ts';
 import { SubCounters } from './sub-counters.ts';
-import { SubCounterSweeper } from './sub-sweep.ts';
 
 /** The salted keys of one leadership. */
 export class Salting implements WriteGate {

@@ -9,7 +9,7 @@ import type { ErrorCode } from '../../../common/errors.ts';
 import type { GetOperation, SessionMark } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
-import type { LeaderContext } from './at-leader.ts';
+import type { LeaderContext } from './leader-context.ts';
 import type { SharedGets } from './shared-gets.ts';
 
 /** A follower that cannot answer within this sends the client elsewhere, ms; the leader goes on to the deadline. */

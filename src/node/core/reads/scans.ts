@@ -34,8 +34,8 @@ import {
   toClientValue,
   userKey,
 } from '../state/index.ts';
-import type { LeaderContext, SaltedReads } from './at-leader.ts';
 import { type KeyRange, rangeOf } from './key-range.ts';
+import type { LeaderContext, SaltedReads } from './leader-context.ts';
 import type { ReadViews, StateView } from './read-views.ts';
 
 /** Bytes of a scan's page. */

@@ -8,7 +8,7 @@ import { toLatin1 } from '../../../common/bytes.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
 import { buildGetReply, readError, type SubCounterSet } from '../state/index.ts';
-import type { LeaderContext } from './at-leader.ts';
+import type { LeaderContext } from './leader-context.ts';
 
 interface PendingGet {
   readonly handle: RequestHandle;

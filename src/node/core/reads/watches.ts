@@ -4,7 +4,7 @@
  * its outcomes from the store. Nobody is remembered: the next question names the index that the last answer ended at.
  * INVARIANT: what is told is decided, in the log's order, and without gaps up to `index` of the answer; an entry is told whole or not at all.
  * INVARIANT: an answer ends further on than its question began, unless the log ends there.
- * INVARIANT: those who wait are bounded over the node, and those who read the WAL (watch-load.ts); more are answered early, or wait for their turn.
+ * INVARIANT: those who wait are bounded over the node, and those who read the WAL (watch-limiter.ts); more are answered early, or wait for their turn.
  */
 
 import { keyAfter } from '../../../common/bytes.ts';
@@ -33,7 +33,7 @@ import {
 import { changesOf, type WatchFilter } from './changes.ts';
 import { rangeOf } from './key-range.ts';
 import { pageBytes } from './scans.ts';
-import type { WatchLimiter } from './watch-load.ts';
+import type { WatchLimiter } from './watch-limiter.ts';
 
 /** Entries that are looked at from memory in one go; more are read from the WAL, which lets others have their turn. */
 const MEMORY_ENTRIES_MAX = 1_024;

@@ -10,7 +10,7 @@ import { encodeCounter, readCounter, type Values } from './apply.ts';
 import type { Command, Entry, SaltCommand } from './entry.ts';
 import type { StoredValue } from './layout.ts';
 import type { SaltSet, SaltSets } from './salt-sets.ts';
-import { closedSubCounterKey, openSubCounterKey } from './sub-rows.ts';
+import { closedSubCounterKey, openSubCounterKey } from './sub-counter-rows.ts';
 
 /** Whether a key that holds this can be a salted counter. */
 export function canBeSalted(stored: StoredValue | null): boolean {

@@ -10,7 +10,7 @@ import { type Command, type Entry, isSaltCommand, type KeyCommand, keyCommands }
 import { encodeRecord, replayRecord } from './idempotency.ts';
 import type { StoredValue } from './layout.ts';
 import type { ItemResult, WriteResult } from './result.ts';
-import { saltKeys } from './sub-rows.ts';
+import { saltKeys } from './sub-counter-rows.ts';
 
 /** What a command comes to. */
 export type Decision =

@@ -144,7 +144,7 @@ export type Command =
       readonly set: SaltSet;
     }
   | {
-      /** A sub-counter of a counter whose home is another partition (sub-rows.ts). */
+      /** A sub-counter of a counter whose home is another partition (sub-counter-rows.ts). */
       readonly kind: 'sub';
       readonly action: 'open' | 'close' | 'forget';
       /** User key of the counter. */

@@ -1,5 +1,5 @@
 /** The replicated state of a partition: log entries, the state machine that applies them, and how its rows lie in the store. */
-export { buildGetReply, damagedReadError, readError, toClientValue } from './answers.ts';
+
 export { commandDependencies, encodeCounter, isBlind, readCounter, touchedKeys } from './apply.ts';
 export { changeableKeys, checkedKeys, involvesExpiry, isExpired } from './apply-expiry.ts';
 export { canBeSalted } from './apply-salts.ts';
@@ -69,6 +69,7 @@ export {
 export { Machine, type MachineHooks, type MachineState, Outcomes } from './machine.ts';
 export { EXPIRY_ROW_BYTES, type ExpirySummary } from './new-expiries.ts';
 export { decodeEffects, type KeyEffect, outcomeRow } from './outcomes.ts';
+export { buildGetReply, damagedReadError, readError, toClientValue } from './read-replies.ts';
 export {
   checkRecoveredState,
   initialState,
@@ -88,4 +89,4 @@ export {
   parseSubCounterKey,
   SUB_COUNTER_PREFIX,
   type SubCounterKey,
-} from './sub-rows.ts';
+} from './sub-counter-rows.ts';

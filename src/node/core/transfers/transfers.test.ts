@@ -1,7 +1,7 @@
 /** What a leader does for those who are being filled from it, and what it does not do. */
 import { describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
-import { DiskHeadroom } from './disk-room.ts';
+import { DiskHeadroom } from './disk-headroom.ts';
 import { WalHolds } from './wal-holds.ts';
 
 const KIB = 1024;

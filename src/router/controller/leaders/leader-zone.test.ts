@@ -6,7 +6,7 @@ import {
   LIMIT_MS,
   type MovesFixture,
   PARTITIONS,
-} from '../../../../test/support/fixtures/moves-lab.ts';
+} from '../../../../test/support/fixtures/moves-fixture.ts';
 import { CONTROLLER_DEFAULTS } from '../state/index.ts';
 
 const SIX = ['a1', 'a2', 'b1', 'b2', 'c1', 'c2'];

@@ -8,7 +8,7 @@ import {
   THREE,
   votersOn,
   waitForRebalance,
-} from '../../../../test/support/fixtures/moves-lab.ts';
+} from '../../../../test/support/fixtures/moves-fixture.ts';
 import type { PartitionRecord } from '../../../common/topology.ts';
 
 describe('a node that joins', () => {

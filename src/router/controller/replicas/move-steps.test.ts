@@ -9,7 +9,7 @@ import {
   type MovesFixture,
   THREE,
   waitForRebalance,
-} from '../../../../test/support/fixtures/moves-lab.ts';
+} from '../../../../test/support/fixtures/moves-fixture.ts';
 import type { Controller } from '../controller.ts';
 
 const FIVE = [...THREE, 'n4', 'n5'];

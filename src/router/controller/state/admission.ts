@@ -1,13 +1,13 @@
 /**
  * Writes the records of nodes: which run is admitted, whether it lives, whether it is a member. Refuses the runs that may not
- * take part, by the rules of `runs.ts`.
+ * take part, by the rules of `node-starts.ts`.
  */
 import { LOG_END_LOST } from '../../../common/damage.ts';
 import type { Membership, NodeRecord } from '../../../common/topology.ts';
 import { type Context, emit } from './context.ts';
+import { isAdmitted, isSupersededStart, nextFormerRuns, rollbackProblem } from './node-starts.ts';
 import type { NodeState } from './nodes.ts';
 import { replicasToSeal } from './record-rules.ts';
-import { isAdmitted, isSupersededStart, nextFormerRuns, rollbackProblem } from './runs.ts';
 
 /**
  * Keeps the stored node records true, and refuses runs on old copies of directories. Death is written for every node, life

@@ -21,6 +21,7 @@ export {
   Outbox,
   type ReadEffect,
 } from './effects.ts';
+export { isAdmitted } from './node-starts.ts';
 export type { NodeAttachment, NodeState } from './nodes.ts';
 export { type BootstrapOptions, CONTROLLER_DEFAULTS, type ControllerOptions } from './options.ts';
 export { protocolGate, refuseBelowGate, stepProtocolGate, supportedProtocol } from './protocol-gate.ts';
@@ -43,7 +44,6 @@ export {
   withLeader,
   withLearners,
 } from './record-rules.ts';
-export { isAdmitted } from './runs.ts';
 export {
   type Goal,
   isGone,

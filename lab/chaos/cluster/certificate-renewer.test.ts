@@ -1,0 +1,42 @@
+/** What counts as a renewal that was taken up, and as one that was missed. */
+import { expect, it, vi } from 'vitest';
+import { CertificateRenewer } from './certificate-renewer.ts';
+
+const TIMING = { pauseMs: 60_000, pollMs: 1, pollsMax: 3 };
+const [OLD, NEW] = [1_000, 2_000];
+
+/** One renewal for one process, which shows what `show` returns at each look. */
+function startRenewer(show: (look: number, member: { pid: number }) => number | null) {
+  const member = { name: 'n1', address: '', pid: 7 };
+  let looks = 0;
+  const authority = { renew: async () => NEW, shownAt: async () => show(++looks, member) };
+  return { renewals: new CertificateRenewer(authority, () => [member], TIMING), looks: () => looks };
+}
+
+it('counts a process that comes to show the new certificate', async () => {
+  const { renewals } = startRenewer((look) => (look < 3 ? OLD : NEW));
+  expect(await renewals.stop()).toEqual({ renewals: 1, takenUp: 1, missed: [] });
+});
+
+it('names a process that keeps showing the old one, or shows none at the end', async () => {
+  expect((await startRenewer(() => OLD).renewals.stop()).missed).toEqual([
+    'n1 shows an older certificate after renewal 1',
+  ]);
+  expect((await startRenewer(() => null).renewals.stop()).missed).toEqual([
+    'n1 shows no certificate after renewal 1',
+  ]);
+});
+
+it('waits for a process that does not answer for a while', async () => {
+  const { renewals, looks } = startRenewer((look) => (look < 10 ? null : NEW));
+  await vi.waitUntil(() => looks() === 10, { timeout: 10_000 });
+  expect(await renewals.stop()).toEqual({ renewals: 1, takenUp: 1, missed: [] });
+});
+
+it('does not count a process that was started again', async () => {
+  const { renewals } = startRenewer((_, member) => {
+    member.pid = 8;
+    return NEW;
+  });
+  expect(await renewals.stop()).toEqual({ renewals: 1, takenUp: 0, missed: [] });
+});

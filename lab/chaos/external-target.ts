@@ -1,0 +1,173 @@
+/**
+ * What a run does with a cluster that runs already (external-cluster.ts): it waits until others have put right what its faults did,
+ * works in a keyspace of its own, and deletes that at the end.
+ * INVARIANT: nothing is done to a cluster that is not whole before.
+ */
+import { randomBytes } from 'node:crypto';
+import { setTimeout as delay } from 'node:timers/promises';
+import { assert, RingkeepError } from '#src/common/errors.ts';
+import { badReplicas, type PartitionScrub } from '#src/wire/protocol/index.ts';
+import {
+  type ClusterSize,
+  type Comparison,
+  type ExternalCluster,
+  type ExternalMember,
+  eventually,
+  type Recovery,
+  type Target,
+} from './cluster/index.ts';
+import { emptyKeyspace } from './workload/index.ts';
+
+/** A cluster that is not whole within this at the beginning is left alone, and at the end not compared, ms. */
+const HEALTHY_TIMEOUT_MS = 15_000;
+/** The replicas are compared for no longer, ms: others' data may be large. */
+const COMPARE_TIMEOUT_MS = 60_000;
+const POLL_MS = 100;
+
+/** Waits for others. */
+class ExternalRecovery implements Recovery {
+  readonly #cluster: ExternalCluster;
+  /** The lives that are accounted for. */
+  readonly #startIds = new Map<ExternalMember, string>();
+
+  constructor(cluster: ExternalCluster) {
+    this.#cluster = cluster;
+    this.takeUnexplainedExits();
+  }
+
+  /** Which processes a fault has ended is known to the cluster. */
+  onFault(): void {}
+
+  takeUnexplainedExits(): string[] {
+    const findings: string[] = [];
+    for (const member of [this.#cluster.router, ...this.#cluster.nodes]) {
+      const formerStartId = this.#startIds.get(member) ?? member.startId;
+      if (formerStartId !== member.startId && !member.isExitExpected)
+        findings.push(`${member.name} is another process than before, and no fault of this run has ended it`);
+      this.#startIds.set(member, member.startId);
+      member.isExitExpected = false;
+    }
+    return findings;
+  }
+
+  async waitUntilHealthy(timeoutMs: number): Promise<number> {
+    const start = performance.now();
+    await eventually(
+      'a whole cluster',
+      async (missing) => {
+        const healthy = await this.#cluster.checkHealth(missing);
+        if (healthy === null) await delay(POLL_MS);
+        return healthy;
+      },
+      timeoutMs,
+    );
+    return performance.now() - start;
+  }
+
+  /** Nothing is damaged in a cluster that is somebody else's, and so nothing is looked for. */
+  async scrub(): Promise<number> {
+    assert(false, 'no fault destroys anything of a cluster that runs already');
+  }
+}
+
+/** Returns what a scrub has found of a partition; null: nothing is wrong. */
+function problemOf(scrub: PartitionScrub): string | null {
+  const { partition, state } = scrub;
+  const bad = badReplicas(scrub).map(({ node }) => node);
+  if (bad.length > 0) return `partition ${partition}: ${bad.join(', ')} differs from the others`;
+  return state === 'SCRUB_NO_QUORUM' ? `partition ${partition}: no quorum of its replicas agrees` : null;
+}
+
+/**
+ * Compares all replicas by a scrub, each partition as of one entry of its log: others may write meanwhile. What could not be decided
+ * is tried again as long as there is time.
+ */
+async function compareAll(cluster: ExternalCluster): Promise<Comparison> {
+  const until = performance.now() + COMPARE_TIMEOUT_MS;
+  const found = new Map<number, PartitionScrub>();
+  const { records } = await cluster.topology();
+  const isUndecided = ({ partition }: { readonly partition: number }): boolean => {
+    const scrub = found.get(partition);
+    return scrub === undefined || (scrub.state !== 'SCRUB_AGREED' && problemOf(scrub) === null);
+  };
+  let scrubId = 0;
+  while (performance.now() < until && records.some(isUndecided)) {
+    try {
+      const undecided = records.filter(isUndecided).map(({ partition }) => partition);
+      const reply = await cluster.scrub({ run: scrubId, partitions: scrubId === 0 ? undecided : [] });
+      for (const scrub of reply.partitions) found.set(scrub.partition, scrub);
+      scrubId = reply.partitions.some(({ state }) => state === 'SCRUB_RUNNING') ? reply.run : 0;
+    } catch (error) {
+      if (!(error instanceof RingkeepError)) throw error;
+      scrubId = 0;
+    }
+    await delay(POLL_MS);
+  }
+  const texts = [...found.values()].map(problemOf).filter((text) => text !== null);
+  const problems = texts.map((text) => ({ key: null, text }));
+  return { problems, uncompared: records.filter(isUndecided).length };
+}
+
+class ExternalTarget implements Target<ExternalCluster> {
+  readonly cluster: ExternalCluster;
+  readonly recovery: ExternalRecovery;
+  readonly size: ClusterSize;
+  readonly keyspace = `chaos-${randomBytes(6).toString('hex')}`;
+  readonly directory = '';
+  #isStarted = false;
+  #ended: Promise<string> | null = null;
+
+  constructor(cluster: ExternalCluster, size: ClusterSize) {
+    this.cluster = cluster;
+    this.recovery = new ExternalRecovery(cluster);
+    this.size = size;
+  }
+
+  async start(): Promise<void> {
+    try {
+      await this.recovery.waitUntilHealthy(HEALTHY_TIMEOUT_MS);
+    } catch (error) {
+      if (!(error instanceof RingkeepError)) throw error;
+      const text = `the cluster is not whole, and was left alone: ${error.message}`;
+      throw new RingkeepError('NOT_READY', text, 'not_applied', { cause: error });
+    }
+    this.#isStarted = true;
+  }
+
+  /** There is nothing of this run between the processes. */
+  heal(): void {}
+
+  async compare(): Promise<Comparison> {
+    try {
+      await this.recovery.waitUntilHealthy(HEALTHY_TIMEOUT_MS);
+    } catch (error) {
+      if (!(error instanceof RingkeepError)) throw error;
+      // Of replicas that are away nothing is said; that they are was found before.
+      return { problems: [], uncompared: this.size.partitions };
+    }
+    return compareAll(this.cluster);
+  }
+
+  tearDown(): Promise<string> {
+    this.#ended ??= this.#cleanUp();
+    return this.#ended;
+  }
+
+  async #cleanUp(): Promise<string> {
+    this.cluster.release();
+    if (!this.#isStarted) return '';
+    try {
+      await emptyKeyspace(this.cluster.url, this.cluster.access, this.keyspace);
+      return '';
+    } catch (error) {
+      if (!(error instanceof RingkeepError)) throw error;
+      return `keys of this run are left in the keyspace ${this.keyspace}: ${error.code}: ${error.message}`;
+    }
+  }
+}
+
+/** Makes a cluster that runs already ready for a run. */
+export async function createExternalTarget(cluster: ExternalCluster): Promise<Target<ExternalCluster>> {
+  const { nodes, partitions, replicationFactor } = await cluster.topology();
+  return new ExternalTarget(cluster, { nodes: nodes.length, partitions, replicationFactor });
+}

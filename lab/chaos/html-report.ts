@@ -1,0 +1,224 @@
+/**
+ * The report of a run as one page that needs nothing else: the verdict, throughput and latency with the faults behind them,
+ * what each kind of fault has cost, every fault in turn, and the operations of every key whose history is illegal.
+ */
+import { type CheckReport, renderIllegal, renderOperations } from '../check/index.ts';
+import { type Band, drawChart, escapeHtml, type Mark, renderPage } from '../report/index.ts';
+import { formatBoundCells, VERDICT_OF_RESULT } from './bounds.ts';
+import type { PhaseStats } from './stats.ts';
+import type { ChaosSummary, Quantiles } from './summary.ts';
+
+const COLOURS: Readonly<Record<string, number>> = {
+  links: 0,
+  process: 1,
+  disk: 6,
+  clock: 4,
+  limits: 5,
+  clients: 3,
+  availability: 2,
+};
+const CLASSES = { held: 'ok', broken: 'illegal', 'not exercised': 'faint' } as const;
+/** More marks than that hide the lines. */
+const MARKS_MAX = 60;
+/** Changes of leaders that are one mark, µs. */
+const MARK_BUCKET_US = 1_000_000;
+const VIOLATIONS_MAX = 20;
+
+function formatMs(value: number): string {
+  if (!Number.isFinite(value)) return '–';
+  return value >= 10_000 ? `${(value / 1_000).toFixed(1)} s` : `${Math.round(value).toLocaleString('en')} ms`;
+}
+
+function formatPercent(value: number): string {
+  return Number.isFinite(value) ? `${(value * 100).toFixed(2)} %` : '–';
+}
+
+function formatQuantiles({ p50, p99, max, count }: Quantiles): string {
+  return count === 0 ? '–' : `${formatMs(p50)} · ${formatMs(p99)} · ${formatMs(max)}`;
+}
+
+function renderTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
+  const cells = (row: readonly string[], tag: string): string =>
+    `<tr>${row.map((cell) => `<${tag}>${cell}</${tag}>`).join('')}</tr>`;
+  return `<table><thead>${cells(head, 'th')}</thead><tbody>\n${rows.map((row) => cells(row, 'td')).join('\n')}\n</tbody></table>`;
+}
+
+function renderVerdicts({ rulings: all }: ChaosSummary): string {
+  return renderTable(
+    ['guarantee', '', 'result', ''],
+    all.map(({ guarantee, title, result, reason, breaches }) => {
+      const more = breaches.slice(1, VIOLATIONS_MAX).map(({ key, text }) => {
+        return `<br><span class="mono">${escapeHtml(key === null ? text : `${key}: ${text}`)}</span>`;
+      });
+      const rest =
+        breaches.length > VIOLATIONS_MAX ? `<br>… and ${breaches.length - VIOLATIONS_MAX} more` : '';
+      return [
+        escapeHtml(guarantee),
+        escapeHtml(title),
+        `<span class="${CLASSES[result]}">${result}</span>`,
+        `${escapeHtml(reason)}${more.join('')}${rest}`,
+      ];
+    }),
+  );
+}
+
+function renderBounds({ bounds: all = [] }: ChaosSummary): string[] {
+  if (all.length === 0) return [];
+  const rows = all.map((bound) => {
+    const [what, measured, required, result, remarks] = formatBoundCells(bound);
+    const judged = `<span class="${CLASSES[VERDICT_OF_RESULT[bound.result]]}">${result}</span>`;
+    return [
+      `${bound.round}`,
+      ...[bound.kind, what, measured, required].map(escapeHtml),
+      judged,
+      escapeHtml(remarks),
+    ];
+  });
+  return [
+    '<h2>Bounds</h2>',
+    renderTable(['round', 'fault', 'bound', 'measured', 'required', 'result', ''], rows),
+  ];
+}
+
+function bandsOf({ faults, from }: ChaosSummary): Band[] {
+  return faults.map(({ kind, family, target, window }) => ({
+    from: (window.from - from) / 1e6,
+    to: (window.to - from) / 1e6,
+    label: `${kind}: ${target}`,
+    colour: COLOURS[family] ?? 7,
+  }));
+}
+
+/** What has changed at about the same time is one mark. None if they would hide the lines, which show how many there were. */
+function leaderMarks({ leaderChanges, from }: ChaosSummary): Mark[] {
+  const marks = new Map<number, { x: number; labels: string[] }>();
+  for (const { at, partition, node } of leaderChanges) {
+    const bucket = Math.floor((at - from) / MARK_BUCKET_US);
+    const mark = marks.get(bucket) ?? { x: (at - from) / 1e6, labels: [] };
+    marks.set(bucket, mark);
+    mark.labels.push(`p${partition} ${node}`);
+  }
+  if (marks.size > MARKS_MAX) return [];
+  return [...marks.values()].map(({ x, labels }) => ({
+    x,
+    label: labels.length > 1 ? `${labels.length} partitions` : labels[0]!,
+  }));
+}
+
+/** How many partitions got another leader in each slice, per second. */
+function leaderRates({ leaderChanges, from, slices }: ChaosSummary): [number, number][] {
+  const seconds = slices.length > 1 ? slices[1]!.at - slices[0]!.at : 1;
+  const counts = slices.map(() => 0);
+  for (const { at } of leaderChanges) {
+    const slice = Math.floor((at - from) / 1e6 / seconds);
+    if (slice >= 0 && slice < counts.length) counts[slice]! += 1;
+  }
+  return slices.map(({ at }, index) => [at, counts[index]! / seconds]);
+}
+
+function renderCharts(summary: ChaosSummary): string {
+  const { slices } = summary;
+  const bands = bandsOf(summary);
+  const x = { label: 'seconds', kind: 'linear' as const };
+  const throughput = drawChart({
+    title: 'Operations per second',
+    x,
+    y: { label: 'per second', kind: 'linear' },
+    bands,
+    lines: [
+      { name: 'reads', points: slices.map(({ at, readsPerSecond }) => [at, readsPerSecond]) },
+      { name: 'writes', points: slices.map(({ at, writesPerSecond }) => [at, writesPerSecond]), colour: 3 },
+      { name: 'failed', points: slices.map(({ at, failedPerSecond }) => [at, failedPerSecond]), colour: 1 },
+      { name: 'leader changes', points: leaderRates(summary), colour: 4, dashed: true },
+    ],
+  });
+  const latency = drawChart({
+    title: 'Latency and changes of leaders',
+    x,
+    y: { label: 'p99, ms', kind: 'log' },
+    bands,
+    marks: leaderMarks(summary),
+    lines: [{ name: 'p99', points: slices.map(({ at, p99Ms }) => [at, p99Ms]), dots: true }],
+  });
+  return `<div class="scroll">${throughput}</div>\n<p></p>\n<div class="scroll">${latency}</div>`;
+}
+
+function formatPhaseCells({ availability, p50Ms, p99Ms, operations }: PhaseStats): string[] {
+  return [operations.toLocaleString('en'), formatPercent(availability), formatMs(p50Ms), formatMs(p99Ms)];
+}
+
+function renderKinds({ kinds: all, calm }: ChaosSummary): string {
+  const rows = all.map(({ kind, times, confirmed, phase: stats, writeGapMs, readGapMs, wholeMs }) => [
+    escapeHtml(kind),
+    `${times}${confirmed < times ? `, ${confirmed} confirmed` : ''}`,
+    ...formatPhaseCells(stats),
+    formatQuantiles(writeGapMs),
+    formatQuantiles(readGapMs),
+    formatQuantiles(wholeMs),
+  ]);
+  const head = [
+    'fault',
+    'times',
+    'operations',
+    'succeeded',
+    'p50',
+    'p99',
+    'no writes',
+    'no quorum reads',
+    'whole after',
+  ];
+  return renderTable(head, [...rows, ['none', '', ...formatPhaseCells(calm), '', '', '']]);
+}
+
+function renderFaults(summary: ChaosSummary): string {
+  const rows = summary.faults.map(
+    ({ round, kind, target, window, proof, problem, writeGapMs, readGapMs, wholeMs }) => [
+      `${round}`,
+      escapeHtml(kind),
+      escapeHtml(target),
+      `${((window.from - summary.from) / 1e6).toFixed(1)} s, ${formatMs((window.to - window.from) / 1e3)}`,
+      formatMs(writeGapMs),
+      formatMs(readGapMs),
+      formatMs(wholeMs),
+      proof !== '' ? escapeHtml(proof) : `<span class="unknown">not confirmed: ${escapeHtml(problem)}</span>`,
+    ],
+  );
+  const head = [
+    'round',
+    'fault',
+    'of',
+    'at, for',
+    'no writes',
+    'no quorum reads',
+    'whole after',
+    'took effect',
+  ];
+  return renderTable(head, rows);
+}
+
+/** Returns the report as an HTML page. */
+export function renderChaos(summary: ChaosSummary, check: Pick<CheckReport, 'keys'>): string {
+  const { verdict, seed, seconds, nodes, partitions, replicationFactor, totals } = summary;
+  const illegal = renderIllegal(check);
+  const body = [
+    `<h1>Chaos: <span class="${CLASSES[verdict]}">${verdict}</span></h1>`,
+    `<p class="faint">seed ${seed}, ${seconds.toFixed(0)} s, ${nodes} nodes, ${partitions} partitions of ${replicationFactor} voters;
+    ${totals.operations.toLocaleString('en')} operations on ${totals.histories} keys, ${totals.failed} not applied,
+    ${totals.unknown} unknown; ${totals.faults} faults in ${totals.rounds} rounds; ${totals.leaderChanges} changes of leaders.</p>`,
+    renderVerdicts(summary),
+    ...renderBounds(summary),
+    '<h2>Course</h2>',
+    '<p class="faint">Shaded: faults, by what they are done to; their names are in the tooltips. Dashed: partitions have other leaders; where that happened too often to be marked, the upper chart says how often.</p>',
+    renderCharts(summary),
+    '<h2>Kinds of faults</h2>',
+    '<p class="faint">Times without an answer are the longest of any partition, p50 · p99 · most over the faults that were on alone; “whole after” counts from the end of a fault until every replica had caught up.</p>',
+    renderKinds(summary),
+    ...(illegal === '' ? [] : ['<h2>Illegal histories</h2>', illegal]),
+    ...(summary.failing.length === 0
+      ? []
+      : ['<h2>Operations on keys of breaches</h2>', ...summary.failing.map(renderOperations)]),
+    '<h2>Faults</h2>',
+    renderFaults(summary),
+  ];
+  return renderPage(`Chaos: ${verdict}`, body.join('\n'));
+}

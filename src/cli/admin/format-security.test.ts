@@ -1,0 +1,35 @@
+import { afterEach, expect, it, vi } from 'vitest';
+import type { Security } from '../../wire/protocol/index.ts';
+import { highlightExposed, securityLines, summarizeSecurity } from './format-security.ts';
+
+const DAY_MS = 24 * 3_600_000;
+const PLAIN: Security = { tls: 'off', exposed: false, expiresAt: 0, plainConnections: 0 };
+const processWith = (id: string, reported: Partial<Security>) => ({
+  id,
+  ...summarizeSecurity({ ...PLAIN, ...reported }),
+});
+
+afterEach(() => void vi.unstubAllEnvs());
+
+it('says nothing of loopback, and of certificates that last', () => {
+  expect(
+    securityLines([{ id: 'n1' }, processWith('n2', { tls: 'on', expiresAt: Date.now() + 31 * DAY_MS })]),
+  ).toEqual([]);
+});
+
+it('names who is exposed, in red where colours are wanted', () => {
+  const nodes = [{ id: 'n1' }, processWith('n2', { exposed: true })];
+  vi.stubEnv('FORCE_COLOR', '1');
+  vi.stubEnv('NO_COLOR', '');
+  expect(highlightExposed('NODE\nn1\nn2', nodes)).toBe('NODE\nn1\n\u001b[31mn2\u001b[39m');
+  expect(securityLines(nodes)).toEqual([expect.stringContaining('\u001b[31mNot secure')]);
+  vi.stubEnv('NO_COLOR', '1');
+  expect(securityLines(nodes)).toEqual([expect.stringMatching(/^Not secure: .* taken by n2\./)]);
+});
+
+it('tells of a switch, and of a certificate that has run out', () => {
+  expect(securityLines([processWith('n1', { tls: 'both', plainConnections: 2, expiresAt: 1 })])).toEqual([
+    expect.stringContaining('plain text: n1 2.'),
+    expect.stringContaining('n1 has run out'),
+  ]);
+});

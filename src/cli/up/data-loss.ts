@@ -1,0 +1,100 @@
+/**
+ * What was deleted from the data directory of `up`, what follows from that, and the words for it. Files that are missing inside a
+ * node's store or log are damage, which the node finds itself (docs/DAMAGE.md).
+ * INVARIANT: nothing is written or deleted here; what may be deleted is only told.
+ */
+import { existsSync, readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { LOCK_NAME, NodeDisk } from '../../common/disk/node-disk.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { quorumSize, type Topology } from '../../common/topology.ts';
+import { readTopology, TOPOLOGY_NAME } from '../../node/meta/index.ts';
+import { CERTS_NAME } from './data-directory.ts';
+import { isRouter } from './routers.ts';
+
+/** Tells whether nothing is at a path. What cannot be looked at is not known to be gone. */
+export function isMissing(path: string): boolean {
+  try {
+    statSync(path);
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'ENOENT';
+  }
+}
+
+/** Returns those of the processes, which have all run before, whose data is gone. */
+export function findWiped(directory: string, names: readonly string[]): string[] {
+  const markerFiles = (name: string) => (isRouter(name) ? ['topology'] : ['FORMAT', 'FORMAT.copy']);
+  return names.filter((name) => markerFiles(name).every((mark) => isMissing(join(directory, name, mark))));
+}
+
+/** The newest topology that the nodes have kept. */
+function newestStoredTopology(directory: string, names: readonly string[]): Topology | undefined {
+  return names
+    .filter((name) => existsSync(join(directory, name, TOPOLOGY_NAME)))
+    .flatMap((name) => readTopology(new NodeDisk(join(directory, name))) ?? [])
+    .sort((a, b) => b.revision - a.revision)[0];
+}
+
+/** Returns how to give a cluster up. */
+export function recreateAdvice(directory: string): string {
+  return `For a new, empty cluster, delete all of ${directory} and run \`ringkeep up\` again`;
+}
+
+/** What a cluster cannot do without. */
+export interface DataLoss {
+  readonly error: RingkeepError;
+  /** No partition is left. */
+  readonly isTotal: boolean;
+}
+
+/** Returns what the cluster of the processes `names` loses with the data of the `emptied` ones; null: nothing. */
+export function assessLoss(
+  directory: string,
+  names: readonly string[],
+  wiped: readonly string[],
+): DataLoss | null {
+  if (wiped.length === 0) return null;
+  const survivors = names.filter((name) => !isRouter(name) && !wiped.includes(name));
+  const records = newestStoredTopology(directory, survivors)?.records ?? [];
+  // One of two voters has every acknowledged write.
+  const isLost = (set: readonly { readonly node: string }[]) =>
+    set.filter(({ node }) => !wiped.includes(node)).length < (set.length === 2 ? 1 : quorumSize(set.length));
+  const lost = records.filter(({ voters, previousVoters }) => isLost(voters) && isLost(previousVoters));
+  if (survivors.length > 0 && lost.length === 0) return null;
+  const effect =
+    survivors.length === 0
+      ? 'no keys are left'
+      : `what is left on ${survivors.join(', ')} is not enough for ${lost.length} of ${records.length} partitions`;
+  const text = `the data of ${wiped.join(', ')} was deleted or moved from ${directory}: ${effect}`;
+  const error = new RingkeepError(
+    'DAMAGED',
+    `${text}. If it was moved, put it back. ${recreateAdvice(directory)}`,
+  );
+  return { error, isTotal: lost.length === records.length };
+}
+
+/** Returns what becomes of an emptied process that the cluster can do without. */
+export function formatWiped(directory: string, name: string): string {
+  const path = join(directory, name);
+  const happened = `the data of ${name} was deleted or moved`;
+  if (isRouter(name)) return `${happened}: it held no keys, and is rebuilt from what the nodes know`;
+  return !isMissing(path) && readdirSync(path).some((file) => file !== LOCK_NAME)
+    ? `a part of ${happened}: delete the rest, ${path}, and it is rebuilt from the other nodes`
+    : `${happened}: it is rebuilt from the other nodes`;
+}
+
+/** Returns what to do with a directory that has the folders `names` of a cluster, and not its `file` with the shape. */
+export function formatMissingShape(directory: string, file: string, names: readonly string[]): string {
+  const happened = `${directory} has parts of a cluster (${names.join(', ')}), but its ${file} is gone`;
+  const topology = newestStoredTopology(directory, names);
+  if (topology === undefined || topology.partitions === 0) return `${happened}. ${recreateAdvice(directory)}`;
+  const { partitions, replicationFactor } = topology;
+  const nodes = topology.nodes.filter(({ membership }) => membership !== 'NODE_GONE').length;
+  // One of the further routers may have the topology.
+  const routers = Math.max(1, ...names.filter(isRouter).map((name) => Number(name.slice('router'.length))));
+  const more = routers > 1 ? { routers } : {};
+  const kind = existsSync(join(directory, CERTS_NAME)) ? { format: 2, secure: true } : { format: 1 };
+  const shape = JSON.stringify({ ...kind, nodes, replicationFactor, partitions, ...more });
+  return `${happened}. To keep the keys, write ${shape} into ${join(directory, file)}. ${recreateAdvice(directory)}`;
+}

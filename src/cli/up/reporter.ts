@@ -1,0 +1,156 @@
+/**
+ * What `up` says: its greeting, and what happens to its processes, as text or as JSON lines (`ready` once, then `ended`, `restarted` and
+ * `warning`, and of `scale`: `joined`, `left` and `failed`). All of it goes into the log `up` too: in the background nobody else listens.
+ * INVARIANT: lines of JSON wait for the ready line, which scripts take the first line for.
+ */
+import { join } from 'node:path';
+import { RotatingFile } from '../../common/disk/rotating-file.ts';
+import { createLog, type Log, type LogFields } from '../../common/log.ts';
+import {
+  currentContext,
+  plural,
+  print,
+  printJson,
+  printNote,
+  shellQuote,
+  URL_DEFAULT,
+} from '../shared/index.ts';
+import { sendBanner } from './background.ts';
+import type { ReadyLine } from './child.ts';
+import type { ReadyCluster } from './cluster.ts';
+import { CERTS_NAME, commandFor, ENV_NAME, LOGS_NAME, shortPath } from './data-directory.ts';
+import type { Layout } from './layout.ts';
+import type { ProcessReporter } from './supervised-process.ts';
+
+/** Whether a command without `--url` finds the cluster. */
+function isFoundByDefault(url: string): boolean {
+  try {
+    return url.replace('ringkeeps:', 'ringkeep:') === URL_DEFAULT && currentContext() === null;
+  } catch {
+    return false;
+  }
+}
+
+function formatBanner(layout: Layout, ready: ReadyCluster, background: boolean): string {
+  const { nodes, partitions, replicationFactor } = layout.shape;
+  const url = isFoundByDefault(ready.url) ? '' : ` --url ${ready.url}`;
+  const retentionText = layout.ephemeral
+    ? 'removed when this ends'
+    : 'kept when this ends; --ephemeral for a throw-away';
+  const copies = replicationFactor === 1 ? 'on one node, without a copy' : `on ${replicationFactor} nodes`;
+  const { routers, topology } = layout.routers.shape;
+  const processes = plural(nodes, 'node') + (routers === undefined ? '' : `, ${routers} routers`);
+  const pathOf = (name: string) => shortPath(join(layout.directory, name));
+  const commands = [
+    `It runs in the background (pid ${process.pid}). To read its logs, and to stop it:`,
+    ...['logs', 'down'].map((command) => `  npx ${commandFor(command, layout.directory)}`),
+  ];
+  return [
+    '',
+    `Ringkeep is ready: ${processes}, ${partitions} partitions, each ${copies}.`,
+    ...ready.absent.map(({ id, reason }) => `It runs without ${id} until that comes up: ${reason}`),
+    '',
+    `  URL    ${ready.url}`,
+    `  Data   ${shortPath(layout.directory)} (${retentionText})`,
+    ...(topology === undefined ? [] : [`  etcd   ${topology} (has the topology)`]),
+    `  Logs   ${pathOf(LOGS_NAME)}`,
+    ...(layout.secure ? [`  TLS    ${pathOf(CERTS_NAME)} (your commands sign in as the user admin)`] : []),
+    '',
+    background ? 'Try:' : 'Try in another terminal:',
+    `  npx ringkeep put user:1 '{"name":"Ada"}'${url}`,
+    `  npx ringkeep get user:1${url}`,
+    `  npx ringkeep status${url}`,
+    '',
+    layout.secure
+      ? `Or in Node.js, started as \`node --env-file ${shellQuote(pathOf(ENV_NAME))} app.mjs\`:`
+      : 'Or in Node.js:',
+    "  import { connect } from 'ringkeep';",
+    `  const db = connect('${ready.url}');`,
+    "  await db.put('user:1', { name: 'Ada' });",
+    "  console.log(await db.get('user:1'));",
+    '',
+    ...(background ? commands : ['Ctrl-C ends it.']),
+    '',
+  ].join('\n');
+}
+
+/** See the head of this file. */
+export class UpReporter implements ProcessReporter {
+  readonly log: Log;
+  readonly #layout: Layout;
+  readonly #json: boolean;
+  readonly #background: boolean;
+  /** Null once the ready line is out. */
+  #bufferedEvents: object[] | null = [];
+
+  constructor(layout: Layout, { json, background }: { json: boolean; background: boolean }) {
+    this.#layout = layout;
+    this.#json = json;
+    this.#background = background;
+    const file = new RotatingFile(layout.logOf('up'));
+    const write = (line: string) => {
+      file.write(Buffer.from(line));
+      file.close();
+    };
+    this.log = createLog({ process: 'up', level: 'info', destination: { write } });
+  }
+
+  /** Tells people, and no script. */
+  note(text: string): void {
+    if (!this.#json) printNote(text);
+  }
+
+  async ready(ready: ReadyCluster): Promise<void> {
+    const { directory: data, ephemeral, secure } = this.#layout;
+    const { pid } = process;
+    this.log.info('ready', { url: ready.url, pid });
+    const files = secure ? { certs: join(data, CERTS_NAME), envFile: join(data, ENV_NAME) } : {};
+    const line = {
+      event: 'ready',
+      ...ready,
+      data,
+      ephemeral,
+      ...files,
+      ...(this.#background ? { pid } : {}),
+    };
+    const text = this.#json
+      ? [line, ...(this.#bufferedEvents ?? [])].map((event) => JSON.stringify(event)).join('\n')
+      : formatBanner(this.#layout, ready, this.#background);
+    this.#bufferedEvents = null;
+    if (this.#background) sendBanner(text);
+    else await print(text);
+  }
+
+  warn(message: string): void {
+    this.#emit('warn', 'warning', { message }, `warning: ${message}`);
+  }
+
+  ended(id: string, pid: number, reason: string, restartInMs: number): void {
+    const text = `${id} ${reason}; starting it again in ${restartInMs / 1_000} s`;
+    this.#emit('warn', 'ended', { id, pid, reason, restartInMs }, text);
+  }
+
+  restarted(id: string, { address, http, pid }: ReadyLine, reason: string): void {
+    const text = `${id} runs again (pid ${pid}, ${address})`;
+    this.#emit('info', 'restarted', { id, address, http, pid, reason }, text);
+  }
+
+  joined(id: string, { address, http, pid }: ReadyLine): void {
+    this.#emit('info', 'joined', { id, address, http, pid }, `${id} runs as well (pid ${pid}, ${address})`);
+  }
+
+  left(id: string): void {
+    this.#emit('info', 'left', { id }, `${id} has left`);
+  }
+
+  failed(id: string, reason: string): void {
+    this.#emit('warn', 'failed', { id, reason }, `${id} does not start: ${reason}`);
+  }
+
+  #emit(level: 'info' | 'warn', event: string, fields: LogFields, text: string): void {
+    this.log[level](event, fields);
+    if (!this.#json) printNote(text);
+    else if (this.#bufferedEvents === null) void printJson({ event, ...fields });
+    else this.#bufferedEvents.push({ event, ...fields });
+  }
+}

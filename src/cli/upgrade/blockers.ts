@@ -1,0 +1,284 @@
+/**
+ * Whether one process of a cluster may be stopped now, and what that costs even then. Pure: survey.ts has asked, plan.ts gives the order.
+ * INVARIANT: a voter counts only by its own word, that it has what was committed a moment ago. What is not known is waited for.
+ * INVARIANT: what no waiting mends, as with a replication factor of 2, is a warning and not a wait.
+ */
+import {
+  type NodeRecord,
+  type PartitionRecord,
+  quorumSize,
+  type Replica,
+  type Topology,
+  usesEtcd,
+} from '../../common/topology.ts';
+import type { ReplicaReport } from '../../wire/protocol/index.ts';
+import type { RouterSummary } from '../admin/format-routers.ts';
+
+/** What a node says of itself. */
+export interface NodeSelfReport {
+  readonly id: string;
+  /** Null: it tells none, as earlier builds. */
+  readonly version: string | null;
+  readonly protocol: number | null;
+  readonly controllerAttached: boolean;
+  readonly draining: boolean;
+  readonly diskFull: boolean;
+  readonly replicas: readonly ReplicaReport[];
+}
+
+/** A cluster at one moment. */
+export interface ClusterSurvey {
+  readonly topology: Topology | null;
+  /** Why there is no controller; null: there is one. */
+  readonly noController: string | null;
+  /** What the controller waits for; empty: nothing. */
+  readonly waitingFor: string;
+  readonly routers: readonly RouterSummary[];
+  /** Addresses of the URL at which nobody answers, besides those of `routers`. */
+  readonly silent: readonly string[];
+  /** Those that have answered, by id. */
+  readonly nodes: ReadonlyMap<string, NodeSelfReport>;
+  /** The highest commit index of each partition, of a moment before the `nodes` have answered. */
+  readonly committed: ReadonlyMap<number, number>;
+  /** Why partitions are not served, as the controller says. */
+  readonly unavailable: ReadonlyMap<number, string>;
+  /** Open moves of a plan that runs; null: not known. */
+  readonly moves: number | null;
+}
+
+/** Something that is waited for. */
+export interface Blocker {
+  readonly kind:
+    | 'cluster'
+    | 'controller'
+    | 'router'
+    | 'node'
+    | 'leader'
+    | 'replicas'
+    | 'quorum'
+    | 'moves'
+    | 'build';
+  readonly text: string;
+}
+
+/** Whether a process may be stopped: if nothing is waited for. */
+export interface StopDecision {
+  readonly waits: readonly Blocker[];
+  readonly warnings: readonly string[];
+}
+
+const PARTITIONS_NAMED_MAX = 8;
+
+function partitionsText(records: readonly Pick<PartitionRecord, 'partition'>[]): string {
+  const numbers = records.map(({ partition }) => partition).sort((a, b) => a - b);
+  const more = numbers.length - PARTITIONS_NAMED_MAX;
+  const named = numbers.slice(0, PARTITIONS_NAMED_MAX).join(', ');
+  return `${numbers.length === 1 ? 'partition' : 'partitions'} ${named}${more > 0 ? ` and ${more} more` : ''}`;
+}
+
+/** Returns the nodes that belong to the cluster. */
+export function membersOf({ topology }: ClusterSurvey): NodeRecord[] {
+  return (topology?.nodes ?? []).filter(({ membership }) => membership !== 'NODE_GONE');
+}
+
+/** Returns the partitions on which a node votes. */
+export function votingPartitions({ topology }: ClusterSurvey, id: string): PartitionRecord[] {
+  return (topology?.records ?? []).filter(({ voters, previousVoters }) =>
+    [...voters, ...previousVoters].some(({ node }) => node === id),
+  );
+}
+
+/** Returns why a node cannot be counted on; null: it can. */
+function unavailableReason(survey: ClusterSurvey, id: string): string | null {
+  const record = survey.topology?.nodes.find((node) => node.id === id);
+  const selfReport = survey.nodes.get(id);
+  if (record === undefined) return 'is not known to the controller';
+  if (selfReport === undefined && record.alive) return `does not answer at ${record.clientAddress}`;
+  if (selfReport === undefined) return record.reason === '' ? 'is down' : `is down (${record.reason})`;
+  if (selfReport.draining) return 'is stopping';
+  if (!record.alive || !selfReport.controllerAttached) return 'is not attached to the controller';
+  return selfReport.diskFull ? 'has a full disk' : null;
+}
+
+function reportOf(survey: ClusterSurvey, { id, node }: Replica): ReplicaReport | undefined {
+  return survey.nodes.get(node)?.replicas.find(({ replica }) => replica === id);
+}
+
+function isCaughtUp(survey: ClusterSurvey, { partition }: PartitionRecord, voter: Replica): boolean {
+  const report = reportOf(survey, voter);
+  if (report?.state !== 'follower' && report?.state !== 'leader') return false;
+  return report.commitIndex >= (survey.committed.get(partition) ?? Number.POSITIVE_INFINITY);
+}
+
+/** By the leader's own word too: the record of one that has just restarted is still `established`. */
+function hasLeader(survey: ClusterSurvey, { leader, established, epoch }: PartitionRecord): boolean {
+  const report = leader === null ? undefined : reportOf(survey, { id: leader.replica, node: leader.node });
+  return established && report?.ledEpoch === epoch && report.established && !report.paused;
+}
+
+function leaderBlockers(survey: ClusterSurvey, records: readonly PartitionRecord[]): Blocker[] {
+  const leaderless = records.filter((record) => !hasLeader(survey, record));
+  if (leaderless.length === 0) return [];
+  const reason = leaderless.map(({ partition }) => survey.unavailable.get(partition)).find(Boolean);
+  return [
+    {
+      kind: 'leader',
+      text: `no established leader for ${partitionsText(leaderless)}${reason ? `: ${reason}` : ''}`,
+    },
+  ];
+}
+
+/** What is wrong with the voters of these partitions, node by node, but for the node `except`. */
+function voterBlockers(
+  survey: ClusterSurvey,
+  records: readonly PartitionRecord[],
+  except?: string,
+): Blocker[] {
+  const nodes = new Set(records.flatMap(({ voters }) => voters.map(({ node }) => node)));
+  return sortNames([...nodes].filter((id) => id !== except)).flatMap((id): Blocker[] => {
+    const absence = unavailableReason(survey, id);
+    if (absence !== null) return [{ kind: 'node', text: `${id} ${absence}` }];
+    const behind = records.filter((record) =>
+      record.voters.some((voter) => voter.node === id && !isCaughtUp(survey, record, voter)),
+    );
+    if (behind.length === 0) return [];
+    return [{ kind: 'replicas', text: `${id} has not caught up in ${partitionsText(behind)}` }];
+  });
+}
+
+function sortNames(ids: readonly string[]): string[] {
+  return [...ids].sort(compareNames);
+}
+
+/** Orders names as people do: n2 before n10. */
+export function compareNames(one: string, other: string): number {
+  return one.localeCompare(other, 'en', { numeric: true });
+}
+
+/** Returns what makes the rest of a survey worthless: the topology is not the present one. */
+export function controlBlockers({ noController, topology, waitingFor }: ClusterSurvey): Blocker[] {
+  if (noController !== null) return [{ kind: 'controller', text: `there is no controller: ${noController}` }];
+  if (waitingFor !== '') return [{ kind: 'cluster', text: `the controller waits for ${waitingFor}` }];
+  const isFormed =
+    topology !== null && topology.clusterId !== '' && topology.records.length === topology.partitions;
+  return isFormed ? [] : [{ kind: 'cluster', text: 'the cluster is not formed' }];
+}
+
+function moveBlockers({ moves, topology }: ClusterSurvey): Blocker[] {
+  if (moves === null) return [{ kind: 'moves', text: 'the controller does not tell whether replicas move' }];
+  if (moves > 0) {
+    const text = `replicas are being moved, ${moves} to go; \`ringkeep rebalance --abort\` ends that`;
+    return [{ kind: 'moves', text }];
+  }
+  const changing = (topology?.records ?? []).filter(
+    (each) => each.learners.length + each.previousVoters.length > 0,
+  );
+  if (changing.length === 0) return [];
+  return [{ kind: 'moves', text: `voters are being replaced in ${partitionsText(changing)}` }];
+}
+
+function routerBlockers({ routers, silent }: ClusterSurvey, except?: string): Blocker[] {
+  const texts = routers.flatMap(({ id, answers, clientAddress, store, storeTrouble }) => {
+    if (id === except) return [];
+    if (!answers) return `${id} does not answer at ${clientAddress || 'any address that is known'}`;
+    return storeTrouble === '' ? [] : `${id} does not reach ${store}: ${storeTrouble}`;
+  });
+  return [...texts, ...silent.map((at) => `nobody answers at ${at}, which the URL names`)].map((text) => ({
+    kind: 'router',
+    text,
+  }));
+}
+
+/** Returns all that is missing until every process is there, every partition led and every voter level. */
+export function healthBlockers(survey: ClusterSurvey): Blocker[] {
+  const records = survey.topology?.records ?? [];
+  return [...routerBlockers(survey), ...voterBlockers(survey, records), ...leaderBlockers(survey, records)];
+}
+
+function nodeWarnings(topology: Topology | null, records: readonly PartitionRecord[]): string[] {
+  const warnings: string[] = [];
+  const has = (voters: number) => records.some((record) => record.voters.length === voters);
+  if (has(1))
+    warnings.push('with replication factor 1, the partitions of a node are not served while it is away');
+  if (has(2))
+    warnings.push('with replication factor 2, the partitions of a node have no quorum while it is away');
+  const { cluster, keyspaces = [] } = topology?.acks ?? {};
+  if (records.length > 0 && [cluster, ...keyspaces.map(({ ack }) => ack)].includes('ACK_ALL'))
+    warnings.push('writes at the default level `all` can end with ACK_NOT_REACHED while a node is away');
+  return warnings;
+}
+
+/** Returns whether a node may be stopped now. */
+export function decideNodeStop(survey: ClusterSurvey, id: string): StopDecision {
+  const records = votingPartitions(survey, id);
+  const warnings = nodeWarnings(survey.topology, records);
+  const control = controlBlockers(survey);
+  if (control.length > 0) return { waits: control, warnings };
+  // Nothing depends on a node that is down.
+  const isDown =
+    !survey.nodes.has(id) && survey.topology?.nodes.some((node) => node.id === id && !node.alive);
+  if (isDown) return { waits: [], warnings: [] };
+  const withoutQuorum = records.filter((record) => {
+    const others = record.voters.filter(({ node }) => node !== id);
+    const left = others.filter(
+      (voter) => unavailableReason(survey, voter.node) === null && isCaughtUp(survey, record, voter),
+    );
+    return left.length < Math.min(others.length, quorumSize(record.voters.length));
+  });
+  const quorum: Blocker[] =
+    withoutQuorum.length === 0
+      ? []
+      : [{ kind: 'quorum', text: `without ${id}, ${partitionsText(withoutQuorum)} would have no quorum` }];
+  const waits = [
+    ...voterBlockers(survey, withoutQuorum, id),
+    ...quorum,
+    ...leaderBlockers(survey, records),
+    ...moveBlockers(survey),
+  ];
+  return { waits, warnings };
+}
+
+/** Whether more routers than one are meant to run. One that restarts is listed nowhere, so this goes by what hints at it. */
+function expectsManyRouters({ routers, silent, topology }: ClusterSurvey): boolean {
+  return routers.length + silent.length > 1 || routers.some(usesEtcd) || (topology?.routers?.length ?? 0) > 0;
+}
+
+function routerWarnings(survey: ClusterSurvey, router: RouterSummary, isAlone: boolean): string[] {
+  if (isAlone)
+    return [`${router.id} is the only router: while it is away, routed clients wait and nothing fails over`];
+  if (!router.controller) return [];
+  if (!usesEtcd(router)) return [`${router.id} has the embedded store: while it is away, nothing fails over`];
+  const older = [...survey.nodes.values()].filter(({ version }) => version === null).map(({ id }) => id);
+  if (older.length === 0) return [];
+  return [
+    `until they are upgraded, these find only a controller that their --router names: ${sortNames(older).join(', ')}`,
+  ];
+}
+
+/** Returns whether a router may be stopped now. `isSingle`: it is known that no other one is to come. */
+export function decideRouterStop(
+  survey: ClusterSurvey,
+  router: RouterSummary,
+  isSingle: boolean,
+): StopDecision {
+  const others = survey.routers.filter(({ id }) => id !== router.id);
+  const isAlone = others.length === 0 && (isSingle || !expectsManyRouters(survey));
+  const warnings = routerWarnings(survey, router, isAlone);
+  const control = controlBlockers(survey);
+  if (control.length > 0) return { waits: control, warnings };
+  const mustTakeOver = router.controller && usesEtcd(router);
+  const hasSuccessor = others.some(
+    (other) => other.answers && other.storeTrouble === '' && (!mustTakeOver || usesEtcd(other)),
+  );
+  const waits: Blocker[] = [];
+  if (!isAlone && !hasSuccessor) {
+    const advice = others.length === 0 ? ': start one, or accept a pause with --single-router' : '';
+    waits.push(...routerBlockers(survey, router.id), {
+      kind: 'router',
+      text: `no other router can take over from ${router.id}${advice}`,
+    });
+  }
+  if (router.controller)
+    waits.push(...leaderBlockers(survey, survey.topology?.records ?? []), ...moveBlockers(survey));
+  return { waits, warnings };
+}

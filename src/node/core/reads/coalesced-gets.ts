@@ -1,0 +1,44 @@
+/**
+ * Answers a run of gets as far as that is simple: up to the first key that is a salted counter or cannot be read, or until the values
+ * are long. The client asks for the rest one by one, and shared-gets.ts has the rules for these.
+ */
+import { COALESCED_REPLY_BYTES_TARGET } from '../../../common/limits.ts';
+import type { Request, Value } from '../../../wire/protocol/index.ts';
+import type { RequestHandle } from '../host/index.ts';
+import type { Replica } from '../replication/index.ts';
+import { buildGetReply, userKey } from '../state/index.ts';
+import type { SaltedReads } from './leader-context.ts';
+
+/** Reads the keys of a checked run, for which the state of now is new enough. */
+export function readCoalescedGets(
+  replica: Replica,
+  salting: SaltedReads,
+  handle: RequestHandle,
+  request: Request,
+): void {
+  const { host, partition, machine } = replica;
+  const { salts } = machine;
+  const { revision } = salts;
+  const keys = request.gets!.keys.map((key) => userKey(request.keyspace, key));
+  const firstCounter = keys.findIndex((key) => salts.subCounterSetOf(key) !== null);
+  if (firstCounter >= 0) keys.length = firstCounter;
+  const found = new Array<Value>(keys.length);
+  let readyCount = 0;
+  let bytes = 0;
+  const isWanted = (): boolean => host.isOpen(handle);
+  const sendReply = (): void =>
+    host.reply(handle, { result: 'values', values: { values: found.slice(0, readyCount) } });
+  if (keys.length === 0) sendReply();
+  keys.forEach((key, at) => {
+    machine.read(key, isWanted, (error, stored, index) => {
+      // It may be a part of a counter that was salted meanwhile.
+      if (error !== null || salts.revision !== revision) return sendReply();
+      const value = buildGetReply(stored, partition, index);
+      value.salts = salting.copiesOf(key);
+      found[at] = value;
+      bytes += value.value.length;
+      while (found[readyCount] !== undefined) readyCount++;
+      if (readyCount === keys.length || bytes >= COALESCED_REPLY_BYTES_TARGET) sendReply();
+    });
+  });
+}

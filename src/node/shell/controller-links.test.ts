@@ -1,0 +1,123 @@
+import { expect, it, onTestFinished } from 'vitest';
+import { topologyOf } from '../../../test/support/fixtures/router.ts';
+import { listen, until } from '../../../test/support/fixtures/wire.ts';
+import { silentLog } from '../../common/log.ts';
+import type { RouterRecord } from '../../common/topology.ts';
+import {
+  type ControlPush,
+  makeHello,
+  type NodeMessage,
+  type ServerIdentity,
+} from '../../wire/protocol/index.ts';
+import { ControllerLinks } from './controller-links.ts';
+
+/** A router that says what the test has it say. */
+async function startFakeRouter(id: string, identity: Partial<ServerIdentity>) {
+  const streams = new Set<ControlPush>();
+  const received: NodeMessage[] = [];
+  const server = await listen(
+    {
+      control: {
+        onAttach: (_peer, _opening, push) => {
+          streams.add(push);
+          return { onMessage: (message) => received.push(message), onEnd: () => streams.delete(push) };
+        },
+      },
+    },
+    { identity: { role: 'router', nodeId: id, storeId: 'store', ...identity } },
+  );
+  onTestFinished(() => server.kill());
+  const { address } = server;
+  const record: RouterRecord = {
+    id,
+    address,
+    clientAddress: address,
+    zone: '',
+    pid: 1,
+    controller: false,
+    store: 'etcd://e:1',
+    protocol: 5,
+  };
+  const pushTopology = (revision: number) =>
+    [...streams][0]!.send({ topology: topologyOf([], [], revision) });
+  return { server, streams, heard: received, record, tell: pushTopology };
+}
+
+function linksTo(routers: readonly string[]) {
+  const accepted: number[] = [];
+  const register = {
+    address: '',
+    clientAddress: '',
+    zone: '',
+    pid: 1,
+    admittedBoot: 0,
+    runs: [],
+    durableLsn: 0,
+    joins: false,
+  };
+  const links = new ControllerLinks({ routers }, silentLog, {
+    hello: () => makeHello({ role: 'node', nodeId: 'n1' }),
+    opening: () => ({ register, reports: [], topology: null }),
+    heartbeat: (sequence) => ({
+      sequence,
+      draining: false,
+      diskBytes: 0,
+      diskFull: false,
+      durableLsn: 0,
+      figures: [],
+    }),
+    acceptWelcome: () => true,
+    onMessage: ({ topology }) => accepted.push(topology!.revision),
+    onRefused: () => {},
+  });
+  onTestFinished(() => links.stop());
+  return { links, obeyed: accepted };
+}
+
+it('refuses a controller while one of a later term is attached, and not once that has gone', async () => {
+  const [old, present] = [await startFakeRouter('r1', { term: 5 }), await startFakeRouter('r2', { term: 9 })];
+  const { obeyed: accepted } = linksTo([old.server.address, present.server.address]);
+  await until(() => old.streams.size + present.streams.size === 2, 'both are attached');
+  present.tell(1);
+  await until(() => accepted.length === 1, 'the later one is obeyed');
+  const [refused] = old.streams;
+  old.tell(2);
+  await until(() => !old.streams.has(refused!), 'the stream of the earlier one is ended');
+  present.server.kill();
+  await until(() => old.streams.size === 1, 'it attaches again');
+  old.tell(3);
+  await until(() => accepted.length === 2, 'the earlier one is obeyed');
+  expect(accepted).toEqual([1, 3]);
+});
+
+it('finds a router that it was started with at its new address', async () => {
+  const [before, after] = [
+    await startFakeRouter('r1', { term: 1 }),
+    await startFakeRouter('r1', { term: 2 }),
+  ];
+  const { links } = linksTo([before.server.address]);
+  links.setRouters([before.record]);
+  await until(() => links.attached, 'it is attached');
+  links.setRouters([after.record]);
+  before.server.kill();
+  await until(() => after.streams.size === 1, 'it is attached at the new address');
+});
+
+it('attaches once to each router that it is told of, until it is not told any more', async () => {
+  const [given, told] = [
+    await startFakeRouter('r1', { standby: true }),
+    await startFakeRouter('r2', { term: 1 }),
+  ];
+  const { links } = linksTo([given.server.address.replace('127.0.0.1', 'localhost')]);
+  await until(() => given.streams.size === 1, 'the given one is attached');
+  expect(links.attached).toBe(false);
+  [...given.streams][0]!.send({ routers: [given.record, told.record] });
+  await until(() => links.attached, 'the controller is attached');
+  links.send({ reports: [] });
+  links.heartbeat();
+  await until(() => told.heard.length === 2 && given.heard.length > 0, 'both have heard');
+  expect(given.heard).toMatchObject([{ heartbeat: { sequence: 1 } }]);
+  expect([given.streams.size, told.streams.size]).toEqual([1, 1]);
+  links.setRouters([given.record]);
+  await until(() => told.streams.size === 0, 'the other one is left');
+});

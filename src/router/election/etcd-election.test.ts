@@ -1,0 +1,108 @@
+/** Runs of the controller that overlap at one router, with an etcd in memory whose answers can be held back. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { silentLog } from '../../common/log.ts';
+import type { RouterRecord } from '../../common/topology.ts';
+import type { EtcdClient, KeyValue, Transaction, TransactionResult } from '../../wire/etcd/index.ts';
+import type { ControlService } from '../shell/index.ts';
+import { EtcdKeys, type EtcdTopologyStore, loadStore } from '../store/index.ts';
+import { EtcdElection } from './etcd-election.ts';
+
+const KEYS = new EtcdKeys('/test');
+/** No look comes by itself during a test. */
+const LEASE_SECONDS = 3_600;
+
+class MemoryEtcd {
+  readonly url = { prefix: '/test' };
+  readonly rows = new Map<string, KeyValue>();
+  /** The next run that opens the store has its answer only after this. */
+  opening: Promise<void> | null = null;
+  notifyWatch = (): void => {};
+  #revision = 0;
+
+  async txn({ compare = [], success, failure = [] }: Transaction): Promise<TransactionResult> {
+    const succeeded = compare.every((condition) => {
+      const row = this.rows.get(condition.key);
+      if ('lease' in condition) return (row?.lease ?? 0) === condition.lease;
+      return 'value' in condition
+        ? row?.value === condition.value
+        : (row?.createRevision ?? 0) === condition.createRevision;
+    });
+    const found: KeyValue[] = [];
+    for (const step of succeeded ? success : failure) {
+      if ('put' in step) {
+        const createRevision = this.rows.get(step.put.key)?.createRevision ?? ++this.#revision;
+        this.rows.set(step.put.key, { ...step.put, createRevision });
+      } else if ('range' in step) {
+        const { key: from, rangeEnd = `${from}\0` } = step.range;
+        found.push(...[...this.rows.values()].filter(({ key }) => key >= from && key < rangeEnd));
+      }
+    }
+    if (compare.some((condition) => condition.key === KEYS.head && 'createRevision' in condition)) {
+      const { opening } = this;
+      this.opening = null;
+      await opening;
+    }
+    return { succeeded, revision: this.#revision, found };
+  }
+
+  grant = async () => LEASE_SECONDS;
+  keepAlive = async () => LEASE_SECONDS;
+  close(): void {}
+
+  watch(_folder: string, onChange: () => void): () => void {
+    this.notifyWatch = onChange;
+    return () => {};
+  }
+}
+
+/** Starts a router's seat; resolves with it and with the stores of the runs that begin. */
+async function start(etcd: MemoryEtcd) {
+  const stores: EtcdTopologyStore[] = [];
+  const open = ({ store }: { store: EtcdTopologyStore }) => stores.push(store);
+  const election = new EtcdElection({
+    client: etcd as unknown as EtcdClient,
+    leaseSeconds: LEASE_SECONDS,
+    control: { shell: null, reachableNodes: () => 0, open, close: () => {} } as unknown as ControlService,
+    log: silentLog,
+    self: () => ({ id: 'r1' }) as RouterRecord,
+    movedStoreId: () => undefined,
+    onChange: () => {},
+    onMovedOut: () => {},
+  });
+  onTestFinished(() => election.stop(false));
+  await election.start();
+  return { seat: election, stores };
+}
+
+it('leaves the present run its store when one that has ended gets a late answer', async () => {
+  const etcd = new MemoryEtcd();
+  let answer = (): void => {};
+  etcd.opening = new Promise((resolve) => {
+    answer = resolve;
+  });
+  const { stores } = await start(etcd);
+  await vi.waitFor(() => expect(etcd.opening).toBeNull(), 60_000);
+  etcd.rows.delete(KEYS.controller);
+  etcd.notifyWatch();
+  await vi.waitFor(() => expect(stores).toHaveLength(1), 60_000);
+
+  answer();
+  await nextTurn();
+  expect(stores).toHaveLength(1);
+  await expect(loadStore(stores[0]!)).resolves.toMatchObject({ revision: 0 });
+});
+
+it('keeps out the late writes of an earlier run in the same term', async () => {
+  const etcd = new MemoryEtcd();
+  const { seat: election, stores } = await start(etcd);
+  await vi.waitFor(() => expect(stores).toHaveLength(1), 60_000);
+  const known = stores[0]!.head.text;
+  await election.withControllerStopped(async () => {});
+  await vi.waitFor(() => expect(stores).toHaveLength(2), 60_000);
+
+  // What is on its way to etcd is conditional on that head.
+  expect(etcd.rows.get(KEYS.head)!.value).not.toBe(known);
+  await expect(loadStore(stores[0]!)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+  await expect(loadStore(stores[1]!)).resolves.toMatchObject({ revision: 0 });
+});

@@ -1,4 +1,0 @@
-/** Which router is the controller, where its topology store is, and how that is moved. */
-export { type EtcdOptions, etcdAccess } from './etcd-access.ts';
-export { formatLocation, parseLocation, type TopologyLocation } from './place.ts';
-export { TopologySource } from './seat.ts';

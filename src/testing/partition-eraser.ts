@@ -1,0 +1,85 @@
+/**
+ * Looks into a partition at its leader, and empties it there: by deletions in its log, which followers, watches and later leaders
+ * take like any other. Everything is asked again and again until it is done, since a leadership may end at any time.
+ */
+import { randomBytes } from 'node:crypto';
+import { keyAfter, NO_BYTES } from '../common/bytes.ts';
+import { BATCH_OPERATIONS_MAX, CLIENT_ID_BYTES, MESSAGE_BYTES_TARGET } from '../common/limits.ts';
+import {
+  type Command,
+  expiryRow,
+  NO_CONDITION,
+  SUB_COUNTER_PREFIX,
+  storeKey,
+  storeRange,
+  TABLE_EXPIRIES,
+  TABLE_VALUES,
+} from '../node/core/index.ts';
+import type { Page, PageRange } from '../node/store/index.ts';
+import type { ServingPartition } from './cluster-monitor.ts';
+
+const PAGE = { rowsMax: BATCH_OPERATIONS_MAX, bytesMax: 4 * MESSAGE_BYTES_TARGET };
+
+/** Reads a page of the decided state. */
+function readPage({ runner, leadership }: ServingPartition, range: PageRange): Promise<Page> {
+  return new Promise((resolve, reject) => {
+    runner.run(() =>
+      leadership.replica.machine.openView('page', (failure, _mark, view) => {
+        if (view === undefined) return reject(failure);
+        view.read(range, (error, page) => {
+          view.close();
+          if (page === undefined) reject(error);
+          else resolve(page);
+        });
+      }),
+    );
+  });
+}
+
+function isDecided({ leadership: { replica } }: ServingPartition, index: number): boolean {
+  return replica.machine.decidedIndex >= index;
+}
+
+/** Whether values are left whose time had come at `time`. */
+export async function hasExpiredValues(serving: ServingPartition, time: number): Promise<boolean> {
+  const { partition, generation } = serving.leadership.replica.machine;
+  const bound = (at: number) => storeKey(partition, generation, TABLE_EXPIRIES, expiryRow(at, NO_BYTES));
+  return (await readPage(serving, { from: bound(0), to: bound(time + 1), bytesMax: 1 })).rows.length > 0;
+}
+
+export class PartitionEraser {
+  readonly #client = randomBytes(CLIENT_ID_BYTES).toString('latin1');
+  #sequence = 0;
+
+  /** Empties a partition that has no salted keys. Yields what it waits for; it must not go on once the leadership has ended. */
+  async *empty(serving: ServingPartition): AsyncGenerator<string, void> {
+    const { log, machine, partition } = serving.leadership.replica;
+    // Writes at `leader` are acknowledged before they are decided.
+    let last = log.lastIndex;
+    while (!isDecided(serving, last)) yield 'earlier writes are not committed';
+    const range = storeRange(partition, machine.generation, TABLE_VALUES);
+    // Sub-counters come last, and stay: closed ones keep late orders out.
+    const to = storeKey(partition, machine.generation, TABLE_VALUES, SUB_COUNTER_PREFIX);
+    for (let from: Uint8Array | null = range.from; from !== null; ) {
+      const { rows, more }: Page = await readPage(serving, { ...PAGE, from, to });
+      yield 'keys are left';
+      const keys = rows.map(({ key }) => key.subarray(range.from.length));
+      const items = keys.map((key) => ({ kind: 'delete', key, condition: NO_CONDITION }) as const);
+      if (items.length > 0) last = this.#append(serving, { kind: 'batch', items });
+      while (!isDecided(serving, last)) yield 'the deletions are not committed';
+      from = more ? keyAfter(rows.at(-1)!.key) : null;
+    }
+    while (serving.leadership.minVoterMatch() < last) yield 'a follower is behind';
+    // Followers answer stale reads, and hear of a commit with the next entry.
+    this.#append(serving, { kind: 'tick' });
+  }
+
+  #append({ runner, leadership }: ServingPartition, command: Command): number {
+    const sequence = ++this.#sequence;
+    runner.run(() => {
+      const id = { client: this.#client, sequence, lowWater: sequence, sessionTime: leadership.clock };
+      leadership.append(command, command.kind === 'tick' ? null : id);
+    });
+    return leadership.replica.log.lastIndex;
+  }
+}

@@ -1,0 +1,188 @@
+/**
+ * `Admin/Access` at a router: answers questions about the policy, and makes the next one of an order. That is stored if nobody has stored another
+ * meanwhile, else made again; then all processes are told, so that the caller knows where it holds.
+ * INVARIANT: the caller's right is checked against the very policy that the change is made from.
+ */
+import {
+  applyChange,
+  type ChangeResult,
+  explain,
+  type Identity,
+  type PolicyChange,
+  type PolicyRequest,
+  parsePolicyRequest,
+  Rights,
+  requireNamed,
+  rolesNamed,
+  summarizePolicy,
+} from '../../common/access/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import type { StoredAccess } from '../../common/topology.ts';
+import type { Peer } from '../protocol/index.ts';
+import { getOrCreate, TokenBucket } from './buckets.ts';
+import type { ClusterGuard } from './guard.ts';
+import { actorOf, auditChange, isUser, recordDenial } from './protected-services.ts';
+import { ORDERS } from './rules.ts';
+import { newToken } from './tokens.ts';
+
+/** What it needs of its router. */
+export interface PolicyStore {
+  /** Resolves with null once it is durable, or with a later one than `basedOn`. */
+  store(access: StoredAccess, basedOn: number): Promise<StoredAccess | null>;
+  /** Has this router go by it. */
+  apply(access: StoredAccess): void;
+  /** Tells all other processes; resolves with the names of those that have not confirmed it. */
+  broadcast(access: StoredAccess): Promise<string[]>;
+}
+
+type AccessQuery = PolicyRequest<'show' | 'whoami' | 'can'>;
+
+const CALL = 'Admin/Access';
+const ATTEMPTS = 8;
+/** Changes by a user who does not administer: each is a write to the topology store, and a message to every process. */
+const SELF_SERVICE_RATE = { burst: 20, perSecond: 1 };
+
+function invalid(text: string): RingkeepError {
+  return new RingkeepError('INVALID_ARGUMENT', text);
+}
+
+/** See the head of this file. */
+export class AccessService {
+  readonly #guard: ClusterGuard;
+  readonly #store: PolicyStore;
+  readonly #budgets = new Map<string, TokenBucket>();
+  /** Changes are stored one after the other, so that those of one router are not in each other's way. */
+  #lastCommit: Promise<unknown> = Promise.resolve();
+
+  constructor(guard: ClusterGuard, store: PolicyStore) {
+    this.#guard = guard;
+    this.#store = store;
+  }
+
+  /** Takes and answers JSON. Rejects with RingkeepError. */
+  async handle(peer: Peer, json: string): Promise<string> {
+    const command = parsePolicyRequest(json);
+    const administers = this.#authorize(peer, command);
+    if (command.order === 'show' || command.order === 'whoami' || command.order === 'can')
+      return JSON.stringify(this.#query(peer, command));
+    if (!administers) this.#checkRate(peer.caller!.name);
+    const [change, token] = await this.#prepare(peer, command);
+    const auditedChange = { ...command, password: undefined, ...(token && { id: token.id }) };
+    const storing = this.#lastCommit.then(() => this.#commit(peer, command, change));
+    this.#lastCommit = storing.catch(() => {});
+    const access = await auditChange(this.#guard.audit, actorOf(peer, CALL), auditedChange, storing);
+    const reply: ChangeResult = {
+      revision: access.revision,
+      behind: await this.#store.broadcast(access),
+      ...(token && { token }),
+    };
+    return JSON.stringify(reply);
+  }
+
+  /** Returns whether the caller administers the cluster. @throws RingkeepError PERMISSION_DENIED */
+  #authorize(peer: Peer, command: PolicyRequest): boolean {
+    const { caller } = peer;
+    if (!isUser(caller)) return true;
+    const rights = this.#guard.rightsOf(caller);
+    if (rights?.isAdmin) return true;
+    const requirement = ORDERS[command.order];
+    const subject = 'user' in command ? command.user : 'name' in command ? command.name : caller.name;
+    const isOwn = rights !== null && requirement !== undefined && subject === caller.name;
+    if (isOwn && (requirement !== 'password' || caller.by === 'password')) return false;
+    const text = isOwn
+      ? `${command.order} needs the password of user ${caller.name}`
+      : `no role of user ${caller.name} gives the right administer that ${command.order} needs`;
+    throw recordDenial(this.#guard.audit, actorOf(peer, CALL), text);
+  }
+
+  #checkRate(user: string): void {
+    const now = performance.now();
+    const budget = getOrCreate(
+      this.#budgets,
+      user,
+      () => new TokenBucket(SELF_SERVICE_RATE.perSecond, SELF_SERVICE_RATE.burst, now),
+    );
+    const retryAfterMs = Math.ceil(budget.waitMs(1, now));
+    if (retryAfterMs > 0)
+      throw new RingkeepError('RATE_LIMITED', `user ${user} logs in too often`, 'not_applied', {
+        retryAfterMs,
+      });
+    budget.take(1, now);
+  }
+
+  #query({ caller }: Peer, command: AccessQuery): object {
+    const { policy, revision } = this.#guard.currentPolicy;
+    if (command.order === 'show') return summarizePolicy(policy, revision);
+    const callerRoles = isUser(caller) ? caller.rolesIn(policy)! : ['admin'];
+    if (command.order === 'whoami') {
+      const { by = 'certificate', expiresAt = null } = isUser(caller) ? caller : {};
+      return {
+        user: isUser(caller) ? caller.name : `router ${caller!.name}`,
+        by,
+        roles: callerRoles,
+        expiresAt,
+      } satisfies Identity;
+    }
+    // The groups of a provider's user are known only from a token.
+    const roles =
+      isUser(caller) && caller.name === command.user
+        ? callerRoles
+        : requireNamed(policy.users, 'user', command.user).roles;
+    return explain(new Rights(rolesNamed(policy, roles)), command.operation, command.keyspace, command.key);
+  }
+
+  /** Makes the secrets of an order, and their hashes. */
+  async #prepare(
+    { caller }: Peer,
+    command: Exclude<PolicyRequest, AccessQuery>,
+  ): Promise<[PolicyChange, ChangeResult['token']?]> {
+    switch (command.order) {
+      case 'addUser':
+      case 'setPassword':
+        return [
+          {
+            ...command,
+            password: command.password && (await this.#guard.authenticator.passwords.hash(command.password)),
+          },
+        ];
+      case 'logout':
+        if (!isUser(caller) || caller.tokenId === undefined)
+          throw invalid('logout ends a token of this cluster; the caller has shown none');
+        return [{ order: 'revokeToken', id: caller.tokenId }];
+      case 'login':
+      case 'createToken': {
+        const isLogin = command.order === 'login';
+        if (isLogin && (!isUser(caller) || caller.by !== 'password'))
+          throw invalid('login takes a user name and a password');
+        const { id, secret, hash } = newToken();
+        const createdAt = Date.now();
+        const expiresAt = command.ttlMs === null ? null : createdAt + command.ttlMs;
+        const { user, note } = isLogin ? { user: caller!.name, note: '' } : command;
+        return [
+          { order: 'addToken', token: { id, user, hash, createdAt, expiresAt, isLogin, note } },
+          { id, secret, expiresAt },
+        ];
+      }
+      default:
+        return [command];
+    }
+  }
+
+  async #commit(peer: Peer, command: PolicyRequest, change: PolicyChange): Promise<StoredAccess> {
+    for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+      this.#authorize(peer, command);
+      const { policy, revision } = this.#guard.currentPolicy;
+      const now = Date.now();
+      const next = {
+        revision: Math.max(revision + 1, now),
+        policy: JSON.stringify(applyChange(policy, change, now)),
+      };
+      const newer = await this.#store.store(next, revision);
+      this.#store.apply(newer ?? next);
+      if (newer === null) return next;
+    }
+    throw new RingkeepError('OVERLOADED', 'others change the policy all the time', 'not_applied', {
+      retryAfterMs: 200,
+    });
+  }
+}

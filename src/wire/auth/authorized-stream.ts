@@ -1,0 +1,156 @@
+/**
+ * One open stream of a user: its requests are checked and metered, and it ends with what it was opened by.
+ * INVARIANT: a stream whose user has lost any right is ended as if the network had broken. Its client comes again, is checked anew and repeats what
+ * was open: so a watch, a scan or a request that waits outlives no right.
+ */
+import type { Rights } from '../../common/access/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
+import {
+  countCalls,
+  heldBytes,
+  messageWithoutCode,
+  type Reply,
+  type ReplyStream,
+  type Request,
+  type RequestSink,
+  type StreamHandle,
+  sizeOfReply,
+  toFailure,
+} from '../protocol/index.ts';
+import type { Actor, AuditLog } from './audit.ts';
+import type { AuthenticatedUser } from './authenticator.ts';
+import { type RateLimiter, type RateLimits, tryAcquire } from './rates.ts';
+import { missingRight } from './request-rights.ts';
+
+/** What the visits of a process share. */
+export interface AuthContext {
+  readonly audit: AuditLog;
+  readonly rates: RateLimits;
+  readonly streams: Set<AuthorizedStream>;
+  /** By the present policy and time; null: the user is signed in no more. */
+  rightsOf(user: AuthenticatedUser): Rights | null;
+}
+
+const REVOKED_MESSAGE = 'the credentials or rights of this connection have ended';
+
+/** See the head of this file. */
+export class AuthorizedStream {
+  readonly user: AuthenticatedUser;
+  readonly #context: AuthContext;
+  readonly #actor: Actor;
+  readonly #stream: StreamHandle;
+  #rights: Rights;
+  /** The meters that the answers of open requests are paid to. */
+  readonly #replyLimiters = new Map<number, readonly RateLimiter[]>();
+
+  /** @throws RingkeepError UNAVAILABLE if the user is signed in no more */
+  constructor(context: AuthContext, user: AuthenticatedUser, actor: Actor, stream: StreamHandle) {
+    const rights = context.rightsOf(user);
+    if (rights === null) throw new RingkeepError('UNAVAILABLE', REVOKED_MESSAGE);
+    this.user = user;
+    this.#context = context;
+    this.#actor = actor;
+    this.#stream = stream;
+    this.#rights = rights;
+  }
+
+  /** Goes by the policy and the time as they are now. */
+  reauthorize(): void {
+    const rights = this.#context.rightsOf(this.user);
+    if (rights?.includes(this.#rights)) this.#rights = rights;
+    else {
+      this.#context.streams.delete(this);
+      this.#stream.fail(new RingkeepError('UNAVAILABLE', REVOKED_MESSAGE, 'unknown'));
+    }
+  }
+
+  /** Returns the end of a stream's sink: the visit counts from now until then. */
+  register(sink: { onEnd(): void }): () => void {
+    this.#context.streams.add(this);
+    return () => {
+      this.#context.streams.delete(this);
+      sink.onEnd();
+    };
+  }
+
+  /** Stands between a stream of requests and its handler. */
+  intercept(stream: ReplyStream, open: (stream: ReplyStream) => RequestSink): RequestSink {
+    const sink = open({
+      get bufferedBytes() {
+        return stream.bufferedBytes;
+      },
+      reply: (replies) => {
+        if (this.#replyLimiters.size > 0) this.#chargeReplies(replies);
+        stream.reply(replies);
+      },
+      ...(stream.sendRouters && { sendRouters: stream.sendRouters.bind(stream) }),
+      goaway: () => stream.goaway(),
+      fail: (error) => stream.fail(error),
+      close: () => stream.close(),
+    });
+    return {
+      onRequests: (requests) => {
+        const allowed = requests.filter((request) => this.#admit(request, stream));
+        if (allowed.length > 0) sink.onRequests(allowed);
+      },
+      onCancels: (ids) => sink.onCancels(ids),
+      onCredits: (credits) => sink.onCredits(credits),
+      onEnd: this.register(sink),
+    };
+  }
+
+  #admit(request: Request, stream: ReplyStream): boolean {
+    // Of routers alone.
+    request.sharedReads = 0;
+    const error = this.#checkRights(request) ?? this.#checkRate(request);
+    if (error === null && !request.salt) return true;
+    const keyspace = request.keyspace.slice(0, KEYSPACE_BYTES_MAX);
+    if (error === null) {
+      this.#context.audit.recordSalt(this.#actor, keyspace);
+      return true;
+    }
+    this.#context.audit.recordRefusal({
+      ...this.#actor,
+      code: error.code,
+      reason: messageWithoutCode(error),
+      keyspace,
+    });
+    stream.reply([{ id: request.id, end: true, result: 'failure', failure: toFailure(error) }]);
+    return false;
+  }
+
+  #checkRights(request: Request): RingkeepError | null {
+    const right = this.#rights.allowsEverything ? null : missingRight(this.#rights, request);
+    if (right === null) return null;
+    const text = `no role of user ${this.user.name} gives the right ${right} that this ${request.operation ?? 'request'} needs`;
+    return new RingkeepError('PERMISSION_DENIED', text);
+  }
+
+  #checkRate(request: Request): RingkeepError | null {
+    const { rates } = this.#context;
+    if (rates.isEmpty) return null;
+    const now = performance.now();
+    const limiters = rates.limitersFor(this.user.name, request.keyspace, now);
+    if (limiters.length === 0) return null;
+    const cost = {
+      calls: request.batch?.items.length || countCalls(request) || 1,
+      bytes: heldBytes(request),
+    };
+    const refusal = tryAcquire(limiters, { ...cost, isRetry: request.attempt > 1 }, now);
+    if (refusal === null && limiters.some(({ countsBytes }) => countsBytes))
+      this.#replyLimiters.set(request.id, limiters);
+    return refusal;
+  }
+
+  /** How long a read is shows only now. */
+  #chargeReplies(replies: readonly Reply[]): void {
+    const now = performance.now();
+    for (const reply of replies) {
+      const limiters = this.#replyLimiters.get(reply.id) ?? [];
+      if (reply.end) this.#replyLimiters.delete(reply.id);
+      if (reply.receipt ?? reply.failure) continue;
+      for (const limiter of limiters) if (limiter.countsBytes) limiter.take(sizeOfReply(reply), now);
+    }
+  }
+}

@@ -1,0 +1,136 @@
+/** Services behind a guard: the streams of users become visits, and what changes members or settings is written to the audit log. */
+import { RingkeepError } from '../../common/errors.ts';
+import {
+  type AdminHandler,
+  type Caller,
+  messageWithoutCode,
+  type Peer,
+  type Services,
+} from '../protocol/index.ts';
+import type { Actor, AuditLog } from './audit.ts';
+import type { AuthenticatedUser } from './authenticator.ts';
+import { type AuthContext, AuthorizedStream } from './authorized-stream.ts';
+
+/** Orders about moves that only ask. */
+const READ_ONLY_MOVES: ReadonlySet<string> = new Set(['MOVES_TELL', 'MOVES_PREVIEW', 'MOVES_EXPLAIN']);
+
+/** Whether a caller is a user; the guard makes no others of that kind. */
+export function isUser(caller: Caller | undefined): caller is AuthenticatedUser {
+  return caller?.kind === 'user';
+}
+
+/** Returns what the audit log calls a caller. No user's name has a space before a colon. */
+export function auditName({ kind, name }: Caller): string | undefined {
+  if (kind === 'anybody') return undefined;
+  return kind === 'user' ? name : `${kind} ${name}`;
+}
+
+/** Returns who makes a call, for the audit log. */
+export function actorOf({ caller, remote }: Peer, call: string): Actor {
+  return { user: caller && auditName(caller), host: remote.replace(/:\d+$/, ''), call };
+}
+
+/** Writes down a refusal, and returns it. */
+export function recordDenial(audit: AuditLog, actor: Actor, text: string): RingkeepError {
+  const error = new RingkeepError('PERMISSION_DENIED', text);
+  audit.recordRefusal({ ...actor, code: error.code, reason: messageWithoutCode(error) });
+  return error;
+}
+
+/** Writes down a change once it is known how it has ended. */
+export async function auditChange<T>(
+  audit: AuditLog,
+  actor: Actor,
+  change: object,
+  work: Promise<T>,
+): Promise<T> {
+  try {
+    const result = await work;
+    audit.recordChange(actor, change, 'applied');
+    return result;
+  } catch (error) {
+    audit.recordChange(actor, change, error instanceof RingkeepError ? error.outcome : 'unknown');
+    throw error;
+  }
+}
+
+function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
+  const { audit } = context;
+  const { giveUp, moveTopology } = admin;
+  const record = <T>(peer: Peer, method: string, change: object, work: Promise<T>) =>
+    auditChange(audit, actorOf(peer, `Admin/${method}`), { ...change, hello: undefined }, work);
+  return {
+    ...admin,
+    setAck: async (peer, change) => {
+      const { caller } = peer;
+      // The empty name is the cluster's here.
+      if (isUser(caller) && !context.rightsOf(caller)?.roleForRange('administer', change.keyspace || null)) {
+        const text = `no role of user ${caller.name} gives the right administer that Admin/SetAck needs`;
+        throw recordDenial(audit, actorOf(peer, 'Admin/SetAck'), text);
+      }
+      return record(peer, 'SetAck', change, admin.setAck(peer, change));
+    },
+    moves: (peer, request) => {
+      const work = admin.moves(peer, request);
+      return READ_ONLY_MOVES.has(request.order) ? work : record(peer, 'Moves', request, work);
+    },
+    ...(giveUp && {
+      giveUp: (peer, partitions) => record(peer, 'GiveUp', { partitions }, giveUp(peer, partitions)),
+    }),
+    ...(moveTopology && {
+      moveTopology: (peer, move) => {
+        const work = moveTopology(peer, move);
+        return move.onlyCheck ? work : record(peer, 'MoveTopology', move, work);
+      },
+    }),
+  };
+}
+
+/** Returns the services as they are for those who were admitted. */
+export function protectServices(services: Services, context: AuthContext): Services {
+  const { keyValue, topology, control, admin } = services;
+  const boots = new Map<string, string>();
+  return {
+    ...services,
+    ...(keyValue && {
+      keyValue: {
+        onStream: (peer, stream) => {
+          if (!isUser(peer.caller)) return keyValue.onStream(peer, stream);
+          const authorized = new AuthorizedStream(context, peer.caller, actorOf(peer, 'KeyValue'), stream);
+          // Only a router tells of routers.
+          const hello = { ...peer.hello, router: null };
+          return authorized.intercept(stream, (checked) => keyValue.onStream({ ...peer, hello }, checked));
+        },
+      },
+    }),
+    ...(topology && {
+      topology: {
+        onWatch: (peer, push) => {
+          if (!isUser(peer.caller)) return topology.onWatch(peer, push);
+          const authorized = new AuthorizedStream(
+            context,
+            peer.caller,
+            actorOf(peer, 'TopologyService/Watch'),
+            push,
+          );
+          return { onEnd: authorized.register(topology.onWatch(peer, push)) };
+        },
+      },
+    }),
+    ...(control && {
+      control: {
+        onAttach: (peer, opening, push) => {
+          const sink = control.onAttach(peer, opening, push);
+          const { nodeId: node, incarnation, boot } = peer.hello;
+          if (peer.caller?.kind === 'node' && boots.get(node) !== `${incarnation} ${boot}`) {
+            boots.set(node, `${incarnation} ${boot}`);
+            const change = { node, incarnation, boot, address: opening.register.address };
+            context.audit.recordChange(actorOf(peer, 'Control/Attach'), change, 'applied');
+          }
+          return sink;
+        },
+      },
+    }),
+    ...(admin && { admin: protectAdmin(admin, context) }),
+  };
+}

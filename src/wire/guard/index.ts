@@ -1,5 +1,0 @@
-/** What makes a node or a router secure: its certificate, who calls, what that one may, how much of it, and the record of it all. */
-export { ClusterGuard, securityStatus } from './guard.ts';
-export { exposeSecurity } from './metrics.ts';
-export { AccessService } from './orders.ts';
-export { resolveCertificateFiles, type SecurityOptions } from './own-certificate.ts';

@@ -1,0 +1,94 @@
+/** Whom the bounds of a secure server hold for: one with a real guard, and with bounds that a test reaches at once. */
+import { once } from 'node:events';
+import { connect } from 'node:http2';
+import { expect, it, onTestFinished } from 'vitest';
+import { issue } from '../../src/cli/certs/index.ts';
+import { silentLog } from '../../src/common/log.ts';
+import { ClusterGuard } from '../../src/wire/auth/index.ts';
+import type { AdminHandler, Connector } from '../../src/wire/protocol/index.ts';
+import type { StreamLimits } from '../../src/wire/server/bounds.ts';
+import { createServer } from '../../src/wire/server/index.ts';
+import { IDENTITY, recorder, until } from '../support/fixtures/wire.ts';
+import { CLIENT } from '../support/in-process-cluster.ts';
+import { outcomeOf, pemsOf, SecureCluster } from '../support/secure-cluster.ts';
+
+/** Listens as n1, whose only user is the first one. A status is answered after `beforeStatus`. */
+async function serve(limits: Partial<StreamLimits>, beforeStatus?: Promise<void>) {
+  const site = await SecureCluster.prepare();
+  const guard = new ClusterGuard({ certs: site.certs }, { role: 'node', name: 'n1' }, undefined, silentLog);
+  onTestFinished(() => guard.close());
+  guard.applyPolicy(null);
+  const status = async () => {
+    await beforeStatus;
+    return { topology: null, nodes: [], replicas: [], json: '' };
+  };
+  const server = await createServer({
+    listen: '127.0.0.1:0',
+    insecure: false,
+    guard,
+    identity: () => ({ ...IDENTITY, nodeId: 'n1' }),
+    services: { keyValue: recorder(), admin: { status } as unknown as AdminHandler },
+    limits,
+  });
+  onTestFinished(() => server.kill());
+  return { site, server, asRouter: site.connector({ tls: pemsOf(site.certs, 'router', 'r1') }) };
+}
+
+it('closes a connection with the certificate of somebody who is no user any more, as that of any stranger', async () => {
+  const { site, server } = await serve({ helloTimeoutMs: 2_000 });
+  await issue(site.certs, { role: 'user', name: 'removed' });
+  const open = async (role: 'node' | 'user', name: string) => {
+    const session = connect(`https://${server.address}`, pemsOf(site.certs, role, name));
+    onTestFinished(() => session.destroy());
+    await once(session, 'remoteSettings');
+    return session.on('error', () => {});
+  };
+  const ask = async (session: ReturnType<typeof connect>) => {
+    const path = '/ringkeep.v1.Admin/Status';
+    const call = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
+    const [headers] = await once(call.end(Buffer.alloc(5)).resume(), 'response');
+    return decodeURI(headers['grpc-message'] ?? 'allowed');
+  };
+  // These come first, so their time would be over first.
+  const [node, admin] = [await open('node', 'n2'), await open('user', 'admin')];
+  expect(await ask(admin)).toBe('allowed');
+  const removed = await open('user', 'removed');
+  expect(await ask(removed)).toContain('user removed is not known');
+
+  await until(() => removed.destroyed, 'the end of its connection');
+  expect(await ask(admin)).toBe('allowed');
+  expect(await ask(node)).toContain('a node may not call');
+});
+
+it('takes the stream of a member when users have all slots', async () => {
+  const { site, server, asRouter } = await serve({ streamsMax: 1 });
+  const open = (connector: Connector) =>
+    new Promise<string>((resolve) => {
+      const stream = connector.openStream(server.address, CLIENT, {
+        onWelcome: () => resolve('allowed'),
+        onReplies: () => {},
+        onGoaway: () => {},
+        onEnd: ({ message }) => resolve(message),
+      });
+      onTestFinished(() => stream.close());
+    });
+  expect(await open(site.connector())).toBe('allowed');
+  expect(await open(site.connector())).toMatch(/^OVERLOADED: .*as many streams/);
+  expect(await open(asRouter)).toBe('allowed');
+});
+
+it('takes the call of a member when users have all slots', async () => {
+  let answer = (): void => {};
+  const answered = new Promise<void>((resolve) => {
+    answer = resolve;
+  });
+  const { site, server, asRouter } = await serve({ unaryMax: 1 }, answered);
+  const ask = (connector: Connector) => outcomeOf(connector.adminStatus(server.address, CLIENT, 30_000));
+  const ofUser = ask(site.connector());
+  await until(() => server.stats().unary === 1, 'the call of the user');
+  expect(await ask(site.connector())).toMatch(/^OVERLOADED: .*as many calls/);
+  const ofRouter = ask(asRouter);
+  await until(() => server.stats().unary === 2, 'the call of the router');
+  answer();
+  expect([await ofUser, await ofRouter]).toEqual(['allowed', 'allowed']);
+});

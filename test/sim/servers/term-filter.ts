@@ -1,0 +1,60 @@
+/**
+ * Which controllers one run of a simulated node obeys, where they have terms: what src/node/shell/controller-links.ts does with the production
+ * `FollowedStore` and `isSuperseded`.
+ * INVARIANT: whatever it lets through has been shown to the checks.
+ */
+import { FollowedStore, isSuperseded } from '../../../src/node/shell/followed-store.ts';
+import { checkAcceptedTerm } from '../checks/election-checks.ts';
+import type { World } from '../world.ts';
+
+/** What a router says first on a control stream; one that stands by has no store and the term 0. */
+export interface ControllerWelcome {
+  readonly storeId: string;
+  readonly term: number;
+}
+
+export class TermFilter {
+  private readonly world: World;
+  private readonly node: string;
+  private readonly followed = new FollowedStore();
+  /** Of the streams that are up, and of those among them that have told a topology. */
+  private readonly connected = new Set<ControllerWelcome>();
+  private readonly following = new Set<ControllerWelcome>();
+
+  constructor(world: World, node: string) {
+    this.world = world;
+    this.node = node;
+  }
+
+  /** The store that it says to follow when it dials. */
+  get storeId(): string {
+    return this.followed.current(this.world.now);
+  }
+
+  /** `welcome` stands for its stream from now on. */
+  onWelcome(welcome: ControllerWelcome): void {
+    this.connected.add(welcome);
+  }
+
+  /** Whether a message of a stream counts; if not, the stream is to be closed. */
+  accepts(welcome: ControllerWelcome, hasTopology: boolean): boolean {
+    const { world, followed, following } = this;
+    if (!followed.allows(welcome.storeId, world.now)) return false;
+    if (isSuperseded(welcome, [...this.connected])) {
+      world.count('superseded controller refused');
+      world.trace(`${this.node}: refuses term ${welcome.term}`);
+      return false;
+    }
+    checkAcceptedTerm(world, this.node, welcome, following);
+    if (hasTopology && !following.has(welcome)) {
+      following.add(welcome);
+      followed.joined(welcome.storeId);
+    }
+    return true;
+  }
+
+  onEnd(welcome: ControllerWelcome): void {
+    this.connected.delete(welcome);
+    if (this.following.delete(welcome)) this.followed.left(welcome.storeId, this.world.now);
+  }
+}
