@@ -12,7 +12,8 @@ import {
   type WalHold,
   WriteThrottle,
 } from '../transfers/index.ts';
-import { type Leader, type Progress, RECENTLY_SEEN_MS } from './leader.ts';
+import { type Leader, RECENTLY_SEEN_MS } from './leader.ts';
+import type { Progress } from './progress.ts';
 import type { Replica } from './replica.ts';
 
 /** A transfer that nobody has gone on with for so long, ms, has ended: nothing is kept for it any more. */

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { FollowerClock } from './leader.ts';
-import { Freshness } from './replica.ts';
+import { FollowerClock, Freshness } from './freshness.ts';
 
 describe('the freshness of a follower', () => {
   it('is not known before it has decided what its leader has told a time of', () => {

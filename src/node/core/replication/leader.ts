@@ -1,7 +1,8 @@
 /**
- * The leader's half of replication, for one epoch: appends, what each of the others holds and is sent (entries out of memory or out
- * of the WAL, a snapshot, heartbeats), the commit rule, the pause before a planned change. It knows no clients: their writes are
- * taken and acknowledged in write-path.ts, their reads confirmed in read-index.ts.
+ * The leader's half of replication, for one epoch: appending entries, sending them to the other replicas
+ * (from memory, from the WAL or as a snapshot), heartbeats, the commit rule, and the pause before a planned
+ * change. progress.ts holds the state of each follower. The leader does not deal with clients: write-path.ts
+ * accepts and acknowledges their writes, and read-index.ts confirms their reads.
  * The log protocol is that of Raft figure 2; the configuration comes with the record that named this leader.
  * INVARIANT: an index is committed once a quorum of `voters` has it durable and its entry is of this epoch; earlier
  * entries commit with it. A learner, a previous voter and a leader outside `voters` never count.
@@ -31,6 +32,7 @@ import {
   type RequestId,
 } from '../state/index.ts';
 import { isMove } from '../transfers/index.ts';
+import { Progress } from './progress.ts';
 import type { Replica } from './replica.ts';
 import { emptyChunk, SnapshotSender } from './snapshot-sender.ts';
 import type { WriteGate } from './write-gate.ts';
@@ -550,155 +552,5 @@ export class Leader {
 
   end(): void {
     for (const progress of this.progress.values()) progress.closeSender();
-  }
-}
-
-/** probe: one append at a time until one matches; replicate: pipelined; reading: entries come from the WAL;
- *  snapshot: the receiver pulls a snapshot. */
-export type ProgressState = 'probe' | 'replicate' | 'reading' | 'snapshot';
-
-/**
- * What a leader knows of one other replica: how far its log is verified to match and durable, what was sent, and when
- * it last answered. The states are those of etcd raft's progress, with the WAL read as a fourth.
- * INVARIANT: match only grows within an epoch; next > match.
- */
-export class Progress {
-  readonly replica: ReplicaName;
-  readonly isVoter: boolean;
-  state: ProgressState = 'replicate';
-  match = 0;
-  next: number;
-  /** Where to ask again when messages were lost: behind `match`, or what it hinted at, or where this leader began. */
-  resumeAt: number;
-  /** Answered successfully in this epoch: it knows the configuration. */
-  knowsEpoch = false;
-  /** Told of a higher promise. */
-  hasHigherPromise = false;
-  /** Our own clock, echoed by the newest answer: it was reachable after this. ms */
-  contactAt = Number.NEGATIVE_INFINITY;
-  lastSentAt = Number.NEGATIVE_INFINITY;
-  /** The commit index of the last append. */
-  commitSent = 0;
-  /** As of its last answer. */
-  readsStale = false;
-  lastSeenAt: number;
-  /** When it last held more, or asked for more of a snapshot. */
-  lastProgressAt: number;
-  probeOutstanding = false;
-  /** It takes no clients' writes now: its disk is full, or it is behind with applying. */
-  rejectsWrites = false;
-  appliedIndex = 0;
-  readonly clock = new FollowerClock();
-  /** Of the snapshot that it is sent. */
-  sender: SnapshotSender | null = null;
-  /** The end of the log when it came: what a learner is sent up to here is a transfer, and counts as one. */
-  readonly transferUntil: number;
-  /** There is no room for the next part of that transfer now. */
-  waitsForBudget = false;
-  /** Bytes that were taken of the budget for what is sent next. */
-  reservedBytes = 0;
-  #inFlight: { index: number; bytes: number }[] = [];
-  inFlightBytes = 0;
-
-  constructor(replica: ReplicaName, isVoter: boolean, next: number, now: number) {
-    this.replica = replica;
-    this.isVoter = isVoter;
-    this.next = next;
-    this.resumeAt = next;
-    this.transferUntil = isVoter ? 0 : next - 1;
-    this.lastSeenAt = now;
-    this.lastProgressAt = now;
-  }
-
-  /** Takes note of entries sent up to `index`. */
-  recordSent(index: number, bytes: number): void {
-    this.#inFlight.push({ index, bytes });
-    this.inFlightBytes += bytes;
-    this.next = index + 1;
-  }
-
-  /** Takes note that everything up to `index` matches and is durable there. Returns whether that is news. */
-  acknowledge(index: number): boolean {
-    let done = 0;
-    while (done < this.#inFlight.length && this.#inFlight[done]!.index <= index) {
-      this.inFlightBytes -= this.#inFlight[done]!.bytes;
-      done++;
-    }
-    if (done > 0) this.#inFlight.splice(0, done);
-    if (index <= this.match) return false;
-    this.match = index;
-    this.resumeAt = index + 1;
-    if (this.next <= index) this.next = index + 1;
-    return true;
-  }
-
-  /** Starts again at `next` with one append at a time; by default where that is known to make sense. */
-  probe(next: number = this.resumeAt): void {
-    this.state = 'probe';
-    this.next = Math.max(next, this.match + 1);
-    this.resumeAt = this.next;
-    this.probeOutstanding = false;
-    this.#inFlight = [];
-    this.inFlightBytes = 0;
-  }
-
-  closeSender(): void {
-    this.sender?.close();
-    this.sender = null;
-  }
-
-  /** It holds all of the snapshot that it is sent. */
-  get hasSnapshot(): boolean {
-    return this.match >= (this.sender?.index ?? Number.POSITIVE_INFINITY);
-  }
-
-  /** Offers no more before the next heartbeat: it takes no writes now. */
-  pauseUntilHeartbeat(): void {
-    if (this.state !== 'replicate' && this.state !== 'probe') return;
-    this.probe(this.match + 1);
-    this.probeOutstanding = true;
-  }
-
-  /** Goes on after a matching answer. */
-  replicate(): void {
-    this.state = 'replicate';
-    this.probeOutstanding = false;
-    this.next = Math.max(this.next, this.match + 1);
-  }
-}
-
-/** Clocks that wait for a quorum to be asked; while it is lost, the newer ones do not matter. */
-const SAMPLES_MAX = 64;
-
-/** Clocks that come closer to each other than this are not kept apart, ms. */
-const SAMPLE_INTERVAL_MS = 5;
-
-/** What a leader knows of the clock of one follower: the other half of `Freshness`. */
-export class FollowerClock {
-  readonly #samples: { readonly at: number; readonly clock: number }[] = [];
-  #echo = 0;
-  #boot = 0;
-
-  /** An answer has come at `now`, ms of the leader's clock. */
-  recordReply(now: number, clock: number, boot: number): void {
-    if (boot !== this.#boot) {
-      this.#boot = boot;
-      this.#echo = 0;
-      this.#samples.length = 0;
-    }
-    const last = this.#samples.at(-1);
-    if (this.#samples.length >= SAMPLES_MAX) return;
-    if (last === undefined || now - last.at >= SAMPLE_INTERVAL_MS) this.#samples.push({ at: now, clock });
-  }
-
-  /** Returns the newest clock that was heard before `contactAt`: when a quorum was asked that has confirmed the leader since. */
-  echoFor(contactAt: number): { echo: number; echoBoot: number } {
-    let first = this.#samples[0];
-    while (first !== undefined && first.at < contactAt) {
-      this.#echo = first.clock;
-      this.#samples.shift();
-      first = this.#samples[0];
-    }
-    return { echo: this.#echo, echoBoot: this.#boot };
   }
 }

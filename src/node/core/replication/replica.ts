@@ -1,6 +1,7 @@
 /**
  * The state of one replica, which all its roles and services are given: its promise, its log, its state machine, and its way out for
  * messages and refusals. It knows none of those who work on it (follower.ts, leader.ts, reads, hot keys); ../replica-driver.ts does.
+ * freshness.ts tracks how stale the replica's state may be.
  * INVARIANT: the promise never decreases and is durable before anything that relies on it leaves; a damaged replica answers nothing.
  */
 
@@ -12,7 +13,6 @@ import {
   type Outcome,
   RingkeepError,
 } from '../../../common/errors.ts';
-import { IDLE_HEARTBEAT_MS } from '../../../common/limits.ts';
 import type { PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type { Page, PageRange } from '../../store/index.ts';
 import type { ReplicaMeta } from '../../wal/index.ts';
@@ -28,6 +28,7 @@ import {
   UnknownEntryError,
   type WriteResult,
 } from '../state/index.ts';
+import { Freshness } from './freshness.ts';
 
 /** What happens to a replica that its roles and services have to follow. */
 export interface ReplicaEvents {
@@ -315,64 +316,5 @@ export class Replica {
       };
       this.host.store({ kind: 'readView', view, ...range, done: close });
     });
-  }
-}
-
-/** A replica asks for frequent heartbeats for so long after a stale read, ms. */
-const STALE_READ_WINDOW_MS = 60_000;
-/** A leader at rest needs two of its ticks to renew the bound, ms. */
-const RENEWAL_MS = 100;
-
-/** Times that wait for their index to be decided. */
-const WAITING_MAX = 64;
-
-/**
- * How old the state of a replica may be, without synchronised clocks. A follower puts its own clock on what it answers to its
- * leader; the leader echoes the newest of these that it got before it last asked a quorum that has confirmed it since, with its
- * commit index. When the follower has decided that far, its state has everything that was acknowledged before its clock showed
- * that time: before the question nobody else can have been established as leader. Only this replica's clock is compared, with itself.
- * INVARIANT: `at` of a run of a process never comes from a clock of another run (`boot` comes along).
- */
-export class Freshness {
-  #freshAsOf = Number.NEGATIVE_INFINITY;
-  readonly #waiting: { index: number; at: number }[] = [];
-  #requestedUntil = Number.NEGATIVE_INFINITY;
-  #renewalDeadline = Number.NEGATIVE_INFINITY;
-
-  /** A stale read has come. Returns whether it is the first for long. */
-  recordStaleRead(now: number): boolean {
-    const isFirst = !this.hasRecentStaleRead(now);
-    this.#requestedUntil = now + STALE_READ_WINDOW_MS;
-    if (isFirst) this.#renewalDeadline = now + RENEWAL_MS;
-    return isFirst;
-  }
-
-  /** Whether an age is so high only because the leader was at rest, and about to fall. */
-  isBeingRenewed(ageMs: number, now: number): boolean {
-    return now < this.#renewalDeadline && ageMs > IDLE_HEARTBEAT_MS && ageMs <= 4 * IDLE_HEARTBEAT_MS;
-  }
-
-  hasRecentStaleRead(now: number): boolean {
-    return now < this.#requestedUntil;
-  }
-
-  /** A state with all up to `index` has what was acknowledged before `at`, ms of the own clock. */
-  recordBound(index: number, at: number): void {
-    const last = this.#waiting.at(-1);
-    if (at <= (last?.at ?? this.#freshAsOf)) return;
-    // Replaced rather than dropped: what is decided at the later index is as fresh as the later time.
-    if (this.#waiting.length >= WAITING_MAX) this.#waiting.pop();
-    this.#waiting.push({ index: Math.max(index, last?.index ?? 0), at });
-  }
-
-  /** Returns how long ago everything was acknowledged that the state at `decidedIndex` may lack, ms; Infinity: not known. */
-  ageMs(decidedIndex: number, now: number): number {
-    let first = this.#waiting[0];
-    while (first !== undefined && first.index <= decidedIndex) {
-      this.#freshAsOf = first.at;
-      this.#waiting.shift();
-      first = this.#waiting[0];
-    }
-    return now - this.#freshAsOf;
   }
 }

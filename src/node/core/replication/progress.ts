@@ -1,0 +1,224 @@
+/**
+ * The leader's view of one other replica: how much of the log the replica has, which entries are in flight to
+ * it, and when it last replied. leader.ts uses this state to decide what to send and what to commit.
+ * INVARIANT: `match` only grows within an epoch, and `next` > `match`.
+ */
+
+import type { Replica as ReplicaName } from '../../../common/topology.ts';
+import { FollowerClock } from './freshness.ts';
+import type { SnapshotSender } from './snapshot-sender.ts';
+
+/**
+ * Defines how the leader sends entries to a follower. The states are those of etcd's Raft library, plus one
+ * for reading the WAL.
+ *
+ * - `probe`: the leader does not know where the follower's log matches its own, or the follower rejects
+ *   writes. The leader sends one append at a time until the follower accepts one.
+ * - `replicate`: the leader pipelines appends without waiting for replies. This is the normal state.
+ * - `reading`: the next entries are no longer in memory, so the leader is reading them from the WAL. The
+ *   previous state is restored when the read completes.
+ * - `snapshot`: the follower is pulling a snapshot, and the leader sends it no entries.
+ */
+export type ProgressState = 'probe' | 'replicate' | 'reading' | 'snapshot';
+
+/**
+ * Tracks the replication to one follower, which is a voter or a learner, during one epoch. All times are
+ * milliseconds on the leader's monotonic clock.
+ */
+export class Progress {
+  /** Identifies the follower and the node that hosts it. */
+  readonly replica: ReplicaName;
+
+  /** Is true if the follower counts towards the quorum, and false if it is a learner. */
+  readonly isVoter: boolean;
+
+  /**
+   * Defines how the leader sends entries to the follower. A new leader assumes that the follower is up to
+   * date, and falls back to `probe` at the first mismatch.
+   */
+  state: ProgressState = 'replicate';
+
+  /**
+   * The follower's log is known to match the leader's, and to be durable, up to this index. It is 0 until the
+   * follower acknowledges an append. The leader computes the commit index from the voters' `match`.
+   */
+  match = 0;
+
+  /**
+   * The leader sends the entry at this index next. The index advances when entries are sent, without waiting
+   * for the reply, and `probe` moves it back after a mismatch or a possible loss of messages.
+   */
+  next: number;
+
+  /**
+   * Probing restarts at this index when messages may have been lost. It starts as the initial `next`, and is
+   * then set to `match + 1` whenever `match` advances, and to the index at which each new probe starts.
+   */
+  resumeAt: number;
+
+  /**
+   * Is true once the follower has replied to an append with this epoch as its promise. The follower then has
+   * the epoch's configuration, so later appends omit the lists of voters.
+   */
+  knowsEpoch = false;
+
+  /**
+   * Is true once the follower has reported a promise for a higher epoch. The leader steps down when the
+   * voters without such a promise no longer form a quorum.
+   */
+  hasHigherPromise = false;
+
+  /**
+   * The follower is known to have accepted this leader at this time or later. It is the time at which the
+   * leader sent the newest append or read confirmation that the follower has answered without a higher
+   * promise. Unlike `lastSeenAt`, it is safe to base a lease on, because a delayed reply cannot inflate it.
+   */
+  contactAt = Number.NEGATIVE_INFINITY;
+
+  /**
+   * The leader last sent the follower an append or a heartbeat at this time, which determines when the next
+   * heartbeat is due. A reconnection resets it, so that a heartbeat is due immediately.
+   */
+  lastSentAt = Number.NEGATIVE_INFINITY;
+
+  /**
+   * The last append carried this commit index. The leader does not quiesce until it has sent every follower
+   * a commit index that covers the whole log.
+   */
+  commitSent = 0;
+
+  /**
+   * Is true if the follower's last reply reported a recent stale read. Such a follower needs frequent
+   * heartbeats to keep its staleness bound low, so the leader does not quiesce.
+   */
+  readsStale = false;
+
+  /**
+   * The leader last received an append reply, a read confirmation reply or a snapshot pull from the follower
+   * at this time. It starts as the time at which tracking began.
+   */
+  lastSeenAt: number;
+
+  /**
+   * At this time `match` last advanced, a snapshot transfer started, or the follower pulled part of a
+   * snapshot. catch-up.ts uses it to stop throttling writes and retaining the WAL for a stalled follower.
+   */
+  lastProgressAt: number;
+
+  /**
+   * Is true while the leader, in the `probe` state, holds back further entries: an append is unanswered, or
+   * the follower rejects writes. Heartbeats continue, so a lost append does not stall replication.
+   */
+  probeOutstanding = false;
+
+  /**
+   * Is true if the follower's last reply said that it accepts no client writes, because its disk is full or
+   * it is behind with applying entries. The leader then offers it one entry per heartbeat.
+   */
+  rejectsWrites = false;
+
+  /**
+   * The follower had applied the log up to this index when it sent its last reply. A scrub uses it to find
+   * out whether the follower has reached the index that is being compared.
+   */
+  appliedIndex = 0;
+
+  /** Holds the follower's clock readings, which the leader echoes back to bound the follower's staleness. */
+  readonly clock = new FollowerClock();
+
+  /** Serves the snapshot that the follower is pulling. It is null if no snapshot is being transferred. */
+  sender: SnapshotSender | null = null;
+
+  /**
+   * For a learner, the leader's log ended at this index when tracking began. Entries up to this index count
+   * as a transfer, which is rate-limited if the replica is being moved. For a voter, the index is 0.
+   */
+  readonly transferUntil: number;
+
+  /**
+   * Is true if the transfer budget had no capacity for the next entries of that transfer. The leader then
+   * retries on every tick.
+   */
+  waitsForBudget = false;
+
+  /**
+   * The leader has reserved this many bytes of the transfer budget for the next append. It settles the
+   * difference from the actual size when it sends the entries.
+   */
+  reservedBytes = 0;
+
+  /** Lists the last index and the size of each append with unacknowledged entries, oldest first. */
+  #inFlight: { index: number; bytes: number }[] = [];
+
+  /**
+   * The appends in `#inFlight` add up to this many bytes. The leader stops sending entries while the sum is
+   * at or above `APPEND_IN_FLIGHT_BYTES_MAX`, which bounds the data that is queued for a slow follower.
+   */
+  inFlightBytes = 0;
+
+  constructor(replica: ReplicaName, isVoter: boolean, next: number, now: number) {
+    this.replica = replica;
+    this.isVoter = isVoter;
+    this.next = next;
+    this.resumeAt = next;
+    this.transferUntil = isVoter ? 0 : next - 1;
+    this.lastSeenAt = now;
+    this.lastProgressAt = now;
+  }
+
+  /** Takes note of entries sent up to `index`. */
+  recordSent(index: number, bytes: number): void {
+    this.#inFlight.push({ index, bytes });
+    this.inFlightBytes += bytes;
+    this.next = index + 1;
+  }
+
+  /** Takes note that everything up to `index` matches and is durable there. Returns whether that is news. */
+  acknowledge(index: number): boolean {
+    let done = 0;
+    while (done < this.#inFlight.length && this.#inFlight[done]!.index <= index) {
+      this.inFlightBytes -= this.#inFlight[done]!.bytes;
+      done++;
+    }
+    if (done > 0) this.#inFlight.splice(0, done);
+    if (index <= this.match) return false;
+    this.match = index;
+    this.resumeAt = index + 1;
+    if (this.next <= index) this.next = index + 1;
+    return true;
+  }
+
+  /** Starts again at `next` with one append at a time; by default where that is known to make sense. */
+  probe(next: number = this.resumeAt): void {
+    this.state = 'probe';
+    this.next = Math.max(next, this.match + 1);
+    this.resumeAt = this.next;
+    this.probeOutstanding = false;
+    this.#inFlight = [];
+    this.inFlightBytes = 0;
+  }
+
+  closeSender(): void {
+    this.sender?.close();
+    this.sender = null;
+  }
+
+  /** It holds all of the snapshot that it is sent. */
+  get hasSnapshot(): boolean {
+    return this.match >= (this.sender?.index ?? Number.POSITIVE_INFINITY);
+  }
+
+  /** Offers no more before the next heartbeat: it takes no writes now. */
+  pauseUntilHeartbeat(): void {
+    if (this.state !== 'replicate' && this.state !== 'probe') return;
+    this.probe(this.match + 1);
+    this.probeOutstanding = true;
+  }
+
+  /** Goes on after a matching answer. */
+  replicate(): void {
+    this.state = 'replicate';
+    this.probeOutstanding = false;
+    this.next = Math.max(this.next, this.match + 1);
+  }
+}
