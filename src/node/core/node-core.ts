@@ -35,6 +35,7 @@ import {
 import { HotKeyFinder, relayTargetOfReply, SaltPolicy } from './hot-keys/index.ts';
 import type { Leadership, NodeResources } from './leadership.ts';
 import { MemoryPressure } from './memory-pressure.ts';
+import { createHandle, OpenRequests } from './open-requests.ts';
 import { ReadViews, scanView, WatchLimiter } from './reads/index.ts';
 import type { ReplicaDriver } from './replica-driver.ts';
 import { ReplicaSet } from './replica-set.ts';
@@ -43,14 +44,7 @@ import { ScrubScheduler } from './scrub/index.ts';
 import { type StoreEffect, type StoreRead, StoreReadQueue, userKey } from './state/index.ts';
 import { type CoreStats, collectLeaderStats } from './stats.ts';
 import { DiskHeadroom, TransferBudget, WalHolds } from './transfers/index.ts';
-import {
-  checkClient,
-  checkRequest,
-  createHandle,
-  hasCrossPartitionKey,
-  OpenRequests,
-  partitionFor,
-} from './validation.ts';
+import { checkClient, checkRequest, hasCrossPartitionKey, partitionFor } from './validation.ts';
 
 /** Generations of one process run: boot * this + a counter, as a u32: 262,144 boots. Every snapshot attempt takes one. */
 export const GENERATIONS_PER_BOOT = 16_384;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { RequestHandle } from './host/host.ts';
-import { OpenRequests } from './validation.ts';
+import { OpenRequests } from './open-requests.ts';
 
 const handle = (connection: number, id: number, bytes = 10): RequestHandle => ({
   connection,

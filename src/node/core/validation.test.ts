@@ -7,7 +7,8 @@ import {
   IDEMPOTENCY_KEY_BYTES_MAX,
 } from '../../common/limits.ts';
 import type { BatchItem, Request } from '../../wire/protocol/messages.ts';
-import { checkRequest, requestBytes } from './validation.ts';
+import { requestBytes } from './open-requests.ts';
+import { checkRequest } from './validation.ts';
 
 const VALUE_MAX = 1024 * 1024;
 

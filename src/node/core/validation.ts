@@ -1,10 +1,11 @@
 /**
- * Whether a node lets a client's request in: it has to be well formed, and within the bounds of what the node holds open.
+ * Checks that a client's request is well formed, and finds its partition. open-requests.ts enforces the
+ * limits on the number and size of open requests.
  * Nothing is applied before every check has passed, so a refusal here is always `not_applied`.
  */
 
 import { asBuffer, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
-import { assert, RingkeepError } from '../../common/errors.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import { hashTag, partitionOf } from '../../common/hash.ts';
 import {
   BATCH_BYTES_MAX,
@@ -17,8 +18,6 @@ import {
   KEY_BYTES_MAX,
   KEY_BYTES_MIN,
   KEYSPACE_BYTES_MAX,
-  REQUEST_TIMEOUT_MS,
-  REQUEST_TIMEOUT_MS_MAX,
   SALT_COPIES_MAX,
   TTL_MS_MAX,
 } from '../../common/limits.ts';
@@ -27,14 +26,10 @@ import {
   type AckName,
   type BatchItem,
   batchBytes,
-  countCalls,
   dependsOnValue,
-  heldBytes,
   type Request,
   type SessionMark,
 } from '../../wire/protocol/index.ts';
-import type { RequestHandle } from './host/index.ts';
-import { pageBytes } from './reads/index.ts';
 import type { KeyOperation } from './replication/index.ts';
 
 const ACK_NAMES: ReadonlySet<AckName> = new Set(['ACK_LEADER', 'ACK_QUORUM', 'ACK_ALL', 'ACK_DEFAULT']);
@@ -265,107 +260,4 @@ export function partitionFor({ scan, watch, key }: Request, partitions: number):
 export function hasCrossPartitionKey({ batch, gets }: Request, home: number, partitions: number): boolean {
   if (gets?.keys.some((key) => partitionOf(key, partitions) !== home)) return true;
   return batch?.run === true && batch.items.some(({ key }) => partitionOf(key, partitions) !== home);
-}
-
-// ---------------------------------------------------------------- bounds
-
-/** The handle of a request that has come at `now`. */
-export function createHandle(
-  connection: number,
-  request: Request,
-  now: number,
-  valueBytesMax: number,
-): RequestHandle {
-  const timeoutMs = request.timeLeftMs > 0 ? request.timeLeftMs : REQUEST_TIMEOUT_MS;
-  const deadline = now + Math.min(timeoutMs, REQUEST_TIMEOUT_MS_MAX);
-  return {
-    connection,
-    id: request.id,
-    bytes: requestBytes(request, valueBytesMax),
-    deadline,
-    receivedAt: request.watch ? null : now,
-    calls: countCalls(request),
-  };
-}
-
-/**
- * What a request may make this node hold: its own bytes, for a scan the page that is being read for it, and for a touch the
- * value that it keeps.
- */
-export function requestBytes(request: Request, valueBytesMax: number): number {
-  const { scan, touch } = request;
-  const readBytes = (scan ? pageBytes(scan.bytesMax) : 0) + (touch ? valueBytesMax : 0);
-  return 64 + heldBytes(request) + readBytes;
-}
-
-/**
- * The client requests that this node holds open, over all connections: their number and bytes are bounded (G9), each is
- * answered once, and one that was cancelled or whose connection is gone is answered no more.
- * INVARIANT: a request is its handle, not its id: an id that is used again after a cancel gets no answer of its past.
- */
-export class OpenRequests {
-  readonly #connections = new Map<number, Map<number, RequestHandle>>();
-  readonly #countMax: number;
-  readonly #bytesMax: number;
-  #count = 0;
-  #bytes = 0;
-
-  constructor(countMax: number, bytesMax: number) {
-    this.#countMax = countMax;
-    this.#bytesMax = bytesMax;
-  }
-
-  get size(): number {
-    return this.#count;
-  }
-
-  /** Opens a request; false when a bound would be passed or the id is in use on that connection. */
-  open(handle: RequestHandle): boolean {
-    const { connection, id, bytes } = handle;
-    if (this.#count >= this.#countMax || this.#bytes + bytes > this.#bytesMax) return false;
-    let requests = this.#connections.get(connection);
-    if (requests === undefined) {
-      requests = new Map();
-      this.#connections.set(connection, requests);
-    }
-    if (requests.has(id)) return false;
-    requests.set(id, handle);
-    this.#count++;
-    this.#bytes += bytes;
-    return true;
-  }
-
-  /** How long the oldest one that is no watch has been open at `now`; null: there is none. */
-  oldestAgeMs(now: number): number | null {
-    let oldest = Number.POSITIVE_INFINITY;
-    for (const requests of this.#connections.values())
-      for (const { receivedAt } of requests.values()) oldest = Math.min(oldest, receivedAt ?? oldest);
-    return oldest > now ? null : now - oldest;
-  }
-
-  /** The open request with an id, if there is one. */
-  find(connection: number, id: number): RequestHandle | undefined {
-    return this.#connections.get(connection)?.get(id);
-  }
-
-  /** Closes a request; false when it is not open any more. */
-  close(handle: RequestHandle): boolean {
-    const requests = this.#connections.get(handle.connection);
-    if (requests === undefined || requests.get(handle.id) !== handle) return false;
-    requests.delete(handle.id);
-    if (requests.size === 0) this.#connections.delete(handle.connection);
-    this.#count--;
-    this.#bytes -= handle.bytes;
-    assert(this.#count >= 0 && this.#bytes >= 0, 'open requests are counted once');
-    return true;
-  }
-
-  /** Forgets everything of a connection. */
-  closeConnection(connection: number): void {
-    const requests = this.#connections.get(connection);
-    if (requests === undefined) return;
-    for (const { bytes } of requests.values()) this.#bytes -= bytes;
-    this.#count -= requests.size;
-    this.#connections.delete(connection);
-  }
 }
