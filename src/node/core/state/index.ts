@@ -66,9 +66,9 @@ export {
   keyToHex,
   lostKeyError,
 } from './lost-keys.ts';
-export { Machine, type MachineHooks, type MachineState, Outcomes } from './machine.ts';
+export { Machine, type MachineHooks, type MachineState } from './machine.ts';
 export { EXPIRY_ROW_BYTES, type ExpirySummary } from './new-expiries.ts';
-export { decodeEffects, type KeyEffect, outcomeRow } from './outcomes.ts';
+export { decodeEffects, type KeyEffect, Outcomes, outcomeRow } from './outcomes.ts';
 export { buildGetReply, damagedReadError, readError, toClientValue } from './read-replies.ts';
 export {
   checkRecoveredState,

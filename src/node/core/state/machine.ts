@@ -8,7 +8,7 @@
  * being read when its key was written is not kept.
  * It knows nothing of leaders and clients: results go to the `decided` hook.
  */
-import { asBuffer, NO_BYTES, readU64, toLatin1, writeU64 } from '../../../common/bytes.ts';
+import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
 import { DiskError } from '../../../common/disk/disk.ts';
 import { assert } from '../../../common/errors.ts';
 import { CLIENT_ID_BYTES } from '../../../common/limits.ts';
@@ -46,7 +46,7 @@ import {
 } from './layout.ts';
 import { entryOf, type ReplicaLog } from './log.ts';
 import { NewExpiries } from './new-expiries.ts';
-import { encodeOutcome, type KeyEffect, outcomeRow } from './outcomes.ts';
+import { encodeOutcome, type KeyEffect, type Outcomes, outcomeRow } from './outcomes.ts';
 import { Overlay } from './overlay.ts';
 import { PendingReads } from './pending-reads.ts';
 import { decodeResultRow, encodeResult, type WriteResult } from './result.ts';
@@ -560,57 +560,5 @@ export class Machine {
         done(result === 'damaged' ? null : result);
       },
     });
-  }
-}
-
-/** Which outcomes a copy of a partition has, and those that its store has not finished. */
-export class Outcomes {
-  /** Nothing is known of entries up to this index. */
-  since: number;
-  /** Rows of entries behind `forgotten`; an entry without one needs none. */
-  readonly #rows = new Map<number, Buffer>();
-  /** What was decided up to here is in the store alone. */
-  evictedIndex: number;
-
-  /** `index`: of the last entry that the store has applied; `covered`: what `coverage` had said in the store, null if nothing. */
-  constructor(index: number, covered: Uint8Array | null) {
-    const isComplete = covered !== null && readU64(asBuffer(covered), 8) === index;
-    this.since = isComplete ? readU64(asBuffer(covered), 0) : index;
-    this.evictedIndex = index;
-  }
-
-  /** What is told of the table with every batch, `through` the last entry in it. */
-  encodeCoverage(through: number): Buffer {
-    const bytes = Buffer.allocUnsafe(16);
-    writeU64(bytes, 0, this.since);
-    writeU64(bytes, 8, through);
-    return bytes;
-  }
-
-  /** Keeps the row of an entry that was decided. */
-  set(index: number, row: Buffer): void {
-    this.#rows.set(index, row);
-  }
-
-  /** Of an entry behind `forgotten`; null: it needs none. */
-  get(index: number): Buffer | null {
-    return this.#rows.get(index) ?? null;
-  }
-
-  /** The store has finished what was decided up to `index`, and nobody is read the entries from memory any more. */
-  evict(index: number): void {
-    if (index <= this.evictedIndex) return;
-    this.evictedIndex = index;
-    for (const rowIndex of this.#rows.keys()) {
-      if (rowIndex > index) return;
-      this.#rows.delete(rowIndex);
-    }
-  }
-
-  /** The WAL begins with this entry now. Returns whether there may be rows of earlier ones: nobody needs these any more. */
-  trim(first: number): boolean {
-    if (first - 1 <= this.since) return false;
-    this.since = first - 1;
-    return true;
   }
 }

@@ -9,8 +9,7 @@ import type { Command, Condition, KeyCommand } from './entry.ts';
 import { recordKey } from './idempotency.ts';
 import { decodeValue, storeKey, stripRowChecksum, TABLE_OUTCOMES, TABLE_VALUES } from './layout.ts';
 import { entryOf } from './log.ts';
-import { Outcomes } from './machine.ts';
-import { decodeEffects, outcomeRow } from './outcomes.ts';
+import { decodeEffects, Outcomes, outcomeRow } from './outcomes.ts';
 
 const NAMES = ['a', 'b', 'c'];
 const ALL: WatchFilter = { range: rangeOf('', { allKeyspaces: true }), keysOnly: false };

@@ -2,6 +2,8 @@
  * What entries have done, as far as the entries themselves do not say it, kept for those who watch: whether a condition held, what a counter came
  * to, what expired. Log and outcomes together are the history of a partition (changes.ts). The rows are a table of the store, written in the
  * same batch as the effects, in no snapshot and no scrub, since replicas differ in how far back theirs go.
+ * This file has the row codec and `Outcomes`, which tracks the range of entries that a replica has outcomes
+ * for and keeps the recent rows in memory.
  *
  *   row key  u64 BE index         row  per effect: u16 place of the command that says it | u16 0xffff, u32 key length, key,
  *                                      u32 length of what follows (0: the key is deleted), value row (layout.ts)
@@ -12,7 +14,7 @@
  * INVARIANT: where another build has applied entries meanwhile, `through` is not the applied index, and nothing before that is told any more.
  */
 
-import { asBuffer, NO_BYTES } from '../../../common/bytes.ts';
+import { asBuffer, NO_BYTES, readU64, writeU64 } from '../../../common/bytes.ts';
 import { decide, hasImplicitOutcome } from './apply.ts';
 import { type Entry, type KeyCommand, keyCommands, NO_CONDITION } from './entry.ts';
 import {
@@ -116,4 +118,56 @@ function effectOfCommand(command: KeyCommand, { index, epoch }: Entry): KeyEffec
   const blind = 'condition' in command ? { ...command, condition: NO_CONDITION } : command;
   const decision = decide(blind, index, epoch, null);
   return { key, stored: decision.kind === 'write' ? decision.stored : null };
+}
+
+/** Which outcomes a copy of a partition has, and those that its store has not finished. */
+export class Outcomes {
+  /** Nothing is known of entries up to this index. */
+  since: number;
+  /** Rows of entries behind `forgotten`; an entry without one needs none. */
+  readonly #rows = new Map<number, Buffer>();
+  /** What was decided up to here is in the store alone. */
+  evictedIndex: number;
+
+  /** `index`: of the last entry that the store has applied; `covered`: what `coverage` had said in the store, null if nothing. */
+  constructor(index: number, covered: Uint8Array | null) {
+    const isComplete = covered !== null && readU64(asBuffer(covered), 8) === index;
+    this.since = isComplete ? readU64(asBuffer(covered), 0) : index;
+    this.evictedIndex = index;
+  }
+
+  /** What is told of the table with every batch, `through` the last entry in it. */
+  encodeCoverage(through: number): Buffer {
+    const bytes = Buffer.allocUnsafe(16);
+    writeU64(bytes, 0, this.since);
+    writeU64(bytes, 8, through);
+    return bytes;
+  }
+
+  /** Keeps the row of an entry that was decided. */
+  set(index: number, row: Buffer): void {
+    this.#rows.set(index, row);
+  }
+
+  /** Of an entry behind `forgotten`; null: it needs none. */
+  get(index: number): Buffer | null {
+    return this.#rows.get(index) ?? null;
+  }
+
+  /** The store has finished what was decided up to `index`, and nobody is read the entries from memory any more. */
+  evict(index: number): void {
+    if (index <= this.evictedIndex) return;
+    this.evictedIndex = index;
+    for (const rowIndex of this.#rows.keys()) {
+      if (rowIndex > index) return;
+      this.#rows.delete(rowIndex);
+    }
+  }
+
+  /** The WAL begins with this entry now. Returns whether there may be rows of earlier ones: nobody needs these any more. */
+  trim(first: number): boolean {
+    if (first - 1 <= this.since) return false;
+    this.since = first - 1;
+    return true;
+  }
 }

@@ -22,7 +22,8 @@ import {
   TABLE_META,
   TABLE_OUTCOMES,
 } from './layout.ts';
-import { type MachineState, Outcomes } from './machine.ts';
+import type { MachineState } from './machine.ts';
+import { Outcomes } from './outcomes.ts';
 import { SaltSets } from './salt-sets.ts';
 
 const INITIAL_MARK: AppliedMark = { index: 0, epoch: 0, logTime: 0 };
