@@ -2,7 +2,8 @@
  * The defaults of acknowledgement, of the cluster and of keyspaces: a part of the cluster record, changed at an operator's
  * word. An order is remembered until the store has it; leaders hear of it by the push that follows.
  * INVARIANT: only what the store has confirmed is told to anybody.
- * Not here: what a level means, and who looks the default of a write up (src/node/core/replication/write-path.ts).
+ * Not here: what a level means, and who looks the default of a write up (src/node/core/replication/write-path.ts and
+ * commands.ts).
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { ACK_KEYSPACES_MAX, KEYSPACE_BYTES_MAX } from '../../common/limits.ts';

@@ -1,10 +1,11 @@
 /** The log protocol: a replica's state, its roles as follower and leader, and the way of a write from request to acknowledgement. */
 export { CatchUp } from './catch-up.ts';
 export { Checkpoints } from './checkpoints.ts';
+export type { KeyOperation } from './commands.ts';
 export { Expiry } from './expiry.ts';
 export { Follower } from './follower.ts';
 export { Leader } from './leader.ts';
 export { ReadIndex } from './read-index.ts';
 export { type LeaderRole, Replica, type ReplicaInit } from './replica.ts';
 export type { Proposal, WriteGate } from './write-gate.ts';
-export { type KeyOperation, WritePath } from './write-path.ts';
+export { WritePath } from './write-path.ts';

@@ -2,7 +2,7 @@
  * Where a write is taken and acknowledged: from a client's request to an entry in the leader's log (`propose`), and from its
  * decision back to the reply (`decided`), or to what its client is told when the leader is deposed (`end`). The level
  * decides when the reply leaves: `quorum` in `decided`; `leader`, which a failover may lose, and `all` in `acknowledgeFsynced`
- * (docs/internals/protocol.md, "Writes").
+ * (docs/internals/protocol.md, "Writes"). commands.ts translates the request into the entry's command.
  * INVARIANT: a request id has at most one undecided entry in this leader's log; a `leader` acknowledgement leaves only
  * for a blind write that is durable here, while a quorum has been heard from within the lease.
  */
@@ -17,29 +17,21 @@ import {
   SESSIONS_MAX,
 } from '../../../common/limits.ts';
 import { narrowBigInt } from '../../../common/text.ts';
-import type { AckLevel } from '../../../common/topology.ts';
-import type { BatchItem, ReceiptItem, Request } from '../../../wire/protocol/index.ts';
+import type { ReceiptItem, Request } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import {
   type Ack,
-  buildSubCounterIncrement,
-  type Command,
-  type Condition,
   dependsOnLostKey,
   type Entry,
-  fingerprintOf,
   type ItemResult,
   isBlind,
-  type KeyCommand,
   lostKeyError,
-  NO_CONDITION,
   type RequestId,
-  recordKey,
   userKey,
-  type WriteCommand,
   type WriteResult,
 } from '../state/index.ts';
 import type { WriteThrottle } from '../transfers/index.ts';
+import { buildCommand, resolveAck } from './commands.ts';
 import type { Leader } from './leader.ts';
 import type { Replica } from './replica.ts';
 import type { Proposal } from './write-gate.ts';
@@ -413,76 +405,4 @@ export class WritePath {
     this.#ackAllWaiters = [];
     this.#sessionTimeWaiters = [];
   }
-}
-
-// ---------------------------------------------------------------- from a request to a command
-
-/** What a request and an item of a batch have in common. */
-export type KeyOperation = Pick<Request, 'key' | 'condition' | 'put' | 'increment' | 'touch'> & {
-  readonly operation: Request['operation'] | BatchItem['operation'];
-};
-
-const ACKS: Record<AckLevel, Ack> = { ACK_LEADER: 'leader', ACK_QUORUM: 'quorum', ACK_ALL: 'all' };
-
-/** `keptMs`: how long idempotency keys are kept. */
-function buildCommand(request: Request, clock: number, retentionMs: number): Command {
-  const write = buildWriteCommand(request, clock);
-  const { idempotencyKey } = request;
-  if (idempotencyKey === undefined || idempotencyKey.byteLength === 0) return write;
-  const record = recordKey(idempotencyKey, request.keyspace, request.key);
-  return { kind: 'once', record, fingerprint: fingerprintOf(request), keptUntil: clock + retentionMs, write };
-}
-
-function buildWriteCommand(request: Request, clock: number): WriteCommand {
-  const { keyspace, operation, batch, key, increment } = request;
-  if (request.saltIn)
-    return buildSubCounterIncrement(request.saltSet!, userKey(keyspace, key), BigInt(increment!.delta));
-  if (operation !== 'batch') return buildKeyCommand(request, keyspace, clock);
-  return {
-    kind: 'batch',
-    items: batch!.items.map((item) => buildKeyCommand(item, keyspace, clock)),
-  };
-}
-
-/** What the fields of a request or of an item of a batch ask for. `clock`: the timestamp that the entry will have. */
-function buildKeyCommand(keyOperation: KeyOperation, keyspace: string, clock: number): KeyCommand {
-  const expiry = (ttlMs: number): number => (ttlMs === 0 ? 0 : clock + ttlMs);
-  const key = userKey(keyspace, keyOperation.key);
-  const condition = conditionOf(keyOperation.condition);
-  switch (keyOperation.operation) {
-    case 'put': {
-      const { codec, value, ttlMs } = keyOperation.put!;
-      return { kind: 'put', key, codec, expiresAt: expiry(ttlMs), value, condition };
-    }
-    case 'increment': {
-      const { delta, ttlMs } = keyOperation.increment!;
-      return { kind: 'increment', key, delta: BigInt(delta), expiresAt: expiry(ttlMs) };
-    }
-    case 'touch':
-      return { kind: 'touch', key, expiresAt: expiry(keyOperation.touch!.ttlMs), condition };
-    case 'check':
-      return { kind: 'check', key, condition };
-    default:
-      return { kind: 'delete', key, condition };
-  }
-}
-
-function conditionOf(condition: Request['condition']): Condition {
-  switch (condition?.kind) {
-    case 'CONDITION_ABSENT':
-      return { kind: 'absent' };
-    case 'CONDITION_EXISTS':
-      return { kind: 'exists' };
-    case 'CONDITION_VERSION':
-      return { kind: 'version', version: condition.version };
-    default:
-      return NO_CONDITION;
-  }
-}
-
-/** The level that a write asks for, or the default one; that is never below what tells the write's result. */
-function resolveAck({ ack, keyspace }: Request, command: Command, host: Host): Ack {
-  if (ack !== 'ACK_DEFAULT') return ACKS[ack];
-  const level = ACKS[host.defaultAck(keyspace)];
-  return level === 'leader' && !isBlind(command) ? 'quorum' : level;
 }
