@@ -5,7 +5,8 @@
 import { NO_BYTES } from '#src/common/bytes.ts';
 import { HOT_KEYS_MAX } from '#src/common/limits.ts';
 import { createRandom } from '#src/common/random.ts';
-import { HotKeyFinder, TopKeys } from '#src/node/core/hot-keys/finder.ts';
+import { HotKeyFinder } from '#src/node/core/hot-keys/finder.ts';
+import { TopKeys } from '#src/node/core/hot-keys/top-keys.ts';
 import type { Request } from '#src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '#src/wire/protocol/reads.ts';
 import { Zipfian } from '../workload/zipfian.ts';

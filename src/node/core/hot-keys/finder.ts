@@ -1,16 +1,17 @@
 /**
  * What a node is asked for most, always on: rates of all its partitions, and of the keys with the most operations, which are sampled where there
  * are many. Old operations count less and less: half after `HALF_LIFE_MS`.
+ * top-keys.ts counts the sampled keys.
  * INVARIANT: memory is bounded: `HOT_KEYS_MAX` keys, `SAMPLES_TOGETHER` samples, and two numbers for each partition that is asked for.
  * Cheap on purpose, since every operation passes here (docs/internals/hot-keys.md): what is looked at is put down, and counted with many others at a time, when
  * the processor has at hand what that takes.
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
-import { assert } from '../../../common/errors.ts';
 import { HOT_KEYS_MAX } from '../../../common/limits.ts';
 import type { Request } from '../../../wire/protocol/index.ts';
 import { splitUserKey, userKey } from '../state/index.ts';
+import { TopKeys } from './top-keys.ts';
 
 /** After so long, ms, an operation counts half; what is told are the rates of about the last half minute. */
 export const HALF_LIFE_MS = 10_000;
@@ -220,169 +221,4 @@ export class HotKeyFinder {
 /** One of how many operations is looked at: a power of two. */
 function sampleIntervalFor(perSecond: number): number {
   return Math.max(1, 2 ** Math.floor(Math.log2(Math.max(1, perSecond) / SAMPLES_PER_SECOND)));
-}
-
-/** A key and what was counted of it; halved as the sketch is. */
-export interface KeyCount {
-  readonly key: string;
-  readonly reads: number;
-  readonly writes: number;
-  /** Requests among them that only the leader answers by reading. */
-  readonly led: number;
-  /** What it may have had before it was counted. */
-  readonly error: number;
-}
-
-/**
- * The keys that are asked for most, in bounded memory: Space-Saving (Metwally, Agrawal, El Abbadi, "Efficient computation of frequent and
- * top-k elements in data streams", ICDT 2005). A key that is not among the counted ones takes the place of the one with the least count,
- * and inherits that count as its error.
- * INVARIANT: of `n` operations since the start (halvings included), no key with more than n / capacity is left out.
- * INVARIANT: what is told of a key is at most what there was, and at most `error` less.
- * The heap is lazy: a hit only counts; the order is put right when the least one is looked for. So hits are cheap, and many misses in a row
- * meet a heap that is in order.
- */
-export class TopKeys {
-  readonly #slots = new Map<string, number>();
-  readonly #keys: string[] = [];
-  readonly #reads: Float64Array;
-  readonly #writes: Float64Array;
-  readonly #leaderReads: Float64Array;
-  readonly #errors: Float64Array;
-  /** Slots, a heap by `ranks`. */
-  readonly #heap: Int32Array;
-  /** What the heap believes of each slot: the sum of its counts, or less. */
-  readonly #ranks: Float64Array;
-
-  /** `capacity`: keys that are counted, 1 or more. */
-  constructor(capacity: number) {
-    assert(capacity >= 1, 'keys are counted');
-    this.#reads = new Float64Array(capacity);
-    this.#writes = new Float64Array(capacity);
-    this.#leaderReads = new Float64Array(capacity);
-    this.#errors = new Float64Array(capacity);
-    this.#heap = new Int32Array(capacity);
-    this.#ranks = new Float64Array(capacity);
-  }
-
-  /** Counts operations on a key. */
-  add(key: string, reads: number, writes: number, led = 0): void {
-    const slot = this.#slots.get(key) ?? this.#admit(key);
-    this.#reads[slot]! += reads;
-    this.#writes[slot]! += writes;
-    this.#leaderReads[slot]! += led;
-  }
-
-  /** Time passes: everything counts half from now on. */
-  halve(): void {
-    for (const counts of [this.#reads, this.#writes, this.#leaderReads, this.#errors, this.#ranks])
-      for (let slot = 0; slot < this.#keys.length; slot += 1) counts[slot]! /= 2;
-  }
-
-  /** Returns the keys with the most operations that have certainly been there, at most `limit` of them, the first one first. */
-  top(limit: number): KeyCount[] {
-    const sums = this.#keys.map((_, slot) => this.#reads[slot]! + this.#writes[slot]!);
-    const slots = [...sums.keys()].sort((one, other) => sums[other]! - sums[one]!);
-    return slots.slice(0, limit).map((slot) => this.#countOf(slot));
-  }
-
-  /** Returns what was counted of a key; null: it is not among those that are. */
-  get(key: string): KeyCount | null {
-    const slot = this.#slots.get(key);
-    if (slot === undefined) return null;
-    return this.#countOf(slot);
-  }
-
-  /** Returns the operations of the key with the most. */
-  maxCount(): number {
-    let max = 0;
-    for (let slot = 0; slot < this.#keys.length; slot += 1)
-      max = Math.max(max, this.#reads[slot]! + this.#writes[slot]!);
-    return max;
-  }
-
-  /** Returns the requests of the key with the most that only the leader answers. */
-  maxLeaderReads(): number {
-    let max = 0;
-    for (let slot = 0; slot < this.#keys.length; slot += 1) max = Math.max(max, this.#leaderReads[slot]!);
-    return max;
-  }
-
-  #countOf(slot: number): KeyCount {
-    return {
-      ...{ key: this.#keys[slot]!, reads: this.#reads[slot]!, writes: this.#writes[slot]! },
-      ...{ led: this.#leaderReads[slot]!, error: this.#errors[slot]! },
-    };
-  }
-
-  #admit(key: string): number {
-    const keys = this.#keys;
-    const heap = this.#heap;
-    const slots = this.#slots;
-    if (keys.length < heap.length) {
-      const slot = keys.length;
-      keys.push(key);
-      slots.set(key, slot);
-      heap[slot] = slot;
-      // It has nothing yet.
-      this.#siftUp(slot);
-      return slot;
-    }
-    const slot = this.#findMinSlot();
-    slots.delete(keys[slot]!);
-    slots.set(key, slot);
-    keys[slot] = key;
-    this.#errors[slot] = this.#ranks[slot]!;
-    this.#reads[slot] = 0;
-    this.#writes[slot] = 0;
-    this.#leaderReads[slot] = 0;
-    return slot;
-  }
-
-  #sumOf(slot: number): number {
-    return this.#reads[slot]! + this.#writes[slot]! + this.#errors[slot]!;
-  }
-
-  /** Returns the slot with the least sum. */
-  #findMinSlot(): number {
-    for (;;) {
-      const slot = this.#heap[0]!;
-      const sum = this.#sumOf(slot);
-      if (this.#ranks[slot] === sum) return slot;
-      this.#ranks[slot] = sum;
-      this.#siftDown(0);
-    }
-  }
-
-  #siftDown(from: number): void {
-    const heap = this.#heap;
-    const ranks = this.#ranks;
-    const size = this.#keys.length;
-    const slot = heap[from]!;
-    const rank = ranks[slot]!;
-    let at = from;
-    for (;;) {
-      let child = 2 * at + 1;
-      if (child >= size) break;
-      if (child + 1 < size && ranks[heap[child + 1]!]! < ranks[heap[child]!]!) child += 1;
-      if (ranks[heap[child]!]! >= rank) break;
-      heap[at] = heap[child]!;
-      at = child;
-    }
-    heap[at] = slot;
-  }
-
-  #siftUp(from: number): void {
-    const heap = this.#heap;
-    const ranks = this.#ranks;
-    const slot = heap[from]!;
-    let at = from;
-    while (at > 0) {
-      const parent = (at - 1) >> 1;
-      if (ranks[heap[parent]!]! <= ranks[slot]!) break;
-      heap[at] = heap[parent]!;
-      at = parent;
-    }
-    heap[at] = slot;
-  }
 }

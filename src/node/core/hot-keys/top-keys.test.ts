@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { createRandom } from '../../../common/random.ts';
-import { TopKeys } from './finder.ts';
+import { TopKeys } from './top-keys.ts';
 
 it('counts exactly while there is room', () => {
   const sketch = new TopKeys(3);
