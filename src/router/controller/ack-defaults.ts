@@ -2,8 +2,8 @@
  * The defaults of acknowledgement, of the cluster and of keyspaces: a part of the cluster record, changed at an operator's
  * word. An order is remembered until the store has it; leaders hear of it by the push that follows.
  * INVARIANT: only what the store has confirmed is told to anybody.
- * Not here: what a level means, and who looks the default of a write up (src/node/core/replication/write-path.ts and
- * commands.ts).
+ * Not here: what a level means (src/node/core/replication/write-path.ts), and the lookup of the default for
+ * a write (src/node/core/replication/commands.ts).
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { ACK_KEYSPACES_MAX, KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
