@@ -158,7 +158,7 @@ export const CLIENT_OPERATION_BYTES_MAX = 64 * 1024 * 1024;
 export const STREAM_IN_FLIGHT_MAX = 2048;
 /** Unread reply bytes of one stream before its requests are no longer read. */
 export const STREAM_REPLY_BYTES_MAX = 4 * 1024 * 1024;
-/** Period over which what connections have open is averaged, ms (wire/server/admission.ts); what a router counts for. */
+/** Period over which what connections have open is averaged, ms (wire/server/fair-shares.ts); what a router counts for. */
 export const SHARE_PERIOD_MS = 125;
 export const ROUTER_SHARE_WEIGHT = 8;
 /** Bytes of one stream's requests that wait for its share before it is no longer read. */

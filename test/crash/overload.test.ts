@@ -1,7 +1,7 @@
 /**
  * Clients that send without reading, and clients that flood without regard for credit, against eight ordinary ones:
  * memory stays bounded (G9), no ordinary operation fails, and what is refused says so and is not applied.
- * src/wire/server/admission.test.ts checks each client's share, and `npm run bench:overload` measures the throughput that is left.
+ * src/wire/server/fair-shares.test.ts checks each client's share, and `npm run bench:overload` measures the throughput that is left.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';

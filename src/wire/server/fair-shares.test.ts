@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { FairShares, type Share, type Ticket, unitsOf } from './admission.ts';
+import { FairShares, type Share, type Ticket, unitsOf } from './fair-shares.ts';
 
 const PERIOD_MS = 100;
 
