@@ -31,17 +31,11 @@ import type { ServerContext } from './context.ts';
 import { FramedServerCall } from './framed-server-call.ts';
 import { type Guard, isMemberConnection } from './guard.ts';
 import { Port } from './port.ts';
+import { serveAttach, serveSubscribe, serveWatch } from './push-streams.ts';
+import { gateOf, readGates } from './read-gate.ts';
+import { ServerRequestStream } from './request-stream.ts';
 import { StandardServices } from './standard-services.ts';
-import {
-  type Call,
-  type Gate,
-  gateOf,
-  readGates,
-  ServerRequestStream,
-  serveAttach,
-  serveSubscribe,
-  serveWatch,
-} from './streams.ts';
+import type { Call, Gate } from './streams.ts';
 import { UnaryMethods } from './unary.ts';
 
 export interface ServerOptions {

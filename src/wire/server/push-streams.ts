@@ -1,0 +1,148 @@
+/**
+ * The server's ends of the three streams that push messages to nodes and watchers: Replication.Subscribe,
+ * TopologyService.Watch and Control.Attach.
+ * INVARIANT: the policy is told to, and believed of, nobody but nodes and routers that have shown their certificates.
+ * INVARIANT: a stream whose reader is slow costs at most its bound: replication and control are refused (`push` and
+ * `send` return false; the protocols above send again), a watcher is ended and comes back for the full topology.
+ */
+import { RingkeepError } from '../../common/errors.ts';
+import { PROTOCOL_MAX } from '../../common/limits.ts';
+import { stripAccess, type Topology } from '../../common/topology.ts';
+import {
+  type AttachSink,
+  type ControlHandler,
+  type ControllerMessage,
+  type ControllerPart,
+  downgradeMessage,
+  makeHello,
+  type NodeMessage,
+  type Peer,
+  type PeerBatch,
+  type PeerMessage,
+  type ReplicationHandler,
+  type StreamHandle,
+  sizeOfControllerPart,
+  sizeOfPeerMessage,
+  sizeOfTopology,
+  type TopologyHandler,
+  type TopologyMessage,
+} from '../protocol/index.ts';
+import { overloaded } from './bounds.ts';
+import { type ServerContext, whenAdmitted } from './context.ts';
+import { isMember } from './guard.ts';
+import { type Call, ServerStream } from './streams.ts';
+
+/** Serves Replication.Subscribe: a node is pushed what we have for it. `onEnd` is told when the stream is over. */
+export function serveSubscribe(
+  call: Call<PeerBatch>,
+  context: ServerContext,
+  handler: ReplicationHandler,
+  onEnd: () => void,
+): StreamHandle {
+  const stream = new ServerStream<PeerMessage, PeerBatch>(call, context, {
+    name: 'Replication/Subscribe',
+    sizeOf: sizeOfPeerMessage,
+    compose: (messages) => ({ welcome: null, failure: null, messages }),
+    bytesMax: Number.POSITIVE_INFINITY,
+    onEnd,
+  });
+  stream.acceptReader((peer, welcome) => {
+    stream.writeWelcome(welcome);
+    const isOlder = peer.protocol < PROTOCOL_MAX;
+    const push = (messages: PeerMessage[]): boolean => {
+      // The bound is looked at once per call: all or none.
+      if (stream.ended || stream.bufferedBytes > context.limits.peerBytesMax) return false;
+      for (const message of messages) {
+        const downgraded = isOlder ? downgradeMessage(peer.protocol, message) : message;
+        if (downgraded !== null) stream.outbox.push(downgraded);
+      }
+      return true;
+    };
+    return handler.onSubscribe(peer, Object.assign(stream, { push }));
+  });
+  return stream;
+}
+
+function redactPolicyFor<T extends Topology | null>({ caller }: Peer, topology: T): T {
+  return isMember(caller) ? topology : stripAccess(topology);
+}
+
+/** Serves TopologyService.Watch. `onEnd` is told when the stream is over. */
+export function serveWatch(
+  call: Call<TopologyMessage>,
+  context: ServerContext,
+  handler: TopologyHandler,
+  onEnd: () => void,
+): StreamHandle {
+  const stream = new ServerStream<Topology, TopologyMessage>(call, context, {
+    name: 'TopologyService/Watch',
+    sizeOf: sizeOfTopology,
+    compose: (items) => ({ topology: items[0] ?? null, failure: null }),
+    bytesMax: context.limits.pushBytesMax,
+    messageItems: 1,
+    onEnd,
+  });
+  const sendTo =
+    (peer: Peer) =>
+    (topology: Topology): void => {
+      if (stream.ended || stream.outbox.push(redactPolicyFor(peer, topology))) return;
+      // What is queued would not be read either.
+      stream.outbox.close();
+      stream.fail(overloaded('the watcher does not read'));
+    };
+  stream.acceptReader((peer) => handler.onWatch(peer, Object.assign(stream, { send: sendTo(peer) })));
+  return stream;
+}
+
+const NO_CONTROL: ControllerMessage = {
+  welcome: null,
+  failure: null,
+  topology: null,
+  seals: [],
+  prepares: [],
+  addressCheck: null,
+};
+
+/** Serves Control.Attach: a node and its controller. `onEnd` is told when the stream is over. */
+export function serveAttach(
+  call: Call<ControllerMessage>,
+  context: ServerContext,
+  handler: ControlHandler,
+  onEnd: () => void,
+): StreamHandle {
+  const stream = new ServerStream<ControllerPart, ControllerMessage, AttachSink>(call, context, {
+    name: 'Control/Attach',
+    sizeOf: sizeOfControllerPart,
+    compose: (items) => ({ ...NO_CONTROL, ...items[0] }),
+    bytesMax: context.limits.pushBytesMax,
+    messageItems: 1,
+    onEnd,
+  });
+  const receive = (message: NodeMessage): void => {
+    if (stream.sink !== undefined) return stream.sink.onMessage(message);
+    const { hello, register, reports, topology } = message;
+    stream.accept(hello, (peer, welcome) => {
+      if (register === null || peer.hello.role !== 'node')
+        throw new RingkeepError('INVALID_ARGUMENT', 'a node registers with its first message');
+      stream.writeWelcome(welcome);
+      const send = (part: ControllerPart): boolean =>
+        stream.outbox.push(
+          part.topology ? { ...part, topology: redactPolicyFor(peer, part.topology) } : part,
+        );
+      return handler.onAttach(
+        peer,
+        { register, reports, topology: redactPolicyFor(peer, topology) },
+        Object.assign(stream, { send }),
+      );
+    });
+  };
+  // A node's first message may be very large once it is decoded: its certificate is looked at before.
+  whenAdmitted(
+    context,
+    ['Control/Attach', call, makeHello({ role: 'node' })],
+    () => {},
+    (error) => stream.fail(error),
+  );
+  stream.read(receive, () => stream.close());
+  return stream;
+}

@@ -1,0 +1,239 @@
+/**
+ * The server's end of KeyValue.Session, the stream on which clients and routers send requests. It passes
+ * requests, cancels and credits to the handler, sends the replies, and stops reading under backpressure.
+ * admission.ts decides when each request starts.
+ */
+import { RingkeepError } from '../../common/errors.ts';
+import type { RouterRecord } from '../../common/topology.ts';
+import {
+  type ClientMessage,
+  type KeyValueHandler,
+  type Peer,
+  type Reply,
+  type ReplyStream,
+  type Request,
+  type RequestSink,
+  type ServerMessage,
+  sizeOfReply,
+  sizeOfRouters,
+  toFailure,
+  type Welcome,
+} from '../protocol/index.ts';
+import { StreamAdmission } from './admission.ts';
+import { overloaded } from './bounds.ts';
+import type { ServerContext } from './context.ts';
+import { type Call, type Gate, ServerStream } from './streams.ts';
+
+/** One client's message must not keep the process from its heartbeats: the rest of it has to wait for the next turn. */
+const TURN_REQUESTS_MAX = 512;
+
+/** What is said beside replies: goaway, or else the routers, which are taken out as they leave. */
+interface Notice {
+  readonly goaway: boolean;
+  routers: readonly RouterRecord[];
+}
+
+type ReplyItem = Reply | Notice;
+
+function composeReplies(items: ReplyItem[]): ServerMessage {
+  const message: ServerMessage = { welcome: null, replies: [], goaway: false, failure: null };
+  for (const item of items) {
+    if (!('goaway' in item)) message.replies.push(item);
+    else if (item.goaway) message.goaway = true;
+    else [message.routers, item.routers] = [item.routers, []];
+  }
+  return message;
+}
+
+/** Serves KeyValue.Session: hands requests to the handler as they are admitted, and its replies to the client. */
+export class ServerRequestStream implements ReplyStream {
+  readonly #gate: Gate;
+  readonly #requests: StreamAdmission;
+  readonly #stream: ServerStream<ReplyItem, ServerMessage, RequestSink>;
+  /** Requests that may be handed on before the event loop has turned, and whether that is awaited. */
+  #turnBudget = TURN_REQUESTS_MAX;
+  #resuming = false;
+  #halfClosed = false;
+  #goawaySent = false;
+  /** In the outbox while it has routers, so that a client which does not read costs one list. */
+  readonly #routersNotice: Notice = { goaway: false, routers: [] };
+
+  /** `onEnd` is told when the stream is over. */
+  constructor(
+    call: Call<ServerMessage>,
+    gate: Gate,
+    context: ServerContext,
+    handler: KeyValueHandler,
+    onEnd: () => void,
+  ) {
+    this.#gate = gate;
+    this.#requests = new StreamAdmission(
+      context.limits,
+      context.load,
+      call.getPeer(),
+      () => this.bufferedBytes,
+    );
+    this.#stream = new ServerStream<ReplyItem, ServerMessage, RequestSink>(call, context, {
+      name: 'KeyValue/Session',
+      gate,
+      sizeOf: (item) => ('goaway' in item ? 4 + sizeOfRouters(item.routers) : sizeOfReply(item)),
+      compose: composeReplies,
+      bytesMax: Number.POSITIVE_INFINITY,
+      onMessageWritten: () => {
+        this.#applyBackpressure();
+        if (this.#requests.mayResume(performance.now())) this.#resumeSoon();
+      },
+      onEnd: () => {
+        this.#requests.close(performance.now());
+        this.#applyBackpressure();
+        onEnd();
+      },
+    });
+    this.#stream.read(
+      (message: ClientMessage) => this.#receive(message, handler),
+      () => {
+        this.#halfClosed = true;
+        this.#closeWhenDone();
+      },
+    );
+  }
+
+  get bufferedBytes(): number {
+    return this.#stream.bufferedBytes;
+  }
+
+  /** No request waits for its end mark and every reply has left. */
+  get idle(): boolean {
+    return this.#requests.size === 0 && this.#stream.bufferedBytes === 0;
+  }
+
+  reply(replies: Reply[]): void {
+    const now = performance.now();
+    for (const reply of replies) {
+      if (!this.#requests.isStarted(reply.id)) continue;
+      const refusal = this.#requests.checkReply(reply);
+      if (refusal !== null || reply.end) this.#requests.end(reply, now);
+      if (refusal !== null) this.#end(reply.id, refusal);
+      else this.#stream.outbox.pushUnbounded(reply);
+    }
+    this.#applyBackpressure();
+    if (this.#requests.mayResume(now)) this.#resumeSoon();
+    this.#closeWhenDone();
+  }
+
+  /** Hands on what waited for the stream's share, as far as that goes now. */
+  resume(): void {
+    const now = performance.now();
+    const { sink } = this.#stream;
+    if (sink === undefined || this.#stream.ended || !this.#requests.mayResume(now)) return;
+    const { requests, credits, expired } = this.#requests.resume(now, this.#turnBudget);
+    this.#turnBudget -= requests.length;
+    for (const id of expired) this.#end(id, overloaded('the time ran out before its turn'));
+    if (requests.length > 0) sink.onRequests(requests);
+    if (credits.length > 0 && !this.#stream.ended) sink.onCredits(credits);
+    if (this.#turnBudget < TURN_REQUESTS_MAX) this.#resumeSoon();
+    this.#applyBackpressure();
+    this.#closeWhenDone();
+  }
+
+  /** The handler is not called from inside a call of its own. */
+  #resumeSoon(): void {
+    if (this.#resuming) return;
+    this.#resuming = true;
+    setImmediate(() => {
+      this.#resuming = false;
+      this.#turnBudget = TURN_REQUESTS_MAX;
+      this.resume();
+    });
+  }
+
+  #closeWhenDone(): void {
+    if (this.#halfClosed && this.#requests.size === 0) this.#stream.close();
+  }
+
+  sendRouters(routers: readonly RouterRecord[]): void {
+    const isQueued = this.#routersNotice.routers.length > 0;
+    this.#routersNotice.routers = routers;
+    if (!isQueued) this.#stream.outbox.pushUnbounded(this.#routersNotice);
+  }
+
+  goaway(): void {
+    if (this.#goawaySent) return;
+    this.#goawaySent = true;
+    this.#stream.outbox.pushUnbounded({ goaway: true, routers: [] });
+  }
+
+  fail(error: RingkeepError): void {
+    this.#stream.fail(error);
+  }
+
+  close(): void {
+    this.#stream.close();
+  }
+
+  #receive(message: ClientMessage, handler: KeyValueHandler): void {
+    const stream = this.#stream;
+    if (stream.sink === undefined) {
+      const open = (peer: Peer, welcome: Welcome): RequestSink => {
+        stream.writeWelcome(welcome);
+        if (peer.hello.role === 'router') this.#requests.widenForRouter(peer.remote);
+        return handler.onStream(peer, this);
+      };
+      stream.accept(message.hello, open, () => this.#receive({ ...message, hello: null }, handler));
+    } else if (message.hello !== null) stream.fail(new RingkeepError('INVALID_ARGUMENT', 'a second hello'));
+    else {
+      this.#dispatch(message, stream.sink);
+      this.#applyBackpressure();
+    }
+  }
+
+  #dispatch(message: ClientMessage, sink: RequestSink): void {
+    const accepted: Request[] = [];
+    const now = performance.now();
+    for (const request of message.requests) {
+      if (this.#requests.has(request.id)) {
+        this.#stream.fail(new RingkeepError('INVALID_ARGUMENT', `request id ${request.id} is still open`));
+        return;
+      }
+      const refusal = this.#requests.overloadReason(request, now);
+      if (refusal !== '') this.#end(request.id, overloaded(refusal));
+      else if (this.#turnBudget > 0 && this.#requests.mayStart(request, now)) {
+        this.#turnBudget -= 1;
+        this.#requests.start(request, now);
+        accepted.push(request);
+      } else this.#requests.wait(request, now);
+    }
+    if (accepted.length > 0) sink.onRequests(accepted);
+    if (this.#turnBudget < TURN_REQUESTS_MAX) this.#resumeSoon();
+    this.#handleCancels(message.cancels, sink);
+    if (message.credits.length === 0 || this.#stream.ended) return;
+    const credits = message.credits.filter(
+      (credit) => !this.#requests.credit(credit) && this.#requests.isStarted(credit.id),
+    );
+    if (credits.length > 0) sink.onCredits(credits);
+  }
+
+  #handleCancels(ids: readonly number[], sink: RequestSink): void {
+    if (ids.length === 0 || this.#stream.ended) return;
+    const started: number[] = [];
+    const now = performance.now();
+    for (const id of ids) {
+      if (this.#requests.withdraw(id, now))
+        this.#end(id, new RingkeepError('CANCELLED', 'cancelled by the client'));
+      else if (this.#requests.isStarted(id)) started.push(id);
+    }
+    if (started.length > 0) sink.onCancels(started);
+    this.#closeWhenDone();
+  }
+
+  /** Ends a request with an error that is not the handler's. */
+  #end(id: number, error: RingkeepError): void {
+    this.#stream.outbox.pushUnbounded({ id, end: true, result: 'failure', failure: toFailure(error) });
+  }
+
+  /** Counts what is held, and reads on or not; called whenever a reason may have changed. */
+  #applyBackpressure(): void {
+    if (this.#requests.account()) this.#gate.open();
+    else this.#gate.close();
+  }
+}
