@@ -8,6 +8,8 @@
 import type { Outcome, RingkeepError } from '../../common/errors.ts';
 import {
   type GetOperation,
+  isDeduplicatedOperation,
+  isWriteOperation,
   nodeOfView,
   type Rows,
   type ScanOperation,
@@ -103,11 +105,10 @@ export class Operation implements SequencedWrite, AnsweredOperation {
   constructor(spec: OperationSpec) {
     this.spec = spec;
     this.deadline = spec.deadline;
-    this.isWrite =
-      spec.kind !== 'get' && spec.kind !== 'gets' && spec.kind !== 'scan' && spec.kind !== 'watch';
+    this.isWrite = isWriteOperation(spec.kind);
     this.range = spec.scan ?? spec.watch;
     this.viewNode = spec.scan === null ? '' : nodeOfView(spec.scan.view ?? '');
-    this.isDeduplicated = this.isWrite && spec.kind !== 'salt';
+    this.isDeduplicated = isDeduplicatedOperation(spec.kind);
     this.isReplicaRead = spec.level !== 'READ_LINEARIZABLE';
     this.isSpreadable =
       spec.kind === 'get'

@@ -27,6 +27,7 @@ import {
   type BatchItem,
   batchBytes,
   dependsOnValue,
+  isDeduplicatedOperation,
   type Request,
   type SessionMark,
 } from '../../wire/protocol/index.ts';
@@ -113,11 +114,9 @@ function checkRange({ scan, watch, keyspace }: Request): RingkeepError | null {
   return watch && !isNonNegativeInteger(watch.after) ? invalidArgument('indexes start at 1') : null;
 }
 
-const UNSEQUENCED = new Set<Request['operation']>(['get', 'gets', 'scan', 'watch', 'salt']);
-
 /** Whether a request has a place in a deduplication session: neither reads have, nor what can be repeated. */
 function isDeduplicated({ operation }: Request): boolean {
-  return !UNSEQUENCED.has(operation);
+  return isDeduplicatedOperation(operation);
 }
 
 /** Checks who asks; null when that is well formed. */

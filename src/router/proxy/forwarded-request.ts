@@ -7,7 +7,13 @@
  */
 import type { ErrorCode, Outcome } from '../../common/errors.ts';
 import { OVERLOADED_RETRY_AFTER_MS } from '../../common/limits.ts';
-import { type Failure, NO_DETAILS, type Reply, type Request } from '../../wire/protocol/index.ts';
+import {
+  type Failure,
+  isWriteOperation,
+  NO_DETAILS,
+  type Reply,
+  type Request,
+} from '../../wire/protocol/index.ts';
 import type { Bound, RequestCounters } from './request-counters.ts';
 import type { Route } from './routing.ts';
 
@@ -78,7 +84,7 @@ export function targetPartition({
 
 /** Returns whether the request can change anything. */
 export function isWrite({ operation }: Request): boolean {
-  return operation !== 'get' && operation !== 'gets' && operation !== 'scan' && operation !== 'watch';
+  return isWriteOperation(operation);
 }
 
 /** Transfers the request's bytes, so that keeping it does not keep the whole message that it came in. */

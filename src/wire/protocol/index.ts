@@ -7,6 +7,7 @@ export * from './handshake.ts';
 export * from './hot-figures.ts';
 export * from './hot-totals.ts';
 export * from './messages.ts';
+export * from './operations.ts';
 export * from './packed-rows.ts';
 export * from './read-view-id.ts';
 export * from './reads.ts';

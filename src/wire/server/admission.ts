@@ -29,6 +29,7 @@ import {
   type Request,
   sizeOfReply,
   sizeOfRequest,
+  usesReplyBudget,
 } from '../protocol/index.ts';
 import { overloaded, type StreamLimits } from './bounds.ts';
 import { FairShares, type Share, type Ticket, unitsOf } from './fair-shares.ts';
@@ -87,10 +88,6 @@ interface ResumeResult {
   readonly credits: Credit[];
   /** Ids of those whose time ran out here. */
   readonly expired: number[];
-}
-
-function isRead({ operation }: Request): boolean {
-  return operation === 'get' || operation === 'gets' || operation === 'scan';
 }
 
 function unitsOfRequest(request: Request): number {
@@ -187,7 +184,10 @@ export class StreamAdmission {
   }
 
   #hasCapacity(request: Request, now: number): boolean {
-    return this.#share.mayStart(now) && (!isRead(request) || this.#replyBudget.mayStart(this.#unreadBytes()));
+    return (
+      this.#share.mayStart(now) &&
+      (!usesReplyBudget(request.operation) || this.#replyBudget.mayStart(this.#unreadBytes()))
+    );
   }
 
   /** Opens a request that is handed on now. */
@@ -198,7 +198,7 @@ export class StreamAdmission {
 
   #begin(request: Request, now: number): void {
     this.#started.set(request.id, this.#share.start(unitsOfRequest(request), now));
-    if (!isRead(request)) return;
+    if (!usesReplyBudget(request.operation)) return;
     this.#reads.add(request.id);
     this.#replyBudget.reserve();
   }

@@ -1,0 +1,45 @@
+/**
+ * The one table that classifies request operations, for the client, the router, the wire server and the node.
+ * INVARIANT: a decoded request may have no operation, whatever its type says. The functions here do not throw
+ * for it: they classify it as a deduplicated write, and the node rejects it as invalid.
+ */
+import type { Request } from './messages.ts';
+
+type OperationName = Request['operation'];
+
+interface OperationTraits {
+  /** The operation can change state, so its outcome is unknown if the reply is lost. */
+  readonly write: boolean;
+  /** The operation carries a sequence of a deduplication session. A `salt` is safe to repeat without one. */
+  readonly deduplicated: boolean;
+  /** The server reserves reply budget for the operation. A `watch` mostly waits, so it reserves none. */
+  readonly replyBudget: boolean;
+}
+
+const OPERATIONS: Readonly<Record<OperationName, OperationTraits>> = {
+  get: { write: false, deduplicated: false, replyBudget: true },
+  gets: { write: false, deduplicated: false, replyBudget: true },
+  scan: { write: false, deduplicated: false, replyBudget: true },
+  watch: { write: false, deduplicated: false, replyBudget: false },
+  salt: { write: true, deduplicated: false, replyBudget: false },
+  put: { write: true, deduplicated: true, replyBudget: false },
+  delete: { write: true, deduplicated: true, replyBudget: false },
+  increment: { write: true, deduplicated: true, replyBudget: false },
+  touch: { write: true, deduplicated: true, replyBudget: false },
+  batch: { write: true, deduplicated: true, replyBudget: false },
+};
+
+/** Returns whether the operation can change state. */
+export function isWriteOperation(operation: OperationName): boolean {
+  return OPERATIONS[operation]?.write ?? true;
+}
+
+/** Returns whether the operation takes effect at most once, under a sequence of a deduplication session. */
+export function isDeduplicatedOperation(operation: OperationName): boolean {
+  return OPERATIONS[operation]?.deduplicated ?? true;
+}
+
+/** Returns whether the server reserves part of the stream's reply budget for the operation. */
+export function usesReplyBudget(operation: OperationName): boolean {
+  return OPERATIONS[operation]?.replyBudget ?? false;
+}
