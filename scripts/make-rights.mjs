@@ -8,14 +8,14 @@ import { CALLS, ORDERS } from '../src/wire/auth/rules.ts';
 const PAGE = join(import.meta.dirname, '../docs/SECURITY.md');
 const BETWEEN = /(?<=<!-- made by `npm run docs:rights` -->\n)[\s\S]*(?=<!-- end -->)/;
 const NEEDS = {
-  nothing: 'nothing',
-  'signed in': 'to sign in',
-  'by request': 'what each request needs',
-  'by order': 'what the order needs',
+  none: 'nothing',
+  authenticated: 'to sign in',
+  'per request': 'what each request needs',
+  'per command': 'what the order needs',
   'administer keyspace': 'administer, of the keyspace or cluster that is set',
   administer: 'administer, of the cluster',
   never: 'no user may',
-  oneself: 'to ask about themselves; else administer, of the cluster',
+  self: 'to ask about themselves; else administer, of the cluster',
   password: 'to sign in with their password, for themselves; else administer, of the cluster',
 };
 

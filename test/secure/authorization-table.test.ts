@@ -52,15 +52,15 @@ const nameOf = ({ path }: Method): string => path.slice(path.lastIndexOf('.') + 
 function expected(call: string, who: Who): Verdict {
   const rule: CallRule | undefined = CALLS[call];
   if (rule === undefined) throw new Error(`${call} is not in the table`);
-  if (rule.user === 'nothing') return 'allowed';
+  if (rule.user === 'none') return 'allowed';
   // There nothing but the certificate is looked at.
   if (call === 'Control/Attach' && who.kind !== 'node') return 'UNAUTHENTICATED';
   if (who.kind === 'stranger') return 'UNAUTHENTICATED';
   const has = (right: Right) => who.rights?.includes(right) === true;
   const ofUser = {
-    'signed in': true,
-    'by order': true,
-    'by request': REQUESTS[call.split('/')[1]!]?.[1].every(has),
+    authenticated: true,
+    'per command': true,
+    'per request': REQUESTS[call.split('/')[1]!]?.[1].every(has),
     'administer keyspace': has('administer'),
     administer: has('administer') && !who.ofKeyspace,
     never: false,

@@ -252,8 +252,8 @@ describe('a controller at rest', () => {
 });
 
 describe('the store', () => {
-  it.each(['lost', 'landed'] as const)(
-    'survives writes that end unknown and %s, without repeating one',
+  it.each(['unknown-not-applied', 'unknown-applied'] as const)(
+    'survives writes that end %s, without repeating one',
     (how) => {
       const cluster = settledCluster(4);
       let count = 0;

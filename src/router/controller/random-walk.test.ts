@@ -126,7 +126,8 @@ class Walk {
 
   private upsetStore(): void {
     const { random } = this;
-    this.cluster.store.script = () => (['ok', 'ok', 'lost', 'landed'] as const)[random.integer(4)]!;
+    this.cluster.store.script = () =>
+      (['ok', 'ok', 'unknown-not-applied', 'unknown-applied'] as const)[random.integer(4)]!;
   }
 
   private changeControllers(): void {

@@ -28,7 +28,7 @@ import { auditName, isUser, protectServices } from './protected-services.ts';
 import { RateLimits } from './rates.ts';
 import { CALLS, type CallRule } from './rules.ts';
 
-const ANONYMOUS: Caller = { kind: 'anybody', name: '' };
+const ANONYMOUS: Caller = { kind: 'anonymous', name: '' };
 const POLL_MS = 1_000;
 
 function permissionDenied(text: string): RingkeepError {
@@ -165,7 +165,7 @@ export class ClusterGuard implements Guard, AuthContext {
       if (
         error instanceof RingkeepError &&
         error.code !== 'NOT_READY' &&
-        ruleOf(request.call)?.user !== 'nothing'
+        ruleOf(request.call)?.user !== 'none'
       ) {
         const user = error instanceof AuthenticationError ? error.user : caller && auditName(caller);
         const { call, connection } = request;
@@ -203,14 +203,14 @@ export class ClusterGuard implements Guard, AuthContext {
       : request.authorization;
     const member = identifyMember(connection, request, authorization);
     if (member !== null) return member;
-    if (ruleOf(call)?.user === 'nothing') return ANONYMOUS;
+    if (ruleOf(call)?.user === 'none') return ANONYMOUS;
     return this.authenticator.authenticate(this.currentPolicy.policy, connection, authorization);
   }
 
   #checkRule(call: string, caller: Caller): void {
     const rule = ruleOf(call);
     if (rule === undefined) throw permissionDenied(`nobody may call ${call}`);
-    if (caller.kind === 'anybody') {
+    if (caller.kind === 'anonymous') {
       // Whoever can speak plain text now must not leave a user behind for later, nor have the policy moved to an etcd of theirs.
       if (/Access$|MoveTopology$/.test(call))
         throw new RingkeepError('TLS_FAILED', 'users and rights are changed, and moved, only by TLS');

@@ -21,7 +21,7 @@ export function isUser(caller: Caller | undefined): caller is AuthenticatedUser 
 
 /** Returns what the audit log calls a caller. No user's name has a space before a colon. */
 export function auditName({ kind, name }: Caller): string | undefined {
-  if (kind === 'anybody') return undefined;
+  if (kind === 'anonymous') return undefined;
   return kind === 'user' ? name : `${kind} ${name}`;
 }
 

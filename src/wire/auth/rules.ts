@@ -7,14 +7,14 @@ import type { PolicyRequestName } from '../../common/access/index.ts';
 /** Who may make a call. */
 export interface CallRule {
   /**
-   * What a user needs. `nothing`: not even to sign in. `by request`, `by order`: to sign in, and then what each one needs.
+   * What a user needs. `none`: not even to sign in. `per request`, `per command`: to sign in, and then what each one needs.
    * `administer keyspace`: that right to all keys of the keyspace that is named, or to the cluster. `never`: no user may.
    */
   readonly user:
-    | 'nothing'
-    | 'signed in'
-    | 'by request'
-    | 'by order'
+    | 'none'
+    | 'authenticated'
+    | 'per request'
+    | 'per command'
     | 'administer keyspace'
     | 'administer'
     | 'never';
@@ -22,9 +22,9 @@ export interface CallRule {
   readonly members: readonly ('node' | 'router')[];
 }
 
-const ANONYMOUS: CallRule = { user: 'nothing', members: ['node', 'router'] };
-const AUTHENTICATED: CallRule = { user: 'signed in', members: ['node', 'router'] };
-const DATA: CallRule = { user: 'by request', members: ['router'] };
+const ANONYMOUS: CallRule = { user: 'none', members: ['node', 'router'] };
+const AUTHENTICATED: CallRule = { user: 'authenticated', members: ['node', 'router'] };
+const DATA: CallRule = { user: 'per request', members: ['router'] };
 const ADMINISTER: CallRule = { user: 'administer', members: ['router'] };
 const ROUTERS: CallRule = { user: 'never', members: ['router'] };
 const NODES: CallRule = { user: 'never', members: ['node'] };
@@ -47,7 +47,7 @@ export const CALLS: Readonly<Record<string, CallRule>> = {
   'Admin/Hot': ADMINISTER,
   'Admin/GiveUp': ADMINISTER,
   'Admin/MoveTopology': ADMINISTER,
-  'Admin/Access': { user: 'by order', members: ['router'] },
+  'Admin/Access': { user: 'per command', members: ['router'] },
   'Admin/StoreAccess': ROUTERS,
   'Admin/TellAccess': ROUTERS,
   'Health/Check': ANONYMOUS,
@@ -60,13 +60,13 @@ export const CALLS: Readonly<Record<string, CallRule>> = {
 };
 
 /**
- * The orders of `Admin/Access` that a user may give without administering the cluster. `oneself`: about nobody else; `password`: only after having
+ * The orders of `Admin/Access` that a user may give without administering the cluster. `self`: about nobody else; `password`: only after having
  * signed in with it, so that a stolen token cannot be made to last.
  */
-export const ORDERS: { readonly [Name in PolicyRequestName]?: 'signed in' | 'oneself' | 'password' } = {
-  whoami: 'signed in',
-  logout: 'signed in',
-  can: 'oneself',
+export const ORDERS: { readonly [Name in PolicyRequestName]?: 'authenticated' | 'self' | 'password' } = {
+  whoami: 'authenticated',
+  logout: 'authenticated',
+  can: 'self',
   login: 'password',
   setPassword: 'password',
 };

@@ -166,8 +166,8 @@ export interface ServerIdentity {
 
 /** Who a caller has proven to be. */
 export interface Caller {
-  /** `anybody`: nobody was asked, as in an open cluster. */
-  readonly kind: 'anybody' | 'user' | 'node' | 'router';
+  /** `anonymous`: nobody was asked, as in an open cluster. */
+  readonly kind: 'anonymous' | 'user' | 'node' | 'router';
   readonly name: string;
 }
 

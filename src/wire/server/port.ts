@@ -65,7 +65,7 @@ export class Port {
     const info = connection?.info ?? undefined;
     const onAdmitted = (caller: Caller): Caller => {
       // Plain text is admitted only while it may do anything.
-      if (caller.kind !== 'anybody' || !info!.isSecure) this.#unauthenticated.delete(connection!.socket);
+      if (caller.kind !== 'anonymous' || !info!.isSecure) this.#unauthenticated.delete(connection!.socket);
       return caller;
     };
     const caller = this.#options.guard!.admit({ ...request, connection: info });

@@ -12,8 +12,8 @@ import {
 } from '../../../src/router/controller/state/record-rules.ts';
 import type { StoreEntry, StoreKey } from '../../../src/router/controller/state/store-entries.ts';
 
-/** What the next compare-and-swaps do; 'lost' and 'landed' both answer "unknown". */
-export type Script = 'ok' | 'lost' | 'landed';
+/** The result of the next compare-and-swaps. The caller sees 'unknown' for both 'unknown-*' values. */
+export type Script = 'ok' | 'unknown-not-applied' | 'unknown-applied';
 
 export class ScriptedStore {
   entries = new Map<StoreKey, StoreEntry>();
@@ -25,16 +25,16 @@ export class ScriptedStore {
 
   cas(effect: CasEffect): CasOutcome {
     const script = this.script(effect);
-    if (script === 'lost') return 'unknown';
+    if (script === 'unknown-not-applied') return 'unknown';
     const fits = effect.changes.every(
       ({ entry, expectedRevision }) => (this.entries.get(entry.key)?.revision ?? 0) === expectedRevision,
     );
-    if (!fits) return script === 'landed' ? 'unknown' : 'conflict';
+    if (!fits) return script === 'unknown-applied' ? 'unknown' : 'conflict';
     for (const { entry } of effect.changes) {
       if (entry.key.startsWith('partition/')) this.check(entry.value as PartitionRecord);
       this.entries.set(entry.key, entry);
     }
-    return script === 'landed' ? 'unknown' : 'ok';
+    return script === 'unknown-applied' ? 'unknown' : 'ok';
   }
 
   read(keys: readonly StoreKey[]): StoreEntry[] {
