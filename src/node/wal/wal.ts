@@ -1,7 +1,8 @@
 /**
  * Opens a node's WAL: recovery, then the writer on top of what it found. See docs/internals/log.md. The
  * pieces: `record`, `segment`, `manifest`, `payloads` (bytes), `replay`, `tail`, `recovery` (start),
- * `segment-files`, `space`, `reader`, `rewrites`, `summaries`, `writer` (running), `wal-index`, `summary` (both), `dump` (for people).
+ * `segment-files`, `space-reserve`, `reader`, `rewrites`, `summary-writer`, `slab-pool`, `group`, `writer`
+ * (running), `wal-index`, `summary` (both), `dump` (for people).
  */
 import { randomBytes } from 'node:crypto';
 import { type Disk, DiskError } from '../../common/disk/disk.ts';

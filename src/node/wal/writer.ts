@@ -1,6 +1,7 @@
 /**
- * The open WAL: appends, groups, marks, full disks and dropping the head. One group at a time is written and
- * fsynced; what is appended meanwhile is the next one. The crash argument is in docs/internals/log.md.
+ * The open WAL: appends, marks, full disks and dropping the head. One group of records (group.ts) at a time
+ * is written and fsynced; what is appended meanwhile is the next one. The crash argument is in
+ * docs/internals/log.md.
  * INVARIANT: group g + 1 is written only after the fsync of g has returned: the durable lsn in a record proves all up to it.
  * INVARIANT: nothing is retried after a failed fsync; a group that met a full disk is written again at the same place, byte
  * for byte (more may follow it).
@@ -8,19 +9,13 @@
 import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
 import type { ReplicaMeta, Wal, WalAppend, WalEntry, WalListener } from './contract.ts';
+import { Group } from './group.ts';
 import { encodeMark, encodeMeta, encodeRewrite } from './payloads.ts';
 import { EntryReader } from './reader.ts';
 import {
-  type ByteView,
-  byteView,
   FLAG_RESET,
   FLAG_REWRITE,
-  finishHeader,
-  HEADER_BYTES,
   NO_PARTITION,
-  putRecord,
-  recordLength,
-  recordLengthAt,
   TYPE_DROP,
   TYPE_ENTRY,
   TYPE_MARK,
@@ -31,9 +26,10 @@ import type { RecoveredWal } from './recovery.ts';
 import { rewritePinningLogs } from './rewrites.ts';
 import { SEGMENT_HEADER_BYTES } from './segment.ts';
 import { SegmentFiles, type SegmentSizes } from './segment-files.ts';
+import { SlabPool } from './slab-pool.ts';
 import { SpaceReserve } from './space-reserve.ts';
 import { SummaryWriter } from './summary-writer.ts';
-import { firstNeededSegment, PartitionLog, type PendingEntry } from './wal-index.ts';
+import { firstNeededSegment, PartitionLog } from './wal-index.ts';
 
 /** Sizes in bytes, times in ms. */
 export interface WriterOptions extends SegmentSizes {
@@ -544,125 +540,5 @@ export class WalWriter implements Wal {
     this.#space.stop();
     this.#files.close(error === null);
     done(error);
-  }
-}
-
-const SLAB_BYTES = 256 * 1024;
-/** Slabs kept for reuse: a few groups' worth, 2 MiB. */
-const POOLED_MAX = 8;
-
-interface Slab extends ByteView {
-  used: number;
-}
-
-/** Hands out slabs and takes them back. */
-class SlabPool {
-  #free: Slab[] = [];
-
-  take(bytesMin: number): Slab {
-    const pooled = bytesMin <= SLAB_BYTES ? this.#free.pop() : undefined;
-    if (pooled !== undefined) return pooled;
-    const bytes = Buffer.allocUnsafeSlow(Math.max(bytesMin, SLAB_BYTES));
-    return { ...byteView(bytes), used: 0 };
-  }
-
-  release(slab: Slab): void {
-    if (slab.bytes.length !== SLAB_BYTES || this.#free.length >= POOLED_MAX) return;
-    slab.used = 0;
-    this.#free.push(slab);
-  }
-}
-
-/**
- * A group of records that is written with one call and made durable by one fsync. Owns the slabs that records
- * are encoded in, so that an append allocates nothing but its index entry.
- * INVARIANT: a record never spans two slabs. `absorb` keeps the bytes before it unchanged, so that a group
- * that is written again after a full disk overwrites what the first attempt may have left with the same
- * bytes.
- */
-class Group {
-  readonly #pool: SlabPool;
-  #slabs: Slab[] = [];
-  bytes = 0;
-  /** Of the records that have an lsn; 0 while there is none. */
-  lastLsn = 0;
-  /** lsn of the last record that a caller appended, as the caller counts; 0 while there is none. */
-  callerLsn = 0;
-  /** The group is to open a new segment: it begins with a mark. */
-  roll = false;
-  readonly entries: PendingEntry[] = [];
-  readonly metas: PartitionLog[] = [];
-
-  constructor(pool: SlabPool) {
-    this.#pool = pool;
-  }
-
-  get empty(): boolean {
-    return this.bytes === 0;
-  }
-
-  /** Encodes one record and returns the view on its payload; arguments as of `putRecord`. */
-  add(
-    type: number,
-    flags: number,
-    partition: number,
-    index: number,
-    epoch: number,
-    lsn: number,
-    previousLsn: number,
-    payload: Uint8Array,
-  ): Uint8Array {
-    const length = recordLength(payload.length);
-    let slab = this.#slabs.at(-1);
-    if (slab === undefined || slab.used + length > slab.bytes.length) {
-      slab = this.#pool.take(length);
-      this.#slabs.push(slab);
-    }
-    const at = slab.used;
-    putRecord(slab, at, type, flags, partition, index, epoch, lsn, previousLsn, payload);
-    slab.used += length;
-    this.bytes += length;
-    return slab.bytes.subarray(at + HEADER_BYTES, at + HEADER_BYTES + payload.length);
-  }
-
-  /** Puts a later group behind this one. */
-  absorb(later: Group): void {
-    this.#slabs.push(...later.#slabs);
-    later.#slabs = [];
-    this.bytes += later.bytes;
-    if (later.lastLsn !== 0) this.lastLsn = later.lastLsn;
-    if (later.callerLsn !== 0) this.callerLsn = later.callerLsn;
-    for (const entry of later.entries) this.entries.push(entry);
-    for (const log of later.metas) this.metas.push(log);
-  }
-
-  /**
-   * Completes the records for being written at `offset` of the segment with this `seed`; returns the chunks
-   * to write.
-   */
-  finalize(durableLsn: number, seed: number, offset: number): Uint8Array[] {
-    let to = offset;
-    let entryAt = 0;
-    for (const slab of this.#slabs) {
-      for (let at = 0; at < slab.used; ) {
-        finishHeader(slab, at, durableLsn, seed, to);
-        if (slab.view.getUint8(at + 8) === TYPE_ENTRY) {
-          const entry = this.entries[entryAt++];
-          assert(entry !== undefined, 'every entry of the group is noted');
-          entry.offset = to;
-        }
-        const length = recordLengthAt(slab.view, at);
-        at += length;
-        to += length;
-      }
-    }
-    assert(entryAt === this.entries.length && to === offset + this.bytes, 'the group is what was added');
-    return this.#slabs.map((slab) => slab.bytes.subarray(0, slab.used));
-  }
-
-  /** Gives the slabs back; payload views of its entries die. */
-  recycle(): void {
-    for (const slab of this.#slabs) this.#pool.release(slab);
-    this.#slabs = [];
   }
 }
