@@ -1,6 +1,6 @@
 /**
- * A storage node as a process part: opens the directory, recovers, listens, connects, and stops in good order. What
- * the node does is decided in `core/`; this file only puts the parts together.
+ * A storage node as a process part: opens the directory, recovers, listens, connects, and stops in
+ * good order. What the node does is decided in `core/` and `damage/`; this file puts the parts together.
  * INVARIANT: nothing is answered before the WAL's tail has been made durable again (`openWal` does that first).
  */
 
@@ -35,7 +35,7 @@ import {
 } from '../wire/protocol/index.ts';
 import { createHttpServer, createServer, type HttpServer, type WireServer } from '../wire/server/index.ts';
 import { NodeCore } from './core/index.ts';
-import { Findings } from './damage/index.ts';
+import { decideRollback, Findings } from './damage/index.ts';
 import { type Format, TopologyFile } from './meta/index.ts';
 import {
   AccessRelay,
@@ -491,14 +491,14 @@ class NodeShell {
     if (error.code === 'ROLLED_BACK') this.#onRollback(error);
   }
 
-  /**
-   * The directory is an old copy: nothing in it counts any more. It gets another incarnation, in one step, and the process ends;
-   * when it starts again its replicas are those of another directory, and kept until others have replaced them.
-   */
+  /** Carries out the decision of `decideRollback`: the node reopens its directory, or the process ends. */
   #onRollback(error: RingkeepError): void {
     try {
-      if (this.#damage.hasOnlySoleVoters() && !this.#format.isLogEndLost) {
-        // Unless it is only the end of the log that is gone: if it is refused again, it is not.
+      const action = decideRollback({
+        hasOnlySoleVoters: this.#damage.hasOnlySoleVoters(),
+        isLogEndLost: this.#format.isLogEndLost,
+      });
+      if (action === 'mark-log-end-lost') {
         this.#format.markLogEndLost();
         return this.#onDamage(error);
       }

@@ -8,3 +8,4 @@ export {
   resolveDamage,
 } from './decisions.ts';
 export { Findings } from './findings.ts';
+export { decideRollback } from './rollback.ts';
