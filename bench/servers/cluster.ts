@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
-import { type StatusSummary, summarizeStatus } from '#src/cli/admin/status.ts';
+import { type StatusSummary, summarizeStatus } from '#src/cli/admin/status-summary.ts';
 import { type ClusterEndpoint, callCluster, plainEndpoint, statusAt } from '#src/cli/shared/index.ts';
 import { Cluster } from '#src/cli/up/cluster.ts';
 import { type Layout, openLayout, type RequestedShape } from '#src/cli/up/layout.ts';

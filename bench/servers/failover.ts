@@ -3,7 +3,7 @@
  * puts it together with the times without success that the clients saw.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { StatusSummary } from '#src/cli/admin/status.ts';
+import type { StatusSummary } from '#src/cli/admin/status-summary.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { commonGaps, computeOutage, type Gap } from '../load/gaps.ts';
 import { monotonicMs } from '../load/monotonic.ts';

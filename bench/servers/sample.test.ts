@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { StatusSummary } from '#src/cli/admin/status.ts';
+import type { StatusSummary } from '#src/cli/admin/status-summary.ts';
 import { chooseVictim } from './failover.ts';
 import { readMetrics, readProc } from './sample.ts';
 import { readProcessStats } from './sampler.ts';

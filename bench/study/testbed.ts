@@ -5,7 +5,7 @@
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { queryStorage, type StorageByNode } from '#src/cli/admin/status.ts';
+import { queryStorage, type StorageByNode } from '#src/cli/admin/query-processes.ts';
 import { type BackgroundTask, createJob, runExperiment, unlessStopped } from '../experiment.ts';
 import { Clients } from '../load/clients.ts';
 import { monotonicMs } from '../load/monotonic.ts';

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { ChaosEvent } from '../../lab/chaos/run.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
-import type { StatusSummary } from '../../src/cli/admin/status.ts';
+import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect } from '../../src/client/index.ts';
 import { forceFloodRefusal, startChaos } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';

@@ -5,7 +5,7 @@
  */
 import { expect, it, onTestFinished } from 'vitest';
 import type { ScrubSummary } from '../../src/cli/admin/scrub.ts';
-import type { StatusSummary } from '../../src/cli/admin/status.ts';
+import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';

@@ -6,7 +6,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { StatusSummary } from '../../src/cli/admin/status.ts';
+import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { runCommand } from '../support/command.ts';
 import { ClusterProcess, eventually, freePort } from '../support/processes.ts';
 

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { StatusSummary } from '../../src/cli/admin/status.ts';
+import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { eventually, type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { type CommandResult, runCommand } from '../support/command.ts';
 import { requireLinux } from '../support/programs.ts';

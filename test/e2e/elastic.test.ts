@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import type { MovesDocument } from '../../bench/moves/document.ts';
 import type { MovesSummary } from '../../src/cli/admin/format-moves.ts';
-import type { StatusSummary } from '../../src/cli/admin/status.ts';
+import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect } from '../../src/client/index.ts';
 import { openCluster } from '../support/cluster.ts';
 import { type CommandResult, runCommand, runProgram } from '../support/command.ts';

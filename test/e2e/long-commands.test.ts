@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { WaitsDocument } from '../../bench/waits/table.ts';
-import type { StatusSummary } from '../../src/cli/admin/status.ts';
+import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { PROGRAM } from '../../src/cli/up/child.ts';
 import { readRunning, requestScale } from '../../src/cli/up/layout.ts';
 import { eventually, type OperatedCluster, sharedCluster } from '../support/cluster.ts';

@@ -6,7 +6,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { ScrubSummary } from '../../src/cli/admin/scrub.ts';
-import type { StatusSummary } from '../../src/cli/admin/status.ts';
+import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { EXPIRY_PROTOCOL, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
 import { runCommand } from '../support/command.ts';

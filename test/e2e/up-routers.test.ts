@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { StatusSummary } from '../../src/cli/admin/status.ts';
+import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import type { Plan } from '../../src/cli/upgrade/plan.ts';
 import { runCommand } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';

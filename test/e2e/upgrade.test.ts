@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { StatusSummary } from '../../src/cli/admin/status.ts';
+import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import type { Plan } from '../../src/cli/upgrade/plan.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { VERSION } from '../../src/common/version.ts';

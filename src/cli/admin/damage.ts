@@ -19,7 +19,7 @@ import {
   withCluster,
 } from '../shared/index.ts';
 import { damageIn, damageLines, lostLine } from './format-damage.ts';
-import { queryNodes } from './status.ts';
+import { queryNodes } from './query-processes.ts';
 
 interface DamageFlags extends ClusterOptions {
   readonly giveUp: boolean;

@@ -4,12 +4,10 @@
  */
 import { type RouterRecord, usesEtcd } from '../../common/topology.ts';
 import type { RouterStats } from '../../router/index.ts';
-import type { Connector, StatusReply } from '../../wire/protocol/index.ts';
-import { formatTable, statsFromStatus, statusAt } from '../shared/index.ts';
+import type { StatusReply } from '../../wire/protocol/index.ts';
+import { formatTable, statsFromStatus } from '../shared/index.ts';
 import { highlightExposed, type ProcessSecurity, summarizeSecurity } from './format-security.ts';
 
-/** A router that is asked waits a second for a controller that hangs. */
-export const ROUTER_TIMEOUT_MS = 2_000;
 const EMBEDDED = 'embedded';
 const FOLLOWER_STORE_PREFIX = 'ringkeep://';
 
@@ -46,7 +44,8 @@ export function lacksController(status: StatusReply): boolean {
   return statsFromStatus<RouterStats>(status).routers?.every(({ controller }) => !controller) ?? false;
 }
 
-function mergeOwnStatus(router: RouterSummary, status: StatusReply): RouterSummary {
+/** Returns the summary of a router, completed with the status that the router itself has sent. */
+export function mergeOwnStatus(router: RouterSummary, status: StatusReply): RouterSummary {
   const stats = statsFromStatus<RouterStats>(status);
   const { pid = router.pid, protocol = router.protocol, version = null, storeTrouble = '' } = stats;
   return {
@@ -89,27 +88,6 @@ export function routersIn(status: StatusReply, queriedAddress = ''): RouterSumma
     };
     return mergeOwnStatus({ ...router, ...addresses }, status);
   });
-}
-
-/** Returns the routers, each with its own word if it answers in time. Never rejects. */
-export function queryRouters(
-  routers: readonly RouterSummary[],
-  timeoutMs: number,
-  connector?: Connector,
-): Promise<RouterSummary[]> {
-  const query = async (router: RouterSummary): Promise<RouterSummary> => {
-    if (router.answers || router.clientAddress === '') return router;
-    const status = await statusAt(
-      router.clientAddress,
-      Math.min(timeoutMs, ROUTER_TIMEOUT_MS),
-      connector,
-    ).catch(() => null);
-    if (status === null || !isRouterStatus(status)) return router;
-    const { id = router.id } = statsFromStatus<RouterStats>(status);
-    // One whose name was not known goes by its address until now. Else another router may have taken its place.
-    return id === router.id || router.pid === null ? mergeOwnStatus({ ...router, id }, status) : router;
-  };
-  return Promise.all(routers.map(query));
 }
 
 /** Returns what is shown of a status and its routers. */

@@ -1,7 +1,8 @@
 import { afterEach, expect, it } from 'vitest';
 import { listen, recorder } from '../../../test/support/fixtures/wire.ts';
 import type { WireServer } from '../../wire/server/server.ts';
-import { fetchSalts, saltsTable, summarizeSalts } from './format-salts.ts';
+import { saltsTable, summarizeSalts } from './format-salts.ts';
+import { fetchSalts } from './query-processes.ts';
 
 let server: WireServer | null = null;
 afterEach(async () => {

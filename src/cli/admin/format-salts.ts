@@ -1,9 +1,7 @@
 /** How salted keys are shown: where their homes are, and which of their copies answer. */
 import type { SaltedKeyFigures } from '../../client/index.ts';
-import { RingkeepError } from '../../common/errors.ts';
 import { keyJson, textOf } from '../../common/text.ts';
-import { makeHello, toHotFigures } from '../../wire/protocol/index.ts';
-import { type ClusterOptions, callCluster, formatTable } from '../shared/index.ts';
+import { formatTable } from '../shared/index.ts';
 
 /** A salted key in the output of `status --json`; one that is not UTF-8 as its bytes in base64. */
 export type SaltSummary = Omit<SaltedKeyFigures, 'key'> & {
@@ -38,16 +36,4 @@ export function summarizeSalts(salts: readonly SaltedKeyFigures[]): SaltSummary[
     ...salted,
     key: textOf(salted.key) ?? { $base64: Buffer.from(salted.key).toString('base64') },
   }));
-}
-
-/** Asks for the salted keys; none of a cluster that does not know of any, or does not say. */
-export async function fetchSalts(flags: ClusterOptions): Promise<readonly SaltedKeyFigures[]> {
-  try {
-    const hello = makeHello({ role: 'client' });
-    const reply = await callCluster(flags, (address, ms, connector) => connector.hot(address, hello, 1, ms));
-    return toHotFigures(reply).salts;
-  } catch (error) {
-    if (!(error instanceof RingkeepError)) throw error;
-    return [];
-  }
 }

@@ -4,7 +4,8 @@ import { computeStorageStats } from '../../node/store/storage-stats.ts';
 import { EMPTY_VIEW_STATS } from '../../node/store/views.ts';
 import type { ReplicaReport, StatusReply } from '../../wire/protocol/messages.ts';
 import { routersIn } from './format-routers.ts';
-import { protocolText, statusText, storageCells, storageIn, summarizeStatus } from './status.ts';
+import { protocolText, statusText, storageCells } from './format-status.ts';
+import { storageIn, summarizeStatus } from './status-summary.ts';
 
 function report(partition: number, replica: string, commitIndex: number): ReplicaReport {
   return {

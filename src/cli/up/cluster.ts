@@ -11,7 +11,7 @@ import type { LogLevel } from '../../common/log.ts';
 import type { Topology } from '../../common/topology.ts';
 import type { RouterStats } from '../../router/index.ts';
 import { messageWithoutCode } from '../../wire/protocol/index.ts';
-import { unavailableIn } from '../admin/status.ts';
+import { unavailableIn } from '../admin/status-summary.ts';
 import { asError, type ClusterEndpoint, plainEndpoint, statsFromStatus, statusAt } from '../shared/index.ts';
 import type { ReadyLine } from './child.ts';
 import { commandFor } from './data-directory.ts';

@@ -12,13 +12,12 @@ import {
   explainNoController,
   isRouterStatus,
   lacksController,
-  queryRouters,
-  ROUTER_TIMEOUT_MS,
   routersIn,
   summarizeControl,
 } from '../admin/format-routers.ts';
 import { requestMoves } from '../admin/moves.ts';
-import { type NodeStatusFields, queryNodes, unavailableIn } from '../admin/status.ts';
+import { queryNodes, queryRouters, ROUTER_TIMEOUT_MS } from '../admin/query-processes.ts';
+import { type NodeStatusFields, unavailableIn } from '../admin/status-summary.ts';
 import {
   type ClusterEndpoint,
   type ClusterOptions,
