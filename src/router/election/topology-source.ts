@@ -1,14 +1,11 @@
 /**
- * A router's place in its cluster. With the embedded store it is the controller; with etcd it may become it; or it follows another
- * router. A move of the topology changes the place of every router while it runs.
- * INVARIANT: a move has one moment at which it happens, a durable write at its source; whoever finds that written goes on to the
- * target, also after a crash. Before it the source is unchanged, and counts.
- * INVARIANT: the target is a store with another id, so nodes refuse a router that is started on what was left behind.
+ * Selects the topology store of a router, and opens it. With the embedded store, the router is the
+ * controller. With etcd, it takes part in the election. Otherwise it follows another router. A migration
+ * (`topology-migration.ts`) changes the location for every running router; this file records the new location
+ * and switches to it.
  */
-import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { FailStop, RingkeepError } from '../../common/errors.ts';
-import { CONTROLLER_LEASE_SECONDS, FOLLOW_MS } from '../../common/limits.ts';
+import { CONTROLLER_LEASE_SECONDS } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import { type RouterRecord, usesEtcd } from '../../common/topology.ts';
 import { EtcdClient, type EtcdCredentials, type EtcdUrl } from '../../wire/etcd/index.ts';
@@ -21,10 +18,8 @@ import {
   loadStore,
   type StoreMove,
 } from '../store/index.ts';
-import { copyToEmbedded, openStore, STORE_NAME } from './embedded-copy.ts';
-import { checkEtcd, copyToEtcd } from './etcd-copy.ts';
+import { openStore } from './embedded-copy.ts';
 import { EtcdElection } from './etcd-election.ts';
-import { checkMove, obstacleToMove, sameLocation } from './move-checks.ts';
 import {
   EMBEDDED,
   formatLocation,
@@ -35,6 +30,7 @@ import {
   type TopologyLocation,
   writeLocationFile,
 } from './topology-location.ts';
+import { TopologyMigration } from './topology-migration.ts';
 
 /** What it needs of its router. */
 export interface TopologySourceOptions {
@@ -54,20 +50,15 @@ export interface TopologySourceOptions {
 
 /** A disk that hangs must not keep the process: everything confirmed is on it. */
 const STORE_CLOSE_MS = 2_000;
-/** For a cluster to become calm before a move, and for the controller to be back after it. */
-const SETTLE_MS = 10_000;
-const POLL_MS = 20;
-/** Nodes have let go of the source by then. */
-const NODE_RELEASE_MS = FOLLOW_MS + 300;
 
 /** See the head of this file. */
 export class TopologySource {
   location: TopologyLocation;
   readonly #options: TopologySourceOptions;
+  readonly #migration: TopologyMigration;
   #locationFile: LocationFile | null;
   #embedded: EmbeddedTopologyStore | null = null;
   #election: EtcdElection | null = null;
-  #move: { readonly to: TopologyLocation; readonly done: Promise<MoveTopologyReply> } | null = null;
   #isStopped = false;
 
   /** @throws RingkeepError DAMAGED */
@@ -77,6 +68,24 @@ export class TopologySource {
     this.location = initialLocation(options.location, this.#locationFile);
     if (options.location !== undefined && formatLocation(options.location) !== formatLocation(this.location))
       options.log.warn('option_ignored', { option: 'topology', movedTo: formatLocation(this.location) });
+    this.#migration = this.#createMigration();
+  }
+
+  #createMigration(): TopologyMigration {
+    const { directory, access, control, self, onChange, onFatal } = this.#options;
+    return new TopologyMigration({
+      ...{ directory, access, control, self, onChange, onFatal },
+      location: () => this.location,
+      registeredRouters: () => this.registeredRouters,
+      isStopped: () => this.#isStopped,
+      embeddedStore: () => this.#embedded,
+      election: () => this.#election,
+      startEmbeddedController: () => this.#startEmbeddedController(),
+      closeEmbedded: () => this.#closeEmbedded(),
+      joinElection: (url) => this.#joinElection(url),
+      saveLocation: (location, storeId) => this.#saveLocation(location, storeId),
+      changeLocation: (location, storeId) => this.#changeLocation(location, storeId),
+    });
   }
 
   /** The routers that etcd lists. */
@@ -87,6 +96,16 @@ export class TopologySource {
   /** What keeps this router from etcd. */
   get lastError(): RingkeepError | null {
     return this.#election?.lastError ?? null;
+  }
+
+  /** Whether this router is moving the topology, and so answers for it although there is no controller. */
+  get isMoving(): boolean {
+    return this.#migration.isMoving;
+  }
+
+  /** Migrates the topology to another store; see `TopologyMigration.move`. */
+  move(request: TopologyMove): Promise<MoveTopologyReply> {
+    return this.#migration.move(request);
   }
 
   /** Before the router listens: reads the embedded store, if that is its place. Rejects as `openEmbeddedTopologyStore` does. */
@@ -201,111 +220,5 @@ export class TopologySource {
       throw error;
     }
     this.#locationFile = locationFile;
-  }
-
-  // ------------------------------------------------------------ moves
-
-  /** Whether this router is moving the topology, and so answers for it although there is no controller. */
-  get isMoving(): boolean {
-    return this.#move !== null;
-  }
-
-  /** Only at the controller, or while `isMoving`. Rejects with RingkeepError; then the topology is where it was, unless that says so. */
-  async move({ to: text, onlyCheck }: TopologyMove): Promise<MoveTopologyReply> {
-    const to = parseLocation(text);
-    if (this.#move !== null) {
-      if (sameLocation(to, this.#move.to)) return this.#move.done;
-      throw new RingkeepError(
-        'UNAVAILABLE',
-        `the topology is being moved to ${formatLocation(this.#move.to)}`,
-      );
-    }
-    const done = this.#executeMove(to, onlyCheck);
-    if (onlyCheck) return done;
-    this.#move = { to, done };
-    return done.finally(() => {
-      this.#move = null;
-    });
-  }
-
-  async #executeMove(to: TopologyLocation, onlyCheck: boolean): Promise<MoveTopologyReply> {
-    const { control, directory, access, self } = this.#options;
-    const from = this.location;
-    const topology = control.shell?.topology();
-    if (!topology) throw new RingkeepError('NOT_READY', 'the cluster is not formed yet');
-    const records = 1 + topology.nodes.length + topology.records.length;
-    const reply = { from: formatLocation(from), to: formatLocation(to), router: self().id, records };
-    if (sameLocation(from, to)) return { ...reply, state: 'there', copy: '' };
-    checkMove(from, to, self(), directory);
-    const copy = from.kind === 'etcd' ? `${from.url.prefix}/store/ in etcd` : join(directory!, STORE_NAME);
-    const client = to.kind === 'etcd' ? new EtcdClient(to.url, access) : null;
-    try {
-      if (client !== null) await checkEtcd(client, topology.clusterId);
-      const move = () =>
-        client ? this.#moveToEtcd(client, topology.clusterId) : this.#moveToEmbedded(topology.clusterId);
-      await this.#whenIdle(onlyCheck ? async () => {} : move);
-    } finally {
-      client?.close();
-    }
-    if (onlyCheck) return { ...reply, state: 'possible', copy };
-    const until = performance.now() + SETTLE_MS;
-    while (
-      !sameLocation(this.location, to) ||
-      (control.shell === null && !this.registeredRouters.some(({ controller }) => controller))
-    ) {
-      if (performance.now() > until)
-        throw new RingkeepError(
-          'DEADLINE_EXCEEDED',
-          `the topology is moved, and goes on at ${reply.to} once etcd answers`,
-          'applied',
-        );
-      await delay(POLL_MS);
-    }
-    return { ...reply, state: 'moved', copy };
-  }
-
-  /** Calls `then` in the very event in which nothing is under way: a leader that is paused would wait for the whole move. */
-  async #whenIdle(action: () => Promise<void>): Promise<void> {
-    const until = performance.now() + SETTLE_MS;
-    for (;;) {
-      const obstacle = obstacleToMove(this.#options.control.shell);
-      if (obstacle === null) return action();
-      if (!obstacle.isTransient || performance.now() > until)
-        throw new RingkeepError('NOT_READY', obstacle.text);
-      await delay(POLL_MS);
-    }
-  }
-
-  async #moveToEtcd(client: EtcdClient, clusterId: string): Promise<void> {
-    const { control, onChange, onFatal } = this.#options;
-    control.close();
-    onChange();
-    const released = delay(NODE_RELEASE_MS);
-    let storeId: string;
-    try {
-      storeId = await copyToEtcd(client, clusterId, await loadStore(this.#embedded!));
-      await released;
-      if (this.#isStopped)
-        throw new RingkeepError('SHUTTING_DOWN', 'the router is stopping; nothing was moved');
-    } catch (error) {
-      await this.#startEmbeddedController().catch(onFatal);
-      throw error;
-    }
-    this.#changeLocation({ kind: 'etcd', url: client.url }, storeId);
-    void this.#joinElection(client.url);
-    await this.#closeEmbedded();
-  }
-
-  #moveToEmbedded(clusterId: string): Promise<void> {
-    const { directory, self } = this.#options;
-    const at = this.location;
-    const released = delay(NODE_RELEASE_MS);
-    return this.#election!.withControllerStopped(async (store) => {
-      const state = await store.rewriteHead();
-      const storeId = await copyToEmbedded(directory!, state);
-      this.#saveLocation(at, storeId);
-      await released;
-      await store.rewriteHead({ state: 'left', clusterId, storeId, address: self().address });
-    });
   }
 }

@@ -1,0 +1,209 @@
+/**
+ * Migrates the topology between the embedded store and etcd while the cluster runs: checks that the move is
+ * possible, stops the controller, copies the store, and switches this router over to the copy.
+ * `topology-source.ts` owns the stores and the election.
+ * INVARIANT: a move has one moment at which it happens, a durable write at its source; whoever finds that written goes on to the
+ * target, also after a crash. Before it the source is unchanged, and counts.
+ * INVARIANT: the target is a store with another id, so nodes refuse a router that is started on what was left behind.
+ */
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { RingkeepError } from '../../common/errors.ts';
+import { FOLLOW_MS } from '../../common/limits.ts';
+import type { RouterRecord } from '../../common/topology.ts';
+import { EtcdClient, type EtcdCredentials, type EtcdUrl } from '../../wire/etcd/index.ts';
+import type { MoveTopologyReply, TopologyMove } from '../../wire/protocol/index.ts';
+import type { ControllerShell, ControlService } from '../shell/index.ts';
+import { type EmbeddedTopologyStore, loadStore } from '../store/index.ts';
+import { copyToEmbedded, STORE_NAME } from './embedded-copy.ts';
+import { checkEtcd, copyToEtcd } from './etcd-copy.ts';
+import type { EtcdElection } from './etcd-election.ts';
+import { formatLocation, parseLocation, type TopologyLocation } from './topology-location.ts';
+
+/** The state and the operations of `TopologySource` that a migration uses. */
+export interface MigrationSource {
+  /** The router's data directory, or null if it has none. */
+  readonly directory: string | null;
+  readonly access: EtcdCredentials;
+  readonly control: ControlService;
+  self(): RouterRecord;
+  onChange(): void;
+  onFatal(error: Error): void;
+  location(): TopologyLocation;
+  registeredRouters(): readonly RouterRecord[];
+  isStopped(): boolean;
+  /** Returns null unless the embedded store is open. */
+  embeddedStore(): EmbeddedTopologyStore | null;
+  /** Returns null unless this router takes part in the election in etcd. */
+  election(): EtcdElection | null;
+  startEmbeddedController(): Promise<void>;
+  closeEmbedded(): Promise<void>;
+  joinElection(url: EtcdUrl): Promise<void>;
+  /** Writes the location file, without changing the location in use. */
+  saveLocation(location: TopologyLocation, storeId: string): void;
+  /** Writes the location file, and switches the router to that location. */
+  changeLocation(location: TopologyLocation, storeId: string): void;
+}
+
+/** For a cluster to become calm before a move, and for the controller to be back after it. */
+const SETTLE_MS = 10_000;
+const POLL_MS = 20;
+/** Nodes have let go of the source by then. */
+const NODE_RELEASE_MS = FOLLOW_MS + 300;
+
+/** Whether two places are one: an etcd may be named by some of its members. */
+function sameLocation(one: TopologyLocation, other: TopologyLocation): boolean {
+  if (one.kind !== 'etcd' || other.kind !== 'etcd') return one.kind === other.kind;
+  return (
+    one.url.prefix === other.url.prefix &&
+    one.url.members.some((member) => other.url.members.includes(member))
+  );
+}
+
+/** @throws RingkeepError INVALID_ARGUMENT where this router cannot make this move at all */
+function checkMove(
+  from: TopologyLocation,
+  to: TopologyLocation,
+  self: RouterRecord,
+  directory: string | null,
+): void {
+  const refuse = (text: string): never => {
+    throw new RingkeepError('INVALID_ARGUMENT', text);
+  };
+  if (to.kind === 'router') refuse('the topology moves to `embedded` or to etcd://HOST:PORT');
+  if (from.kind === to.kind) refuse('the topology is in another etcd: move it to `embedded` first');
+  if (directory === null) refuse(`the controller, ${self.id}, has no directory for it: start it with --data`);
+  if (self.address === '')
+    refuse(`other routers cannot be told where ${self.id} is: start it with --advertise HOST:PORT`);
+}
+
+/** Returns why the controller must not stop now, and whether that passes within seconds as a rule; null: it may. */
+function obstacleToMove(shell: ControllerShell | null): { text: string; isTransient: boolean } | null {
+  if (shell === null) return { text: 'this router is not the controller any more', isTransient: false };
+  const plan = shell.moveStatus()?.state;
+  if (plan === 'running' || plan === 'aborting')
+    return {
+      text: 'replicas are being moved: wait for that, or run `ringkeep rebalance --abort`',
+      isTransient: false,
+    };
+  const busy = shell.status().partitions.find(({ phase }) => phase !== 'established');
+  if (busy === undefined) return null;
+  return {
+    text: `partition ${busy.partition} is ${busy.phase}${busy.unavailable && `: ${busy.unavailable}`}`,
+    isTransient: true,
+  };
+}
+
+/** Runs the migrations of one router, one at a time. */
+export class TopologyMigration {
+  readonly #source: MigrationSource;
+  #move: { readonly to: TopologyLocation; readonly done: Promise<MoveTopologyReply> } | null = null;
+
+  constructor(source: MigrationSource) {
+    this.#source = source;
+  }
+
+  /** Whether this router is moving the topology, and so answers for it although there is no controller. */
+  get isMoving(): boolean {
+    return this.#move !== null;
+  }
+
+  /** Only at the controller, or while `isMoving`. Rejects with RingkeepError; then the topology is where it was, unless that says so. */
+  async move({ to: text, onlyCheck }: TopologyMove): Promise<MoveTopologyReply> {
+    const to = parseLocation(text);
+    if (this.#move !== null) {
+      if (sameLocation(to, this.#move.to)) return this.#move.done;
+      throw new RingkeepError(
+        'UNAVAILABLE',
+        `the topology is being moved to ${formatLocation(this.#move.to)}`,
+      );
+    }
+    const done = this.#executeMove(to, onlyCheck);
+    if (onlyCheck) return done;
+    this.#move = { to, done };
+    return done.finally(() => {
+      this.#move = null;
+    });
+  }
+
+  async #executeMove(to: TopologyLocation, onlyCheck: boolean): Promise<MoveTopologyReply> {
+    const { control, directory, access, self } = this.#source;
+    const from = this.#source.location();
+    const topology = control.shell?.topology();
+    if (!topology) throw new RingkeepError('NOT_READY', 'the cluster is not formed yet');
+    const records = 1 + topology.nodes.length + topology.records.length;
+    const reply = { from: formatLocation(from), to: formatLocation(to), router: self().id, records };
+    if (sameLocation(from, to)) return { ...reply, state: 'there', copy: '' };
+    checkMove(from, to, self(), directory);
+    const copy = from.kind === 'etcd' ? `${from.url.prefix}/store/ in etcd` : join(directory!, STORE_NAME);
+    const client = to.kind === 'etcd' ? new EtcdClient(to.url, access) : null;
+    try {
+      if (client !== null) await checkEtcd(client, topology.clusterId);
+      const move = () =>
+        client ? this.#moveToEtcd(client, topology.clusterId) : this.#moveToEmbedded(topology.clusterId);
+      await this.#whenIdle(onlyCheck ? async () => {} : move);
+    } finally {
+      client?.close();
+    }
+    if (onlyCheck) return { ...reply, state: 'possible', copy };
+    const until = performance.now() + SETTLE_MS;
+    while (
+      !sameLocation(this.#source.location(), to) ||
+      (control.shell === null && !this.#source.registeredRouters().some(({ controller }) => controller))
+    ) {
+      if (performance.now() > until)
+        throw new RingkeepError(
+          'DEADLINE_EXCEEDED',
+          `the topology is moved, and goes on at ${reply.to} once etcd answers`,
+          'applied',
+        );
+      await delay(POLL_MS);
+    }
+    return { ...reply, state: 'moved', copy };
+  }
+
+  /** Calls `then` in the very event in which nothing is under way: a leader that is paused would wait for the whole move. */
+  async #whenIdle(action: () => Promise<void>): Promise<void> {
+    const until = performance.now() + SETTLE_MS;
+    for (;;) {
+      const obstacle = obstacleToMove(this.#source.control.shell);
+      if (obstacle === null) return action();
+      if (!obstacle.isTransient || performance.now() > until)
+        throw new RingkeepError('NOT_READY', obstacle.text);
+      await delay(POLL_MS);
+    }
+  }
+
+  async #moveToEtcd(client: EtcdClient, clusterId: string): Promise<void> {
+    const { control, onChange, onFatal } = this.#source;
+    control.close();
+    onChange();
+    const released = delay(NODE_RELEASE_MS);
+    let storeId: string;
+    try {
+      storeId = await copyToEtcd(client, clusterId, await loadStore(this.#source.embeddedStore()!));
+      await released;
+      if (this.#source.isStopped())
+        throw new RingkeepError('SHUTTING_DOWN', 'the router is stopping; nothing was moved');
+    } catch (error) {
+      await this.#source.startEmbeddedController().catch(onFatal);
+      throw error;
+    }
+    this.#source.changeLocation({ kind: 'etcd', url: client.url }, storeId);
+    void this.#source.joinElection(client.url);
+    await this.#source.closeEmbedded();
+  }
+
+  #moveToEmbedded(clusterId: string): Promise<void> {
+    const { directory, self } = this.#source;
+    const at = this.#source.location();
+    const released = delay(NODE_RELEASE_MS);
+    return this.#source.election()!.withControllerStopped(async (store) => {
+      const state = await store.rewriteHead();
+      const storeId = await copyToEmbedded(directory!, state);
+      this.#source.saveLocation(at, storeId);
+      await released;
+      await store.rewriteHead({ state: 'left', clusterId, storeId, address: self().address });
+    });
+  }
+}
