@@ -1,6 +1,6 @@
 /**
- * The router process: puts its seat, the controller, the proxy and the services together, and takes them apart again in order. Signals
- * and exit codes are the command's.
+ * The router process: assembles the topology source, the controller, the proxy and the services, and stops
+ * them in order. `router-role.ts` decides which router to follow. The command handles signals and exit codes.
  * INVARIANT: one process per data directory (the store's lock), so one controller per embedded store.
  * INVARIANT: no port is open before an embedded store has been read; one that cannot be read stops the start.
  * An empty store beside nodes that hold data is rebuilt from them by the controller, never formed anew.
@@ -48,6 +48,7 @@ import { type AccessSources, createAccessHandlers } from './router-access.ts';
 import { createAdminHandlers } from './router-admin.ts';
 import { createRouterMetrics } from './router-metrics.ts';
 import { type RouterOptions, type RouterSettings, settingsOf } from './router-options.ts';
+import { addressesToFollow, knownRouters, statusWithoutController } from './router-role.ts';
 import {
   AddressChecks,
   ClusterScrubs,
@@ -356,21 +357,9 @@ class Router {
     return controller ? all : all.map((router) => ({ ...router, controller }));
   }
 
-  /** The routers as etcd lists them; without etcd, as they were told. */
-  #knownRouters(): readonly RouterRecord[] {
-    const { registeredRouters, lastError } = this.#source;
-    return registeredRouters.length > 0 && lastError === null ? registeredRouters : this.#known.routers;
-  }
-
-  /** Where the controller is, or who may know. */
   #addressesToFollow(): string[] {
-    const { location } = this.#source;
-    if (location.kind === 'embedded') return [];
-    if (location.kind === 'router') return [...location.addresses];
-    const others = this.#knownRouters().filter(
-      ({ id, controller }) => controller && id !== this.#settings.id,
-    );
-    return others.map((router) => this.#addressOf(router));
+    const addressOf = (router: RouterRecord): string => this.#addressOf(router);
+    return addressesToFollow(this.#settings.id, this.#source, this.#known.routers, addressOf);
   }
 
   /** Does what follows from the seat: the controller tells who is there, the others follow it. */
@@ -382,7 +371,7 @@ class Router {
     if (previous.store !== this.#previous.store) this.#feed.restart();
     // A controller that has to rebuild the topology does not know it yet, and serves by what it has.
     this.#feed.follow(shell === null ? this.#addressesToFollow() : null);
-    this.#control.advertiseRouters(this.#knownRouters());
+    this.#control.advertiseRouters(knownRouters(this.#source, this.#known.routers));
     this.#poller.follow(shell?.formed ? shell : null, this.#watchers.routers());
     if (shell !== null) {
       if (this.#source.location.kind === 'etcd') this.#announcer.tick();
@@ -403,14 +392,11 @@ class Router {
     const { shell } = this.#control;
     if (shell !== null) return shell.status();
     const problem = this.#storeProblem();
-    const awaited = this.#source.isMoving ? 'the end of the move of the topology' : 'a controller';
-    const mode = this.#known.clusterId === '' ? 'waiting' : 'active';
-    return {
-      mode,
-      waitingFor: problem === '' ? awaited : `${awaited} (${problem})`,
-      partitions: [],
-      nodes: [],
-    };
+    return statusWithoutController({
+      clusterId: this.#known.clusterId,
+      isMoving: this.#source.isMoving,
+      problem,
+    });
   }
 
   // ------------------------------------------------------------ services
