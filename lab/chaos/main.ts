@@ -29,7 +29,8 @@ import { DRIVERS, EXTERNAL_DRIVERS, type SupportedFault, ZONE_DRIVERS } from './
 import { renderChaos } from './html-report.ts';
 import { createManagedTarget } from './managed-target.ts';
 import { matchesName, SCENARIOS } from './plan.ts';
-import { type ChaosEvent, type ChaosRun, runChaos } from './run.ts';
+import { runChaos } from './run.ts';
+import type { ChaosEvent, ChaosRun } from './run-result.ts';
 import { type ChaosSummary, summarize } from './summary.ts';
 import { formatEvent, formatVerdict } from './text-report.ts';
 

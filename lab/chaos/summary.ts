@@ -8,7 +8,7 @@ import type { Counterexample, KeyOperations } from '../check/index.ts';
 import { type Bound, judgeBounds, measureBounds } from './bounds.ts';
 import type { RenewalStats } from './cluster/index.ts';
 import type { LeaderChange } from './monitor.ts';
-import type { ChaosRun, FaultRecord } from './run.ts';
+import type { ChaosRun, FaultRecord } from './run-result.ts';
 import {
   computePhaseStats,
   computeQuantiles,

@@ -1,7 +1,7 @@
 /** A run as text for a terminal: a line for each event while it goes on, and the verdict at its end. */
 import { alignColumns } from '../report/index.ts';
 import { formatBoundCells, VERDICT_OF_RESULT } from './bounds.ts';
-import type { ChaosEvent } from './run.ts';
+import type { ChaosEvent } from './run-result.ts';
 import type { ChaosSummary, Quantiles } from './summary.ts';
 
 const MARKS = { held: '✓', broken: '✗', 'not exercised': '–' } as const;

@@ -6,7 +6,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import type { ChaosEvent } from '../../lab/chaos/run.ts';
+import type { ChaosEvent } from '../../lab/chaos/run-result.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import { startChaos } from '../support/chaos-run.ts';
 import { runCommand, runProgram } from '../support/command.ts';

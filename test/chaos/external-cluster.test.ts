@@ -6,7 +6,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import type { ChaosEvent } from '../../lab/chaos/run.ts';
+import type { ChaosEvent } from '../../lab/chaos/run-result.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect } from '../../src/client/index.ts';

@@ -1,6 +1,6 @@
 /**
  * What a fault is to a chaos run: something that is done to a cluster, shows that it took effect, and can be undone. The drivers
- * are beside this file; the run (../run.ts) knows nothing else of them.
+ * are beside this file; the rounds (../rounds.ts) know nothing else of them.
  * INVARIANT: `undo` leaves nothing of the fault behind, may be called more than once, and works whatever state its processes are in.
  */
 

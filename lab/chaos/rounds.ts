@@ -1,0 +1,319 @@
+/**
+ * The rounds of a chaos run. Each round injects its faults, waits for evidence that they took effect, undoes
+ * them, and waits until the cluster has recovered. `plan.ts` chooses the faults; `run.ts` runs the workloads.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { RingkeepError } from '#src/common/errors.ts';
+import { createRandom } from '#src/common/random.ts';
+import type { FaultRequirements } from './bounds.ts';
+import type { ChaosCluster, Target } from './cluster/index.ts';
+import {
+  type AbuseStats,
+  type ActiveFault,
+  type FaultContext,
+  type FaultDriver,
+  type SupportedFault,
+  UNDETECTED,
+} from './faults/index.ts';
+import type { Monitor } from './monitor.ts';
+import { planRounds, type Round } from './plan.ts';
+import type { ChaosOptions } from './run-options.ts';
+import type { ChaosEvent, FaultRecord } from './run-result.ts';
+import { type LeaderAckWrites, MinorityProbes, nowUs, type WorkloadHarness } from './workload/index.ts';
+
+/** A round is given up as not recovered from after this, ms. */
+const RECOVERY_TIMEOUT_MS = 60_000;
+/** What has not shown its effect so long after its time has none, ms: what it waits for may be held by another fault. */
+const PROOF_TIMEOUT_MS = 75_000;
+/** Load before the first round in zones, for each client, ms: while all processes still compile, a bound would measure that. */
+const WARM_UP_MS = 100;
+
+/** What a driver is known by when its fault is on. */
+type FaultKind = Pick<FaultDriver, 'kind' | 'family' | 'planned' | 'destroys' | 'damages'>;
+
+/** A fault of the present round. */
+interface InjectedFault {
+  readonly driver: FaultKind;
+  readonly active: ActiveFault;
+  readonly from: number;
+  probes: MinorityProbes | null;
+}
+
+/** What a scrub after a fault has found. */
+interface ScrubResult {
+  readonly bad: number;
+  readonly text: string;
+}
+
+const NOT_SCRUBBED: ScrubResult = { bad: 0, text: '' };
+
+/** Resolves with what shows that a fault took effect, or why nothing does. */
+async function waitForProof({
+  confirmed,
+  lastsMs = 0,
+}: ActiveFault): Promise<{ proof: string; problem: string }> {
+  const settled = confirmed.then(
+    (proof) => ({ proof, problem: '' }),
+    (error: unknown) => ({ proof: '', problem: String(error) }),
+  );
+  const abort = new AbortController();
+  const timedOut = { proof: '', problem: `nothing is known after ${PROOF_TIMEOUT_MS + lastsMs} ms` };
+  const timeout = delay(PROOF_TIMEOUT_MS + lastsMs, timedOut, { signal: abort.signal }).catch(() => timedOut);
+  try {
+    return await Promise.race([settled, timeout]);
+  } finally {
+    abort.abort();
+  }
+}
+
+/** What does not come to an answer is a breach, and no reason to end without a verdict. */
+export async function reportIfFails(
+  harness: WorkloadHarness,
+  description: string,
+  act: () => Promise<void>,
+): Promise<void> {
+  try {
+    await act();
+  } catch (error) {
+    if (!(error instanceof RingkeepError)) throw error;
+    harness.addViolation('recovery', null, `${description}: ${error.code}: ${error.message}`);
+  }
+}
+
+/** The parts of a run that its rounds use. */
+export interface RoundsContext<C extends ChaosCluster> {
+  readonly options: ChaosOptions<C>;
+  readonly target: Target<C>;
+  readonly harness: WorkloadHarness;
+  readonly monitor: Monitor;
+  readonly leaderAckWrites: LeaderAckWrites;
+}
+
+/** Runs the rounds, and collects their fault records and counters. */
+export class Rounds<C extends ChaosCluster> {
+  readonly #options: ChaosOptions<C>;
+  readonly #target: Target<C>;
+  readonly #harness: WorkloadHarness;
+  readonly #monitor: Monitor;
+  readonly #leaderAckWrites: LeaderAckWrites;
+  readonly faults: FaultRecord[] = [];
+  readonly faultRequirements: FaultRequirements[] = [];
+  minorityProbes = 0;
+  plannedRounds = 0;
+  floodRequests = 0;
+  floodRefused = 0;
+  readonly skipped: Record<string, number> = {};
+  /** Of floods: nobody may have written them. */
+  readonly refusedKeys: string[] = [];
+  #injected: InjectedFault[] = [];
+
+  constructor({ options, target, harness, monitor, leaderAckWrites }: RoundsContext<C>) {
+    this.#options = options;
+    this.#target = target;
+    this.#harness = harness;
+    this.#monitor = monitor;
+    this.#leaderAckWrites = leaderAckWrites;
+  }
+
+  get #aborted(): boolean {
+    return this.#options.signal?.aborted === true;
+  }
+
+  #emit(event: ChaosEvent): void {
+    this.#options.on?.(event);
+  }
+
+  /** Ends early when the run is interrupted. */
+  async #sleep(ms: number): Promise<void> {
+    const { signal } = this.#options;
+    await delay(ms, undefined, signal ? { signal } : {}).catch(() => {});
+  }
+
+  async run(): Promise<void> {
+    const { seed, seconds, drivers, mixed, rounds = Number.POSITIVE_INFINITY } = this.#options;
+    if (this.#options.zones === true) await this.#sleep(this.#options.clients * WARM_UP_MS);
+    const until = performance.now() + seconds * 1_000;
+    let number = 0;
+    for (const round of planRounds(seed, drivers, mixed, this.#options)) {
+      if (number >= rounds || performance.now() >= until || this.#aborted) return;
+      number += 1;
+      await this.#sleep(round.idleMs);
+      if (this.#aborted) return;
+      // Also what ended by itself since the last round: one fault begins where all is well.
+      if ((await this.#recover('the calm')) === null) return;
+      if (!(await this.#runRound(number, round))) return;
+    }
+  }
+
+  /** Returns whether the cluster is whole again. */
+  async #runRound(number: number, { kinds, holdMs, seed }: Round): Promise<boolean> {
+    const { cluster, size, keyspace } = this.#target;
+    const random = createRandom(seed);
+    const { tuning } = this.#options;
+    const context = { cluster, random, holdMs, partitions: size.partitions, keyspace, tuning };
+    const drivers = kinds.map((kind) => this.#options.drivers.find((driver) => driver.kind === kind)!);
+    try {
+      for (const driver of drivers) {
+        if (this.#injected.length > 0) await delay(random.next() * holdMs * 0.5);
+        await this.#inject(number, driver, context);
+      }
+      await delay(holdMs);
+    } catch (error) {
+      await this.undoAll();
+      throw error;
+    }
+    return this.#endRound(number);
+  }
+
+  async #inject(number: number, driver: SupportedFault<C>, context: FaultContext<C>): Promise<void> {
+    let from: number;
+    let active: ActiveFault;
+    try {
+      await driver.prepare?.(context);
+      from = nowUs();
+      active = await driver.inject(context);
+    } catch (error) {
+      // Beside another fault it may not be possible: the node that it would hit is down.
+      if (!(error instanceof RingkeepError)) throw error;
+      // It may have hit its node already. Nothing is damaged yet: nobody may be emptied.
+      const { nodes } = this.#target.cluster;
+      this.#target.recovery.onFault(nodes.map(({ name }) => name).join(' '), { family: driver.family });
+      this.skipped[driver.kind] = (this.skipped[driver.kind] ?? 0) + 1;
+      this.#emit({ event: 'skipped', round: number, kind: driver.kind, reason: error.message });
+      return;
+    }
+    this.#emit({ event: 'fault', round: number, kind: driver.kind, target: active.target });
+    const injected: InjectedFault = { driver, active, from, probes: null };
+    this.#injected.push(injected);
+    this.#target.recovery.onFault(active.target, driver);
+    const isolated = this.#target.cluster.nodes.filter(({ name }) => active.cutOff.includes(name));
+    if (isolated.length === 0) return;
+    // Once the cut is known to be there: what was under way before may still arrive.
+    const isCut = await active.confirmed.then(
+      () => true,
+      () => false,
+    );
+    if (isCut) injected.probes = new MinorityProbes(this.#harness, isolated);
+  }
+
+  /** Ends all faults of the round, and waits until the cluster is whole, and no damage is left in it. Returns whether it is. */
+  async #endRound(number: number): Promise<boolean> {
+    const injected = this.#injected.splice(0);
+    if (injected.length === 0) return true;
+    for (const { probes } of injected) {
+      await probes?.stop();
+      this.minorityProbes += probes?.sentCount ?? 0;
+    }
+    const proofs = await Promise.all(injected.map(({ active }) => waitForProof(active)));
+    await Promise.all(injected.map((fault) => this.#undoFault(fault)));
+    for (const [at, { active }] of injected.entries()) {
+      const stats = await active.abuse?.();
+      if (stats === null) proofs[at] = { proof: '', problem: 'the client has not said what it was told' };
+      else if (stats !== undefined) this.#judgeAbuse(stats);
+    }
+    this.#target.heal();
+    const to = nowUs();
+    const after = injected.map(({ driver }) => driver.kind).join(', ');
+    const wholeMs = await this.#recover(after);
+    const scrubbed = wholeMs === null ? NOT_SCRUBBED : await this.#scrub(injected, after);
+    if (wholeMs !== null)
+      await reportIfFails(this.#harness, 'early writes', () => this.#checkLeaderAckWrites(injected));
+    for (const [at, { driver, active, from }] of injected.entries()) {
+      const { proof, problem } = proofs[at]!;
+      const fault: FaultRecord = {
+        round: number,
+        kind: driver.kind,
+        family: driver.family,
+        planned: driver.planned === true,
+        destroys: driver.destroys === true,
+        target: active.target,
+        window: { from, to },
+        damaged: driver.damages === true && proof !== '' && (!proof.endsWith(UNDETECTED) || scrubbed.bad > 0),
+        proof: proof !== '' && driver.destroys === true ? proof + scrubbed.text : proof,
+        problem,
+        wholeMs: wholeMs ?? RECOVERY_TIMEOUT_MS,
+        writeGapMs: 0,
+        readGapMs: 0,
+      };
+      this.faults.push(fault);
+      if (active.requirements !== undefined)
+        this.faultRequirements.push({ ...fault, requirements: active.requirements });
+      this.#emit({ event: 'over', round: number, fault });
+    }
+    return wholeMs !== null;
+  }
+
+  /** Waits until every replica is whole. Returns how long that took, ms; null: it is not, which is a breach. */
+  async #recover(after: string): Promise<number | null> {
+    try {
+      const ms = await this.#target.recovery.waitUntilHealthy(RECOVERY_TIMEOUT_MS);
+      for (const finding of this.#target.recovery.takeUnexplainedExits())
+        this.#harness.addViolation('recovery', null, finding);
+      this.#harness.markExercised('recovery');
+      return ms;
+    } catch (error) {
+      if (!(error instanceof RingkeepError)) throw error;
+      const text = `not whole ${RECOVERY_TIMEOUT_MS / 1_000} s after ${after}: ${error.message}`;
+      this.#harness.addViolation('recovery', null, text);
+      return null;
+    }
+  }
+
+  /** Undoes a fault. A process that does not start again is for the recovery, which reports it. */
+  async #undoFault({ active }: InjectedFault): Promise<void> {
+    try {
+      await active.undo();
+    } catch (error) {
+      if (!(error instanceof RingkeepError)) throw error;
+    }
+  }
+
+  /** Looks for damage that nobody has met, where a fault has done some. Returns what it found, to be added to a proof. */
+  async #scrub(injected: readonly InjectedFault[], after: string): Promise<ScrubResult> {
+    if (!injected.some(({ driver }) => driver.destroys === true)) return NOT_SCRUBBED;
+    let found = NOT_SCRUBBED;
+    await reportIfFails(this.#harness, `scrub after ${after}`, async () => {
+      const bad = await this.#target.recovery.scrub();
+      const text = bad === 0 ? 'nothing more' : `${bad} bad replicas, which are replaced`;
+      found = { bad, text: `; the scrub finds ${text}` };
+    });
+    return found;
+  }
+
+  /** What was refused must be so truthfully. */
+  #judgeAbuse(stats: AbuseStats): void {
+    this.floodRequests += stats.sent;
+    this.floodRefused += stats.refused;
+    this.refusedKeys.push(...stats.refusedKeys);
+    if (stats.wrong > 0)
+      this.#harness.addViolation(
+        'G9',
+        null,
+        `${stats.wrong} refusals are not OVERLOADED, not applied, retry after`,
+      );
+  }
+
+  /** What planned changes alone may not lose; anything else may, at `leader`. */
+  async #checkLeaderAckWrites(injected: readonly InjectedFault[]): Promise<void> {
+    const lostKeys = await this.#leaderAckWrites.findLost(this.#harness);
+    if (!injected.every(({ driver }) => driver.planned === true)) return;
+    // Reported as what it became: the old leader did not answer.
+    if ((await this.#monitor.unplannedSinceLast()) !== false) return;
+    this.plannedRounds += 1;
+    this.#harness.markExercised('G7');
+    for (const key of lostKeys)
+      this.#harness.addViolation(
+        'G7',
+        key,
+        'a write acknowledged at leader is gone after planned changes alone',
+      );
+  }
+
+  /** Undoes what may be on. */
+  async undoAll(): Promise<void> {
+    for (const { active, probes } of this.#injected.splice(0)) {
+      await probes?.stop();
+      await active.undo().catch(() => {});
+    }
+  }
+}
