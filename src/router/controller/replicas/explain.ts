@@ -6,7 +6,7 @@ import type { NodeChoice } from '../../../wire/protocol/index.ts';
 import { type Context, isGone, isMember } from '../state/index.ts';
 import { currentGoal, knownVoters } from './move-plan.ts';
 import { type MoveStatus, planStatus } from './move-status.ts';
-import { type PlacementInput, ReplicaLayout } from './placement-rule.ts';
+import { type PlacementInput, ReplicaLayout } from './replica-layout.ts';
 
 /** Whether a node votes on a partition, and for people why. */
 type VoterChoice = Omit<NodeChoice, 'learns'>;

@@ -4,6 +4,7 @@
  */
 export { MoveCommands, type PendingReply, stepConfiguration } from './move-commands.ts';
 export { adoptMovePlan, stepMovePlan } from './move-plan.ts';
-export type { PlanStatus, TransferSizes } from './move-status.ts';
+export type { PlanStatus } from './move-status.ts';
 export { placePartitions } from './placement-rule.ts';
 export { stepReconfiguration } from './reconfiguration.ts';
+export type { TransferSizes } from './transfer-progress.ts';

@@ -6,7 +6,7 @@ import type { MovesReply } from '../../../wire/protocol/messages.ts';
 import type { Controller } from '../controller.ts';
 import type { ControllerOptions } from '../state/options.ts';
 import type { PendingReply } from './move-commands.ts';
-import { RateMeter, TransferProgress, type TransferSizes } from './move-status.ts';
+import { RateMeter, TransferProgress, type TransferSizes } from './transfer-progress.ts';
 
 const LIMIT_MS = 60_000;
 const NONE = {

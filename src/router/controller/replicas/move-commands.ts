@@ -17,16 +17,9 @@ import type { Move, MoveChange, MovesReply, MovesRequest } from '../../../wire/p
 import { type Context, emit, isGone, isMember, type MoveConfiguration, writeNodes } from '../state/index.ts';
 import { explainReplicas } from './explain.ts';
 import { previewMoves } from './move-plan.ts';
-import {
-  findOverfullNodes,
-  type MoveStatus,
-  type PlanStatus,
-  planStatus,
-  RateMeter,
-  TransferProgress,
-  type TransferSizes,
-} from './move-status.ts';
+import { findOverfullNodes, type MoveStatus, type PlanStatus, planStatus } from './move-status.ts';
 import type { PlacementPlan } from './placement-rule.ts';
+import { RateMeter, TransferProgress, type TransferSizes } from './transfer-progress.ts';
 
 /** An order that was taken. */
 export interface PendingReply<Reply> {

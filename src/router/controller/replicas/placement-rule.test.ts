@@ -4,14 +4,8 @@ import { partitionOf } from '../../../common/hash.ts';
 import { countLeaders } from '../leaders/balance-rule.ts';
 import type { VoterMove } from '../state/store-entries.ts';
 import { explainPartition } from './explain.ts';
-import {
-  composeMoves,
-  LOAD_BOUND_DEFAULT,
-  overfullNodes,
-  type PlacementInput,
-  placePartitions,
-  planMoves,
-} from './placement-rule.ts';
+import { composeMoves, overfullNodes, placePartitions, planMoves } from './placement-rule.ts';
+import { LOAD_BOUND_DEFAULT, type PlacementInput } from './replica-layout.ts';
 import { partitionToken, Ring, type RingNode } from './ring.ts';
 
 function nodesOf(count: number, zones: number): RingNode[] {

@@ -1,0 +1,173 @@
+/**
+ * The working state of replica placement: the voters of each partition, the load and capacity of each node,
+ * and the best node to add to a partition or remove from it. `placement-rule.ts` builds its plans on it.
+ */
+import { assert } from '../../../common/errors.ts';
+import { partitionToken, Ring, type RingNode } from './ring.ts';
+
+/** Most voters on a node, relative to its fair share. */
+export const LOAD_BOUND_DEFAULT = 1.25;
+
+/** What to place where. `loadBound` is above 1; `replicationFactor` is capped by the number of nodes. */
+export interface PlacementInput {
+  readonly partitions: number;
+  readonly replicationFactor: number;
+  readonly nodes: readonly RingNode[];
+  readonly loadBound?: number;
+  readonly vnodes?: number;
+}
+
+/** The working state: loads change as voters are placed. Nodes are their places in the list of the input. */
+export class ReplicaLayout {
+  readonly nodes: readonly RingNode[];
+  readonly voters: number[][];
+  /** Voters that each partition can have. */
+  readonly votersPerPartition: number;
+  readonly load: Uint32Array;
+  readonly capacity: readonly number[];
+  /** Below this a node is short of voters. */
+  readonly loadMin: readonly number[];
+  /** The partitions that a node votes on. */
+  readonly #held: readonly Set<number>[];
+  readonly #ring: Ring;
+  readonly #orders: (Uint16Array | undefined)[];
+  readonly #ranks: (Uint16Array | undefined)[];
+
+  /** `current`: node ids by partition. Voters on nodes that are not listed are left out. */
+  constructor(input: PlacementInput, current: readonly (readonly string[])[]) {
+    const { nodes, partitions, replicationFactor, loadBound = LOAD_BOUND_DEFAULT } = input;
+    assert(loadBound > 1, 'the load bound is above 1');
+    assert(nodes.length > 0 && partitions >= 1 && replicationFactor >= 1, 'something to place somewhere');
+    this.nodes = nodes;
+    const indexById = new Map(nodes.map(({ id }, index) => [id, index]));
+    this.voters = current.map((ids) => ids.map((id) => indexById.get(id)).filter((at) => at !== undefined));
+    this.votersPerPartition = Math.min(replicationFactor, nodes.length);
+    this.#ring = new Ring(nodes, input.vnodes);
+    this.#orders = new Array<Uint16Array | undefined>(partitions);
+    this.#ranks = new Array<Uint16Array | undefined>(partitions);
+    const slots = partitions * this.votersPerPartition;
+    const weights = nodes.reduce((sum, { weight = 1 }) => sum + weight, 0);
+    const shares = nodes.map(({ weight = 1 }) => (slots * weight) / weights);
+    this.capacity = shares.map((share) => Math.ceil(loadBound * share));
+    this.loadMin = shares.map((share) => Math.floor(share / loadBound));
+    this.load = new Uint32Array(nodes.length);
+    this.#held = nodes.map(() => new Set());
+    for (const [partition, set] of this.voters.entries())
+      for (const node of set) this.#addLoad(partition, node);
+  }
+
+  /** All nodes in the order in which the ring offers them to a partition. */
+  order(partition: number): Uint16Array {
+    this.#orders[partition] ??= this.#ring.walk(partitionToken(partition));
+    return this.#orders[partition];
+  }
+
+  /** The place of a node in the order of a partition. */
+  rank(partition: number, node: number): number {
+    let ranks = this.#ranks[partition];
+    if (ranks === undefined) {
+      ranks = new Uint16Array(this.nodes.length);
+      for (const [index, id] of this.order(partition).entries()) ranks[id] = index;
+      this.#ranks[partition] = ranks;
+    }
+    return ranks[node]!;
+  }
+
+  /** Whether the voters would be in fewer zones with `to` in the place of `from`. */
+  losesZone(partition: number, from: number, to: number): boolean {
+    let hasFromZone = false;
+    let hasToZone = false;
+    for (const node of this.voters[partition]!) {
+      if (node === from) continue;
+      if (this.zone(node) === this.zone(from)) hasFromZone = true;
+      if (this.zone(node) === this.zone(to)) hasToZone = true;
+    }
+    return hasToZone && !hasFromZone;
+  }
+
+  partitionsOf(node: number): ReadonlySet<number> {
+    return this.#held[node]!;
+  }
+
+  id(node: number): string {
+    return this.nodes[node]!.id;
+  }
+
+  zone(node: number): string {
+    return this.nodes[node]!.zone;
+  }
+
+  zoneCount(nodes: readonly number[]): number {
+    return new Set(nodes.map((node) => this.zone(node))).size;
+  }
+
+  hasCapacity(node: number): boolean {
+    return this.load[node]! < this.capacity[node]!;
+  }
+
+  utilization(node: number): number {
+    return this.load[node]! / this.capacity[node]!;
+  }
+
+  add(partition: number, node: number): void {
+    this.voters[partition]!.push(node);
+    this.#addLoad(partition, node);
+  }
+
+  remove(partition: number, node: number): void {
+    const voters = this.voters[partition]!;
+    voters.splice(voters.indexOf(node), 1);
+    this.#removeLoad(partition, node);
+  }
+
+  replace(partition: number, from: number, to: number): void {
+    const voters = this.voters[partition]!;
+    voters[voters.indexOf(from)] = to;
+    this.#removeLoad(partition, from);
+    this.#addLoad(partition, to);
+  }
+
+  #addLoad(partition: number, node: number): void {
+    this.load[node]! += 1;
+    this.#held[node]!.add(partition);
+  }
+
+  #removeLoad(partition: number, node: number): void {
+    this.load[node]! -= 1;
+    this.#held[node]!.delete(partition);
+  }
+
+  /** The next voter for a partition that has `chosen`: least used zone first, then room, then ring order. -1: no node is left. */
+  nextVoter(partition: number, chosen: readonly number[]): number {
+    const use = new Map<string, number>();
+    for (const node of chosen) use.set(this.zone(node), (use.get(this.zone(node)) ?? 0) + 1);
+    let best = -1;
+    let bestUse = Number.POSITIVE_INFINITY;
+    // In ring order, so that of equals the first stays.
+    for (const node of this.order(partition)) {
+      if (chosen.includes(node)) continue;
+      const used = use.get(this.zone(node)) ?? 0;
+      if (used > bestUse || (used === bestUse && !this.#isBetter(node, best))) continue;
+      best = node;
+      bestUse = used;
+    }
+    return best;
+  }
+
+  /** Of two in zones that are used alike, `other` first in the ring's order: one with room, else the emptiest. */
+  #isBetter(node: number, other: number): boolean {
+    if (this.hasCapacity(other)) return false;
+    return this.hasCapacity(node) || this.utilization(node) < this.utilization(other);
+  }
+
+  /** The voter that a partition misses least: of a zone that has others, of a full node, late in the ring's order. */
+  leastNeeded(partition: number): number {
+    const voters = this.voters[partition]!;
+    const order = this.order(partition);
+    const zonesLeft = (node: number): number => this.zoneCount(voters.filter((other) => other !== node));
+    return voters.reduce((best, node) => {
+      const by = zonesLeft(node) - zonesLeft(best) || this.utilization(node) - this.utilization(best);
+      return by > 0 || (by === 0 && order.indexOf(node) > order.indexOf(best)) ? node : best;
+    });
+  }
+}
