@@ -238,11 +238,11 @@ export class Dispatcher {
     const now = this.#options.clock.now();
     const route = this.#routing.leader(forward.partition);
     const decision = decideReforward(forward, epoch, route, now);
-    if (decision === 'no') return false;
+    if (decision === 'fail') return false;
     this.#counters.forwardedAgain += 1;
     // Unsent again, from here on; it is counted as held until it has a queue.
     forward.state = 'held';
-    if (decision === 'later') this.#deferred.push(forward);
+    if (decision === 'deferred') this.#deferred.push(forward);
     else {
       this.dispatch(forward);
       this.#pipelines.get(forward.node)?.pump(now);

@@ -10,25 +10,25 @@ const route = (node: string, epoch: number): Route => ({ node, address: '', epoc
 
 describe('forwardAgain', () => {
   it('goes to another leader at once, and waits for one when none is known', () => {
-    expect(decideReforward(sent, 6, route('n2', 6), 0)).toBe('now');
-    expect(decideReforward(sent, 5, null, 0)).toBe('now');
+    expect(decideReforward(sent, 6, route('n2', 6), 0)).toBe('immediately');
+    expect(decideReforward(sent, 5, null, 0)).toBe('immediately');
   });
 
   it('goes to the same node at once when it leads again in a newer epoch than it was sent for', () => {
-    expect(decideReforward(sent, 5, route('n1', 6), 0)).toBe('now');
+    expect(decideReforward(sent, 5, route('n1', 6), 0)).toBe('immediately');
   });
 
   it('goes to the same node after a moment while that has not heard of its epoch', () => {
-    expect(decideReforward(sent, 4, route('n1', 5), 0)).toBe('later');
+    expect(decideReforward(sent, 4, route('n1', 5), 0)).toBe('deferred');
   });
 
   it('ends with the refusal when the node knows everything that the router knows', () => {
-    expect(decideReforward(sent, 5, route('n1', 5), 0)).toBe('no');
+    expect(decideReforward(sent, 5, route('n1', 5), 0)).toBe('fail');
   });
 
   it('ends after FORWARDS_MAX attempts, or when the time is nearly over', () => {
-    expect(decideReforward({ ...sent, attempts: FORWARDS_MAX }, 6, route('n2', 6), 0)).toBe('no');
-    expect(decideReforward(sent, 6, route('n2', 6), 998)).toBe('no');
+    expect(decideReforward({ ...sent, attempts: FORWARDS_MAX }, 6, route('n2', 6), 0)).toBe('fail');
+    expect(decideReforward(sent, 6, route('n2', 6), 998)).toBe('fail');
   });
 });
 

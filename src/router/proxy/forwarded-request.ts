@@ -108,7 +108,7 @@ export function copyBuffers(forward: ForwardedRequest): void {
 }
 
 /** What to do with a request that a node refused: forward it at once, after a moment, or answer the refusal. */
-export type ReforwardDecision = 'now' | 'later' | 'no';
+export type ReforwardDecision = 'immediately' | 'deferred' | 'fail';
 
 /**
  * Decides on a request that was refused with NOT_LEADER and certainly had no effect. `route` is what is known now, the
@@ -120,12 +120,12 @@ export function decideReforward(
   route: Route | null,
   now: number,
 ): ReforwardDecision {
-  if (forward.attempts >= FORWARDS_MAX || forward.deadline - now < FORWARD_TIME_MIN_MS) return 'no';
+  if (forward.attempts >= FORWARDS_MAX || forward.deadline - now < FORWARD_TIME_MIN_MS) return 'fail';
   // It will be held until a leader is known.
-  if (route === null) return 'now';
-  if (route.node !== forward.node || route.epoch > forward.epoch) return 'now';
+  if (route === null) return 'immediately';
+  if (route.node !== forward.node || route.epoch > forward.epoch) return 'immediately';
   // The node has not heard of its leadership yet, or has just given it up and the topology does not say so yet.
-  return refusalEpoch < route.epoch ? 'later' : 'no';
+  return refusalEpoch < route.epoch ? 'deferred' : 'fail';
 }
 
 /** Returns a reply that ends the request with a failure. */
