@@ -77,7 +77,7 @@ export class RingkeepIterator<D extends object, K, V> extends AbstractIterator<D
 
   /** @internal */
   async _all(): Promise<EncodedEntry[]> {
-    if (this.#access === 'range') this.#access = 'once';
+    if (this.#access === 'range') this.#access = 'single-pass';
     const size = this.limit - this.count;
     const entries = await this._nextv(size);
     // What comes behind the first ones may have failed.
@@ -92,7 +92,7 @@ export class RingkeepIterator<D extends object, K, V> extends AbstractIterator<D
   /** @internal */
   _seek(target: Buffer): void {
     const { layout, query } = this.#plan;
-    this.#access = 'any';
+    this.#access = 'random';
     this.#query = { ...query, range: rangeAfterSeek(layout, this.#range, target, query.reverse) };
     void this.#pages?.return();
     this.#pages = null;

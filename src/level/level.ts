@@ -313,7 +313,7 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     }
     const all = this.#query({}, false);
     const query = { ...all, range: emptyRangeOf(all.range) };
-    const view = this.#gate.trackRead(PointInTimeView.open(this.#keyspace.context, query, 'any'));
+    const view = this.#gate.trackRead(PointInTimeView.open(this.#keyspace.context, query, 'random'));
     return new RingkeepSnapshot(options, this, view);
   }
 }

@@ -29,7 +29,7 @@ export interface RowSource {
 }
 
 /** What is read of a moment: the rows of its first query up to the limit, any within the query's range, or any at all. */
-export type AccessPattern = 'once' | 'range' | 'any';
+export type AccessPattern = 'single-pass' | 'range' | 'random';
 
 /** Refuses values that no level database has written. */
 function checkRows(rows: readonly ScanRow[]): readonly ScanRow[] {
@@ -92,9 +92,9 @@ export class PointInTimeView implements RowSource {
     const [partition] = partitionsOf(range, context.cluster.partitions);
     assert(partition !== undefined, 'a range of one hash tag lies in a partition');
     const isComplete = ({ cursor, rows }: ScanPage): boolean =>
-      (access !== 'any' && cursor.length === 0) || (access === 'once' && rows.length >= limit);
+      (access !== 'random' && cursor.length === 0) || (access === 'single-pass' && rows.length >= limit);
     // A limit is usually reached before the end of the range.
-    if (access === 'once' || (access === 'range' && limit === Number.POSITIVE_INFINITY)) {
+    if (access === 'single-pass' || (access === 'range' && limit === Number.POSITIVE_INFINITY)) {
       const page = await readPage(context, partition, query, NO_BYTES, limit);
       if (isComplete(page)) return new PointInTimeView(context, partition, query, page, null);
     }

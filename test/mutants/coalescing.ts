@@ -12,7 +12,7 @@ export const COALESCING_MUTANTS: readonly Mutant[] = [
   {
     name: 'a run falls apart when its answer is lost',
     breaks: ['G4', 11],
-    edits: [{ in: 'decideSplit', first: "if (arguments[1].outcome === 'unknown') return 'apart'" }],
+    edits: [{ in: 'decideSplit', first: "if (arguments[1].outcome === 'unknown') return 'split'" }],
     test: 'is sent again whole, under its sequence',
   },
   {

@@ -46,11 +46,11 @@ export interface AttemptContext {
 
 /** What to do next with the operation. */
 export type RetryDecision =
-  | { readonly kind: 'end'; readonly error: RingkeepError }
+  | { readonly kind: 'fail'; readonly error: RingkeepError }
   | { readonly kind: 'resend' }
   /** As `resend`, after taking a fresh sequence. */
   | { readonly kind: 'renew' }
-  | { readonly kind: 'later'; readonly delayMs: number; readonly wakeable: boolean };
+  | { readonly kind: 'backoff'; readonly delayMs: number; readonly wakeable: boolean };
 
 const RESEND: RetryDecision = { kind: 'resend' };
 const RENEW: RetryDecision = { kind: 'renew' };
@@ -85,7 +85,7 @@ export function decideRetry(
   const isFutile = (error.retryAfterMs ?? 0) > REQUEST_TIMEOUT_MS_MAX;
   if (kind === 'never' || isFutile || isPermanentDataLoss(error)) {
     return {
-      kind: 'end',
+      kind: 'fail',
       error: finalError(operation, error.code, messageWithoutCode(error), isFutile ? null : error),
     };
   }
@@ -106,9 +106,9 @@ function scheduleRetry(operation: Operation, error: RingkeepError, context: Atte
   // pointless.
   const wakeable = isCuredByRouting(error.code);
   if (!wakeable && now + delayMs >= operation.deadline) {
-    return { kind: 'end', error: deadlineError(operation, null) };
+    return { kind: 'fail', error: deadlineError(operation, null) };
   }
-  return { kind: 'later', delayMs, wakeable };
+  return { kind: 'backoff', delayMs, wakeable };
 }
 
 /**
@@ -124,7 +124,7 @@ function handleSessionExpired(operation: Operation, error: RingkeepError): Retry
   // The leader may know that the write was applied once, and no longer how it ended.
   if (error.outcome !== 'not_applied') operation.maybeApplied = true;
   if (operation.maybeApplied || operation.renewals >= RENEWALS_MAX) {
-    return { kind: 'end', error: finalError(operation, error.code, messageWithoutCode(error), error) };
+    return { kind: 'fail', error: finalError(operation, error.code, messageWithoutCode(error), error) };
   }
   operation.renewals += 1;
   operation.lastError = error;

@@ -92,7 +92,7 @@ export class Coalescer {
       this.#pending.set(pipeline, pending);
       this.isEmpty = false;
     }
-    call.state = 'gathered';
+    call.state = 'coalescing';
     pending.calls += 1;
     this.scheduleFlush();
     const { keyspace } = call.spec;
@@ -158,7 +158,7 @@ export class Coalescer {
 
 /** False once its caller has given it up. */
 function isCoalescing({ state }: Operation): boolean {
-  return state === 'gathered';
+  return state === 'coalescing';
 }
 
 function createCoalescedRequest(calls: readonly Operation[]): Operation {
@@ -178,7 +178,7 @@ function createCoalescedRequest(calls: readonly Operation[]): Operation {
   coalesced.partition = partition;
   coalesced.members = calls;
   for (const call of calls) {
-    call.state = 'carried';
+    call.state = 'coalesced';
     call.coalescedInto = coalesced;
     coalesced.deadline = Math.max(coalesced.deadline, call.deadline);
   }
@@ -225,15 +225,18 @@ const REQUEST_WIDE_ERRORS: ReadonlySet<ErrorCode> = new Set([
   'RATE_LIMITED',
 ]);
 
-/** Decides on a run after a failed attempt: it falls `apart`, goes on as an `inquiry`, or is judged `whole` like any operation. */
-export function decideSplit(coalesced: Operation, error: RingkeepError): 'apart' | 'inquiry' | 'whole' {
+/**
+ * Decides what follows a failed attempt of a coalesced request: `split` sends its calls separately, `probe`
+ * finds out whether it took effect, and `keep` leaves it to the retry rules of any operation.
+ */
+export function decideSplit(coalesced: Operation, error: RingkeepError): 'split' | 'probe' | 'keep' {
   const { code, outcome } = error;
   if (coalesced.isProbe) {
     // That key cannot be checked; the next one may.
     const isKeyError = code === 'COUNTER_SALTED' || isPermanentDataLoss(error);
-    return isKeyError && coalesced.probeCount < coalesced.members!.length ? 'inquiry' : 'whole';
+    return isKeyError && coalesced.probeCount < coalesced.members!.length ? 'probe' : 'keep';
   }
-  if (REQUEST_WIDE_ERRORS.has(code) || (coalesced.isWrite && outcome !== 'not_applied')) return 'whole';
-  if (!coalesced.maybeApplied) return 'apart';
-  return retryClass(code) === 'never' ? 'inquiry' : 'whole';
+  if (REQUEST_WIDE_ERRORS.has(code) || (coalesced.isWrite && outcome !== 'not_applied')) return 'keep';
+  if (!coalesced.maybeApplied) return 'split';
+  return retryClass(code) === 'never' ? 'probe' : 'keep';
 }

@@ -130,10 +130,17 @@ export class PartitionSequences {
 }
 
 /**
- * Where an operation is: `parked` waits for its turn, a route or for `wakeAt`, `gathered` for others to go with, `carried` for the end of its run, `window` for a sequence, `queued` for
+ * Where an operation is: `parked` waits for its turn, a route or for `wakeAt`, `coalescing` for others to go with, `coalesced` for the end of its run, `awaitingSequence` for a sequence, `queued` for
  * credit on a lane, `sent` for its answer.
  */
-export type OperationState = 'parked' | 'gathered' | 'carried' | 'window' | 'queued' | 'sent' | 'ended';
+export type OperationState =
+  | 'parked'
+  | 'coalescing'
+  | 'coalesced'
+  | 'awaitingSequence'
+  | 'queued'
+  | 'sent'
+  | 'ended';
 
 /** What the windows know of a write. */
 export interface SequencedWrite extends DedupPin {
@@ -186,7 +193,7 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
     operation.sequences = window.sequences;
     operation.sequence = window.sequences.acquire();
     if (operation.sequence !== 0) return true;
-    operation.state = 'window';
+    operation.state = 'awaitingSequence';
     window.waiting.push(operation);
     return false;
   }
@@ -198,7 +205,9 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
     if (operation.sequence === 0) {
       window.ended += 1;
       if (window.ended >= COMPACT_AT && window.ended > (window.waiting.length - window.head) / 2) {
-        window.waiting = window.waiting.slice(window.head).filter(({ state }) => state === 'window');
+        window.waiting = window.waiting
+          .slice(window.head)
+          .filter(({ state }) => state === 'awaitingSequence');
         window.head = 0;
         window.ended = 0;
       }
@@ -217,7 +226,7 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
     while (window.head < window.waiting.length && window.sequences.available) {
       const operation = window.waiting[window.head]!;
       window.head += 1;
-      if (operation.state === 'window') return operation;
+      if (operation.state === 'awaitingSequence') return operation;
       window.ended -= 1;
     }
     if (window.head === window.waiting.length || window.head >= COMPACT_AT) {

@@ -422,15 +422,15 @@ export class OperationRunner {
   #trySplit(coalesced: Operation, error: RingkeepError): boolean {
     const decision = decideSplit(coalesced, error);
     if (error.code === 'VERSION_MISMATCH') this.#coalescer.disableFor(coalesced.partition, this.#clock.now());
-    if (decision === 'apart') {
+    if (decision === 'split') {
       const transientError = retryClass(error.code) === 'never' ? null : error;
       for (const call of this.#endCoalesced(coalesced)) this.#sendAlone(call, transientError);
-    } else if (decision === 'inquiry') {
+    } else if (decision === 'probe') {
       coalesced.probeCount += 1;
       coalesced.pipeline = null;
       this.#dispatch(coalesced, this.#clock.now());
     }
-    return decision !== 'whole';
+    return decision !== 'keep';
   }
 
   /** Sends a call whose run has had no effect: at once, or after the pause that a passing trouble asks for. */
@@ -452,16 +452,16 @@ export class OperationRunner {
     error: RingkeepError,
     now: number,
   ): void {
-    if (decision.kind === 'end') {
+    if (decision.kind === 'fail') {
       this.#fail(operation, decision.error);
       if (retryClass(error.code) === 'never') this.#advanceBacklog(operation);
       return;
     }
-    operation.trace?.retried(error, decision.kind === 'later' ? decision.delayMs : 0);
+    operation.trace?.retried(error, decision.kind === 'backoff' ? decision.delayMs : 0);
     // Who was told of it may have aborted it.
     if (operation.state === 'ended') return;
     if (decision.kind === 'renew') this.#windows.renew(operation);
-    if (decision.kind === 'later') this.#park(operation, now + decision.delayMs, decision.wakeable);
+    if (decision.kind === 'backoff') this.#park(operation, now + decision.delayMs, decision.wakeable);
     else this.#dispatch(operation, now);
   }
 
