@@ -36,7 +36,7 @@ export const COALESCING_MUTANTS: readonly Mutant[] = [
   {
     name: 'the calls of a run that falls apart lose the time that a burst has given it',
     breaks: ['G5'],
-    edits: [{ in: 'OperationRunner.sendAlone', read: 'deadline', to: 'call.deadline' }],
+    edits: [{ in: 'CoalescedRequests.sendAlone', read: 'deadline', to: 'call.deadline' }],
     test: 'leaves its calls the time that a burst has given it',
   },
   {

@@ -1,19 +1,14 @@
 /**
  * Runs: plain calls for one partition that go as one request. A run of puts and deletes is one batch under one sequence, so it is one log
  * entry, and is retried and deduplicated like any write. A run of gets shares a round of confirmations.
- * No call fails because of another: a run that is refused falls apart, and its calls go alone.
- * INVARIANT: a run of writes falls apart only when no attempt of it can take effect any more. Where that is unknown, an *inquiry* settles
- * it: a check under the run's sequence, which every protocol version knows. Deduplication decides only the first of the two.
+ * This file groups the calls; coalesced-requests.ts handles the replies and failures of the requests.
  * INVARIANT: no key comes twice in a run, and gathered writes of one partition and keyspace leave in the order of their calls.
  */
 import { hashOfKey } from '../../common/bytes.ts';
 import type { Clock } from '../../common/clock.ts';
-import type { ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { COALESCED_BYTES_TARGET, COALESCED_OPERATIONS_MAX } from '../../common/limits.ts';
-import type { BatchItem, Condition, Reply, Request } from '../../wire/protocol/index.ts';
 import { createSpec, throwUnexpectedReply } from '../calls/index.ts';
 import { Operation } from './operation.ts';
-import { isPermanentDataLoss, retryClass } from './retry-policy.ts';
 
 /** The deadlines of a run's calls lie within this, ms; it has the last of them. */
 const DEADLINE_SPREAD_MS = 10;
@@ -176,67 +171,11 @@ function createCoalescedRequest(calls: readonly Operation[]): Operation {
   spec.slidingMs = first.slidingMs;
   const coalesced = new Operation(spec);
   coalesced.partition = partition;
-  coalesced.members = calls;
+  coalesced.coalescing = { members: calls, probeCount: 0 };
   for (const call of calls) {
     call.state = 'coalesced';
     call.coalescedInto = coalesced;
     coalesced.deadline = Math.max(coalesced.deadline, call.deadline);
   }
   return coalesced;
-}
-
-const PROBE_CONDITION: Condition = { kind: 'CONDITION_EXISTS', version: 0 };
-
-function itemOf({ spec: { key, put } }: Operation): BatchItem {
-  return put === null ? { key, operation: 'delete', delete: {} } : { key, operation: 'put', put };
-}
-
-/** Puts what a run asks for into the request of its attempt. */
-export function fillCoalescedRequest(
-  request: Request,
-  { members, isWrite, probeCount: inquiries }: Operation,
-): Request {
-  if (!isWrite) request.gets = { keys: members!.map(({ spec }) => spec.key) };
-  else if (inquiries === 0) request.batch = { items: members!.map(itemOf), run: true };
-  else {
-    request.key = members![inquiries - 1]!.spec.key;
-    request.batch = {
-      items: [{ key: request.key, operation: 'check', check: {}, condition: PROBE_CONDITION }],
-    };
-    if (request.ack === 'ACK_LEADER') request.ack = 'ACK_QUORUM';
-  }
-  return request;
-}
-
-/** Returns what the answer to a run says to its call at a place; null: nothing, that call has to go alone. */
-export function replyForMember(reply: Reply, index: number): Reply | null {
-  // Only the check of an inquiry has an item: it has taken the sequence, so the run never takes effect.
-  if (!reply.values) return reply.receipt?.items.length ? null : reply;
-  const value = reply.values.values[index];
-  return value === undefined ? null : { id: reply.id, end: true, result: 'value', value };
-}
-
-/** Refusals that no single call of a run can be the reason of. */
-const REQUEST_WIDE_ERRORS: ReadonlySet<ErrorCode> = new Set([
-  'NOT_LEADER',
-  'NO_QUORUM',
-  'SESSION_TIME',
-  'SESSION_EXPIRED',
-  'RATE_LIMITED',
-]);
-
-/**
- * Decides what follows a failed attempt of a coalesced request: `split` sends its calls separately, `probe`
- * finds out whether it took effect, and `keep` leaves it to the retry rules of any operation.
- */
-export function decideSplit(coalesced: Operation, error: RingkeepError): 'split' | 'probe' | 'keep' {
-  const { code, outcome } = error;
-  if (coalesced.isProbe) {
-    // That key cannot be checked; the next one may.
-    const isKeyError = code === 'COUNTER_SALTED' || isPermanentDataLoss(error);
-    return isKeyError && coalesced.probeCount < coalesced.members!.length ? 'probe' : 'keep';
-  }
-  if (REQUEST_WIDE_ERRORS.has(code) || (coalesced.isWrite && outcome !== 'not_applied')) return 'keep';
-  if (!coalesced.maybeApplied) return 'split';
-  return retryClass(code) === 'never' ? 'probe' : 'keep';
 }

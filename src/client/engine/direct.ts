@@ -90,7 +90,8 @@ export class DirectRoutes implements Routes {
 
   /** The home of a salted key or one of its copies, whoever takes it now. A hedge goes elsewhere than the attempt beside it. */
   #saltedPipeline(operation: Operation, now: number): RequestPipeline | null {
-    operation.saltIn = 0;
+    const salting = operation.salting!;
+    salting.saltIn = 0;
     const copies = this.#hotKeys.copiesFor(operation, now);
     const pipelineOf = (partition: number): RequestPipeline | null => {
       const target = this.#view.leaderOf(partition);
@@ -110,7 +111,7 @@ export class DirectRoutes implements Routes {
       isNear,
     );
     if (choice === undefined) return null;
-    operation.saltIn = choice.saltIn;
+    salting.saltIn = choice.saltIn;
     return choice.link;
   }
 

@@ -20,6 +20,35 @@ import type { OperationState, PartitionSequences, SequencedWrite } from './dedup
 import type { RetryOptions } from './retry-policy.ts';
 import type { Trace } from './tracing.ts';
 
+/** The state that only a coalesced request has (coalesced-requests.ts). */
+export interface CoalescingState {
+  /** The calls that the request carries; empty once it has ended. */
+  members: readonly Operation[];
+  /**
+   * Above 0, attempts are probes: they only ask whether an earlier attempt took effect, by checking the key
+   * of the member at this position, counted from 1.
+   */
+  probeCount: number;
+}
+
+/** The sub-counter that an increment is pinned to. Its partition is `Operation.partition`. */
+export interface SubCounterPin {
+  /** The set of sub-counters, as in `Request.saltSet`. */
+  readonly set: number;
+  /** The home partition of the key. */
+  readonly home: number;
+  /** The log index of the home partition at which the set was in effect. */
+  readonly homeIndex: number;
+}
+
+/** The state that only a get of a key with copies, or an increment of a sub-counter, has (hot-keys.ts). */
+export interface SaltingState {
+  /** Where the attempt goes, as in `Request.saltIn`: the partition plus 1, or 0 for the home partition. */
+  saltIn: number;
+  /** Null for a get. */
+  readonly subCounter: SubCounterPin | null;
+}
+
 /** An operation in progress. */
 export class Operation implements SequencedWrite, AnsweredOperation {
   readonly spec: OperationSpec;
@@ -66,22 +95,15 @@ export class Operation implements SequencedWrite, AnsweredOperation {
   sentAt = 0;
   /** The get as it was sent. */
   get: GetOperation | null = null;
-  /** A get of a hot key that has copies, as far as was known when it was sent; `saltIn` is where, as in `Request.saltIn`. */
-  isSalted = false;
-  saltIn = 0;
-  /** An increment that goes to the sub-counter of this set, in `partition`; what its home was at when that set was in effect. 0: it does not. */
-  saltSet = 0;
-  saltIndex = 0;
-  #home = -1;
+  /** Null unless the operation may go to a copy of its key, or is pinned to a sub-counter. */
+  salting: SaltingState | null = null;
   /** The second attempt beside this one; and of such an attempt, the first one. */
   hedge: Operation | null = null;
   /** This attempt has had its second one. */
   isHedged = false;
   hedgeOf: Operation | null = null;
-  /** Of a run: the calls that it carries (coalescer.ts). */
-  members: readonly Operation[] | null = null;
-  /** Of a run: above 0, its attempts only ask whether an earlier one has taken effect, by a check of the key of this call, from 1. */
-  probeCount = 0;
+  /** Null unless this is a coalesced request. */
+  coalescing: CoalescingState | null = null;
   /** Of a call that is carried. */
   coalescedInto: Operation | null = null;
   /** Attempts sent under the current sequence. */
@@ -121,11 +143,21 @@ export class Operation implements SequencedWrite, AnsweredOperation {
 
   /** The calls that it keeps a server busy with; a watch only waits. */
   get load(): number {
-    return this.members?.length ?? (this.spec.kind === 'watch' ? 0 : 1);
+    return this.coalescing?.members.length ?? (this.spec.kind === 'watch' ? 0 : 1);
   }
 
   get isProbe(): boolean {
-    return this.probeCount > 0;
+    return this.coalescing !== null && this.coalescing.probeCount > 0;
+  }
+
+  /** Whether this is a get of a hot key that was known to have copies when the get was sent. */
+  get isSalted(): boolean {
+    return this.salting !== null && this.salting.subCounter === null;
+  }
+
+  /** The set of the sub-counter that this increment is pinned to; 0 if it is not pinned. */
+  get saltSet(): number {
+    return this.salting?.subCounter?.set ?? 0;
   }
 
   /** A second one may be asked when the first one takes long. */
@@ -135,21 +167,13 @@ export class Operation implements SequencedWrite, AnsweredOperation {
 
   /** The partition whose leader is asked: its own, or the one with a copy of its key. */
   get targetPartition(): number {
-    return this.saltIn > 0 ? this.saltIn - 1 : this.partition;
+    const saltIn = this.salting?.saltIn ?? 0;
+    return saltIn > 0 ? saltIn - 1 : this.partition;
   }
 
   /** It holds no sequence, and no attempt can have had an effect. */
   get isUntried(): boolean {
     return this.attempt === 0 && this.sequence === 0 && !this.maybeApplied;
-  }
-
-  /** Pins an increment that was never sent to a sub-counter; `partition` was its home. */
-  pinToSubCounter(partition: number, set: number, index: number): void {
-    this.#home = this.partition;
-    this.partition = partition;
-    this.saltIn = partition + 1;
-    this.saltSet = set;
-    this.saltIndex = index;
   }
 
   /** Returns a second attempt beside this one. */
@@ -158,7 +182,7 @@ export class Operation implements SequencedWrite, AnsweredOperation {
     hedge.partition = this.partition;
     hedge.deadline = this.deadline;
     hedge.hedgeOf = this;
-    hedge.isSalted = this.isSalted;
+    if (this.isSalted) hedge.salting = { saltIn: 0, subCounter: null };
     hedge.trace = this.trace;
     return hedge;
   }
@@ -173,16 +197,16 @@ export class Operation implements SequencedWrite, AnsweredOperation {
   /** Notes in the session that a write is committed, at `version` where it went. */
   recordCommit(version: number): void {
     const { session } = this.spec;
+    const subCounter = this.salting?.subCounter;
     // What a sub-counter has taken is seen by whoever sees the home since it has that.
-    if (this.saltSet > 0) session?.applied(this.#home, this.saltIndex);
+    if (subCounter) session?.applied(subCounter.home, subCounter.homeIndex);
     else session?.applied(this.partition, version);
   }
 
   /** Starts over at home, with a sequence of that: where it went, it certainly has no effect and never will have. */
   restartAtHome(): void {
-    this.partition = this.#home;
-    this.saltIn = 0;
-    this.saltSet = 0;
+    this.partition = this.salting!.subCounter!.home;
+    this.salting = null;
     this.sequences = null;
     this.sequence = 0;
     this.sessionTime = 0;

@@ -1,28 +1,24 @@
 /**
- * One stream to one router or node: credit, the queue in front of it, the request of each attempt, and which answer belongs to which
- * operation. It takes no decision about retries: answers and losses go to its sink, its own ups and downs to
- * its owner.
+ * One stream to one router or node: credit, the queue in front of it, and which answer belongs to which
+ * operation. build-request.ts builds the request of each attempt. The pipeline takes no decision about
+ * retries: answers and losses go to its sink, its own state changes to its owner.
  * INVARIANT: never more requests without an end mark than the welcome allows, abandoned ones included.
  * INVARIANT: an increment of a sub-counter goes only to those who know of these. Others pass over its set, and count it at
  * home, under a sequence that is not of the home.
  * INVARIANT: what was handed to an open stream counts as sent; what waits here has not left this process.
  */
 
-import { NO_BYTES } from '../../common/bytes.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { COALESCING_PROTOCOL } from '../../common/limits.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import {
-  type GetOperation,
-  LINEARIZABLE_GET,
   type Reply,
-  type Request,
   type RequestStream,
   type RequestStreamHandlers,
   requiredProtocol,
   type Welcome,
 } from '../../wire/protocol/index.ts';
-import { fillCoalescedRequest } from './coalescer.ts';
+import { buildRequest } from './build-request.ts';
 import type { Operation } from './operation.ts';
 
 /** Who opened the lane. `ended` is called once, last, also after `close`. */
@@ -101,8 +97,10 @@ export class RequestPipeline {
   }
 
   /** Whether the other side knows what this asks for: an earlier version would pass over a part of it. */
-  supports({ members, isProbe: isInquiry, saltSet, spec: { scan, watch, isCoalesced } }: Operation): boolean {
-    if (members !== null || isCoalesced) return isInquiry || this.supportsCoalescing;
+  supports(operation: Operation): boolean {
+    const { scan, watch, isCoalesced } = operation.spec;
+    if (operation.coalescing !== null || isCoalesced) return operation.isProbe || this.supportsCoalescing;
+    const { saltSet } = operation;
     if (saltSet === 0 && scan === null && watch === null) return true;
     return this.#protocol >= requiredProtocol({ saltSet, scan, watch });
   }
@@ -282,70 +280,4 @@ export class RequestPipeline {
 function connectionLostError(error: RingkeepError, isWrite: boolean): RingkeepError {
   const outcome = isWrite ? 'unknown' : 'not_applied';
   return new RingkeepError('UNAVAILABLE', `connection lost: ${error.message}`, outcome, { cause: error });
-}
-
-/**
- * Builds the wire request of the attempt that is about to be sent. `timeLeftMs` is what the server may take.
- */
-function buildRequest(operation: Operation, id: number, timeLeftMs: number): Request {
-  const { spec } = operation;
-  const request: Request = {
-    id,
-    timeLeftMs,
-    keyspace: spec.keyspace,
-    key: spec.key,
-    clientId: operation.sequences?.clientId ?? NO_BYTES,
-    sequence: operation.sequence,
-    lowWater: operation.sequences === null ? 0 : operation.sequences.lowWater,
-    sessionTime: operation.sessionTime,
-    attempt: operation.attempt,
-    ack: spec.ack,
-    traceParent: operation.trace === null ? '' : operation.trace.parent,
-    condition: spec.condition,
-    operation: spec.kind,
-  };
-  if (operation.members !== null) return fillCoalescedRequest(request, operation);
-  switch (spec.kind) {
-    case 'get':
-      operation.get = buildGet(operation);
-      request.get = operation.get;
-      break;
-    case 'put':
-      request.put = spec.put;
-      break;
-    case 'delete':
-      request.delete = {};
-      break;
-    case 'increment':
-      request.increment = { delta: spec.delta, ttlMs: spec.ttlMs, unread: spec.unread };
-      break;
-    case 'touch':
-      request.touch = { ttlMs: spec.ttlMs };
-      break;
-    case 'scan':
-      request.scan = spec.scan;
-      break;
-    case 'watch':
-      request.watch = spec.watch;
-      break;
-    case 'batch':
-      request.batch = spec.isCoalesced ? { items: [...spec.batch!], run: true } : { items: [...spec.batch!] };
-      break;
-    case 'salt':
-      request.salt = spec.salt;
-      break;
-  }
-  if (operation.saltIn > 0) request.saltIn = operation.saltIn;
-  if (operation.saltSet > 0) request.saltSet = operation.saltSet;
-  const { hedgeOf } = operation;
-  // A router does not know of itself which of its gets belong together.
-  if (hedgeOf !== null && hedgeOf.pipeline === operation.pipeline) request.beside = hedgeOf.requestId;
-  if (spec.idempotencyKey.length > 0) request.idempotencyKey = spec.idempotencyKey;
-  return request;
-}
-
-function buildGet({ spec: { level, maxStalenessMs, session }, partition }: Operation): GetOperation {
-  if (level === 'READ_LINEARIZABLE') return LINEARIZABLE_GET;
-  if (level === 'READ_SESSION' && session !== null) return session.get(partition);
-  return { ...LINEARIZABLE_GET, level, maxStalenessMs };
 }

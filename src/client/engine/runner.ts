@@ -1,7 +1,9 @@
 /**
- * Moves operations from their call to their end. The way of a put: `submit` admits it, `#dispatch` gives it a route and a sequence and hands it to
- * a lane, `#answered` resolves it. When an attempt fails, or its leader dies, `#failed` asks attempts.ts what follows and dispatches it again.
- * While many are open, they are gathered first, and plain ones are carried by a run (coalescer.ts), which takes the same way.
+ * The retry loop: moves operations from their call to their end. `submit` admits a put, `#dispatch` gives it
+ * a route and a sequence and hands it to a pipeline, and `#onReply` resolves it. When an attempt fails, or its
+ * leader dies, `#onFailure` asks attempts.ts what follows and dispatches it again.
+ * While many calls are open, coalescer.ts groups plain ones into requests that take the same path, and
+ * coalesced-requests.ts completes or splits these. hot-keys.ts decides where salted operations go.
  * One coarse sweep serves every time limit; it runs only while something is open, so an idle client keeps no process alive.
  * INVARIANT: every submitted operation ends exactly once, at the latest one sweep after its deadline.
  * INVARIANT: operations and their bytes are bounded; what is beyond is refused before anything is sent (G9).
@@ -21,7 +23,8 @@ import { AbortListeners } from './abort-listeners.ts';
 import * as attempts from './attempts.ts';
 import { Backlog, weightOf } from './backlog.ts';
 import { ClusterInfo } from './cluster-view.ts';
-import { Coalescer, decideSplit, replyForMember } from './coalescer.ts';
+import { CoalescedRequests } from './coalesced-requests.ts';
+import { Coalescer } from './coalescer.ts';
 import { SequenceWindows } from './dedup.ts';
 import { Dialer, type DialOptions } from './dialer.ts';
 import { DirectRoutes } from './direct.ts';
@@ -91,7 +94,7 @@ export class OperationRunner {
   readonly #budget: RetryBudget;
   readonly #windows: SequenceWindows<Operation>;
   readonly #hedging = new Hedging();
-  readonly #hotKeys = new HotKeys();
+  readonly #hotKeys: HotKeys;
   readonly #ready = new ReadyWaiters();
   readonly #aborts = new AbortListeners((operation) => this.#cancel(operation));
   /** Operations that wait to begin, in a burst. */
@@ -100,6 +103,7 @@ export class OperationRunner {
   #activeCount = 0;
   #activeBytes = 0;
   readonly #coalescer: Coalescer;
+  readonly #coalesced: CoalescedRequests;
   /** Runs, and the calls that go alone. */
   readonly #inFlight = new Set<Operation>();
   /** Those of them that wait for a route or a retry. */
@@ -125,6 +129,19 @@ export class OperationRunner {
       // By who was told of an earlier one of the same round.
       if (this.#destroyed) this.#failWith(operation, 'CLOSED', 'the client was closed');
       else this.#dispatch(operation, clock.now());
+    });
+    this.#coalesced = new CoalescedRequests(clock, this.#coalescer, {
+      dispatch: (operation, now) => this.#dispatch(operation, now),
+      resume: (call, transientError) => this.#resume(call, transientError),
+      recordReply: (operation, reply, now) => this.#recordReply(operation, operation, reply, now),
+      resolve: (call, reply) => this.#resolve(call, reply),
+      fail: (call, error) => this.#fail(call, error),
+      end: (operation) => this.#end(operation),
+    });
+    this.#hotKeys = new HotKeys(clock, this.#hedging, {
+      route: (operation, now) => this.#routes.route(operation, now),
+      releaseSequence: (operation) => this.#releaseSequence(operation),
+      dispatch: (operation, now) => this.#dispatch(operation, now),
     });
     this.#dialer = new Dialer(options, this.cluster, {
       onSend: (operation) => this.#onSend(operation),
@@ -213,12 +230,8 @@ export class OperationRunner {
   #pipelineForCoalescing(call: Operation, now: number): RequestPipeline | null {
     if (call.range !== null || call.isReplicaRead || this.cluster.partitions === 0) return null;
     this.#locate(call);
-    this.#markSalted(call, now);
+    if (call.isSpreadable) this.#hotKeys.markIfSalted(call, now);
     return call.isSalted ? null : this.#route(call, now);
-  }
-
-  #markSalted(operation: Operation, now: number): void {
-    if (operation.isSpreadable && this.#hotKeys.markIfSalted(operation, now)) this.#hedging.deposit();
   }
 
   /** Returns why an operation cannot be taken; null: it can. */
@@ -334,33 +347,15 @@ export class OperationRunner {
     if (!reply.end) return;
     if (!this.#coalescer.isEmpty) this.#coalescer.scheduleFlush();
     if (reply.failure) return this.#onFailure(attempt, fromFailure(reply.failure));
-    if (attempt.members !== null) return this.#onCoalescedReply(attempt, reply);
+    if (attempt.coalescing !== null) return this.#coalesced.onReply(attempt, reply);
     const operation = attempt.hedgeOf ?? attempt;
     if (operation !== attempt) {
       operation.withdraw();
       attempt.endHedge();
     }
-    if (
-      operation.isSpreadable &&
-      this.#hotKeys.isSubCounterClosed(operation, reply.receipt, this.#clock.now())
-    )
-      return this.#restartAtHome(operation);
+    if (operation.isSpreadable && this.#hotKeys.restartIfClosed(operation, reply.receipt)) return;
     this.#recordReply(operation, attempt, reply, this.#clock.now());
     this.#resolve(operation, reply);
-  }
-
-  #onCoalescedReply(coalesced: Operation, reply: Reply): void {
-    const now = this.#clock.now();
-    this.#recordReply(coalesced, coalesced, reply, now);
-    let index = 0;
-    for (const call of this.#endCoalesced(coalesced)) {
-      const memberReply = replyForMember(reply, index++);
-      if (memberReply === null) this.#sendAlone(call, null);
-      else {
-        if (memberReply !== reply) this.#recordReply(call, call, memberReply, now);
-        this.#resolve(call, memberReply);
-      }
-    }
   }
 
   #resolve(operation: Operation, reply: Reply): void {
@@ -401,7 +396,7 @@ export class OperationRunner {
   }
 
   #onFailure(operation: Operation, error: RingkeepError): void {
-    if (operation.members !== null && this.#trySplit(operation, error)) return;
+    if (operation.coalescing !== null && this.#coalesced.trySplit(operation, error)) return;
     const fallsBackToHome = operation.isSpreadable && this.#hotKeys.fallsBackToHome(operation, error);
     if (operation.hedgeOf !== null) return operation.endHedge();
     const now = this.#clock.now();
@@ -418,27 +413,8 @@ export class OperationRunner {
     this.#applyDecision(attempts.decideRetry(operation, error, context), operation, error, now);
   }
 
-  /** Takes a run apart after a failed attempt, or begins the inquiry that allows it; false: it stays whole. */
-  #trySplit(coalesced: Operation, error: RingkeepError): boolean {
-    const decision = decideSplit(coalesced, error);
-    if (error.code === 'VERSION_MISMATCH') this.#coalescer.disableFor(coalesced.partition, this.#clock.now());
-    if (decision === 'split') {
-      const transientError = retryClass(error.code) === 'never' ? null : error;
-      for (const call of this.#endCoalesced(coalesced)) this.#sendAlone(call, transientError);
-    } else if (decision === 'probe') {
-      coalesced.probeCount += 1;
-      coalesced.pipeline = null;
-      this.#dispatch(coalesced, this.#clock.now());
-    }
-    return decision !== 'keep';
-  }
-
-  /** Sends a call whose run has had no effect: at once, or after the pause that a passing trouble asks for. */
-  #sendAlone(call: Operation, transientError: RingkeepError | null): void {
-    call.attempt = transientError === null ? 0 : call.coalescedInto!.attempt;
-    // What a burst has added to its time was given to the run.
-    call.deadline = call.coalescedInto!.deadline;
-    call.coalescedInto = null;
+  /** Takes over a call that has left its coalesced request: sends it, or retries it after `transientError`. */
+  #resume(call: Operation, transientError: RingkeepError | null): void {
     this.#inFlight.add(call);
     if (this.#destroyed) this.#failWith(call, 'CLOSED', 'the client was closed');
     else if (call.spec.signal?.aborted) this.#cancel(call);
@@ -481,7 +457,7 @@ export class OperationRunner {
   /** Sends the next attempt, or lets the operation wait for what that needs: a route, a sequence. */
   #dispatch(operation: Operation, now: number): void {
     if (operation.partition < 0 && this.cluster.partitions > 0 && !this.#locate(operation)) return;
-    this.#markSalted(operation, now);
+    if (operation.isSpreadable) this.#hotKeys.markIfSalted(operation, now);
     const pipeline = this.#route(operation, now);
     if (pipeline === null) return this.#park(operation, now + ROUTE_POLL_MS, true);
     this.#parked.delete(operation);
@@ -493,7 +469,7 @@ export class OperationRunner {
     }
     if (!pipeline.supports(operation)) {
       const text = `${pipeline.address} speaks an earlier protocol, which has no such ${kind}`;
-      if (operation.members !== null || operation.spec.isCoalesced)
+      if (operation.coalescing !== null || operation.spec.isCoalesced)
         return this.#onFailure(operation, new RingkeepError('VERSION_MISMATCH', text));
       return this.#failWith(operation, 'VERSION_MISMATCH', text);
     }
@@ -505,13 +481,9 @@ export class OperationRunner {
     pipeline.enqueue(operation);
   }
 
-  /** An increment is pinned to a sub-counter by its first attempt only: while there is no way to it, it goes home. */
   #route(operation: Operation, now: number): RequestPipeline | null {
     const pipeline = this.#routes.defaultPipeline ?? this.#routes.route(operation, now);
-    if (operation.saltSet === 0 || pipeline?.supports(operation)) return pipeline;
-    if (!operation.isUntried) return null;
-    operation.restartAtHome();
-    return this.#routes.route(operation, now);
+    return operation.salting === null ? pipeline : this.#hotKeys.confirmRoute(operation, pipeline, now);
   }
 
   /** Computes the partition; returns false if the operation names one that does not exist. */
@@ -519,19 +491,12 @@ export class OperationRunner {
     const { range, spec } = operation;
     operation.partition = range === null ? partitionOf(spec.key, this.cluster.partitions) : range.partition;
     if (operation.partition < this.cluster.partitions) {
-      if (operation.isSpreadable) this.#hotKeys.chooseSubCounter(operation, this.#clock.now(), this.#random);
+      if (operation.isSpreadable) this.#hotKeys.chooseSubCounter(operation, this.#clock.now());
       return true;
     }
     const text = `partition ${operation.partition} is not below ${this.cluster.partitions}`;
     this.#failWith(operation, 'INVALID_ARGUMENT', text);
     return false;
-  }
-
-  /** Where it went, it has no effect: it begins anew at home, under another sequence. */
-  #restartAtHome(operation: Operation): void {
-    this.#releaseSequence(operation);
-    operation.restartAtHome();
-    this.#dispatch(operation, this.#clock.now());
   }
 
   #park(operation: Operation, wakeAt: number, wakeable: boolean): void {
@@ -547,10 +512,7 @@ export class OperationRunner {
   }
 
   #fail(operation: Operation, error: RingkeepError): void {
-    if (operation.members !== null) {
-      for (const call of this.#endCoalesced(operation)) this.#fail(call, attempts.copyError(error));
-      return;
-    }
+    if (operation.coalescing !== null) return this.#coalesced.fail(operation, error);
     this.#end(operation);
     if (error.code === 'WRITE_LOST')
       operation.spec.session?.lost(operation.partition, error.epoch ?? 0, operation.get);
@@ -584,15 +546,6 @@ export class OperationRunner {
     this.#parked.delete(operation);
     if (operation.isDeduplicated) this.#releaseSequence(operation);
     if (this.#closing && this.#isIdle) setImmediate(() => this.destroy());
-  }
-
-  /** Returns its calls, which have to be ended or sent now. */
-  #endCoalesced(coalesced: Operation): readonly Operation[] {
-    const calls = coalesced.members!;
-    // Former tables of sets and maps keep an ended run alive for long; its calls should die young.
-    coalesced.members = [];
-    this.#end(coalesced);
-    return calls;
   }
 
   #releaseSequence(operation: Operation): void {

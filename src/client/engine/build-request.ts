@@ -1,0 +1,73 @@
+/** Builds the wire request for one attempt of an operation. request-pipeline.ts sends it. */
+import { NO_BYTES } from '../../common/bytes.ts';
+import { type GetOperation, LINEARIZABLE_GET, type Request } from '../../wire/protocol/index.ts';
+import { fillCoalescedRequest } from './coalesced-requests.ts';
+import type { Operation } from './operation.ts';
+
+/**
+ * Builds the wire request of the attempt that is about to be sent. `timeLeftMs` is what the server may take.
+ */
+export function buildRequest(operation: Operation, id: number, timeLeftMs: number): Request {
+  const { spec } = operation;
+  const request: Request = {
+    id,
+    timeLeftMs,
+    keyspace: spec.keyspace,
+    key: spec.key,
+    clientId: operation.sequences?.clientId ?? NO_BYTES,
+    sequence: operation.sequence,
+    lowWater: operation.sequences === null ? 0 : operation.sequences.lowWater,
+    sessionTime: operation.sessionTime,
+    attempt: operation.attempt,
+    ack: spec.ack,
+    traceParent: operation.trace === null ? '' : operation.trace.parent,
+    condition: spec.condition,
+    operation: spec.kind,
+  };
+  if (operation.coalescing !== null) return fillCoalescedRequest(request, operation);
+  switch (spec.kind) {
+    case 'get':
+      operation.get = buildGet(operation);
+      request.get = operation.get;
+      break;
+    case 'put':
+      request.put = spec.put;
+      break;
+    case 'delete':
+      request.delete = {};
+      break;
+    case 'increment':
+      request.increment = { delta: spec.delta, ttlMs: spec.ttlMs, unread: spec.unread };
+      break;
+    case 'touch':
+      request.touch = { ttlMs: spec.ttlMs };
+      break;
+    case 'scan':
+      request.scan = spec.scan;
+      break;
+    case 'watch':
+      request.watch = spec.watch;
+      break;
+    case 'batch':
+      request.batch = spec.isCoalesced ? { items: [...spec.batch!], run: true } : { items: [...spec.batch!] };
+      break;
+    case 'salt':
+      request.salt = spec.salt;
+      break;
+  }
+  const { salting, hedgeOf } = operation;
+  if (salting !== null) {
+    if (salting.saltIn > 0) request.saltIn = salting.saltIn;
+    if (salting.subCounter !== null) request.saltSet = salting.subCounter.set;
+  }
+  // A router does not know of itself which of its gets belong together.
+  if (hedgeOf !== null && hedgeOf.pipeline === operation.pipeline) request.beside = hedgeOf.requestId;
+  if (spec.idempotencyKey.length > 0) request.idempotencyKey = spec.idempotencyKey;
+  return request;
+}
+
+function buildGet({ spec: { level, maxStalenessMs, session }, partition }: Operation): GetOperation {
+  if (level === 'READ_LINEARIZABLE') return LINEARIZABLE_GET;
+  if (level === 'READ_SESSION' && session !== null) return session.get(partition);
+  return { ...LINEARIZABLE_GET, level, maxStalenessMs };
+}
