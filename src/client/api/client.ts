@@ -27,7 +27,8 @@ import {
 } from '../features/index.ts';
 import { type AdminTransport, ClientAdmin } from './admin.ts';
 import { type ConnectOptions, checkCodec, type ResolvedOptions, resolveOptions } from './connect-options.ts';
-import { type CachedContext, DefaultKeyspace, Keyspace, type KeyspaceOptions } from './keyspace.ts';
+import { DefaultKeyspace } from './default-keyspace.ts';
+import { type CachedContext, Keyspace, type KeyspaceOptions } from './keyspace.ts';
 
 /** Names of the options of a keyspace. */
 const KEYSPACE_NAMES: ReadonlySet<string> = new Set(['codec', 'ack', 'cache']);

@@ -1,0 +1,176 @@
+/** The calls that a client offers on its default keyspace. Each one delegates to keyspace.ts. */
+
+import type {
+  AddOptions,
+  BatchOperation,
+  BatchReceipt,
+  ConditionalOptions,
+  CounterReceipt,
+  Entry,
+  FencedOptions,
+  IncrementOptions,
+  Key,
+  LeaseOptions,
+  LivingOptions,
+  PutOptions,
+  ReadOptions,
+  Receipt,
+  TouchOptions,
+  WriteOptions,
+} from '../calls/index.ts';
+import type {
+  CountOptions,
+  Lease,
+  Lock,
+  PutResult,
+  ReadView,
+  ScannedEntry,
+  ScannedKey,
+  ScanOptions,
+  UpdateResult,
+  Watch,
+  WatchOptions,
+} from '../features/index.ts';
+import { type CachedContext, Keyspace } from './keyspace.ts';
+
+/**
+ * The same calls as a client has them. They go to a keyspace of its own, so that an application which wraps `db.put` does not change `db.putMany`.
+ *
+ * @hidden
+ */
+export class DefaultKeyspace {
+  readonly #default: Keyspace;
+
+  /** @internal */
+  constructor(context: CachedContext) {
+    this.#default = new Keyspace(context);
+  }
+
+  /** @internal */
+  get context(): CachedContext {
+    return this.#default.context;
+  }
+
+  /** Writes a value in the default keyspace; see {@link Keyspace.put}. */
+  put(key: Key, value: unknown, options?: PutOptions): Promise<Receipt> {
+    return this.#default.put(key, value, options);
+  }
+
+  /** Reads a value of the default keyspace; see {@link Keyspace.get}. */
+  get<T = unknown>(key: Key, options?: ReadOptions): Promise<T | undefined> {
+    return this.#default.get(key, options) as Promise<T | undefined>;
+  }
+
+  /** Reads a value with its version; see {@link Keyspace.getEntry}. */
+  getEntry<T = unknown>(key: Key, options?: ReadOptions): Promise<Entry<T> | undefined> {
+    return this.#default.getEntry(key, options) as Promise<Entry<T> | undefined>;
+  }
+
+  /** Deletes a key of the default keyspace; see {@link Keyspace.delete}. */
+  delete(key: Key, options?: ConditionalOptions): Promise<Receipt> {
+    return this.#default.delete(key, options);
+  }
+
+  /** Changes a value of the default keyspace that depends on what is there; see {@link Keyspace.update}. */
+  update<T = unknown>(
+    key: Key,
+    compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
+    options?: LivingOptions,
+  ): Promise<UpdateResult<T>> {
+    return (this.#default as Keyspace<T>).update(key, compute, options);
+  }
+
+  /** Lets a value of the default keyspace go after a time; see {@link Keyspace.expire}. */
+  expire(key: Key, ttlMs: number, options?: TouchOptions): Promise<Receipt> {
+    return this.#default.expire(key, ttlMs, options);
+  }
+
+  /** Lets a value of the default keyspace stay; see {@link Keyspace.persist}. */
+  persist(key: Key, options?: TouchOptions): Promise<Receipt> {
+    return this.#default.persist(key, options);
+  }
+
+  /** Reads many keys of the default keyspace; see {@link Keyspace.getMany}. */
+  getMany<T = unknown>(keys: Iterable<Key>, options?: ReadOptions): Promise<(T | undefined)[]> {
+    return this.#default.getMany(keys, options) as Promise<(T | undefined)[]>;
+  }
+
+  /** Writes many entries of the default keyspace, with a result for each; see {@link Keyspace.putMany}. */
+  putMany(entries: Iterable<readonly [Key, unknown]>, options?: LivingOptions): Promise<PutResult[]> {
+    return this.#default.putMany(entries, options);
+  }
+
+  /** Deletes many keys of the default keyspace, with a result for each; see {@link Keyspace.deleteMany}. */
+  deleteMany(keys: Iterable<Key>, options?: WriteOptions): Promise<PutResult[]> {
+    return this.#default.deleteMany(keys, options);
+  }
+
+  /** Deletes the keys of the default keyspace that begin with `prefix`; see {@link Keyspace.clear}. */
+  clear(prefix: Key, options?: WriteOptions): Promise<number> {
+    return this.#default.clear(prefix, options);
+  }
+
+  /** Writes several keys of the default keyspace at once; see {@link Keyspace.batch}. */
+  batch(operations: Iterable<BatchOperation>, options?: FencedOptions): Promise<BatchReceipt> {
+    return this.#default.batch(operations, options);
+  }
+
+  /** Adds to a counter of the default keyspace; see {@link Keyspace.increment}. */
+  increment(key: Key, delta?: number | bigint, options?: IncrementOptions): Promise<CounterReceipt> {
+    return this.#default.increment(key, delta, options);
+  }
+
+  /** Adds to a counter of the default keyspace without asking for its value; see {@link Keyspace.add}. */
+  add(key: Key, delta?: number | bigint, options?: AddOptions): Promise<Receipt> {
+    return this.#default.add(key, delta, options);
+  }
+
+  /** Scans the default keyspace; see {@link Keyspace.scan}. */
+  scan<T = unknown>(prefix?: Key, options?: ScanOptions): AsyncGenerator<ScannedEntry<T>, void, undefined> {
+    return (this.#default as Keyspace<T>).scan(prefix, options);
+  }
+
+  /** Scans the keys of the default keyspace; see {@link Keyspace.keys}. */
+  keys(prefix?: Key, options?: ScanOptions): AsyncGenerator<ScannedKey, void, undefined> {
+    return this.#default.keys(prefix, options);
+  }
+
+  /** Counts keys of the default keyspace; see {@link Keyspace.count}. */
+  count(prefix?: Key, options?: CountOptions): Promise<number> {
+    return this.#default.count(prefix, options);
+  }
+
+  /** Opens a read view of the default keyspace; see {@link Keyspace.view}. */
+  view<T = unknown>(key: Key): Promise<ReadView<T>> {
+    return (this.#default as Keyspace<T>).view(key);
+  }
+
+  /** Watches the default keyspace; see {@link Keyspace.watch}. */
+  watch<T = unknown>(prefix?: Key, options?: WatchOptions): Watch<T> {
+    return (this.#default as Keyspace<T>).watch(prefix, options);
+  }
+
+  /** Puts `value` in the default keyspace, which stays as long as it is renewed; see {@link Keyspace.lease}. */
+  lease(key: Key, value: unknown, options?: LeaseOptions): Promise<Lease> {
+    return this.#default.lease(key, value, options);
+  }
+
+  /** Takes a lock of the default keyspace; see {@link Keyspace.lock}. */
+  lock(name: Key, options?: LeaseOptions): Promise<Lock> {
+    return this.#default.lock(name, options);
+  }
+
+  /** Takes a lock of the default keyspace unless somebody has it; see {@link Keyspace.tryLock}. */
+  tryLock(name: Key, options?: LeaseOptions): Promise<Lock | null> {
+    return this.#default.tryLock(name, options);
+  }
+
+  /**
+   * Writes bytes under the tag of their codec into the default keyspace; see {@link Keyspace.putEncoded}.
+   *
+   * @internal For `ringkeep put` and `ringkeep import`.
+   */
+  putEncoded(key: Key, value: Uint8Array, codec: number, options?: PutOptions): Promise<Receipt> {
+    return this.#default.putEncoded(key, value, codec, options);
+  }
+}
