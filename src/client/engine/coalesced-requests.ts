@@ -57,7 +57,7 @@ export class CoalescedRequests {
     for (const call of this.#end(coalesced)) this.#host.fail(call, copyError(error));
   }
 
-  /** Splits a request after a failed attempt, or sends the probe that allows it; false: it is kept as it is. */
+  /** Splits a request after a failed attempt, or sends the probe that allows it; false: it is kept. */
   trySplit(coalesced: Operation, error: RingkeepError): boolean {
     const decision = decideSplit(coalesced, error);
     if (error.code === 'VERSION_MISMATCH') this.#coalescer.disableFor(coalesced.partition, this.#clock.now());

@@ -1,7 +1,7 @@
 /**
  * The retry loop: moves operations from their call to their end. `submit` admits a put, `#dispatch` gives it
- * a route and a sequence and hands it to a pipeline, and `#onReply` resolves it. When an attempt fails, or its
- * leader dies, `#onFailure` asks attempts.ts what follows and dispatches it again.
+ * a route and a sequence and hands it to a pipeline, and `#onReply` resolves it. When an attempt fails, or
+ * its leader dies, `#onFailure` asks attempts.ts what follows and dispatches it again.
  * While many calls are open, coalescer.ts groups plain ones into requests that take the same path, and
  * coalesced-requests.ts completes or splits these. hot-keys.ts decides where salted operations go.
  * One coarse sweep serves every time limit; it runs only while something is open, so an idle client keeps no process alive.
@@ -413,7 +413,7 @@ export class OperationRunner {
     this.#applyDecision(attempts.decideRetry(operation, error, context), operation, error, now);
   }
 
-  /** Takes over a call that has left its coalesced request: sends it, or retries it after `transientError`. */
+  /** Takes over a call that has left its request: sends it, or retries it after `transientError`. */
   #resume(call: Operation, transientError: RingkeepError | null): void {
     this.#inFlight.add(call);
     if (this.#destroyed) this.#failWith(call, 'CLOSED', 'the client was closed');
