@@ -161,8 +161,7 @@ const rules = [
   // The client's own index.ts is the package's entry, which offers less than its rooms do.
   ...ROOMS.filter((room) => room !== 'src/client').map((room) => ({
     name: 'through-the-door',
-    // These measure single parts.
-    from: { pathNot: [`^${room}/`, '^bench/(micro|sketches)/'] },
+    from: { pathNot: `^${room}/` },
     to: { path: `^${room}/`, pathNot: `^${room}/index\\.ts$` },
   })),
 ];

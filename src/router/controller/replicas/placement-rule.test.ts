@@ -302,7 +302,6 @@ describe('planMoves', () => {
     const of = (count: number): RingNode[] => nodesOf(count, 5);
     const { voters } = placePartitions({ ...shape, nodes: of(100) });
     for (const count of [99, 101, 110]) {
-      // `npm run bench:micro -- plan` reports how long this takes.
       const { moves } = planMoves(voters, { ...shape, nodes: of(count) });
       expect(moves.length).toBeLessThanOrEqual(
         Math.ceil((Math.abs(count - 100) * 30_000 * LOAD_BOUND_DEFAULT) / count),
