@@ -1,14 +1,14 @@
 /**
- * Rules inside a file that types and Biome do not know: a head comment, a docstring on every export, the length of functions, what a
- * pure file may not do, and the name of a test file with fake timers. Rules between files are in .dependency-cruiser.mjs. Prints every
- * breach; exits 1.
+ * Checks the source rules that Biome does not cover: every file has a head comment, pure files use no clock,
+ * randomness or asynchrony, and test files with fake timers have the right suffix. Purity is checked here
+ * because biome.json cannot import the list of pure files from .dependency-cruiser.mjs.
+ * Prints every violation, and exits with status 1 if there is one.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import ts from 'typescript';
 import { PURE } from '../.dependency-cruiser.mjs';
 
-const FUNCTION_LINES_MAX = 70;
 const BANNED_IN_PURE = new Set([
   'Date',
   'setTimeout',
@@ -58,35 +58,6 @@ function checkPurity(file, source) {
   visit(source);
 }
 
-function checkFunctions(file, source) {
-  const visit = (node) => {
-    if (ts.isFunctionLike(node) && node.body !== undefined) {
-      const start = lineOf(source, node);
-      const end = source.getLineAndCharacterOfPosition(node.end).line + 1;
-      if (end - start + 1 > FUNCTION_LINES_MAX) say(file, start, `a function of ${end - start + 1} lines`);
-    }
-    ts.forEachChild(node, visit);
-  };
-  visit(source);
-}
-
-/** The one exported class of a file is what its head comment describes. */
-function checkDocstrings(file, source) {
-  const exportedClasses = source.statements.filter(
-    (node) =>
-      ts.isClassDeclaration(node) && node.modifiers?.some((m) => m.kind === ts.SyntaxKind.ExportKeyword),
-  );
-  for (const node of source.statements) {
-    const exported = node.modifiers?.some((modifier) => modifier.kind === ts.SyntaxKind.ExportKeyword);
-    if (!exported || ts.isExportDeclaration(node) || ts.isTypeAliasDeclaration(node)) continue;
-    if (ts.isClassDeclaration(node) && exportedClasses.length === 1) continue;
-    // Interfaces may be named well enough to need nothing but their fields' comments.
-    if (ts.isInterfaceDeclaration(node) || ts.isVariableStatement(node)) continue;
-    if (ts.getJSDocCommentsAndTags(node).length === 0)
-      say(file, lineOf(source, node), 'an export without a docstring');
-  }
-}
-
 /** vitest.config.ts isolates a test file by this suffix. */
 function checkFakeTimers(file) {
   const text = readFileSync(file, 'utf8');
@@ -105,11 +76,8 @@ for (const file of filesIn('src', 'lab', 'bench', 'test'))
 
 for (const file of files) {
   const text = readFileSync(file, 'utf8');
-  const source = ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true);
   if (!/^(#!.*\n)?\/\*\*/.test(text)) say(file, 1, 'a file without a head comment');
-  if (isPure(file)) checkPurity(file, source);
-  checkFunctions(file, source);
-  checkDocstrings(file, source);
+  if (isPure(file)) checkPurity(file, ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true));
 }
 
 for (const problem of problems) console.error(problem);

@@ -1,0 +1,56 @@
+/** Configures the API reference. `npm run docs` builds it, and `npm run check` validates it. */
+import { readFileSync } from 'node:fs';
+
+const errors = readFileSync(new URL('src/common/errors.ts', import.meta.url), 'utf8');
+const errorCodes = errors.match(/(?<=^ {2})[A-Z_]+(?=:)/gm);
+
+export default {
+  name: 'Ringkeep',
+  includeVersion: true,
+  entryPoints: ['src/client/index.ts', 'src/keyv/index.ts', 'src/level/index.ts', 'src/testing/index.ts'],
+  tsconfig: 'tsconfig.build.json',
+  skipErrorChecking: true,
+  out: 'docs/reference',
+  readme: 'docs/CLIENT.md',
+  projectDocuments: [
+    'docs/ERRORS.md',
+    'docs/CONSISTENCY.md',
+    'docs/LIMITS.md',
+    'docs/HOT-KEYS.md',
+    'docs/TRACING.md',
+  ],
+  disableSources: true,
+  excludeInternal: true,
+  excludePrivate: true,
+  excludeExternals: true,
+  validation: {
+    notExported: true,
+    invalidLink: true,
+    rewrittenLink: true,
+    notDocumented: true,
+    invalidPath: false,
+  },
+  treatWarningsAsErrors: true,
+  intentionallyNotDocumented: [
+    // The value of each error code is its description.
+    ...errorCodes.map((code) => `ringkeep.ERROR_CODES.__type.${code}`),
+    // These members of inline types are described by the enclosing docstring.
+    'ringkeep.BatchOperation.__type.delta',
+    'ringkeep.BatchOperation.__type.key',
+    'ringkeep.BatchOperation.__type.ttlMs',
+    'ringkeep.BatchOperation.__type.type',
+    'ringkeep.BatchOperation.__type.value',
+    'ringkeep.ClientEvents.connect.__type.address',
+    'ringkeep.ClientEvents.connect.__type.nodeId',
+    'ringkeep.ClientEvents.connect.__type.role',
+    'ringkeep.ClientEvents.disconnect.__type.address',
+    'ringkeep.ClientEvents.disconnect.__type.error',
+    'ringkeep.ClientEvents.topology.__type.revision',
+    'ringkeep.PutResult.__type.error',
+    'ringkeep.PutResult.__type.key',
+    'ringkeep.PutResult.__type.ok',
+    'ringkeep.PutResult.__type.receipt',
+    'ringkeep.SaltedKey.copies.__type.node',
+    'ringkeep.SaltedKey.copies.__type.partition',
+  ],
+};
