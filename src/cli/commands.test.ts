@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { Command } from 'commander';
 import { expect, it } from 'vitest';
 import { COMMANDS, rowsFor } from './commands.ts';
+import { buildProgram } from './main.ts';
 
 it.each(COMMANDS)('the row of $names names what it adds', async ({ names, load }) => {
   const program = new Command();
@@ -21,6 +22,13 @@ it('has a row for every command that a file defines', () => {
     );
   expect(defined).toContain('get');
   expect(defined.filter((name) => !COMMANDS.some(({ names }) => names.includes(name)))).toEqual([]);
+});
+
+it('lists the commands in the help under the headings of their rows', async () => {
+  const help = (await buildProgram(['node', 'ringkeep', '--help'], () => {})).helpInformation();
+  const headings = new Set(COMMANDS.map(({ heading }) => heading));
+  expect(help.match(/^\S.*:$/gm)).toEqual(['Options:', ...headings]);
+  expect(help).toMatch(/^Read and write data:\n {2}put /m);
 });
 
 it('loads one row for a command and for its help, and all where all are named', () => {

@@ -11,6 +11,15 @@ interface CommandRow {
   readonly bundle: 'main' | 'servers' | null;
 }
 
+interface GroupedRow extends CommandRow {
+  /** The heading under which `ringkeep --help` lists the row's commands. */
+  readonly heading: string;
+}
+
+function group(heading: string, rows: readonly CommandRow[]): GroupedRow[] {
+  return rows.map((row) => ({ ...row, heading }));
+}
+
 function unbundled(names: string, load: CommandRow['load']): CommandRow {
   return { names: names.split(' '), load, bundle: null };
 }
@@ -31,48 +40,60 @@ function loadExternal(module: string, name: string): CommandRow['load'] {
 }
 
 // biome-ignore format: a row a line
-export const COMMANDS: readonly CommandRow[] = [
-  server('up', async () => (await import('./up/command.ts')).addUpCommand),
-  unbundled('down', async () => (await import('./up/down.ts')).addDownCommand),
-  unbundled('logs', async () => (await import('./up/logs.ts')).addLogsCommand),
-  server('node', async () => (await import('./services/commands.ts')).addNodeCommand),
-  server('router', async () => (await import('./services/commands.ts')).addRouterCommand),
-  server('scale', async () => (await import('./up/scale.ts')).addScaleCommand),
-  quick('status', async () => (await import('./admin/status.ts')).addStatusCommand),
-  quick('rebalance', async () => (await import('./admin/moves.ts')).addRebalanceCommand),
-  quick('drain', async () => (await import('./admin/members.ts')).addDrainCommand),
-  quick('forget', async () => (await import('./admin/members.ts')).addForgetCommand),
-  quick('topology', async () => (await import('./admin/topology.ts')).addTopologyCommand),
-  quick('upgrade', async () => (await import('./upgrade/command.ts')).addUpgradeCommand),
-  quick('hot', async () => (await import('./admin/hot.ts')).addHotCommand),
-  quick('salt unsalt', async () => (await import('./admin/salt.ts')).addSaltCommands),
-  quick('scrub', async () => (await import('./admin/scrub.ts')).addScrubCommand),
-  quick('damage', async () => (await import('./admin/damage.ts')).addDamageCommand),
-  quick('ack', async () => (await import('./admin/ack.ts')).addAckCommand),
-  unbundled('certs', async () => (await import('./certs/index.ts')).addCertsCommand),
-  quick('login logout whoami', async () => (await import('./access/login.ts')).addLoginCommands),
-  quick('context', async () => (await import('./access/contexts.ts')).addContextCommand),
-  quick('user', async () => (await import('./access/users.ts')).addUserCommand),
-  quick('role', async () => (await import('./access/roles.ts')).addRoleCommand),
-  quick('can', async () => (await import('./access/roles.ts')).addCanCommand),
-  quick('token', async () => (await import('./access/tokens.ts')).addTokenCommand),
-  quick('provider', async () => (await import('./access/providers.ts')).addProviderCommand),
-  quick('rate', async () => (await import('./access/rates.ts')).addRateCommand),
-  quick('put get incr add expire persist', async () => (await import('./keys/commands.ts')).addKeyCommands),
-  quick('del delete clear', async () => (await import('./keys/deletions.ts')).addDeleteCommands),
-  quick('batch', async () => (await import('./keys/batch.ts')).addBatchCommand),
-  quick('scan watch', async () => (await import('./keys/ranges.ts')).addRangeCommands),
-  unbundled('import', async () => (await import('./import-export/import.ts')).addImportCommand),
-  unbundled('export', async () => (await import('./import-export/export.ts')).addExportCommand),
-  unbundled('waldump', async () => (await import('./services/waldump.ts')).addWaldumpCommand),
-  unbundled('chaos', loadExternal('#lab/chaos/command.ts', 'addChaosCommand')),
-  unbundled('check-history', loadExternal('#lab/check/command.ts', 'addCheckHistoryCommand')),
-  unbundled('bench', loadExternal('#bench/main.ts', 'addBenchCommand')),
-  unbundled('completion', async () => (await import('./completion/command.ts')).addCompletionCommand),
+export const COMMANDS: readonly GroupedRow[] = [
+  ...group('Run a cluster:', [
+    server('up', async () => (await import('./up/command.ts')).addUpCommand),
+    unbundled('down', async () => (await import('./up/down.ts')).addDownCommand),
+    unbundled('logs', async () => (await import('./up/logs.ts')).addLogsCommand),
+    server('node', async () => (await import('./services/commands.ts')).addNodeCommand),
+    server('router', async () => (await import('./services/commands.ts')).addRouterCommand),
+    server('scale', async () => (await import('./up/scale.ts')).addScaleCommand),
+  ]),
+  ...group('Read and write data:', [
+    quick('put get incr add expire persist', async () => (await import('./keys/commands.ts')).addKeyCommands),
+    quick('del delete clear', async () => (await import('./keys/deletions.ts')).addDeleteCommands),
+    quick('batch', async () => (await import('./keys/batch.ts')).addBatchCommand),
+    quick('scan watch', async () => (await import('./keys/ranges.ts')).addRangeCommands),
+    unbundled('import', async () => (await import('./import-export/import.ts')).addImportCommand),
+    unbundled('export', async () => (await import('./import-export/export.ts')).addExportCommand),
+  ]),
+  ...group('Administer a cluster:', [
+    quick('status', async () => (await import('./admin/status.ts')).addStatusCommand),
+    quick('rebalance', async () => (await import('./admin/moves.ts')).addRebalanceCommand),
+    quick('drain', async () => (await import('./admin/members.ts')).addDrainCommand),
+    quick('forget', async () => (await import('./admin/members.ts')).addForgetCommand),
+    quick('topology', async () => (await import('./admin/topology.ts')).addTopologyCommand),
+    quick('upgrade', async () => (await import('./upgrade/command.ts')).addUpgradeCommand),
+    quick('hot', async () => (await import('./admin/hot.ts')).addHotCommand),
+    quick('salt unsalt', async () => (await import('./admin/salt.ts')).addSaltCommands),
+    quick('scrub', async () => (await import('./admin/scrub.ts')).addScrubCommand),
+    quick('damage', async () => (await import('./admin/damage.ts')).addDamageCommand),
+    quick('ack', async () => (await import('./admin/ack.ts')).addAckCommand),
+  ]),
+  ...group('Security and access:', [
+    unbundled('certs', async () => (await import('./certs/index.ts')).addCertsCommand),
+    quick('login logout whoami', async () => (await import('./access/login.ts')).addLoginCommands),
+    quick('context', async () => (await import('./access/contexts.ts')).addContextCommand),
+    quick('user', async () => (await import('./access/users.ts')).addUserCommand),
+    quick('role', async () => (await import('./access/roles.ts')).addRoleCommand),
+    quick('can', async () => (await import('./access/roles.ts')).addCanCommand),
+    quick('token', async () => (await import('./access/tokens.ts')).addTokenCommand),
+    quick('provider', async () => (await import('./access/providers.ts')).addProviderCommand),
+    quick('rate', async () => (await import('./access/rates.ts')).addRateCommand),
+  ]),
+  ...group('Diagnose and test:', [
+    unbundled('waldump', async () => (await import('./services/waldump.ts')).addWaldumpCommand),
+    unbundled('chaos', loadExternal('#lab/chaos/command.ts', 'addChaosCommand')),
+    unbundled('check-history', loadExternal('#lab/check/command.ts', 'addCheckHistoryCommand')),
+    unbundled('bench', loadExternal('#bench/main.ts', 'addBenchCommand')),
+  ]),
+  ...group('Help and completion:', [
+    unbundled('completion', async () => (await import('./completion/command.ts')).addCompletionCommand),
+  ]),
 ];
 
 /** Returns the rows that a call needs: that of its command; all for the help, for completion, and to suggest one for a mistyped name. */
-export function rowsFor(args: readonly string[]): readonly CommandRow[] {
+export function rowsFor(args: readonly string[]): readonly GroupedRow[] {
   const name = (args[0] === 'help' ? args[1] : args[0]) ?? '';
   const row = COMMANDS.find(({ names }) => names.includes(name));
   return row === undefined || name === 'completion' ? COMMANDS : [row];

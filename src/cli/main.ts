@@ -43,8 +43,11 @@ export async function buildProgram(argv: readonly string[], setStatus: SetStatus
       'after',
       '\nExamples:\n  ringkeep up\n  ringkeep put user:1 \'{"name":"Ada"}\'\n  ringkeep get user:1\n  ringkeep status\n',
     );
-  for (const add of await Promise.all(rowsFor(argv.slice(2)).map(({ load }) => load())))
-    await add(program, setStatus);
+  const rows = rowsFor(argv.slice(2));
+  const loaded = await Promise.all(rows.map(async ({ heading, load }) => ({ heading, add: await load() })));
+  for (const { heading, add } of loaded) await add(program.commandsGroup(heading), setStatus);
+  // Lists the built-in `help` command in the last group, instead of under a heading of its own.
+  program.helpCommand(true);
   for (const command of program.commands) {
     if (command.registeredArguments.every(({ argChoices }) => argChoices !== undefined)) continue;
     command.addHelpText(

@@ -36,7 +36,7 @@ function exposeLag(registry: Registry): void {
   for (const [statistic, read] of Object.entries(LAGS)) {
     const name = `nodejs_eventloop_lag_${statistic}_seconds`;
     registry.removeSingleMetric(name);
-    expose(registry, name, `The ${statistic} of how late ticks were since the last scrape.`, () => {
+    expose(registry, name, `The ${statistic} of the tick delay since the last scrape.`, () => {
       const seconds = lags.count === 0 ? 0 : read(lags) / 1e9;
       if (statistic === last) lags.reset();
       return seconds;

@@ -56,7 +56,9 @@ function encodeStoredKey({ isSpread, prefix }: Layout, key: Buffer): Buffer {
 export function storedKey(layout: Layout, key: Buffer): Buffer {
   const bytes = encodeStoredKey(layout, key);
   if (bytes.length <= KEY_BYTES_MAX) return bytes;
-  const text = `the key has ${key.length} bytes; ${KEY_BYTES_MAX - bytes.length + key.length} are allowed in this database`;
+  const text =
+    `the key has ${key.length} bytes; ` +
+    `${KEY_BYTES_MAX - bytes.length + key.length} are allowed in this database`;
   throw new RingkeepError('KEY_TOO_LARGE', text);
 }
 

@@ -73,7 +73,8 @@ function copyWrite(write: Write): Write {
 function explainCrossPartition(error: unknown): never {
   if (!(error instanceof RingkeepError) || error.code !== 'CROSS_PARTITION') throw error;
   const text =
-    'this database is spread over partitions, where a batch takes keys with one {tag} only, as those of a sublevel that has it in its name';
+    'this database is spread over partitions, so all keys of a batch must have the same {tag}; ' +
+    'use a sublevel with a {tag} in its name';
   throw new RingkeepError('CROSS_PARTITION', text, 'not_applied', { cause: error });
 }
 
@@ -218,7 +219,7 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   #viewOf(snapshot: ReadOptions['snapshot']): Promise<PointInTimeView> | null {
     if (!snapshot) return null;
     if (snapshot instanceof RingkeepSnapshot && snapshot.database === this) return snapshot.view;
-    throw invalid('the snapshot is one of another database');
+    throw invalid('the snapshot belongs to another database');
   }
 
   /** Reads the rows of keys as a snapshot shows them, or else as they are now: at one moment where the database has one hash tag. */
@@ -308,7 +309,7 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   /** @internal */
   _snapshot(options: object): RingkeepSnapshot {
     if (this.#layout.isSpread) {
-      const text = 'a database that is spread over partitions has no snapshots';
+      const text = 'a database that is spread over partitions does not support snapshots';
       throw new LevelError('LEVEL_NOT_SUPPORTED', text);
     }
     const all = this.#query({}, false);

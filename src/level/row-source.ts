@@ -140,7 +140,7 @@ export class PointInTimeView implements RowSource {
     const last = rows[rows.length - 1];
     const pageEnd = cursor.length === 0 ? to : last === undefined ? from : keyAfter(last.key);
     if (Buffer.compare(key, from) < 0 || Buffer.compare(key, pageEnd) >= 0) {
-      assert(this.#view !== null, 'a moment without a view is asked for what its page tells only');
+      assert(this.#view !== null, 'without a read view, only keys within the range of the page are read');
       return readRow(this.#context, key, query, view);
     }
     this.#byKey ??= new Map(checkRows(rows).map((row) => [toLatin1(row.key), row]));

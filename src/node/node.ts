@@ -298,7 +298,7 @@ class NodeShell {
           tellAccess: async (_peer, access) => {
             if (access === null) throw new RingkeepError('INVALID_ARGUMENT', 'the policy is missing');
             if (!this.#applyAccess(access))
-              throw new RingkeepError('NOT_READY', 'the node knows no topology yet');
+              throw new RingkeepError('NOT_READY', 'the node has not received a topology yet');
             return {};
           },
         }),

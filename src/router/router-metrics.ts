@@ -51,17 +51,17 @@ function defineRequests(
   );
   single(
     'forwarded_again_total',
-    'Requests that met a node without the leadership.',
+    'Requests sent to a node that was not the leader.',
     () => requests.forwardedAgain,
   );
   single(
     'shared_reads_total',
-    'Gets that went with another one of the same key.',
+    'Gets coalesced with another get of the same key.',
     () => requests.sharedReads,
   );
   const salted = 'Gets that went to copies of hot keys in other partitions.';
   single('salted_reads_total', salted, () => requests.saltedReads);
-  const home = 'Gets that no copy of their hot key answered, and that went home.';
+  const home = 'Gets of a hot key that fell back from its copies to its home partition.';
   single('salted_reads_home_total', home, () => requests.saltedReadsHome);
   single('requests_in_flight', 'Requests in the router.', () => proxy().requests);
   single('request_bytes', 'Bytes of requests in the router.', () => proxy().requestBytes);
@@ -99,13 +99,13 @@ function defineController(
   labelled('leaders', 'Partitions led by a node.', ['target'], () =>
     controller().nodes.map(({ id, leaders }) => [{ target: node(id) }, leaders]),
   );
-  labelled('node_alive', 'What the failure detector thinks of a node.', ['target'], () =>
+  labelled('node_alive', '1 while the failure detector considers the node alive.', ['target'], () =>
     controller().nodes.map(({ id, alive }) => [{ target: node(id) }, alive ? 1 : 0]),
   );
-  labelled('partitions', 'Partitions by what the controller does with them.', ['phase'], () =>
+  labelled('partitions', 'Partitions by controller phase.', ['phase'], () =>
     controller().partitions.map(({ phase }) => [{ phase }, 1]),
   );
-  labelled('moves', 'Moves of the last plan by how they stand.', ['state'], () => {
+  labelled('moves', 'Moves of the last plan by state.', ['state'], () => {
     const counted = new Map([...MOVE_STATES].map((state) => [state, 0]));
     for (const { state } of sources.moves()?.moves ?? []) counted.set(state, counted.get(state)! + 1);
     return [...counted].map(([state, count]) => [{ state }, count]);
@@ -115,11 +115,11 @@ function defineController(
   );
   single(
     'replicas_stuck',
-    'Replicas that should move and have nowhere to go.',
+    'Replicas that should move but have no eligible target node.',
     () => sources.moves()?.stuck.length ?? 0,
   );
   single('is_controller', '1 while this router is the controller.', () => Number(sources.isController()));
-  single('store_reached', '1 while it reaches etcd, or the router that it follows.', () =>
+  single('store_reached', '1 while this router can reach etcd, or the router that it follows.', () =>
     Number(sources.reachesStore()),
   );
   single('formed', '1 once the cluster exists.', () => (controller().mode === 'active' ? 1 : 0));

@@ -108,7 +108,7 @@ export function settingsOf(options: RouterOptions): RouterSettings {
   const location = options.topology === undefined ? undefined : parseLocation(options.topology);
   const isEmbedded = location === undefined || location.kind === 'embedded';
   if (isEmbedded && options.dataDirectory === undefined)
-    throw new RingkeepError('INVALID_ARGUMENT', 'the embedded topology store needs a directory: say --data');
+    throw new RingkeepError('INVALID_ARGUMENT', 'the embedded topology store needs a directory: set --data');
   for (const address of options.peers?.values() ?? []) parseAddress(address);
   checkOwnAddresses({ ...options, listen }, !isEmbedded);
   const port = parseAddress(listen, { listen: true }).port || randomBytes(3).toString('hex');

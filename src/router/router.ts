@@ -300,7 +300,9 @@ class Router {
   #applyTopology(received: Topology): void {
     const { clusterId } = this.#known;
     if (clusterId !== '' && received.clusterId !== clusterId) {
-      const text = `the topology store is of cluster ${received.clusterId}; this router has served ${clusterId}`;
+      const text =
+        `the topology store belongs to cluster ${received.clusterId}; ` +
+        `this router has served ${clusterId}`;
       return this.#failStop(new RingkeepError('WRONG_CLUSTER', text));
     }
     const topology = this.#known.apply(received);
@@ -314,7 +316,7 @@ class Router {
   /** Takes a policy ahead of the topology that will bring it. @throws RingkeepError NOT_READY */
   #applyAccess(access: StoredAccess): void {
     const known = this.#known.snapshot();
-    if (known === null) throw new RingkeepError('NOT_READY', 'the router knows no topology yet');
+    if (known === null) throw new RingkeepError('NOT_READY', 'the router has no topology yet');
     if (access.revision > (known.access?.revision ?? 0))
       this.#applyTopology(makeTopologyChange(known, { access }));
   }

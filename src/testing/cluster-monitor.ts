@@ -45,7 +45,7 @@ export class ClusterMonitor {
       const nodeRecord = this.#nodeRecords.get(id);
       if (nodeRecord?.membership === 'NODE_GONE') continue;
       if (!this.#reaches(ROUTER, id)) {
-        if (nodeRecord?.alive) return `the router does not miss ${id}`;
+        if (nodeRecord?.alive) return `the router has not yet detected that ${id} is down`;
       } else if (!nodeRecord?.alive || nodeRecord.boot !== runner?.core.options.boot)
         return `${id} is not attached`;
     }

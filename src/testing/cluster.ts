@@ -219,7 +219,7 @@ export class LocalCluster implements TestCluster {
   }
 
   async #startNode(): Promise<TestNode> {
-    if (this.#nodes.size === NODES_MAX) throwInvalid(`a cluster in a test has at most ${NODES_MAX} nodes`);
+    if (this.#nodes.size === NODES_MAX) throwInvalid(`a test cluster may have at most ${NODES_MAX} nodes`);
     const node = new LocalNode(`n${this.#nodes.size + 1}`, this.#random.integer(2 ** 32), {
       router: this.#router!.address,
       directory: this.#directory,
@@ -243,7 +243,7 @@ export class LocalCluster implements TestCluster {
 
   #idOf(node: TestNode | string): string {
     if (typeof node === 'string') return node === ROUTER ? node : this.node(node).id;
-    return this.nodes.includes(node) ? node.id : throwInvalid('that is no node of this cluster');
+    return this.nodes.includes(node) ? node.id : throwInvalid('the node does not belong to this cluster');
   }
 
   #recordFailure(name: string, cause: Error): void {
@@ -276,14 +276,16 @@ export class LocalCluster implements TestCluster {
       if (reason === null) return;
       const tookMs = performance.now() - startedAt;
       if (tookMs > WAIT_TIMEOUT_MS)
-        throw new RingkeepError('NOT_READY', `after ${WAIT_TIMEOUT_MS} ms: ${reason}`);
+        throw new RingkeepError('NOT_READY', `timeout after ${WAIT_TIMEOUT_MS} ms: ${reason}`);
       await (tookMs < BUSY_POLL_MS ? nextTurn() : delay(POLL_MS));
     }
   }
 
   #waitForWrites(isWriting: () => boolean): Promise<void> {
     const deadline = performance.now() + WRITES_TIMEOUT_MS;
-    return this.#waitUntil(() => (isWriting() && performance.now() < deadline ? 'clients write' : null));
+    return this.#waitUntil(() =>
+      isWriting() && performance.now() < deadline ? 'clients are still writing' : null,
+    );
   }
 
   async #unsaltAll(): Promise<void> {

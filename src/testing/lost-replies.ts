@@ -10,7 +10,7 @@ function isWrite({ sequence, operation, condition }: Request): boolean {
 }
 
 function rejectCoalesced({ id }: Request): Reply {
-  const failure = toFailure(new RingkeepError('BATCH_TOO_LARGE', 'no runs before loseNextReply() is done'));
+  const failure = toFailure(new RingkeepError('BATCH_TOO_LARGE', 'coalescing is off during loseNextReply()'));
   return { id, end: true, result: 'failure', failure };
 }
 

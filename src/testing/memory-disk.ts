@@ -37,7 +37,7 @@ class MemoryFile {
         if (isOpen) process.nextTick(() => done(null, this.read(offset, length)));
       },
       truncateSync: (length) => {
-        if (!isOpen) throw new DiskError('EOTHER', 'the handle is dead');
+        if (!isOpen) throw new DiskError('EOTHER', 'the file handle is no longer open');
         this.#resize(length);
       },
       sizeSync: () => this.#size,

@@ -33,7 +33,7 @@ export function throwInvalid(text: string): never {
 /** Returns a whole number within bounds, or refuses it. */
 export function checkInteger(name: string, value: number, min: number, max: number): number {
   if (Number.isInteger(value) && value >= min && value <= max) return value;
-  return throwInvalid(`${name} is a whole number from ${min} to ${max}, not ${inspect(value)}`);
+  return throwInvalid(`${name} must be a whole number from ${min} to ${max}, not ${inspect(value)}`);
 }
 
 /** Returns a span of time, or refuses it. */
@@ -45,7 +45,7 @@ export function checkDurationMs(call: string, ms: number, max: number): number {
 function checkOneOf<const T>(name: string, value: T, allowed: readonly T[]): T {
   return allowed.includes(value)
     ? value
-    : throwInvalid(`${name} is one of ${allowed.join(', ')}, not ${inspect(value)}`);
+    : throwInvalid(`${name} must be one of ${allowed.join(', ')}, not ${inspect(value)}`);
 }
 
 /** @throws RingkeepError INVALID_ARGUMENT */

@@ -62,7 +62,7 @@ export class PartitionEraser {
     const to = storeKey(partition, machine.generation, TABLE_VALUES, SUB_COUNTER_PREFIX);
     for (let from: Uint8Array | null = range.from; from !== null; ) {
       const { rows, more }: Page = await readPage(serving, { ...PAGE, from, to });
-      yield 'keys are left';
+      yield 'some keys are not deleted yet';
       const keys = rows.map(({ key }) => key.subarray(range.from.length));
       const items = keys.map((key) => ({ kind: 'delete', key, condition: NO_CONDITION }) as const);
       if (items.length > 0) last = this.#append(serving, { kind: 'batch', items });

@@ -145,7 +145,7 @@ it('is read linearizably at copies of a hot key too, in both modes, while it is 
     expect(JSON.parse(await ok(cluster.run(['hot', '--json']))).salts).toMatchObject([{ key: KEY }]);
 
     expect(await ok(cluster.run(['unsalt', KEY]))).toMatch(
-      /^unsalted front-page \(partition \d\): it is one like any other\n$/,
+      /^unsalted front-page \(partition \d\): it is an ordinary key again\n$/,
     );
     expect(await saltsOf(cluster)).toEqual([]);
     expect(await ok(cluster.run(['status']))).not.toContain('SALTED KEY');
@@ -179,7 +179,9 @@ it('says what is wrong with a command', async () => {
   expect(await failed(['salt', 'k', '--keyspace', 'x'.repeat(65)])).toContain('keyspace');
   expect(await failed(['salt', 'k', '--timeout', '10000'])).toContain('no other node leads a partition');
   // Nothing is wrong with a key that has no copies.
-  expect(await ok(cluster.run(['unsalt', 'k', '--keyspace', 'named']))).toContain('it is one like any other');
+  expect(await ok(cluster.run(['unsalt', 'k', '--keyspace', 'named']))).toContain(
+    'it is an ordinary key again',
+  );
   expect((await ok(cluster.run(['salt', '--help']))).replace(/\s+/g, ' ')).toContain(
     'ringkeep salt front-page --copies 2',
   );

@@ -35,7 +35,7 @@ describe('startCluster', () => {
 
   it.each([
     [{ node: 3 }, /node/],
-    [{ nodes: '3' }, /nodes is a whole number from 1 to 16, not '3'/],
+    [{ nodes: '3' }, /nodes must be a whole number from 1 to 16, not '3'/],
     [{ replicationFactor: 3 }, /needs as many nodes, not 1/],
     [{ storage: 'ram' }, /one of memory, disk/],
     [3, /object/],

@@ -98,7 +98,7 @@ it('finds a flipped bit in a segment that its start has not read, and replaces t
   await victim.start();
   await expectReplaced(cluster, client, values, victim, before, damaged);
   expect(await victim.logged('node_reopening')).toMatchObject([
-    { reason: expect.stringMatching(/\.wal is not what its summary says/) },
+    { reason: expect.stringMatching(/\.wal does not match its summary/) },
   ]);
 });
 
@@ -141,7 +141,7 @@ it('finds a flipped bit that nobody reads while it runs, mends it in the same pr
   expect([victim.pid, victim.running]).toEqual([pid, true]);
   expect(await victim.logged('damage_found')).toMatchObject([{ kind: 'table', partitions: '3' }]);
   const { stdout } = await runCommand(['status', '--url', cluster.url]);
-  expect(stdout).toMatch(/store\/\d+\.ldb.*fails its checksum.*built anew from the others/s);
+  expect(stdout).toMatch(/store\/\d+\.ldb.*fails its checksum.*rebuilt from the other replicas/s);
   const { http } = (await victim.logged('node_started')).at(-1)!;
   expect(await (await fetch(`http://${http}/metrics`)).text()).toMatch(
     /damage_found_total\{kind="table".*\} 1/,

@@ -70,7 +70,7 @@ it('scrubs between versions by interval, and on demand as far as leaders know of
   for (const { partition, state, reason } of shown.partitions) {
     if (state === 'agreed') continue;
     expect(unasked).toContain(partition);
-    expect(reason).toBe('n1 speaks an earlier protocol, without scrubs on demand');
+    expect(reason).toBe('n1 uses an older protocol that does not support on-demand scrubs');
   }
   // A leader of 1 and followers of 2, and leaders of 2 with a follower of 1.
   for (const node of cluster.nodes) {

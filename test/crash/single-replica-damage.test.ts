@@ -48,7 +48,7 @@ it('makes its rows anew from a log that has every entry, without ending', async 
   expect([node.pid, node.running]).toEqual([pid, true]);
   expect(await run('damage')).toMatchObject({
     status: 0,
-    stdout: expect.stringContaining('made anew from the WAL'),
+    stdout: expect.stringContaining('rebuilt from the WAL'),
   });
 });
 

@@ -30,8 +30,8 @@ it.each([
 
 it.each([
   ['router --topolgy=etcd://a:2379', /unknown option '--topolgy/],
-  ['router --topology=etdc://a:2379', /the place of the topology is/],
-  ['router --topology=etcd://a:2379 --listen=0.0.0.0:7400 --insecure', /say --advertise/],
+  ['router --topology=etdc://a:2379', /the topology location must be/],
+  ['router --topology=etcd://a:2379 --listen=0.0.0.0:7400 --insecure', /set --advertise/],
   ['node --data=d --router=a:7400', /required option '--id/],
   ['node --id=n1 --data=d --router=a', /write HOST:PORT/],
   ['node --id=n1 --data=d --router=a:7400 --listen=0.0.0.0:7401 --advertise=n1:7401', /--insecure/],

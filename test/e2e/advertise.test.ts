@@ -90,10 +90,10 @@ it('does not start a node that would tell others a wildcard', async () => {
   const data = join(directory, 'n1');
   const common = ['node', '--id', 'n1', '--data', data, '--router', at, '--insecure'];
   const unsaid = await runCommand([...common, '--listen', `0.0.0.0:${port}`]);
-  expect(unsaid).toMatchObject({ status: 1, stderr: expect.stringContaining('say --advertise HOST:PORT') });
+  expect(unsaid).toMatchObject({ status: 1, stderr: expect.stringContaining('set --advertise HOST:PORT') });
   const said = await runCommand([...common, '--listen', first, '--advertise', `0.0.0.0:${port}`]);
   expect(said).toMatchObject({
     status: 1,
-    stderr: expect.stringContaining('nobody can connect to a wildcard'),
+    stderr: expect.stringContaining('cannot connect to a wildcard'),
   });
 });

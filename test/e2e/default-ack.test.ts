@@ -86,6 +86,6 @@ it('what makes no sense is refused', async () => {
   expect(long).toMatchObject({ status: 1, stdout: '' });
   expect(long.stderr).toMatch(/^error: INVALID_ARGUMENT a keyspace name has at most 64 bytes/);
   const node = await runCommand(['ack', 'all', '--url', `ringkeep://${cluster.nodes[0]!.address}`]);
-  expect(node.stderr).toMatch(/^error: INVALID_ARGUMENT .*ask a router/);
+  expect(node.stderr).toMatch(/^error: INVALID_ARGUMENT .*send the request to a router/);
   expect((await run()).stdout).toBe('cluster: quorum\n');
 });

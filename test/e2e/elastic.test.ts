@@ -70,7 +70,7 @@ describe('ringkeep scale', () => {
     const data = newDirectory();
     const up = await startUp(['--data', data, '--partitions', '6']);
     await fill(up);
-    expect(await ok(up.run(['rebalance', '--plan']))).toBe('Nothing is to be moved.\n');
+    expect(await ok(up.run(['rebalance', '--plan']))).toBe('No replicas need to move.\n');
 
     expect(await ok(runCommand(['scale', '--nodes', '5', '--data', data]))).toBe(
       '5 nodes run, and every replica is where it belongs.\n',
@@ -201,11 +201,11 @@ describe('ringkeep rebalance', () => {
     });
     expect(plan).toMatch(/moves, [\d.]+ MiB, about \d+ s at 1(\.0)? MiB\/s per node, 1 at a time/);
     // Nothing moves by itself.
-    expect(await ok(run('rebalance', '--show'))).toContain('Moves begin when they are asked for');
+    expect(await ok(run('rebalance', '--show'))).toContain('Moves begin on request');
     await ok(run('rebalance', '--no-wait'));
     await eventually('a move under way', async (missing) => {
       const text = await ok(run('status'));
-      return /Moves replicas \(asked for\): \d of \d done, 1 under way; .*left/.test(text)
+      return /Moving replicas \(asked for\): \d of \d done, 1 under way; .*left/.test(text)
         ? true
         : missing(text);
     });
@@ -222,16 +222,16 @@ describe('ringkeep rebalance', () => {
       '256.0 MiB/s per node',
     );
     expect(await ok(run('rebalance'))).toMatch(/^Done: \d moves?, .* \(asked for\)\.$/m);
-    expect(await ok(run('rebalance', '--plan'))).toBe('Nothing is to be moved.\n');
+    expect(await ok(run('rebalance', '--plan'))).toBe('No replicas need to move.\n');
     // Not what was done before.
-    expect(await ok(run('rebalance'))).toBe('Nothing is to be moved.\n');
+    expect(await ok(run('rebalance'))).toBe('No replicas need to move.\n');
     expect(await ok(run('rebalance', '--abort'))).toBe('No moves are under way.\n');
     expect(await ok(run('get', 'big7'))).toBe(`${value}\n`);
     // Though moves do not begin by themselves.
     expect(await ok(run('drain', 'n4'))).toBe('n4 has no replicas any more and can be stopped.\n');
     const running = await run('forget', 'n4');
     expect(running.status).toBe(1);
-    expect(running.stderr).toContain('n4 runs: stop it first');
+    expect(running.stderr).toContain('n4 is running: stop it first');
     await cluster.node('n4').kill('SIGTERM');
     await eventually('n4 forgotten', async (missing) => {
       const { status, stdout, stderr } = await run('forget', 'n4');
@@ -247,7 +247,7 @@ describe('ringkeep rebalance', () => {
       expect(status, args.join(' ')).toBe(expected);
       expect(stderr).toContain(text);
     };
-    await refused(['rebalance', '--plan', '--abort'], 'go one at a time', 2);
+    await refused(['rebalance', '--plan', '--abort'], 'cannot be combined', 2);
     await refused(['rebalance', '--rate', 'fast'], 'bytes, such as 8388608 or 8MiB', 2);
     await refused(['rebalance', '--rate', '1'], 'bytes per second is a whole number from');
     await refused(['rebalance', '--lost-after', '1'], 'lost after');

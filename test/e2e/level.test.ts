@@ -233,7 +233,7 @@ describe('a database with one hash tag', () => {
 it('a database that is spread refuses batches over several hash tags, and takes those of one', async () => {
   const db = create({ spread: true });
   const entries = ['a', 'b', 'c'].map((key) => ({ type: 'put' as const, key, value: key }));
-  await expect(db.batch(entries)).rejects.toThrow(/^CROSS_PARTITION: .*one \{tag\}/);
+  await expect(db.batch(entries)).rejects.toThrow(/^CROSS_PARTITION: .*the same \{tag\}/);
   expect(await db.keys().all()).toEqual([]);
   expect(() => db.snapshot()).toThrow(expect.objectContaining({ code: 'LEVEL_NOT_SUPPORTED' }));
   await db.sublevel('{cart}').batch(entries);

@@ -61,10 +61,10 @@ describe('on a slow cluster', () => {
     await cluster.heal();
     const refusal = async (...flags: string[]) =>
       (await cluster.run(['export', file, '--resume', ...flags])).stderr;
-    expect(await refusal()).toMatch(/differs in --with-keys; without --resume the export begins anew/);
+    expect(await refusal()).toMatch(/differs in --with-keys; without --resume the export starts over/);
     expect(await refusal('--with-keys', '--keyspace', 'other')).toMatch(/differs in its keyspace/);
     writeFileSync(`${file}.part`, 'X', { flag: 'r+' });
-    expect(await refusal('--with-keys')).toMatch(/is not what the interrupted export has left/);
+    expect(await refusal('--with-keys')).toMatch(/has changed since the export was interrupted/);
     writeFileSync(`${file}.ringkeep-export`, '{"format":1}');
     expect(await refusal('--with-keys')).toMatch(/is damaged/);
     expect(await cluster.run(['export', '--resume'])).toMatchObject({ status: 2 });

@@ -103,7 +103,7 @@ describe('with etcd', () => {
     await etcd.kill(...etcd.members);
     const text = await eventually('no controller', async (missing) => {
       const told = await ok(up, 'status');
-      return told.startsWith('There is no controller: etcd is out of reach') ? told : missing(told);
+      return told.startsWith('There is no controller: etcd is unreachable') ? told : missing(told);
     });
     expect(text).toMatch(/^n1 .* up$/m);
     await ok(up, 'put', 'k', '7');

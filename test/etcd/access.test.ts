@@ -83,7 +83,7 @@ describe('an etcd with TLS and users', () => {
   });
 
   it.each([
-    [['--topology', 'etcd://root:secret@127.0.0.1:1'], /a user does not go into it/],
+    [['--topology', 'etcd://root:secret@127.0.0.1:1'], /it must not contain a user/],
     [['--topology', 'etcd://127.0.0.1'], /write HOST:PORT/],
     [['--topology', 'http://127.0.0.1:1'], /embedded, etcd:\/\//],
     [['--topology', 'etcd://127.0.0.1:1', '--etcd-user', 'ringkeep'], /RINGKEEP_ETCD_PASSWORD/],

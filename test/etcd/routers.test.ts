@@ -167,7 +167,7 @@ describe('routers with etcd', () => {
     await site.kill('n2');
     await restore();
     await soon(() => expect(site.logged('etcd_went_back')).not.toEqual([]));
-    const action = /1 of 2 voters heard of; waiting for n\d, n\d; start them/;
+    const action = /1 of 2 voters have reported; waiting for n\d, n\d; start them/;
     await soon(() => expect(site.logged('partition_fenced')[0]?.reason).toMatch(action));
     expect((await site.status('r2')).unavailable.map(({ reason }) => reason)).toContainEqual(
       expect.stringMatching(action),

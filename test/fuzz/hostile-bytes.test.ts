@@ -17,10 +17,12 @@ it('a message that ends early is malformed, whichever codec reads it', () => {
 
 it('MessagePack with references is no value and no token', () => {
   const holdsItself = 'd6690000000191d67000000001';
-  expect(() => decodeValue(CODEC_TAGS.msgpack, Buffer.from(holdsItself, 'hex'))).toThrow('not codec 4');
+  expect(() => decodeValue(CODEC_TAGS.msgpack, Buffer.from(holdsItself, 'hex'))).toThrow(
+    'cannot be decoded with codec 4',
+  );
   const token = (head: string): string => Buffer.from(head + holdsItself, 'hex').toString('base64url');
-  expect(() => Session.from(token('930190'))).toThrow('not the token');
-  expect(() => positionsOf(token('9401a090'), '')).toThrow('not the token');
+  expect(() => Session.from(token('930190'))).toThrow('session token is not valid');
+  expect(() => positionsOf(token('9401a090'), '')).toThrow('watch token is not valid');
 });
 
 it('a value too deep to be shown is refused with the reason', () => {

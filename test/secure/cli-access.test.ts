@@ -133,7 +133,7 @@ it('asks for a password without showing it', async () => {
     shown += chunk;
   });
   const closed = once(terminal, 'close');
-  for (const question of ['New password of ada:', 'Once more:']) {
+  for (const question of ['New password of ada:', 'Repeat the password:']) {
     await soon(() => expect(shown).toContain(question));
     terminal.stdin.write(`${PASSWORD}\r`);
   }
@@ -167,6 +167,6 @@ it('status tells of certificates that end soon, of nodes and of all routers', as
   await site.router('r2', { security, topology: `ringkeep://${site.address('r1')}` });
   await site.startNodes(['r1'], ['n4'], { security });
   await soon(async () =>
-    expect(await admin.ok('status')).toMatch(/r2 ends within 29 days.*\n.*n4 ends within 3 days/),
+    expect(await admin.ok('status')).toMatch(/r2 expires within 29 days.*\n.*n4 expires within 3 days/),
   );
 });

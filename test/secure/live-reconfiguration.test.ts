@@ -97,7 +97,7 @@ it('goes from open to secure, one process after the other, while clients go on',
   const order = JSON.stringify({ order: 'addUser', name: 'eve', password: null, roles: ['admin'] });
   const plainly = { address: site.address('r1'), credentials: null, expected: { roles: [], name: '' } };
   expect(await outcomeOf(callOnce(plainly, methods.access, { hello: CLIENT, order }, 3_000))).toMatch(
-    /^TLS_FAILED: users and rights are changed, and moved, only by TLS/,
+    /^TLS_FAILED: changing or moving users and rights requires TLS/,
   );
 
   const move = grpcConnector.moveTopology(

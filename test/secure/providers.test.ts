@@ -79,7 +79,7 @@ it('gives a user the roles of mapped groups and their own, at routers and nodes'
   await site.accessCommand({ order: 'addUser', name: 'sso:ada', password: null, roles: ['admin'] });
   await direct.put('k', 1);
   await site.accessCommand({ order: 'removeProvider', name: 'sso' });
-  expect(await outcomeOf(direct.get('k'))).toMatch(/^UNAUTHENTICATED: the token's issuer is no provider/);
+  expect(await outcomeOf(direct.get('k'))).toMatch(/^UNAUTHENTICATED: the token's issuer is not a provider/);
 });
 
 it('refuses what the provider has not signed, or not for this cluster and this time, with the cause', async () => {
@@ -94,9 +94,9 @@ it('refuses what the provider has not signed, or not for this cluster and this t
     [sign({}, 'ec', pairs.rsa.privateKey), /has no key for the token's key id and algorithm/],
     [sign({}, 'rsa', pairs.next.privateKey), /signature is wrong/],
     [`${head}.${otherBody}.${signature}`, /signature is wrong/],
-    [sign({ iss: 'https://elsewhere.example' }), /issuer is no provider/],
+    [sign({ iss: 'https://elsewhere.example' }), /issuer is not a provider/],
     [sign({ aud: 'other' }), /audience is not ringkeep/],
-    [sign({ exp: seconds(-60) }), /has run out/],
+    [sign({ exp: seconds(-60) }), /has expired/],
     [sign({ exp: undefined }), /claim exp is missing/],
     [sign({ nbf: seconds(600) }), /not valid yet/],
     [sign({ sub: undefined }), /claim sub is missing/],
@@ -118,7 +118,7 @@ it('ends a stream when its token runs out, takes up a new key, and outlasts the 
   await short.get('k');
   state.published.push('next');
   await soon(async () =>
-    expect(await outcomeOf(short.get('k'))).toMatch(/^UNAUTHENTICATED: the token has run out/),
+    expect(await outcomeOf(short.get('k'))).toMatch(/^UNAUTHENTICATED: the token has expired/),
   );
   await soon(async () => expect(await get(sign({}, 'next'))).toBe('allowed'));
   stop();

@@ -38,7 +38,10 @@ it.each([
     // A second's worth is in the bucket at first, and a run may go into debt. A slow machine only lowers the rate.
     expect(calls).toBeLessThanOrEqual(doors * (RATE * (seconds + 1) + 128));
     const refused = await site.waitForAuditLine(at, ({ code }) => code === 'RATE_LIMITED');
-    expect(refused).toMatchObject({ user: 'greedy', reason: 'user greedy may take 100 requests a second' });
+    expect(refused).toMatchObject({
+      user: 'greedy',
+      reason: 'user greedy is limited to 100 requests per second',
+    });
     expect(site.audit(at)).not.toMatch(/"refusal","user":"modest"/);
   },
 );
@@ -56,7 +59,7 @@ it('counts the bytes of a keyspace, written and read, over all its users, and te
   expect(error).toMatchObject({
     code: 'RATE_LIMITED',
     outcome: 'not_applied',
-    message: expect.stringMatching(/keyspace files may take 10000 bytes/),
+    message: expect.stringMatching(/keyspace files is limited to 10000 bytes/),
   });
   expect(error.retryAfterMs).toBeGreaterThan(30_000);
   expect(error.retryAfterMs).toBeLessThan(50_000);

@@ -112,10 +112,10 @@ describe('a certificate', () => {
       /^UNAUTHENTICATED: .*needs a token, a password or a certificate/,
     );
     expect(await signIn(showing(other, 'user', 'admin'))).toMatch(
-      /^UNAUTHENTICATED: .*certificate is of another authority/,
+      /^UNAUTHENTICATED: .*certificate is signed by an untrusted CA/,
     );
     expect(await signIn(showing(site.certs, 'user', 'old'))).toMatch(
-      /^UNAUTHENTICATED: .*certificate has run out/,
+      /^UNAUTHENTICATED: .*certificate has expired/,
     );
     expect(await signIn(showing(site.certs, 'user', 'unknown'))).toMatch(
       /^UNAUTHENTICATED: .*user unknown is not known/,
@@ -134,15 +134,15 @@ describe('a certificate', () => {
     expect(await asN2(showing(site.certs, 'node', 'n3'))).toMatch(
       /^UNAUTHENTICATED: .*that of node n3, not of the node/,
     );
-    expect(await asN2(showing(other, 'node', 'n2'))).toMatch(/^UNAUTHENTICATED: .*of another authority/);
+    expect(await asN2(showing(other, 'node', 'n2'))).toMatch(/^UNAUTHENTICATED: .*signed by an untrusted CA/);
     expect(await asN2(site.admin)).toMatch(/^UNAUTHENTICATED: .*that of user admin/);
     expect(await asN2({ token: withToken.token })).toMatch(
-      /^UNAUTHENTICATED: a node must show its certificate/,
+      /^UNAUTHENTICATED: a node must present its certificate/,
     );
     const asRouter = site
       .connector({ token: withToken.token })
       .hot(site.address('n1'), makeHello({ role: 'router' }), 1, 60_000);
-    expect(await outcomeOf(asRouter)).toMatch(/^UNAUTHENTICATED: a router must show its certificate/);
+    expect(await outcomeOf(asRouter)).toMatch(/^UNAUTHENTICATED: a router must present its certificate/);
     expect(await asN2(showing(site.certs, 'node', 'n2'))).toBe('allowed');
   });
 
@@ -154,10 +154,10 @@ describe('a certificate', () => {
     const tls = site.admin.tls as object;
     const stranger = { tls: pemsOf(other, 'user', 'admin') };
     expect(await ready(site.url('r1'), stranger)).toMatch(
-      /^TLS_FAILED: .*is of another authority: name the cluster's ca.crt/,
+      /^TLS_FAILED: .*is signed by an untrusted CA: specify the cluster's ca.crt/,
     );
     expect(await outcomeOf(site.accessCommand({ order: 'whoami' }, stranger))).toMatch(
-      /^TLS_FAILED: .*is of another authority/,
+      /^TLS_FAILED: .*is signed by an untrusted CA/,
     );
     expect(await ready(site.url('r1'), { tls: { ...tls, servername: 'db.example' } })).toMatch(
       /^TLS_FAILED: .*is not for db.example, but for IP Address:127.0.0.1, DNS:localhost/,
@@ -178,7 +178,7 @@ describe('a certificate', () => {
     await site
       .router('r2', { security: { certs: site.certs }, topology: site.url('r1') })
       .finally(() => clock.mockRestore());
-    expect(await ready(site.url('r2'), site.admin)).toMatch(/^TLS_FAILED: .*has run out/);
+    expect(await ready(site.url('r2'), site.admin)).toMatch(/^TLS_FAILED: .*has expired/);
     // One router of two is no reason to give up, whichever is tried first.
     for (let n = 0; n < 6; n++)
       expect(await ready(`${site.url('r2')},${site.address('r1')}`, site.admin)).toBe('allowed');
@@ -201,10 +201,10 @@ describe('a certificate', () => {
     );
     expect(await start({ key: file('node-n2.key') })).toMatch(/node-n2.key is not the key of .*node-n1.crt/);
     expect(await start({ key: file('node-n1.crt') })).toMatch(/holds no private key/);
-    expect(await start({ ca: join(other, 'ca.crt') })).toMatch(/is of another authority than/);
+    expect(await start({ ca: join(other, 'ca.crt') })).toMatch(/is not signed by the CA in/);
     expect(await start({ certs: undefined, ca: file('ca.crt') })).toMatch(/needs --certs DIR, or all of/);
     await issue(site.certs, { role: 'node', name: 'n1', days: -1 });
-    expect(await start({})).toMatch(/has run out on .*ringkeep certs renew/);
+    expect(await start({})).toMatch(/expired on .*ringkeep certs renew/);
     copyFileSync(import.meta.filename, file('node-n2.crt').replace('n2', 'n3'));
     expect(await start({}, 'n3')).toMatch(/node-n3.crt is not in PEM/);
   });
@@ -258,7 +258,7 @@ describe('a cluster serves on', () => {
     );
     let said = '';
     attach.on('data', (chunk) => (said += chunk));
-    await soon(() => expect(said).toMatch(/a node must show its certificate/));
+    await soon(() => expect(said).toMatch(/a node must present its certificate/));
 
     const call = (bytes: number) => {
       const session = connectHttp2(`http://${site.address('r1')}`).on('error', () => {});

@@ -127,7 +127,7 @@ describe.each(MODES)('a %s client', (mode, at) => {
     while (performance.now() < firstHasExpired || made.length <= (mode === 'routed' ? 1 : 3))
       expect((await shop.increment('ada/n')).exact).toBe(++count);
     expect(await outcomeOf(site.client(at, { mode, token: made[0]! }).ready())).toMatch(
-      /^UNAUTHENTICATED: .*run out/,
+      /^UNAUTHENTICATED: .*has expired/,
     );
   });
 });

@@ -40,15 +40,15 @@ interface JsonFlags {
 
 type SetFlags = JsonFlags & Partial<AccessFlags> & { readonly certs?: string; readonly user?: string };
 
-const HELP = `Commands use the context that --context names; else the URL of --url or RINGKEEP_URL; else the context that
-RINGKEEP_CONTEXT names, or the current one. Contexts are in ~/.config/ringkeep/config.json (XDG_CONFIG_HOME), or in
+const HELP = `Commands select a cluster in this order: --context; --url or RINGKEEP_URL; RINGKEEP_CONTEXT;
+the current context. Contexts are stored in ~/.config/ringkeep/config.json (XDG_CONFIG_HOME), or in
 the file that RINGKEEP_CONFIG names.`;
 const SET_EXAMPLE = 'context set prod --url ringkeeps://db.example.com:7400 --certs ./certs';
 
 /** @throws RingkeepError INVALID_ARGUMENT unless a new context may be called so */
 export function checkContextName(name: string): void {
   if (!/^[A-Za-z0-9][\w.:@-]{0,63}$/.test(name))
-    throw invalidArgument("a context's name has 1 to 64 letters, digits and . _ - : @");
+    throw invalidArgument('a context name must have 1 to 64 letters, digits and . _ - : @');
 }
 
 /** Returns the same with paths that hold in any folder. */
@@ -69,12 +69,12 @@ function checkUrl(url: string, credentialUpdates: StoredCredentials): boolean {
   const { isSecure, ...credentials } = parseUrlAccess(url);
   parseClusterUrl(url);
   if (Object.keys(credentials).length > 0)
-    throw invalidArgument('the URL of a context has no credentials: give them to `ringkeep login`');
+    throw invalidArgument('the URL of a context must not contain credentials: give them to `ringkeep login`');
   if (!isSecure && Object.keys(credentialUpdates).length > 0)
-    throw invalidArgument(`${url} is plain text, and credentials are sent only by TLS: write ringkeeps://`);
+    throw invalidArgument(`${url} is plain text, and credentials are sent only over TLS: use ringkeeps://`);
   if (credentialUpdates.tokenFile === '-')
     throw invalidArgument(
-      'a context keeps the path of its token file; `ringkeep login` takes one from stdin',
+      'a context stores the path of its token file; to read a token from stdin, use `ringkeep login`',
     );
   return isSecure;
 }
@@ -100,7 +100,7 @@ async function set(name: string, flags: SetFlags, command: Command): Promise<voi
   const next = name === current ? '' : ` \`ringkeep context use ${name}\` makes it the current one.`;
   await printResult(flags, summarizeContext(name, context), `Context ${name} is ${url}.${next}`);
   if (!flags.json && !isSameCluster && !hasIdentity(credentialUpdates) && hasIdentity(tokens))
-    printNote('warning: its token was for other addresses, and is forgotten: log in again');
+    printNote('warning: the token of the context was for other addresses and was removed: log in again');
 }
 
 async function use(
@@ -109,7 +109,7 @@ async function use(
   command: Command,
 ): Promise<void> {
   if ((name === undefined) === (flags.none === undefined))
-    command.error('error: name a context, or say --none');
+    command.error('error: specify a context or --none');
   const config = readConfig();
   const text =
     name === undefined
@@ -119,7 +119,7 @@ async function use(
   await printResult(flags, { current: name ?? null }, text);
   const overriding = ['RINGKEEP_URL', 'RINGKEEP_CONTEXT'].find((variable) => process.env[variable]);
   if (overriding !== undefined && !flags.json)
-    printNote(`warning: ${overriding} is set, and counts before that`);
+    printNote(`warning: ${overriding} is set and overrides the current context`);
 }
 
 function remove(name: string, flags: JsonFlags): Promise<void> {
@@ -133,15 +133,15 @@ function remove(name: string, flags: JsonFlags): Promise<void> {
 function list(flags: JsonFlags): Promise<void> {
   const contexts = [...readConfig().contexts].map(([name, context]) => summarizeContext(name, context));
   const rows = contexts.map(({ name, url, by, current }) => [current ? '*' : ' ', name, url, by ?? '']);
-  const none = 'There are no contexts: `ringkeep login` and `ringkeep context set` make them.';
-  return printTable(flags, { contexts }, [[' ', 'CONTEXT', 'URL', 'SIGNS IN BY'], ...rows], none);
+  const none = 'There are no contexts: create one with `ringkeep login` or `ringkeep context set`.';
+  return printTable(flags, { contexts }, [[' ', 'CONTEXT', 'URL', 'LOGS IN BY'], ...rows], none);
 }
 
 /** Adds the command `context`. */
 export function addContextCommand(program: Command, setStatus: SetStatus): void {
   const context = program
     .command('context')
-    .description('name clusters, and choose the one that commands go to');
+    .description('save cluster connections as contexts, and select the current one');
   context.addHelpText('after', formatHelp([SET_EXAMPLE, 'context use prod', 'status --context prod'], HELP));
   const defineCommand = (command: Command, description: string, ...examples: string[]) =>
     withJson(command.description(description)).addHelpText('after', formatHelp(examples));
@@ -153,7 +153,7 @@ export function addContextCommand(program: Command, setStatus: SetStatus): void 
     'context use --none',
   )
     .argument('[name]', 'the context')
-    .option('--none', 'none: commands go to the cluster on this machine')
+    .option('--none', 'select no context: commands use the local cluster')
     .action(use);
   withCredentials(defineCommand(context.command('set'), 'add a context, or change one', SET_EXAMPLE))
     .argument('<name>', 'the context')
@@ -161,17 +161,17 @@ export function addContextCommand(program: Command, setStatus: SetStatus): void 
     .addOption(
       new Option(
         '--certs <dir>',
-        "a folder of `ringkeep certs`, for ca.crt and a user's certificate",
+        "a directory made by `ringkeep certs`, with ca.crt and a user's certificate",
       ).conflicts('tokenFile'),
     )
-    .option('--user <name>', `whose certificate there (default: ${ADMIN})`)
+    .option('--user <name>', `the user whose certificate in --certs is used (default: ${ADMIN})`)
     .action(set);
   defineCommand(context.command('remove'), 'remove a context, with its login', 'context remove prod')
     .argument('<name>', 'the context')
     .action(remove);
   defineCommand(
     context.command('current'),
-    'print the name of the current one; without one the status is 1',
+    'print the name of the current context; exit status 1 if there is none',
     'context current',
   )
     .hook('preAction', reserveExitOne)

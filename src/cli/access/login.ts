@@ -43,9 +43,10 @@ type Login = Pick<Context, 'token' | 'tokenBy'>;
 const TTL_DEFAULT = '12h';
 const parseTtl = durationParser('1s', '30d');
 
-const LOGIN_HELP = `The password is asked for, or taken from --password-file or RINGKEEP_PASSWORD, and exchanged for a token. With
---token-file that token is kept instead. It goes into the context that --context names, or into one named after the
-address, which becomes the current one. A login to the cluster of \`ringkeep up\` needs no context, and ends with it.`;
+const LOGIN_HELP = `The password is read from a prompt, --password-file or RINGKEEP_PASSWORD, and exchanged
+for a token. With --token-file, that token is used instead. The token is stored in the context that --context
+names, or in one named after the address, and that context becomes the current one. A login to the cluster of
+\`ringkeep up\` needs no context, and ends when that cluster stops.`;
 
 const withLogin = (
   flags: RequestFlags,
@@ -66,10 +67,11 @@ async function obtainToken(
   const [fromUrl, fromEnv] = [parseUrlAccess(target.url), envCredentialsFor(target)];
   const token = flags.tokenFile === undefined ? fromUrl.token : readSecret('token', flags.tokenFile);
   if (token !== undefined && name !== undefined)
-    command.error('error: a token names its user: leave the name out');
+    command.error('error: a token already identifies its user: omit the user name');
   if (token !== undefined) return { token: token.trim(), tokenBy: 'token' };
   const username = name ?? fromUrl.username ?? fromEnv.username;
-  if (username === undefined) return command.error('error: name a user, or a token with --token-file <file>');
+  if (username === undefined)
+    return command.error('error: specify a user, or a token with --token-file <file>');
   const knownPassword = flags.passwordFile === undefined && (fromUrl.password ?? fromEnv.password);
   const password = knownPassword || (await readPassword(username, flags.passwordFile, '--password-file'));
   const result = await sendPolicyRequest(withLogin(flags, target, { username, password }), {
@@ -121,7 +123,7 @@ async function login(name: string | undefined, flags: LoginFlags, command: Comma
   const isOverridden =
     context !== null && (process.env.RINGKEEP_URL ? flags.urlFrom !== 'env' : currentContext() !== context);
   if (!flags.json && (isOverridden || hasIdentity(credentialsFromEnv())))
-    printNote('warning: RINGKEEP_ variables of this environment count before the login');
+    printNote('warning: RINGKEEP_ environment variables override this login');
 }
 
 /** Ends a token at the cluster; resolves with what has prevented that, or null. */
@@ -142,22 +144,22 @@ async function logout(flags: RequestFlags): Promise<void> {
   const target = findTarget(flags);
   const { stored, local, context = null } = target;
   if (stored?.token === undefined)
-    return printResult(flags, { loggedOut: false, revoked: false, context }, 'There is no login to end.');
+    return printResult(flags, { loggedOut: false, revoked: false, context }, 'Not logged in.');
   // A token that was given may be in use elsewhere.
   const revokeError =
     stored.tokenBy === 'password'
       ? await revoke(flags, target, stored.token)
-      : 'it was not made by the login';
+      : 'it was not created by the login';
   const none = { token: undefined, tokenBy: undefined };
   if (local !== undefined) saveLocalCluster({ ...local, ...none });
   else {
     const { current, contexts } = readConfig();
     writeConfig({ current, contexts: new Map(contexts).set(context!, { ...stored, ...none }) });
   }
-  const rest = hasIdentity({ ...stored, ...none }) ? ' Commands sign in as they did before the login.' : '';
+  const rest = hasIdentity({ ...stored, ...none }) ? ' Commands use the earlier credentials.' : '';
   await printResult(flags, { loggedOut: true, revoked: revokeError === null, context }, `Logged out.${rest}`);
   if (revokeError !== null && !flags.json)
-    printNote(`warning: the token is forgotten here, but not revoked: ${revokeError}`);
+    printNote(`warning: the token was removed locally, but not revoked: ${revokeError}`);
 }
 
 async function whoami(flags: RequestFlags): Promise<void> {
@@ -184,18 +186,19 @@ export function addLoginCommands(program: Command): void {
   const file = new Option('--password-file <file>', 'a file with the password; - is stdin');
   defineAccessCommand(
     program.command('login'),
-    'sign in to a secure cluster, for the commands that follow',
+    'log in to a secure cluster and save the token for later commands',
     examples,
     LOGIN_HELP,
   )
-    .argument('[user]', 'who signs in')
+    .argument('[user]', 'the user to log in as')
     .addOption(file.conflicts('tokenFile'))
     .addOption(ttl.default(parseTtl(TTL_DEFAULT), TTL_DEFAULT).conflicts('tokenFile'))
     .action(login);
-  defineAccessCommand(program.command('logout'), 'end the login', ['logout', 'logout --context prod']).action(
-    logout,
+  defineAccessCommand(program.command('logout'), 'log out of a secure cluster', [
+    'logout',
+    'logout --context prod',
+  ]).action(logout);
+  defineAccessCommand(program.command('whoami'), 'show the current user and cluster', ['whoami']).action(
+    whoami,
   );
-  defineAccessCommand(program.command('whoami'), 'say as whom commands sign in, and where', [
-    'whoami',
-  ]).action(whoami);
 }

@@ -32,7 +32,7 @@ export async function readPassword(user: string, file: string | undefined, optio
   if (file !== undefined) return readSecret('password', file);
   if (!isInteractive())
     throw invalidArgument(
-      `nobody is there to ask for the password of ${user}: name a file with ${option}, or - for stdin`,
+      `cannot prompt for the password of ${user}: specify a file with ${option}, or - for stdin`,
     );
   return (await promptHidden(`Password of ${user}`))[0]!;
 }
@@ -50,9 +50,9 @@ export async function readNewPassword(user: string, flags: NewPasswordFlags): Pr
   if (flags.passwordFile !== undefined) return readSecret('password', flags.passwordFile);
   if (!isInteractive())
     throw invalidArgument(
-      'nobody is there to ask for a password: name a file with --password-file (- is stdin), or say --no-password',
+      'cannot prompt for a password: specify a file with --password-file (- is stdin), or use --no-password',
     );
-  const [password, confirmation] = await promptHidden(`New password of ${user}`, 'Once more');
+  const [password, confirmation] = await promptHidden(`New password of ${user}`, 'Repeat the password');
   if (password !== confirmation) throw invalidArgument('the two passwords differ');
   return password!;
 }

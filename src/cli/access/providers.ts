@@ -12,8 +12,9 @@ interface SetFlags
   readonly group: Provider['groups'];
 }
 
-const SET_HELP = `Its users are called NAME:USER here. They have the roles of their groups, and those of \`ringkeep user add NAME:USER\`.
-A provider of that name is replaced as a whole: repeat the options that are to stay.`;
+const SET_HELP = `The provider's users are named NAME:USER in the cluster. They have the roles of their
+groups, and those given with \`ringkeep user add NAME:USER\`.
+An existing provider of that name is replaced completely: repeat the options that you want to keep.`;
 const SET_EXAMPLE = `provider set corp --issuer https://id.example.com --audience ringkeep \\
     --jwks-url https://id.example.com/jwks.json --group developers=shop`;
 
@@ -34,7 +35,8 @@ function set(name: string, flags: SetFlags): Promise<void> {
     algorithms: flags.algorithms.split(',').map((word) => word.trim()),
     clockSkewSeconds: Math.ceil(flags.clockSkew / 1_000),
   };
-  const successText = `Tokens of ${issuer} sign users in as ${name}:USER. Groups with roles: ${groupsText(groups)}.`;
+  const successText =
+    `Tokens of ${issuer} log users in as ${name}:USER. ` + `Groups with roles: ${groupsText(groups)}.`;
   return changePolicy(flags, { order: 'setProvider', ...provider }, successText);
 }
 
@@ -54,14 +56,16 @@ function providerText(provider: Provider): string {
 
 /** Adds the command `provider`. */
 export function addProviderCommand(program: Command): void {
-  const provider = program.command('provider').description('take the tokens of identity providers');
+  const provider = program
+    .command('provider')
+    .description('configure the identity providers whose tokens are accepted');
   provider.addHelpText('after', formatHelp([SET_EXAMPLE, 'provider list']));
-  const skew = new Option('--clock-skew <time>', 'how far its clock may be from ours');
+  const skew = new Option('--clock-skew <time>', 'maximum clock difference to the provider');
   defineAccessCommand(provider.command('set'), 'add a provider, or replace it', [SET_EXAMPLE], SET_HELP)
-    .argument('<name>', 'what it is called here')
+    .argument('<name>', 'the name of the provider in this cluster')
     .requiredOption('--issuer <iss>', 'the issuer that its tokens name')
-    .requiredOption('--audience <aud>', 'the audience that they must name')
-    .requiredOption('--jwks-url <url>', 'where its public keys are')
+    .requiredOption('--audience <aud>', 'the audience that its tokens must name')
+    .requiredOption('--jwks-url <url>', 'the URL of its public keys (JWKS)')
     .option('--algorithms <list>', `some of ${PROVIDER_ALGORITHMS.join(', ')}`, 'RS256,ES256')
     .addOption(skew.argParser(durationParser('0s', '10m')).default(30_000, '30s'))
     .option('--user-claim <claim>', "the claim with the user's name", 'sub')

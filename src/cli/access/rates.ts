@@ -23,14 +23,14 @@ const UNITS: Readonly<Record<string, number>> = {
   mib: 2 ** 20,
   gib: 2 ** 30,
 };
-const SET_HELP = `Each router and node counts for itself. What is over gets RATE_LIMITED, and the SDK waits.
-The rate is replaced as a whole: what is left out has no limit.`;
+const SET_HELP = `Each router and node applies the limit separately. Requests over the limit get RATE_LIMITED,
+and the SDK waits. An existing rate limit is replaced completely: an omitted option means no limit.`;
 
 function parseBytes(text: string): number {
   const [, digits, unit] = /^(\d{1,13}) ?([a-z]+)?$/.exec(text.toLowerCase()) ?? [];
   const bytes = Number(digits) * (unit === undefined ? 1 : (UNITS[unit] ?? Number.NaN));
   if (bytes >= 1) return bytes;
-  throw new InvalidArgumentError('Write a whole number from 1 on, as in 500000, 500kB or 10MiB.');
+  throw new InvalidArgumentError('Use a positive integer, as in 500000, 500kB or 10MiB.');
 }
 
 function formatSubject({ of, name }: Pick<Rate, 'of' | 'name'>): string {
@@ -40,8 +40,8 @@ function formatSubject({ of, name }: Pick<Rate, 'of' | 'name'>): string {
 
 function withSubject(command: Command): Command {
   return command
-    .option('--user <name>', "of this user; '*' is each one without a rate of their own")
-    .addOption(new Option('--keyspace <name>', "of this keyspace; '' is the default one").conflicts('user'));
+    .option('--user <name>', "the user; '*' means each user without a rate of their own")
+    .addOption(new Option('--keyspace <name>', "the keyspace; '' is the default one").conflicts('user'));
 }
 
 function parseSubject({ user, keyspace }: SubjectFlags, command: Command): Pick<Rate, 'of' | 'name'> {
@@ -64,11 +64,11 @@ async function remove(flags: SubjectFlags, command: Command): Promise<void> {
   const { rates } = await sendPolicyRequest(flags, { order: 'show' });
   const subject = formatSubject({ of, name });
   if (!rates.some((rate) => rate.of === of && rate.name === name))
-    throw invalidArgument(`there is no rate of ${subject}`);
+    throw invalidArgument(`there is no rate limit for ${subject}`);
   await changePolicy(
     flags,
     { order: 'setRate', of, name, requests: 0, bytes: 0 },
-    `Removed the rate of ${subject}.`,
+    `Removed the rate limit for ${subject}.`,
   );
 }
 
@@ -79,7 +79,7 @@ async function list(flags: RequestFlags): Promise<void> {
     `${rate.requests || ''}`,
     rate.bytes === 0 ? '' : formatBytes(rate.bytes),
   ]);
-  await printTable(flags, { rates }, [['OF', 'REQUESTS/S', 'BYTES/S'], ...rows], 'There are no rates.');
+  await printTable(flags, { rates }, [['OF', 'REQUESTS/S', 'BYTES/S'], ...rows], 'There are no rate limits.');
 }
 
 /** Adds the command `rate`. */
@@ -95,8 +95,8 @@ export function addRateCommand(program: Command): void {
     .option('--requests <n>', 'requests per second', integerParser(1, 1e9))
     .option('--bytes <size>', 'bytes per second, as in 500kB or 10MiB', parseBytes)
     .action(set);
-  withSubject(defineAccessCommand(rate.command('remove'), 'lift a limit', ['rate remove --user app'])).action(
-    remove,
-  );
-  defineAccessCommand(rate.command('list'), 'list the rates', ['rate list']).action(list);
+  withSubject(
+    defineAccessCommand(rate.command('remove'), 'remove a limit', ['rate remove --user app']),
+  ).action(remove);
+  defineAccessCommand(rate.command('list'), 'list the rate limits', ['rate list']).action(list);
 }

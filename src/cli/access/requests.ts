@@ -70,7 +70,7 @@ export function warnIfUnconfirmed({ json }: ClusterOptions, { behind }: ChangeRe
   if (json || behind.length === 0) return;
   const names = escapeText(behind.join(', '));
   printNote(
-    `warning: not confirmed by ${names}: until the change arrives there, the earlier users and rights hold`,
+    `warning: not confirmed by ${names}: the earlier users and rights apply there until the change arrives`,
   );
 }
 

@@ -38,11 +38,11 @@ function parseRights(text: string): Right[] {
   const words = text.split(',').map((word) => word.trim());
   const rights = RIGHTS.filter((right) => words.includes(right));
   if (rights.length === new Set(words).size) return rights;
-  throw new InvalidArgumentError(`Name some of ${RIGHTS.join(',')}, with commas between them.`);
+  throw new InvalidArgumentError(`Use one or more of ${RIGHTS.join(',')}, separated by commas.`);
 }
 
 function parseNonEmpty(text: string): string {
-  if (text === '') throw new InvalidArgumentError('It is empty. If that is meant, leave the option out.');
+  if (text === '') throw new InvalidArgumentError('It must not be empty. Omit the option instead.');
   return text;
 }
 
@@ -54,10 +54,10 @@ function keysText({ keyspace, prefix }: Grant): string {
 function addGrantCommand(command: Command, order: 'allow' | 'disallow'): void {
   command
     .argument('<role>', 'the role')
-    .argument('<rights>', `some of ${RIGHTS.join(',')}`, parseRights)
+    .argument('<rights>', `one or more of ${RIGHTS.join(',')}`, parseRights)
     .option('--keyspace <name>', 'in this keyspace instead of the default one', parseNonEmpty)
     .addOption(new Option('--all-keyspaces', 'in all keyspaces, future ones too').conflicts('keyspace'))
-    .option('--prefix <prefix>', 'only to the keys that begin so', parseNonEmpty)
+    .option('--prefix <prefix>', 'only for keys with this prefix', parseNonEmpty)
     .action(async (role: string, rights: Right[], flags: GrantFlags) => {
       const { keyspace = '', prefix = '', allKeyspaces } = flags;
       const grant = { rights, keyspace: allKeyspaces ? null : keyspace, prefix };
@@ -69,7 +69,7 @@ function addGrantCommand(command: Command, order: 'allow' | 'disallow'): void {
       );
       if (order === 'allow' && !flags.json && [keyspace, prefix].some((text) => text.endsWith('*')))
         printNote(
-          'warning: * is a character like any other here: a prefix needs none, and all keyspaces are --all-keyspaces',
+          'warning: * is not a wildcard: omit it from a prefix, and use --all-keyspaces for all keyspaces',
         );
     });
 }
@@ -86,14 +86,14 @@ async function list(flags: RequestFlags): Promise<void> {
 
 /** Adds the command `role`. */
 export function addRoleCommand(program: Command): void {
-  const role = program.command('role').description('add and remove roles, and say what they allow');
+  const role = program.command('role').description('add and remove roles, and set their rights');
   role.addHelpText('after', formatHelp(['role add shop', 'role allow shop read,write --prefix cart:']));
   defineAccessCommand(role.command('add'), 'add a role that allows nothing yet', ['role add shop'])
     .argument('<name>', 'the role')
     .action((name: string, flags: RequestFlags) =>
       changePolicy(flags, { order: 'addRole', name }, `Added role ${name}.`),
     );
-  defineAccessCommand(role.command('remove'), 'remove a role, and take it from all who have it', [
+  defineAccessCommand(role.command('remove'), 'remove a role, and revoke it from all users', [
     'role remove shop',
   ])
     .argument('<name>', 'the role')
@@ -106,7 +106,7 @@ export function addRoleCommand(program: Command): void {
     'role allow shop read,watch --keyspace catalogue',
     'role allow backup read --all-keyspaces',
   ];
-  const help = 'Who may administer all keys in all keyspaces administers the cluster, its users too.';
+  const help = 'The right to administer all keys in all keyspaces also covers the cluster and its users.';
   addGrantCommand(
     defineAccessCommand(role.command('allow'), 'give a role rights to keys', allowExamples, help),
     'allow',
@@ -117,7 +117,7 @@ export function addRoleCommand(program: Command): void {
   addGrantCommand(
     defineAccessCommand(
       role.command('disallow'),
-      'take back what was allowed',
+      'revoke rights from a role',
       disallowExamples,
       disallowHelp,
     ),
@@ -125,7 +125,7 @@ export function addRoleCommand(program: Command): void {
   );
 }
 
-const CAN_HELP = `Nothing is read or written. Users who do not administer may ask about themselves.
+const CAN_HELP = `Nothing is read or written. Non-administrators can check only their own rights.
 Exit status: 0 for yes, 1 for no, 4 after an error.`;
 
 /** Adds the command `can`. */
@@ -133,13 +133,13 @@ export function addCanCommand(program: Command, setStatus: SetStatus): void {
   const examples = ['can ada put cart:1', 'can ada scan item: --keyspace catalogue'];
   defineAccessCommand(
     program.command('can'),
-    'say whether a user may do something, and by which role',
+    'check whether a user may perform an operation, and by which role',
     examples,
     CAN_HELP,
   )
     .argument('<user>', 'the user')
-    .addArgument(new Argument('<operation>', 'what the user would do').choices(Object.keys(OPERATION_RIGHTS)))
-    .argument('<key>', 'the key; of scan and watch, the prefix')
+    .addArgument(new Argument('<operation>', 'the operation to check').choices(Object.keys(OPERATION_RIGHTS)))
+    .argument('<key>', 'the key; for scan and watch, the prefix')
     .option('--keyspace <name>', 'named keyspace instead of the default one', '')
     .hook('preAction', reserveExitOne)
     .action(

@@ -33,7 +33,7 @@ async function create(user: string, flags: CreateFlags): Promise<void> {
   const { id, secret, expiresAt } = result.token!;
   await printResult(flags, result, secret);
   const validity = expiresAt === null ? 'until it is revoked' : `until ${formatTime(expiresAt)}`;
-  if (!flags.json) printNote(`Token ${id} of ${user} lasts ${validity}. It is not shown again.`);
+  if (!flags.json) printNote(`Token ${id} of ${user} is valid ${validity}. It is not shown again.`);
   warnIfUnconfirmed(flags, result);
 }
 
@@ -56,16 +56,16 @@ async function list(user: string | undefined, flags: RequestFlags): Promise<void
 export function addTokenCommand(program: Command): void {
   const token = program.command('token').description('create and revoke tokens');
   token.addHelpText('after', formatHelp(['token create app > app.token', 'token list']));
-  const ttl = new Option('--ttl <time>', 'how long it lasts, as in 12h or 30d').argParser(parseTtl);
+  const ttl = new Option('--ttl <time>', 'time until it expires, as in 12h or 30d').argParser(parseTtl);
   const examples = ['token create app > app.token', "token create app --ttl 7d --note 'load test'"];
   defineAccessCommand(
     token.command('create'),
     'print a new token, which has the rights of its user',
     examples,
   )
-    .argument('<user>', 'whom it signs in')
+    .argument('<user>', 'the user that the token authenticates')
     .addOption(ttl.default(parseTtl(TTL_DEFAULT), TTL_DEFAULT))
-    .addOption(new Option('--forever', 'let it last until it is revoked').conflicts('ttl'))
+    .addOption(new Option('--forever', 'never expire; valid until it is revoked').conflicts('ttl'))
     .option('--note <text>', 'what it is for')
     .action(create);
   defineAccessCommand(token.command('list'), 'list the tokens, without their secrets', [
@@ -74,10 +74,10 @@ export function addTokenCommand(program: Command): void {
   ])
     .argument('[user]', 'only those of this user')
     .action(list);
-  defineAccessCommand(token.command('revoke'), 'end a token, and the connections that use it', [
+  defineAccessCommand(token.command('revoke'), 'revoke a token and close the connections that use it', [
     'token revoke 5f0c1d2e3a4b6978',
   ])
-    .argument('<id>', 'as `ringkeep token list` names it')
+    .argument('<id>', 'the token ID, as shown by `ringkeep token list`')
     .action((id: string, flags: RequestFlags) =>
       changePolicy(flags, { order: 'revokeToken', id }, `Revoked token ${id}.`),
     );

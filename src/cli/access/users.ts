@@ -20,7 +20,7 @@ interface PasswordFlags extends RequestFlags, NewPasswordFlags {
 }
 
 function withNewPassword(command: Command): Command {
-  const none = new Option('--no-password', 'none: the user signs in by token or certificate');
+  const none = new Option('--no-password', 'no password: the user logs in by token or certificate');
   return command
     .option('--password-file <file>', 'a file with the new password; - is stdin (default: ask)')
     .addOption(none.conflicts('passwordFile'));
@@ -54,7 +54,7 @@ async function setPassword(name: string, flags: PasswordFlags): Promise<void> {
   } catch (error) {
     const isDenied = error instanceof RingkeepError && error.code === 'PERMISSION_DENIED';
     if (!isDenied || user !== name || by === 'password') throw error;
-    if (isInteractive()) process.stderr.write('That needs the current one too. ');
+    if (isInteractive()) process.stderr.write('The current password is required. ');
     await changePolicy(await loginAsUser(), order, successText);
   }
 }
@@ -78,7 +78,7 @@ export function addUserCommand(program: Command): void {
     'user add app --no-password',
   ];
   withNewPassword(defineAccessCommand(user.command('add'), 'add a user', addExamples))
-    .argument('<name>', 'PROVIDER:NAME for somebody whom an identity provider knows')
+    .argument('<name>', 'the user name; PROVIDER:NAME for a user of an identity provider')
     .option('--role <role>', 'a role of the user; repeatable', collect, [])
     .action(add);
   defineAccessCommand(user.command('remove'), 'remove a user, with all tokens', ['user remove ada'])
@@ -93,7 +93,7 @@ export function addUserCommand(program: Command): void {
   ];
   withNewPassword(defineAccessCommand(user.command('password'), "change a user's password", passwordExamples))
     .argument('<name>', 'the user')
-    .option('--current-password-file <file>', 'sign in with this one, as users must who do not administer')
+    .option('--current-password-file <file>', 'a file with the current password; non-administrators need it')
     .action(setPassword);
   defineAccessCommand(user.command('grant'), 'give a user a role', [
     'user grant ada shop',
@@ -104,7 +104,7 @@ export function addUserCommand(program: Command): void {
     .action((name: string, role: string, flags: RequestFlags) =>
       changePolicy(flags, { order: 'grantRole', name, role }, `User ${name} has the role ${role}.`),
     );
-  defineAccessCommand(user.command('revoke'), 'take a role from a user', ['user revoke ada shop'])
+  defineAccessCommand(user.command('revoke'), 'revoke a role from a user', ['user revoke ada shop'])
     .argument('<name>', 'the user')
     .argument('<role>', 'the role')
     .action((name: string, role: string, flags: RequestFlags) =>

@@ -62,16 +62,16 @@ export function addAckCommand(program: Command): void {
   withCluster(command)
     .addArgument(level.choices(ACK_LEVELS))
     .option('--keyspace <name>', 'set it for this keyspace instead of the whole cluster', '')
-    .option('--unset', 'let the keyspace have the default of the cluster again', false)
+    .option('--unset', 'reset the keyspace to the cluster default', false)
     .addHelpText(
       'after',
       '\nExamples:\n  ringkeep ack\n  ringkeep ack all --keyspace orders\n  ringkeep ack --unset --keyspace orders\n',
     )
     .action(async (requested: Ack | undefined, flags: AckFlags) => {
       if (flags.unset && (requested !== undefined || flags.keyspace === ''))
-        command.error("error: option '--unset' goes with '--keyspace <name>' and without a level");
+        command.error("error: option '--unset' requires '--keyspace <name>' and takes no level");
       if (requested === undefined && !flags.unset && flags.keyspace !== '')
-        command.error("error: option '--keyspace <name>' goes with a level or '--unset'");
+        command.error("error: option '--keyspace <name>' requires a level or '--unset'");
       const acks =
         requested === undefined && !flags.unset
           ? (await clusterStatus(flags)).topology?.acks

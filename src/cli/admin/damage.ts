@@ -35,7 +35,7 @@ interface NodeDamage {
 }
 
 const GIVE_UP_WARNING =
-  'Once they are given up, each of these keys is as the store has it: right, absent, or with an earlier value.';
+  'Once you give them up, these keys are served as stored: each may be correct, missing, or out of date.';
 
 async function fetchDamage(flags: DamageFlags): Promise<NodeDamage[]> {
   const { topology } = await clusterStatus(flags);
@@ -50,13 +50,18 @@ async function printDamage(nodes: readonly NodeDamage[], flags: DamageFlags): Pr
   const isLost = nodes.some(({ damage }) => damage !== null && damage.lost.length > 0);
   const lines = nodes.flatMap(({ id, damage }) => damageLines(id, damage));
   if (isLost)
-    lines.push('', 'What needs these keys is refused until `ringkeep damage --give-up`.', GIVE_UP_WARNING);
-  await printResult(flags, { nodes }, lines.join('\n') || 'No node tells of damage.');
+    lines.push(
+      '',
+      'Requests for these keys are refused until you run `ringkeep damage --give-up`.',
+      GIVE_UP_WARNING,
+    );
+  await printResult(flags, { nodes }, lines.join('\n') || 'No node reports damage.');
   return !isLost;
 }
 
 async function confirmGiveUp(): Promise<boolean> {
-  if (!process.stdin.isTTY) throw invalidArgument('nobody is there to ask: add --yes to give them up');
+  if (!process.stdin.isTTY)
+    throw invalidArgument('cannot ask for confirmation without a terminal: add --yes to give them up');
   return confirm('Give them up?');
 }
 
@@ -93,19 +98,20 @@ export function addDamageCommand(program: Command, setStatus: SetStatus): void {
     .description('show what was damaged, and give up keys that are lost')
     .option('--give-up', 'stop refusing the keys that a partition’s only replica has lost', false)
     .option('--partition <n>', 'give up only those of this partition', integerParser(0, PARTITIONS_MAX - 1))
-    .option('--yes', 'do not ask', false)
+    .option('--yes', 'do not ask for confirmation', false)
     .addHelpText(
       'after',
-      '\nExits with 1 while keys are lost, else with 3 if a node has not told; with 4 after an error.\n\nExamples:\n  ringkeep damage\n  ringkeep damage --give-up --partition 7\n',
+      '\nExits with 1 while keys are lost, else with 3 if a node did not report; with 4 after an error.\n' +
+        '\nExamples:\n  ringkeep damage\n  ringkeep damage --give-up --partition 7\n',
     )
     .hook('preAction', reserveExitOne)
     .action(async (flags: DamageFlags) => {
       if (!flags.giveUp && (flags.yes || flags.partition !== undefined))
-        command.error("error: options '--partition' and '--yes' go with '--give-up'");
+        command.error("error: options '--partition' and '--yes' require '--give-up'");
       const nodes = await fetchDamage(flags);
       const unresponsive = nodes.filter(({ damage }) => damage === null).map(({ id }) => id);
       if (unresponsive.length > 0 && !flags.json)
-        printNote(`No word from ${unresponsive.join(', ')}: down, or of an earlier version.`);
+        printNote(`No report from ${unresponsive.join(', ')}: down, or running an older version.`);
       if (!(await (flags.giveUp ? giveUp : printDamage)(nodes, flags))) setStatus(EXIT.FAILED);
       else setStatus(unresponsive.length > 0 ? EXIT.UNDECIDED : EXIT.OK);
     });

@@ -32,7 +32,7 @@ export function rangeText(range: LostRange): string {
 
 /** Returns the line of a range that a node has lost. */
 export function lostLine(node: string, range: LostRange): string {
-  return `${node} has lost, of partition ${range.partition}: ${rangeText(range)}`;
+  return `${node} has lost data in partition ${range.partition}: ${rangeText(range)}`;
 }
 
 function partitionsText(partitions: readonly number[]): string {

@@ -68,7 +68,7 @@ describe('what is shown of moves', () => {
     );
     expect(shown).toMatchObject({ total: 4, done: 1, active: 1, bytes: 640 * MIB, copied: 200 * MIB });
     expect(movesLines(shown)).toEqual([
-      'Moves replicas (n4 has come): 1 of 4 done, 1 under way; 200.0 MiB of 640.0 MiB, 12.0 MiB/s, about 37 s left',
+      'Moving replicas (n4 has come): 1 of 4 done, 1 under way; 200.0 MiB of 640.0 MiB, 12.0 MiB/s, about 37 s left',
       '2 waiting: the disk of n4 is full',
     ]);
   });
@@ -87,7 +87,7 @@ describe('what is shown of moves', () => {
 
   it('promises no end while it is being ended, and says nothing when nothing goes on', () => {
     const aborting = summarizeMoves(reply({ state: 'aborting', moves: [move({ state: 'active' })] }));
-    expect(progressText(aborting)).toBe('Ends its moves: 0 of 1 done, 1 under way; 0 B of 160.0 MiB');
+    expect(progressText(aborting)).toBe('Stopping moves: 0 of 1 done, 1 under way; 0 B of 160.0 MiB');
     expect(aborting.secondsLeft).toBeNull();
     for (const state of ['none', 'done', 'aborted'])
       expect(progressText(summarizeMoves(reply({ state })))).toBe('');
@@ -125,7 +125,7 @@ describe('what is shown of moves', () => {
   it('does not call replicas empty that are in memory only', () => {
     const moves = [move({ state: 'active', bytes: 0 })];
     expect(progressText(summarizeMoves(reply({ moves })))).toBe(
-      'Moves replicas (n4 has come): 0 of 1 done, 1 under way, about 1 s left',
+      'Moving replicas (n4 has come): 0 of 1 done, 1 under way, about 1 s left',
     );
     expect(endText(summarizeMoves(reply({ state: 'done', moves })), 'none')).toBe(
       'Done: 1 move, less than 16 MiB on each node, or not known yet (n4 has come).',
@@ -141,7 +141,7 @@ describe('what is shown of moves', () => {
     const tail = '24 replicas, more than the 23 of its share: no other node has a zone that they need';
     expect(movesLines(summarizeMoves(reply({ state: 'done', overfull })))).toEqual([`n4 has ${tail}`]);
     expect(planText(summarizeMoves(reply({ state: 'preview', overfull })))).toBe(
-      `Nothing is to be moved.\nn4 will have ${tail}`,
+      `No replicas need to move.\nn4 will have ${tail}`,
     );
   });
 
@@ -157,10 +157,10 @@ describe('what is shown of moves', () => {
 
   it('says what becomes of one move', () => {
     expect(openMoveText(move({ state: 'active', bytes: 0 }))).toBe(
-      'By the plan, partition 0: n1 to n4: under way',
+      'Planned move, partition 0: n1 to n4: under way',
     );
     expect(openMoveText(move({ from: '', reason: 'its turn', bytes: 0 }))).toBe(
-      'By the plan, partition 0: a voter is added on n4: waits: its turn',
+      'Planned move, partition 0: a voter is added on n4: waits: its turn',
     );
   });
 });

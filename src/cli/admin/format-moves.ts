@@ -98,7 +98,7 @@ export function summarizeMoves(reply: MovesReply): MovesSummary {
 function stepText({ partition, from, to, bytes }: Move): string {
   const size = bytes === 0 ? '' : `, ${formatBytes(bytes)}`;
   if (from === '') return `partition ${partition}: a voter is added on ${to}${size}`;
-  if (to === '') return `partition ${partition}: the voter on ${from} is given up`;
+  if (to === '') return `partition ${partition}: the voter on ${from} is removed`;
   return `partition ${partition}: ${from} to ${to}${size}`;
 }
 
@@ -106,7 +106,7 @@ function stepText({ partition, from, to, bytes }: Move): string {
 export function openMoveText(move: Move): string {
   const stateText =
     move.state === 'active' ? 'under way' : `waits${move.reason === '' ? '' : `: ${move.reason}`}`;
-  return `By the plan, ${stepText(move)}: ${stateText}`;
+  return `Planned move, ${stepText(move)}: ${stateText}`;
 }
 
 /** Returns each name with how often it occurs. */
@@ -156,7 +156,7 @@ export function waitingLines({ moves }: Pick<MovesSummary, 'moves'>): Map<string
 export function progressText(summary: MovesSummary): string {
   const { state, reason, total, done, active, bytes, copied, bytesPerSecond, secondsLeft } = summary;
   if (state !== 'running' && state !== 'aborting') return '';
-  const heading = state === 'running' ? `Moves replicas (${reason})` : 'Ends its moves';
+  const heading = state === 'running' ? `Moving replicas (${reason})` : 'Stopping moves';
   const size = bytes === 0 ? '' : `; ${formatBytes(copied)} of ${formatBytes(bytes)}`;
   const rate = bytesPerSecond === 0 ? '' : `, ${formatBytes(bytesPerSecond)}/s`;
   const left = secondsLeft === null ? '' : `, about ${formatDuration(secondsLeft)} left`;
@@ -183,7 +183,7 @@ export function movesLines(summary: MovesSummary): string[] {
 
 /** Returns what `rebalance --plan` tells. */
 export function planText(summary: MovesSummary): string {
-  if (summary.total === 0) return ['Nothing is to be moved.', ...exceptionLines(summary)].join('\n');
+  if (summary.total === 0) return ['No replicas need to move.', ...exceptionLines(summary)].join('\n');
   const left = summary.secondsLeft === null ? '' : `, about ${formatDuration(summary.secondsLeft)}`;
   const rate = `${formatBytes(summary.settings.bytesPerSecond)}/s per node, ${summary.settings.perNode} at a time`;
   return [
@@ -207,10 +207,11 @@ export function settingsText({ settings, replicationFactor }: MovesSummary): str
   const lost = lostAfterSeconds === 0 ? 'never' : `after ${formatDuration(lostAfterSeconds)}`;
   return [
     `Each partition is on ${replicationFactor} nodes.`,
-    `Moves begin ${automatic ? 'by themselves' : 'when they are asked for'}, at ${formatBytes(bytesPerSecond)}/s per node, ${perNode} at a time.`,
-    `A node that is away is replaced: ${lost}.`,
+    `Moves begin ${automatic ? 'automatically' : 'on request'}, ` +
+      `at ${formatBytes(bytesPerSecond)}/s per node, ${perNode} at a time.`,
+    `An unreachable node is replaced: ${lost}.`,
     leaderZone
-      ? `Leaders are in zone ${leaderZone} wherever a voter there is well.`
+      ? `Leaders are in zone ${leaderZone} wherever a voter there is healthy.`
       : 'Leaders are in any zone.',
   ].join('\n');
 }

@@ -113,7 +113,7 @@ export function storeText({ routers, store }: ControlSummary): string {
 /** Returns why there is no controller, as the router that was asked sees it. `waitingFor` is its word. */
 export function explainNoController({ store, storeTrouble }: ControlSummary, waitingFor: string): string {
   const source = store === EMBEDDED ? 'the router with the embedded store' : 'etcd';
-  if (storeTrouble !== '') return `${source} is out of reach (${storeTrouble})`;
+  if (storeTrouble !== '') return `${source} is unreachable (${storeTrouble})`;
   if (waitingFor !== 'a controller') return `the routers wait for ${waitingFor}`;
   return store === EMBEDDED ? `${source} does not answer` : 'no router has taken over yet';
 }

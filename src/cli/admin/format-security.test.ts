@@ -24,12 +24,12 @@ it('names who is exposed, in red where colours are wanted', () => {
   expect(highlightExposed('NODE\nn1\nn2', nodes)).toBe('NODE\nn1\n\u001b[31mn2\u001b[39m');
   expect(securityLines(nodes)).toEqual([expect.stringContaining('\u001b[31mNot secure')]);
   vi.stubEnv('NO_COLOR', '1');
-  expect(securityLines(nodes)).toEqual([expect.stringMatching(/^Not secure: .* taken by n2\./)]);
+  expect(securityLines(nodes)).toEqual([expect.stringMatching(/^Not secure: .* accepted by n2\./)]);
 });
 
 it('tells of a switch, and of a certificate that has run out', () => {
   expect(securityLines([processWith('n1', { tls: 'both', plainConnections: 2, expiresAt: 1 })])).toEqual([
     expect.stringContaining('plain text: n1 2.'),
-    expect.stringContaining('n1 has run out'),
+    expect.stringContaining('n1 has expired'),
   ]);
 });

@@ -41,7 +41,7 @@ export function highlightExposed(table: string, processes: readonly ProcessSecur
 function expiryLine({ id, security }: ProcessSecurity): string {
   const expiresAt = security?.expiresAt ?? 0;
   const leftMs = expiresAt - Date.now();
-  const when = leftMs <= 0 ? 'has run out' : `ends within ${plural(Math.ceil(leftMs / DAY_MS), 'day')}`;
+  const when = leftMs <= 0 ? 'has expired' : `expires within ${plural(Math.ceil(leftMs / DAY_MS), 'day')}`;
   const line = `The certificate of ${id} ${when} (${formatTime(expiresAt)}): run \`ringkeep certs renew\`.`;
   return leftMs <= 0 ? red(line) : line;
 }
@@ -54,7 +54,9 @@ export function securityLines(processes: readonly ProcessSecurity[]): string[] {
   const open = processesWhere(({ tls }) => tls === 'both').map(
     ({ id, security }) => `${id} ${security?.plainConnections}`,
   );
-  const danger = `Not secure: plain text from other machines is taken by ${exposed.join(', ')}. Whoever connects may do anything.`;
+  const danger =
+    `Not secure: plain text from other machines is accepted by ${exposed.join(', ')}. ` +
+    `Any client that connects has full access.`;
   return [
     ...(exposed.length > 0 ? [red(danger)] : []),
     ...(open.length > 0

@@ -49,7 +49,7 @@ function isWritable({ established, commitIndex }: PartitionSummary): boolean {
 
 function partitionState({ reason, established, commitIndex }: PartitionSummary): string {
   if (reason !== '' || !established) return reason || 'no leader yet';
-  return commitIndex === null ? 'its leader is away, or has restarted' : 'ok';
+  return commitIndex === null ? 'its leader is unreachable or has restarted' : 'ok';
 }
 
 function partitionTable(partitions: readonly PartitionSummary[]): string {
@@ -67,7 +67,7 @@ export function protocolText({ protocol, routers, nodes }: StatusSummary): strin
   if (protocol !== null && highest.every((each) => each === protocol))
     return `All processes speak protocol ${protocol}.`;
   const versionsText = all.map((each) => `${each.id} ${each.protocol ?? 'not known'}`).join(', ');
-  return `They speak protocols up to: ${versionsText}.`;
+  return `Highest protocol of each process: ${versionsText}.`;
 }
 
 /** What is wrong between the routers and the topology, which is told before all else. */
@@ -76,11 +76,11 @@ function controlLines(status: StatusSummary): string[] {
   if (controller !== null) {
     const disconnected = routers.filter(({ storeTrouble }) => storeTrouble !== '');
     return disconnected.map(
-      ({ id, store, storeTrouble }) => `Router ${id} does not reach ${store}: ${storeTrouble}`,
+      ({ id, store, storeTrouble }) => `Router ${id} cannot reach ${store}: ${storeTrouble}`,
     );
   }
   if (waitingFor === '') return [];
-  const effect = 'Reads and writes go on, but nothing fails over and no replica moves.';
+  const effect = 'Reads and writes continue, but nothing fails over and no replica moves.';
   return [
     `There is no controller: ${explainNoController(status, waitingFor)}.`,
     ...(clusterId === '' ? [] : [effect]),
@@ -100,7 +100,7 @@ export function statusText(status: StatusSummary, withPartitions: boolean): stri
   if (clusterId === '') {
     const state =
       status.controller === null && control.length > 0
-        ? 'This router knows no cluster yet.'
+        ? 'This router has no topology yet.'
         : `The cluster is not formed yet.${waits}`;
     return [...control, state, ...security, ...addressErrors].join('\n');
   }

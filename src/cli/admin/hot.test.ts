@@ -15,7 +15,7 @@ it('shows keys, partitions and nodes, and who is missing', () => {
     salts: [],
   });
   expect(text.split('\n')).toEqual([
-    '240 reads and 4.5 writes per second, of about the last 14 s.',
+    '240 reads and 4.5 writes per second, over about the last 14 s.',
     'Without n2: it is away',
     '',
     'KEY       KEYSPACE  PARTITION  READS/S  WRITES/S  SHARE',
@@ -32,7 +32,7 @@ it('shows keys, partitions and nodes, and who is missing', () => {
 it('says that there is nothing', () => {
   const none = { seconds: 3, reads: 0, writes: 0, keys: [], partitions: [], nodes: [], salts: [] };
   expect(hotText(none)).toBe(
-    '0.0 reads and 0.0 writes per second, of about the last 3 s.\nNo key has been asked for.',
+    '0.0 reads and 0.0 writes per second, over about the last 3 s.\nNo key has been requested.',
   );
 });
 

@@ -30,11 +30,13 @@ function formatPercent(share: number): string {
 
 /** Returns what is shown to people. */
 export function hotText({ seconds, reads, writes, keys, partitions, nodes, salts }: HotFigures): string {
-  const head = `${formatRate(reads)} reads and ${formatRate(writes)} writes per second, of about the last ${Math.round(seconds)} s.`;
+  const head =
+    `${formatRate(reads)} reads and ${formatRate(writes)} writes per second, ` +
+    `over about the last ${Math.round(seconds)} s.`;
   const missing = nodes.filter(({ problem }) => problem !== '');
   const lines = [head, ...missing.map(({ node, problem }) => `Without ${node}: ${problem}`)];
   const salted = salts.length === 0 ? [] : [saltsTable(salts)];
-  if (keys.length === 0) return [[...lines, 'No key has been asked for.'].join('\n'), ...salted].join('\n\n');
+  if (keys.length === 0) return [[...lines, 'No key has been requested.'].join('\n'), ...salted].join('\n\n');
   const rateCells = (one: { reads: number; writes: number; share: number }): string[] => [
     formatRate(one.reads),
     formatRate(one.writes),
@@ -61,14 +63,14 @@ export function hotText({ seconds, reads, writes, keys, partitions, nodes, salts
 /** Adds the command `hot`. */
 export function addHotCommand(program: Command): void {
   withCluster(program.command('hot'))
-    .description('show the keys, partitions and nodes that are asked for most')
+    .description('show the keys, partitions and nodes that receive the most requests')
     .option(
       '--limit <n>',
       'how many keys and partitions to show',
       integerParser(1, HOT_REPORTED_MAX),
       HOT_REPORTED_DEFAULT,
     )
-    .addHelpText('after', '\nRates are operations per second of about the last half minute.\n')
+    .addHelpText('after', '\nRates are operations per second over about the last half minute.\n')
     .action(async (flags: HotFlags) => {
       const { limit, timeout } = flags;
       const stats = await withClient(flags, (client) => client.admin.hot({ limit, timeoutMs: timeout }));

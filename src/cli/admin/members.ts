@@ -43,7 +43,7 @@ export function formatDrainResult(node: string, { shown, left }: DrainResult): s
   if (left === 0) return `${node} has no replicas any more and can be stopped.`;
   const remainingText = `${plural(left, 'replica stays', 'replicas stay')} on ${node}`;
   if (shown.state === 'aborted')
-    return `${remainingText}: somebody has aborted the moves. Drain it again to go on.`;
+    return `${remainingText}: the moves were aborted. Drain it again to continue.`;
   return `${remainingText}: no other node can take them. Add a node, or lower the replication factor.`;
 }
 
@@ -56,7 +56,7 @@ async function drain(node: string, flags: DrainFlags): Promise<number> {
   }
   if (!flags.wait) {
     const begun = await requestMoves(flags, { order: 'MOVES_RUN' });
-    await printResult(flags, summarizeMoves(begun), `${node} gives its replicas away.`);
+    await printResult(flags, summarizeMoves(begun), `${node} is being drained.`);
     return EXIT.OK;
   }
   const result = await drainNode(flags, node);
@@ -66,11 +66,11 @@ async function drain(node: string, flags: DrainFlags): Promise<number> {
 }
 
 const DRAIN_HELP = `
-The node goes on serving until others have its replicas; then it can be stopped for good. It gets none back, also when it is started
-again, until --undo. A node that does not answer any more can leave as well. The moves begin at once, also after
-\`rebalance --automatic off\`; with --undo it gets its share again as soon as moves begin.
+The node keeps serving until its replicas are on other nodes; then it can be stopped permanently. It gets no
+replicas until --undo, even after a restart. An unreachable node can be drained too. The moves begin at once,
+even after \`rebalance --automatic off\`. After --undo, the node gets its share back when moves next begin.
 
-Exit status: 0 when nothing is left on it; 1 if somebody has aborted the moves; 3 if something cannot go anywhere.
+Exit status: 0 when the node has no replicas; 1 if the moves were aborted; 3 if no node can take a replica.
 
 Examples:
   ringkeep drain n4
@@ -81,15 +81,15 @@ Examples:
 export function addDrainCommand(program: Command, setStatus: SetStatus): void {
   withCluster(program.command('drain').description('move all replicas off a node, so that it can be stopped'))
     .argument('<node>', 'id of the node, as `ringkeep status` shows it')
-    .option('--undo', 'let it be a member again', false)
-    .option('--no-wait', 'do not wait until nothing is left on it')
+    .option('--undo', 'make the node a member again', false)
+    .option('--no-wait', 'do not wait until all replicas have moved')
     .addHelpText('after', DRAIN_HELP)
     .action(async (node: string, flags: DrainFlags) => setStatus(await drain(node, flags)));
 }
 
 const FORGET_HELP = `
-Only a node that has no replicas (ringkeep drain), and does not run any more. It is not shown then, and does not count as one of the nodes.
-A process that attaches under this name later is a member like a new one.
+The node must be stopped and have no replicas (ringkeep drain). Afterwards it is no longer listed or counted.
+A process that later attaches with the same id joins as a new member.
 
 Examples:
   ringkeep forget n4

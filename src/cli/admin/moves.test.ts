@@ -53,7 +53,7 @@ describe('askMoves', () => {
     const flags = { url: `ringkeep://${server.address}`, timeout: 60_000, json: false };
     await expect(requestMoves(flags, { order: 'MOVES_TELL' })).rejects.toMatchObject({
       code: 'VERSION_MISMATCH',
-      message: expect.stringContaining('the router is of a version that moves no replicas: update it first'),
+      message: expect.stringContaining('this router version cannot move replicas: upgrade it first'),
     });
   });
 });
@@ -66,7 +66,7 @@ describe('rebalance --leader-zone', () => {
     const run = program.parseAsync(['rebalance', '--url', flags.url, '--leader-zone', 'a'], { from: 'user' });
     await expect(run).rejects.toMatchObject({
       code: 'VERSION_MISMATCH',
-      message: expect.stringContaining('knows no leader zone: update it first'),
+      message: expect.stringContaining('does not support a leader zone: upgrade it first'),
     });
   });
 });
@@ -93,7 +93,7 @@ describe('a node that is drained', () => {
     const end = await drainNode(flags, 'n4');
     expect(end).toMatchObject({ left: 1, shown: { state: 'aborted' } });
     expect(formatDrainResult('n4', end)).toBe(
-      '1 replica stays on n4: somebody has aborted the moves. Drain it again to go on.',
+      '1 replica stays on n4: the moves were aborted. Drain it again to continue.',
     );
   });
 

@@ -47,7 +47,7 @@ export async function requestMoves(flags: ClusterOptions, call: MovesCall): Prom
     );
   } catch (cause) {
     if (!(cause instanceof RingkeepError) || cause.code !== 'VERSION_MISMATCH') throw cause;
-    const text = 'the router is of a version that moves no replicas: update it first (docs/UPGRADES.md)';
+    const text = 'this router version cannot move replicas: upgrade it first (docs/UPGRADES.md)';
     throw new RingkeepError('VERSION_MISMATCH', text, 'not_applied', { cause });
   }
 }
@@ -160,15 +160,15 @@ async function configure(flags: RebalanceFlags): Promise<MovesReply> {
   const reply = await requestMoves(flags, { order: 'MOVES_CONFIGURE', settings, replicationFactor });
   // An earlier version passes over the field.
   if (!leaderZone || reply.settings?.leaderZone) return reply;
-  const text = 'the router is of a version that knows no leader zone: update it first (docs/UPGRADES.md)';
-  throw new RingkeepError('VERSION_MISMATCH', `${text}; it has taken any other setting that was named`);
+  const text = 'this router version does not support a leader zone: upgrade it first (docs/UPGRADES.md)';
+  throw new RingkeepError('VERSION_MISMATCH', `${text}; any other settings in this command were applied`);
 }
 
 const HELP = `
-Without options it plans what has to be moved, begins, and shows how far it is; the moves go on when this command is ended. They also
-begin by themselves once nodes have joined, leave, or were lost, unless --automatic off is set.
+Without options, plans the moves, starts them and shows their progress. They continue if this command is
+interrupted. Moves also begin automatically when nodes join, leave or are lost, unless --automatic off is set.
 
-Exit status: 0 when they are done, or nothing was to be moved; 1 if somebody has aborted them.
+Exit status: 0 when the moves are done, or none were needed; 1 if they were aborted.
 
 Examples:
   ringkeep rebalance --plan
@@ -183,7 +183,7 @@ Examples:
 async function startOrAbort(flags: RebalanceFlags): Promise<number> {
   const reply = await requestMoves(flags, { order: flags.abort ? 'MOVES_ABORT' : 'MOVES_RUN' });
   const summary = flags.wait ? await waitForMoves(flags, reply) : summarizeMoves(reply);
-  const end = endText(summary, flags.abort ? 'No moves are under way.' : 'Nothing is to be moved.');
+  const end = endText(summary, flags.abort ? 'No moves are under way.' : 'No replicas need to move.');
   await printResult(flags, summary, flags.wait ? end : progressText(summary) || end);
   return summary.state === 'aborted' && !flags.abort ? EXIT.FAILED : EXIT.OK;
 }
@@ -208,34 +208,31 @@ export function addRebalanceCommand(program: Command, setStatus: SetStatus): voi
     .option('--plan', 'show what would be moved, with bytes and an estimate, and move nothing', false)
     .option('--abort', 'stop the moves: those under way are undone, or finished if it is too late', false)
     .option('--show', 'show the settings and the progress of moves', false)
-    .option('--no-wait', 'begin, and do not wait for the end')
+    .option('--no-wait', 'start the moves and return without waiting')
     .option(
       '--rate <bytes>',
-      'the most that a node sends, and takes, per second for moves, such as 16MiB',
+      'maximum bytes per second that a node sends, and receives, for moves, such as 16MiB',
       parseBytes,
     )
-    .option(
-      '--per-node <n>',
-      'moves that a node takes part in at a time',
-      integerParser(1, MOVES_PER_NODE_MAX),
-    )
+    .option('--per-node <n>', 'maximum concurrent moves per node', integerParser(1, MOVES_PER_NODE_MAX))
     .option(
       '--lost-after <s>',
-      'replace a node that is away for so many seconds; 0: never',
+      'replace a node that is unreachable for this many seconds; 0: never',
       integerParser(0, LOST_AFTER_S_MAX),
     )
-    .option('--automatic <on|off>', 'whether moves begin by themselves', parseOnOff)
+    .option('--automatic <on|off>', 'whether moves begin automatically', parseOnOff)
     .option(
       '--replication-factor <n>',
       'nodes that hold each partition',
       integerParser(1, REPLICATION_FACTOR_MAX),
     )
-    .option('--leader-zone <zone>', 'lead partitions from this zone wherever a voter there is well')
-    .option('--no-leader-zone', 'lead them from any zone again')
+    .option('--leader-zone <zone>', 'lead partitions from this zone wherever a voter there is healthy')
+    .option('--no-leader-zone', 'allow leaders in any zone again')
     .addHelpText('after', HELP)
     .action(async (flags: RebalanceFlags) => {
       const modes = [flags.plan, flags.abort, flags.show, isChange(flags)].filter(Boolean).length;
-      if (modes > 1) command.error('error: --plan, --abort, --show and changes of settings go one at a time');
+      if (modes > 1)
+        command.error('error: --plan, --abort, --show and changes of settings cannot be combined');
       setStatus(await rebalance(flags));
     });
 }

@@ -23,7 +23,7 @@ interface SaltFlags extends KeyspaceFlags {
 
 function parseDelta(text: string): string {
   if (/^-?[1-9]\d{0,18}$/.test(text)) return text;
-  throw new InvalidArgumentError('It is an integer, and not 0.');
+  throw new InvalidArgumentError('It must be a non-zero integer.');
 }
 
 /** Returns what is said of a key that was given copies, or of a counter that was given parts; `asked` is how many of them were. */
@@ -72,7 +72,7 @@ export function addSaltCommands(program: Command): void {
       COPIES_DEFAULT,
     )
     .option('--counter', 'spread the increments of a counter over parts instead; reads sum them')
-    .option('--delta <n>', 'what every increment of it adds (default: 1)', parseDelta)
+    .option('--delta <n>', 'amount that every increment adds (default: 1)', parseDelta)
     .addOption(mixed.conflicts('delta'))
     .addHelpText(
       'after',
@@ -91,7 +91,7 @@ export function addSaltCommands(program: Command): void {
     .addHelpText('after', '\nExample:\n  ringkeep unsalt front-page\n')
     .action(async (key: string, flags: KeyspaceFlags) => {
       const salted = await withClient(flags, (client) => client.admin.unsalt(key, keyspaceOf(flags)));
-      const text = `unsalted ${key} (partition ${salted.partition}): it is one like any other`;
+      const text = `unsalted ${key} (partition ${salted.partition}): it is an ordinary key again`;
       await printResult(flags, { key, ...salted }, text);
     });
 }

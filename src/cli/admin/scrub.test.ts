@@ -56,7 +56,7 @@ describe('the text of scrub', () => {
       ]),
     );
     expect(text.split('\n')).toEqual([
-      'partition 1 at 7: damaged: n2 met a row that fails its checksum; replaced from the others',
+      'partition 1 at 7: damaged: n2 found a row that fails its checksum; replaced from the others',
       'partition 2: unavailable: it has no leader',
       'partition 3 at 7: differs: n3 differs from a quorum of the others; no answer from n2; 2 of 3 compared; not replaced yet',
       '4 partitions: 1 agreed, 1 damaged, 1 differs, 1 unavailable; 4,000 rows, 8.0 KiB compared; 1 of 2 bad replicas replaced',

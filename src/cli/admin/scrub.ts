@@ -130,7 +130,7 @@ function nodesOf(replicas: readonly Replica[]): string {
 function formatPartition(scrub: PartitionScrubSummary): string {
   const { partition, state, damaged, differing, repaired, reason, index } = scrub;
   const parts: string[] = [];
-  if (damaged.length > 0) parts.push(`${nodesOf(damaged)} met a row that fails its checksum`);
+  if (damaged.length > 0) parts.push(`${nodesOf(damaged)} found a row that fails its checksum`);
   if (differing.length > 0) parts.push(`${nodesOf(differing)} differs from a quorum of the others`);
   if (reason !== '') parts.push(reason);
   if (damaged.length + differing.length > 0) {
@@ -261,8 +261,8 @@ async function runScrub(flags: ScrubFlags): Promise<ScrubSummary> {
 
 const HELP = `
 Every replica reads all its rows, checks their checksums and hashes them, as of one entry of the log; the leader compares.
-What is damaged, or differs from a quorum, is replaced from the others, and this command waits for that. The nodes read
-at the rate of their --scrub-bytes-per-second, and go on when this command is ended.
+Replicas that are damaged or differ from a quorum are replaced from the others; this command waits for that.
+The nodes read at the rate of their --scrub-bytes-per-second, and continue if this command is interrupted.
 
 Exit status: 0 if all replicas agree; 1 if any was damaged or differed, also if it was replaced since; 3 if something is
 not known; 4 after an error.
@@ -275,7 +275,7 @@ Examples:
 /** Adds the command `scrub`. */
 export function addScrubCommand(program: Command, setStatus: SetStatus): void {
   withJson(withUrl(program.command('scrub')))
-    .description('compare all replicas now, and repair what is bad')
+    .description('compare all replicas now, and repair the bad ones')
     .option('--partition <n>', 'this partition only; repeatable', collectPartition, [])
     .option(
       '--timeout <ms>',

@@ -135,13 +135,13 @@ describe('protocols', () => {
       ['n2', 1],
       ['n10', null],
     ]);
-    expect(protocolText(status)).toBe('They speak protocols up to: router 2, n2 1, n10 not known.');
+    expect(protocolText(status)).toBe('Highest protocol of each process: router 2, n2 1, n10 not known.');
   });
 
   it('are one sentence once an upgrade is through, and not known of a router that says nothing', () => {
     const both = ['n2', 'n10'].map((node) => ({ node, protocol: 2 }));
     expect(protocolText(told(2, both))).toBe('All processes speak protocol 2.');
-    expect(protocolText(told(1, both))).toBe('They speak protocols up to: router 1, n2 2, n10 2.');
+    expect(protocolText(told(1, both))).toBe('Highest protocol of each process: router 1, n2 2, n10 2.');
     expect(summarizeStatus(REPLY)).toMatchObject({
       protocol: null,
       nodes: [{ protocol: null }, { protocol: null }],
@@ -179,7 +179,7 @@ describe('routers', () => {
       summarizeStatus(of({ routers, store: 'etcd://e:1', storeTrouble: 'refused' })),
       false,
     );
-    expect(text).toMatch(/^Router r2 does not reach etcd:\/\/e:1: refused\n/);
+    expect(text).toMatch(/^Router r2 cannot reach etcd:\/\/e:1: refused\n/);
     expect(text).toContain('The topology is in etcd://e:1.');
     expect(text).toMatch(/^r2 +r2:2 +7 +serves, without etcd$/m);
     expect(text).toMatch(/^NODE +ADDRESS +ZONE .*\nn2 +n2:1 +a /m);
@@ -201,7 +201,7 @@ describe('routers', () => {
       expect([status.nodes[0]?.diskBytes, status.partitions[0]?.commitIndex]).toEqual([null, null]);
       const text = statusText(status, false);
       expect(text).toMatch(
-        /^There is no controller: etcd is out of reach \(refused\)\.\nReads and writes go on/,
+        /^There is no controller: etcd is unreachable \(refused\)\.\nReads and writes continue/,
       );
       expect(text).toContain('0 of 2 partitions take writes');
       expect(text).toMatch(/^n2 .* does not answer$/m);

@@ -30,9 +30,11 @@ import { summarizeStatus } from './status-summary.ts';
 const DAMAGE_LINES_MAX = 3;
 
 const COLUMNS_HELP = `
-Of each node since its start: WRITTEN, bytes written to the WAL and to tables per byte of clients, from 1 MiB of these on;
-SPACE, bytes in all tables per byte in the deepest level; LEVEL0, files there (8 slow writes, 12 stop them); SLOW, batches
-over ${SLOW_BATCH_MS} ms and their time.
+Columns for each node, since it started:
+  WRITTEN  bytes written to the WAL and to tables per byte from clients; shown after 1 MiB from clients
+  SPACE    bytes in all tables per byte in the deepest level
+  LEVEL0   files in level 0 (writes slow down at 8 and stop at 12)
+  SLOW     batches that took over ${SLOW_BATCH_MS} ms, and their time
 `;
 
 interface StatusFlags extends ClusterOptions {
@@ -90,7 +92,7 @@ export function addStatusCommand(program: Command): void {
     .option('--partitions', 'list every partition, not only those without a leader', false)
     .option(
       '--explain <partition>',
-      'say why the replicas of a partition are where they are',
+      'explain the placement of the replicas of a partition',
       integerParser(0, 2 ** 31),
     )
     .addHelpText(

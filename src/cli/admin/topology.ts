@@ -24,8 +24,8 @@ interface MoveFlags extends ClusterOptions {
 const MOVE_TIMEOUT_MS = 70_000;
 
 const HELP = `
-Reads and writes go on. For about four seconds nothing fails over. A router with etcd's certificates or user is started with them
-beforehand: see \`ringkeep router --help\`.
+Reads and writes continue. Failover pauses for about four seconds. If etcd requires certificates or a user,
+start the routers with them beforehand: see \`ringkeep router --help\`.
 
 Examples:
   ringkeep topology move --to etcd://10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 --dry-run
@@ -37,7 +37,7 @@ function formatResult({ state, from, to, router, records, copy }: MoveTopologyRe
     location === 'embedded' ? `the embedded store of ${router}` : location;
   if (state === 'there') return `The topology is in ${formatLocation(to)} already.`;
   const movedText = `${records} records from ${formatLocation(from)} to ${formatLocation(to)}`;
-  if (state === 'possible') return `Nothing speaks against moving ${movedText}.`;
+  if (state === 'possible') return `Nothing prevents moving ${movedText}.`;
   const next =
     to === 'embedded'
       ? `From now on, start ${router} without --topology, and other routers with --topology and the URL of ${router}.`
@@ -60,7 +60,7 @@ async function move(flags: MoveFlags): Promise<void> {
       )
       .catch((error: RingkeepError) => {
         if (error.code === 'VERSION_MISMATCH')
-          throw new RingkeepError(error.code, 'this router is too old to move the topology: update it');
+          throw new RingkeepError(error.code, 'this router is too old to move the topology: upgrade it');
         if (!onlyCheck && error.outcome === 'unknown' && !flags.json)
           printNote('Run the command again to finish the move.');
         throw error;

@@ -107,9 +107,10 @@ async function openCa(
   const [certFile, keyFile] = [join(directory, 'ca.crt'), join(directory, 'ca.key')];
   if (!existsSync(keyFile))
     throw invalidArgument(
-      `${keyFile} is not there: run this where the authority's key is kept, or make one with \`ringkeep certs init\``,
+      `${keyFile} does not exist: run this where the CA key is kept, ` +
+        `or create a CA with \`ringkeep certs init\``,
     );
-  const [certs, keyText] = [readPem('the authority', certFile), readPem('the key', keyFile)];
+  const [certs, keyText] = [readPem('the CA certificate', certFile), readPem('the key', keyFile)];
   try {
     const key = createPrivateKey(keyText);
     const all = x509.PemConverter.decode(certs).map((der) => new x509.X509Certificate(der));
@@ -119,14 +120,14 @@ async function openCa(
   } catch {
     // Told below.
   }
-  throw invalidArgument(`${keyFile} and ${certFile} are no authority that \`ringkeep certs init\` has made`);
+  throw invalidArgument(`${keyFile} and ${certFile} are not a CA created by \`ringkeep certs init\``);
 }
 
 /** Makes an authority. @throws RingkeepError INVALID_ARGUMENT if the directory has one */
 export async function initCa(directory: string, days = CA_DAYS): Promise<IssuedCertificate> {
   const x509 = await loadX509();
   const [file, keyFile] = [join(directory, 'ca.crt'), join(directory, 'ca.key')];
-  if (existsSync(file) || existsSync(keyFile)) throw invalidArgument(`${directory} has an authority already`);
+  if (existsSync(file) || existsSync(keyFile)) throw invalidArgument(`${directory} already contains a CA`);
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   const key = newKey();
   writeFileSync(keyFile, pemOf(key), { mode: 0o600, flag: 'wx', flush: true });
@@ -143,7 +144,7 @@ export async function initCa(directory: string, days = CA_DAYS): Promise<IssuedC
 function checkHost(host: string): { type: 'ip' | 'dns'; value: string } {
   const value = host.replace(/^\[(.*)\]$/, '$1');
   if (isIP(value) !== 0) return { type: 'ip', value };
-  if (value.includes(':')) throw invalidArgument(`${host} is no host: leave the port out`);
+  if (value.includes(':')) throw invalidArgument(`${host} is not a valid host: omit the port`);
   parseAddress(`${value.replace(/^\*\./, '')}:1`);
   return { type: 'dns', value: value.toLowerCase() };
 }
@@ -154,7 +155,7 @@ export async function issue(
   { role, name, hosts = [], days = LEAF_DAYS }: CertificateRequest,
 ): Promise<IssuedCertificate> {
   if (!/^[A-Za-z0-9][\w.@-]{0,63}$/.test(name))
-    throw invalidArgument('a name has 1 to 64 letters, digits and . _ - @');
+    throw invalidArgument('a name must have 1 to 64 letters, digits and . _ - @');
   const names = [...new Set(hosts)].map(checkHost);
   const [x509, ca] = [await loadX509(), await openCa(directory)];
   const files = certificateFiles(directory, role, name);

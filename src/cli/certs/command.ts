@@ -43,7 +43,7 @@ const DAY_MS = 24 * 3_600_000;
 const days = integerParser(1, 36_500);
 
 const CA_KEY_WARNING =
-  'Whoever has ca.key can make any certificate: it goes to no machine of the cluster, and to no client.';
+  'Anyone with ca.key can issue any certificate: do not copy it to cluster machines or to clients.';
 
 function isHost(name: string): boolean {
   try {
@@ -81,22 +81,23 @@ function requireAbsent(
 ): void {
   const { cert, key } = certificateFiles(certs, role, name);
   const found = force ? undefined : [cert, key].find((file) => existsSync(file));
-  if (found !== undefined) throw invalidArgument(`${found} is there already: ${advice}`);
+  if (found !== undefined) throw invalidArgument(`${found} already exists: ${advice}`);
 }
 
 async function init(flags: CertsFlags): Promise<void> {
   const { dir: certs } = flags;
   if (!existsSync(join(certs, 'ca.crt')))
-    requireAbsent(flags, 'user', ADMIN, 'name another folder with --dir');
+    requireAbsent(flags, 'user', ADMIN, 'specify another directory with --dir');
   const authority = await initCa(certs, flags.days);
   const admin = await issue(certs, { role: 'user', name: ADMIN });
   const where = certs === CERTS_DEFAULT ? '' : ` --dir ${shellQuote(certs)}`;
   const text = [
-    `Made an authority in ${certs}, until ${formatTime(authority.expiresAt)}, and the certificate of the first user, ${ADMIN}.`,
+    `Created a CA in ${certs}, valid until ${formatTime(authority.expiresAt)}, ` +
+      `and the certificate of the first user, ${ADMIN}.`,
     CA_KEY_WARNING,
-    'Every process and every client needs ca.crt, which is no secret.',
+    'Every process and every client needs ca.crt, which is not secret.',
     '',
-    'Next, one certificate for each process, with the names and addresses that clients dial:',
+    'Next, create a certificate for each process, with the names and addresses that clients connect to:',
     `  ringkeep certs router router --host HOST${where}`,
     `  ringkeep certs node n1 --host HOST${where}`,
     '',
@@ -111,16 +112,17 @@ async function issueCertificate(role: CertificateRole, name: string, flags: Issu
     flags,
     role,
     name,
-    '`ringkeep certs renew` makes it last longer, --force replaces it and its key',
+    '`ringkeep certs renew` extends its validity, --force replaces it and its key',
   );
   const hosts = role === 'user' ? [] : [...new Set([...host, ...[name].filter(isHost), ...LOOPBACK_HOSTS])];
   const { expiresAt } = await issue(certs, { role, name, hosts, ...omitUndefined({ days: flags.days }) });
   const files = certificateFiles(certs, role, name);
   const text = [
-    `Made ${files.cert} and its key, until ${formatTime(expiresAt)}.`,
+    `Created ${files.cert} and its key, valid until ${formatTime(expiresAt)}.`,
     role === 'user'
-      ? `It signs in the user ${name}, whom \`ringkeep user add ${name} --no-password\` makes known.`
-      : `It is for ${hosts.join(', ')}.${host.length > 0 ? '' : ' If another name or address is dialed, add --host and --force.'}`,
+      ? `It authenticates the user ${name}. Add that user with \`ringkeep user add ${name} --no-password\`.`
+      : `It is for ${hosts.join(', ')}.` +
+        (host.length > 0 ? '' : ' For another name or address, add --host and --force.'),
     ...usage(role, name),
     CA_KEY_WARNING,
   ];
@@ -131,7 +133,8 @@ function requireCertificates({ dir: certs }: CertsFlags): CertificateSummary[] {
   const all = existsSync(certs) ? listCertificates(certs) : [];
   if (all.length > 0) return all;
   throw invalidArgument(
-    `there are no certificates in ${certs}: name their folder with --dir, or run \`ringkeep certs init\``,
+    `there are no certificates in ${certs}: specify their directory with --dir, ` +
+      `or run \`ringkeep certs init\``,
   );
 }
 
@@ -139,7 +142,7 @@ async function renewAll(flags: CertsFlags & { readonly withinDays?: number }): P
   const foreign = requireCertificates(flags).filter(({ trouble }) => trouble !== '');
   const renewed = await renew(flags.dir, omitUndefined({ days: flags.days, withinDays: flags.withinDays }));
   const lines = renewed.map(
-    ({ file, expiresAt }) => `Renewed ${escapeText(file)}, until ${formatTime(expiresAt)}.`,
+    ({ file, expiresAt }) => `Renewed ${escapeText(file)}, valid until ${formatTime(expiresAt)}.`,
   );
   const next = 'Copy these files over the old ones. The keys stay, and nodes and routers need no restart.';
   await printResult(
@@ -153,8 +156,10 @@ async function renewAll(flags: CertsFlags & { readonly withinDays?: number }): P
 
 function stateOf({ trouble, expiresAt }: CertificateSummary): string {
   const leftMs = (expiresAt ?? 0) - Date.now();
-  if (trouble !== '' || leftMs <= 0) return trouble || 'has run out';
-  return leftMs > CERTIFICATE_WARNING_MS ? 'ok' : `ends within ${plural(Math.ceil(leftMs / DAY_MS), 'day')}`;
+  if (trouble !== '' || leftMs <= 0) return trouble || 'expired';
+  return leftMs > CERTIFICATE_WARNING_MS
+    ? 'ok'
+    : `expires within ${plural(Math.ceil(leftMs / DAY_MS), 'day')}`;
 }
 
 function list(flags: CertsFlags): Promise<void> {
@@ -176,7 +181,7 @@ function list(flags: CertsFlags): Promise<void> {
 
 function defineCommand(command: Command, description: string, ...examples: string[]): Command {
   return withJson(command.description(description))
-    .option('--dir <dir>', 'the folder of the authority and its certificates', CERTS_DEFAULT)
+    .option('--dir <dir>', 'the directory of the CA and its certificates', CERTS_DEFAULT)
     .addHelpText('after', formatHelp(examples));
 }
 
@@ -188,48 +193,46 @@ const LEAF_ROLES = [
     'its --id; without one, a router with the embedded store is "router"',
     'r1 --host db.example.com',
   ],
-  ['user', 'a user', 'as `ringkeep user list` has it', 'ada --days 90'],
+  ['user', 'a user', 'as shown by `ringkeep user list`', 'ada --days 90'],
   ['etcd', 'a member of etcd', 'its name', 'e1 --host 10.0.0.1'],
 ] as const;
 
 /** Adds the command `certs`. */
 export function addCertsCommand(program: Command): void {
-  const certs = program.command('certs').description('make and renew the certificates of a secure cluster');
+  const certs = program.command('certs').description('create and renew the certificates of a secure cluster');
   const examples = ['certs init', 'certs router r1 --host db.example.com', 'certs node n1 --host 10.0.0.1'];
   certs.addHelpText('after', formatHelp(examples, CA_KEY_WARNING));
-  defineCommand(
-    certs.command('init'),
-    `make an authority, and the certificate of the user ${ADMIN}`,
-    'certs init',
-  )
-    .option('--days <n>', 'how long the authority lasts (default: 3650)', days)
+  defineCommand(certs.command('init'), `create a CA and the certificate of the user ${ADMIN}`, 'certs init')
+    .option('--days <n>', 'validity of the CA in days (default: 3650)', days)
     .action(init);
   for (const [role, subjectText, name, example] of LEAF_ROLES) {
     const command = defineCommand(
       certs.command(role),
-      `make the certificate of ${subjectText}`,
+      `create the certificate of ${subjectText}`,
       `certs ${role} ${example}`,
     )
       .argument('<name>', name)
-      .option('--days <n>', 'how long it lasts (default: 365)', days)
-      .option('--force', 'replace the one that is there, and its key')
+      .option('--days <n>', 'validity in days (default: 365)', days)
+      .option('--force', 'replace an existing certificate and its key')
       .action((holder: string, flags: IssueFlags) => issueCertificate(role, holder, flags));
     if (role !== 'user')
       command.option(
         '--host <host>',
-        'a name or address that is dialed, beside its name and loopback; repeatable',
+        'a host name or address to include besides its name and loopback; repeatable',
         collect,
         [],
       );
   }
   defineCommand(
     certs.command('renew'),
-    'sign the certificates anew, with their keys and hosts',
+    'renew the certificates, keeping their keys and hosts',
     'certs renew',
     'certs renew --within-days 60',
   )
-    .option('--days <n>', 'how long they last from now (default: 365)', days)
-    .option('--within-days <n>', 'only those that end so soon', days)
+    .option('--days <n>', 'validity in days from now (default: 365)', days)
+    .option('--within-days <n>', 'only those that expire within this many days', days)
     .action(renewAll);
-  defineCommand(certs.command('list'), 'list the certificates, and when they end', 'certs list').action(list);
+  defineCommand(certs.command('list'), 'list the certificates, and when they expire', 'certs list').action(
+    list,
+  );
 }

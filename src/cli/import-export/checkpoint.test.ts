@@ -118,7 +118,7 @@ describe('Checkpoint', () => {
     for (const text of [...texts, `{"format":2,${counts},"bad":-1,"badLines":[]}`]) {
       writeFileSync(path, text);
       expect(() => new Checkpoint(path, identity).read(), text).toThrow(
-        /INVALID_ARGUMENT.*no import checkpoint/,
+        /INVALID_ARGUMENT.*not an import checkpoint/,
       );
     }
   });

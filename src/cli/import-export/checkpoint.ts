@@ -149,10 +149,10 @@ export class Checkpoint {
     // It may be any file that was named by mistake.
     const saved = (parseJson(text) ?? {}) as Partial<CheckpointFile>;
     if (saved.format !== FORMAT || !isProgress(saved))
-      throw invalidArgument(`${this.path} is no import checkpoint; remove it to start anew`);
+      throw invalidArgument(`${this.path} is not an import checkpoint; remove it to start over`);
     const { crc, ...rest } = saved;
     if (crc !== undefined && crc !== crcOf(rest))
-      throw new RingkeepError('DAMAGED', `${this.path} fails its checksum; remove it to start anew`);
+      throw new RingkeepError('DAMAGED', `${this.path} fails its checksum; remove it to start over`);
     return saved as CheckpointFile;
   }
 

@@ -16,9 +16,9 @@ export type Chunks = AsyncIterable<Uint8Array>;
 const UNSUPPORTED_FORMATS = {
   '504b0304': 'a zip archive or a workbook (.xlsx, .ods); unpack it, or save it as CSV',
   d0cf11e0: 'a workbook (.xls); save it as CSV',
-  '28b52ffd': 'packed with zstd; pipe it through zstdcat',
-  fd377a58: 'packed with xz; pipe it through xzcat',
-  '425a6839': 'packed with bzip2; pipe it through bzcat',
+  '28b52ffd': 'compressed with zstd; pipe it through zstdcat',
+  fd377a58: 'compressed with xz; pipe it through xzcat',
+  '425a6839': 'compressed with bzip2; pipe it through bzcat',
 } as Readonly<Record<string, string>>;
 
 /** Reads until the `head` is `enough` or nothing is left. `all` gives the head again, and the rest. */

@@ -43,7 +43,7 @@ export class ExportFile {
   async resume(identity: ExportIdentity): Promise<void> {
     const text = nullIfMissing(() => readFileSync(this.#checkpointPath, 'utf8'));
     if (text === null) return this.begin();
-    const refuse = (reason: string) => invalidArgument(`${reason}; without --resume the export begins anew`);
+    const refuse = (reason: string) => invalidArgument(`${reason}; without --resume the export starts over`);
     const { crc, ...saved } = parseFields(text) ?? {};
     const { format, partition, cursor, rows, bytes, checksum } = saved;
     const isIntact = crc === crcOf(saved) && format === FORMAT && typeof cursor === 'string';
@@ -59,7 +59,7 @@ export class ExportFile {
       this.#track(chunk.subarray(0, bytes - this.#bytes));
     if (this.#bytes !== bytes || this.#checksum !== checksum) {
       await this.#file.close();
-      throw refuse(`${this.#partPath} is not what the interrupted export has left`);
+      throw refuse(`${this.#partPath} has changed since the export was interrupted`);
     }
     await this.#file.truncate(bytes);
     this.position = { partition, cursor: Buffer.from(cursor, 'base64'), rows };

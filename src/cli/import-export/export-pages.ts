@@ -74,7 +74,8 @@ export async function* exportChunks(
   let next = await pages.next();
   if (next.done && withKeys && start.rows > 0)
     throw invalidArgument(
-      'all that was left to export is gone, and a backup needs its last row; without --resume the export begins anew',
+      'all remaining keys were deleted or have expired, so the backup cannot get its last row; ' +
+        'without --resume the export starts over',
     );
   let prefetched = pages.next();
   while (!next.done) {

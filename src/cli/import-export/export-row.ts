@@ -130,7 +130,7 @@ export function parseMarkedRow(fields: Fields, line: string): Row {
   if (isCount(format) && format > FORMAT)
     refuse(`the row has format ${format}, which needs a later Ringkeep`);
   if (format !== FORMAT || !isCount(codec) || !isCount(expiresAt) || Object.keys(others).length > 0)
-    refuse(`field "${EXPORT_MARKER}" is not as export writes it`);
+    refuse(`field "${EXPORT_MARKER}" does not have the format that export writes`);
   const key = keyOf(fields);
   const source = fieldSource(line, 'value');
   const value =
@@ -151,7 +151,7 @@ export function parseMarkedRow(fields: Fields, line: string): Row {
  */
 export function parseLegacyRow(fields: Fields, line: string, defaultCodec: number): Row {
   if (Object.keys(fields).some((name) => !['key', 'value', 'version'].includes(name)))
-    refuse('the line has other fields than key, value and version, so it is no row of an export');
+    refuse('the line has other fields than key, value and version, so it is not an exported row');
   const key = keyOf(fields);
   const source = fieldSource(line, 'value');
   const structure = source.includes('{"$base64":"') ? CODEC_TAGS.msgpack : defaultCodec;

@@ -85,8 +85,7 @@ async function openSink(path: string, flags: ExportFlags, command: Command): Pro
   // Of a file that is there, only the folder has to be writable.
   if (path !== '-' && !existsSync(path)) requireWritable(path);
   if (path !== '-' && !(await isSpecialFile(path))) return fileSink(path, flags);
-  if (flags.resume)
-    command.error('error: --resume needs a file; what has gone into a pipe cannot be gone on with');
+  if (flags.resume) command.error('error: --resume needs a file; an export to a pipe cannot be resumed');
   return async (chunks) => {
     async function* all(): AsyncGenerator<Buffer> {
       for await (const { bytes } of chunks(EXPORT_START)) yield bytes;
@@ -117,7 +116,7 @@ async function runExport(path: string, flags: ExportFlags, command: Command): Pr
     const values = `${rows.toLocaleString('en')} values`;
     if (flags.json) printNote(JSON.stringify({ event: isComplete ? 'exported' : 'interrupted', rows }));
     else if (!isComplete)
-      printNote(`stopped after ${values}; the same command with --resume goes on from there`);
+      printNote(`stopped after ${values}; the same command with --resume continues from there`);
     else if (path !== '-') printNote(`exported ${values} to ${path}`);
     return isComplete ? EXIT.OK : EXIT.INTERRUPTED;
   });
@@ -128,8 +127,12 @@ export function addExportCommand(program: Command, setStatus: SetStatus): void {
   withKeyspace(program.command('export'), TIMEOUT_MS)
     .description('print the values of a keyspace as JSON Lines')
     .argument('[file]', 'where to write; - is stdout', '-')
-    .option('--with-keys', 'a backup: keys, values, and all else that `import` restores them by', false)
-    .option('--resume', 'go on with an export to this file that Ctrl-C has interrupted', false)
+    .option(
+      '--with-keys',
+      'a backup: keys, values, and the metadata that `import` needs to restore them',
+      false,
+    )
+    .option('--resume', 'continue an export to this file that was interrupted by Ctrl-C', false)
     .addHelpText(
       'after',
       '\nThe output is always JSON Lines; --json adds a last line on stderr with the number of rows.\n' +

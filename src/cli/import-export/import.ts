@@ -35,15 +35,15 @@ interface ImportFlags extends KeyspaceFlags, Omit<ReaderOptions, 'warn'>, RunFla
 const TIMEOUT_MS = 60_000;
 
 const HELP = `
-Format, gzip, UTF-16, delimiter and header are found by the content. Cells of a table are stored as text.
+Format, gzip, UTF-16, delimiter and header are detected from the content. Cells of a table are stored as text.
 A key is text or a whole number below 2^53 in plain digits. The last record of a key wins.
-An import of a file that was interrupted goes on where it was when the same command is given again.
+To resume an interrupted import of a file, run the same command again.
 The status is 1 if any line was left out as bad, by this run or an earlier one of the same import.
 
 Examples:
   ringkeep import users.jsonl.gz --key id --keyspace users
   ringkeep import customers.csv --key email --encoding windows-1252 --dry-run
-  ringkeep import backup.jsonl --keyspace users      # what export --with-keys has written
+  ringkeep import backup.jsonl --keyspace users      # output of export --with-keys
 `;
 
 /** Returns what writes rows into a keyspace. */
@@ -90,12 +90,14 @@ async function findStart(input: Input, flags: ImportFlags): Promise<ImportStart>
   if (done.end === 0) return { input, done, checkpoint };
   if (await skipTo(input, done)) {
     const bad = done.bad === 0 ? '' : `, ${done.bad} bad lines left out so far`;
-    if (!flags.json) printNote(`going on after line ${done.number} (${checkpoint?.path})${bad}`);
+    if (!flags.json) printNote(`resuming after line ${done.number} (${checkpoint?.path})${bad}`);
     return { input, done, checkpoint };
   }
   input.close();
   if (input.size === null) {
-    const text = `${input.name} does not begin as it did when the import was interrupted; remove ${checkpoint?.path} to start anew`;
+    const text =
+      `${input.name} does not begin as it did when the import was interrupted; ` +
+      `remove ${checkpoint?.path} to start over`;
     throw invalidArgument(text);
   }
   if (!flags.json) printNote(`${input.name} has changed; starting from its beginning`);
@@ -108,9 +110,9 @@ async function runImport(file: string, flags: ImportFlags, command: Command): Pr
     ? openExport(file, flags, command)
     : openInput(file, flags));
   if (rejected !== undefined && isInputFile(file, rejected))
-    command.error('error: --rejected would write over the input; name another file');
+    command.error('error: --rejected would overwrite the input; name another file');
   const headerAt = input.header?.line.number ?? 1;
-  if (headerAt > 1) warn(`line ${headerAt} is the header; what stands above it is left out`);
+  if (headerAt > 1) warn(`line ${headerAt} is the header; the lines above it are skipped`);
   if (flags.dryRun) return dryRun(input, json);
   const start = await findStart(input, flags);
   return inKeyspace(flags, (keys) => new ImportRun(createWriter(keys, flags), start, flags).run());
@@ -126,7 +128,7 @@ function parseEncoding(text: string): string {
 function parseDelimiter(text: string): string {
   if (text === 'tab' || text === '\\t') return '\t';
   if (/^[^"\r\n\u0080-\uffff]$/.test(text)) return text;
-  throw new InvalidArgumentError('It is one ASCII character, or the word tab.');
+  throw new InvalidArgumentError('It must be one ASCII character, or the word tab.');
 }
 
 /** Adds the command `import`. */
@@ -139,10 +141,14 @@ export function addImportCommand(program: Command, setStatus: SetStatus): void {
     .addOption(
       new Option('--old-export', 'restore rows that have key, value and version only').conflicts('key'),
     )
-    .addOption(new Option('--format <format>', 'instead of what the content shows').choices(FORMATS))
+    .addOption(
+      new Option('--format <format>', 'input format, instead of detecting it from the content').choices(
+        FORMATS,
+      ),
+    )
     .option('--delimiter <char>', 'between the cells of a table (default: , ; | or tab)', parseDelimiter)
-    .option('--header-line <n>', 'where the header of a table is', integerParser(1, 2 ** 31))
-    .option('--quotes', 'cells of a table may stand in quotes, also over lines that look like rows')
+    .option('--header-line <n>', 'line number of the table header', integerParser(1, 2 ** 31))
+    .option('--quotes', 'table cells may be quoted, even across lines that look like rows')
     .option('--no-quotes', 'quotes in a table are text, as in the TSV of databases')
     .option(
       '--encoding <name>',
@@ -155,13 +161,16 @@ export function addImportCommand(program: Command, setStatus: SetStatus): void {
         .default('json'),
     )
     .addOption(ackOption())
-    .option('--concurrency <n>', 'writes that are open at once', integerParser(1, 4_096), 4_096)
+    .option('--concurrency <n>', 'maximum writes in flight', integerParser(1, 4_096), 4_096)
     .option('--max-errors <n>', 'bad lines to leave out before giving up', integerParser(0, 2 ** 31), 100)
     .option('--rejected <file>', 'where to keep bad lines (default: <file>.rejected)')
     .addOption(
-      new Option('--resume <file>', 'where to keep how far it came').default(true, '<file>.ringkeep-import'),
+      new Option('--resume <file>', 'checkpoint file that records the progress').default(
+        true,
+        '<file>.ringkeep-import',
+      ),
     )
-    .option('--no-resume', 'start from the beginning and remember nothing')
+    .option('--no-resume', 'start from the beginning and keep no checkpoint')
     .addHelpText('after', HELP)
     .action(async (file: string, flags: ImportFlags) =>
       setStatus(await runImport(file, { ...flags, warn: createWarnOnce(flags.json) }, command)),

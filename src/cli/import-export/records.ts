@@ -34,7 +34,7 @@ function keyOf(record: Fields, field: string, text: string): string {
     throw invalidArgument(`there is no field "${field}" among ${formatNames(Object.keys(record))}`);
   if (value === null) throw invalidArgument(`field "${field}" is null`);
   if (value === '')
-    throw new RingkeepError('KEY_TOO_LARGE', `field "${field}" is empty; a key has 1 byte at least`);
+    throw new RingkeepError('KEY_TOO_LARGE', `field "${field}" is empty; a key needs at least 1 byte`);
   if (typeof value === 'string') return value;
   if (typeof value !== 'number') throw invalidArgument(`field "${field}" is neither text nor a number`);
   const key = String(value);

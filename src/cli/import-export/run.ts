@@ -59,11 +59,11 @@ function summaryText(
 ): string {
   const rate = Math.round(imported / Math.max(ms / 1_000, 0.001)).toLocaleString('en');
   let text = `imported ${imported.toLocaleString('en')} records in ${(ms / 1_000).toFixed(1)} s (${rate}/s)`;
-  if (expired !== undefined) text += `, ${expired} left out since their time to live is over`;
+  if (expired !== undefined) text += `, ${expired} left out because they have expired`;
   if (bad > 0) text += `, ${bad} bad lines left out`;
   if (!complete)
-    text += `; stopped after line ${lines}${isResumable ? ', the same command goes on from there' : ''}`;
-  return rejected === undefined ? text : `${text}; mend the bad lines in ${rejected}, and import that file`;
+    text += `; stopped after line ${lines}${isResumable ? ', the same command continues from there' : ''}`;
+  return rejected === undefined ? text : `${text}; fix the bad lines in ${rejected}, and import that file`;
 }
 
 /** Reads, writes, remembers how far it came. */
@@ -155,7 +155,9 @@ export class ImportRun {
     } catch (error) {
       this.#checkpoint = null;
       if (this.#flags.resume !== true) return error;
-      const text = `going on without a checkpoint (${(error as Error).message}); --resume FILE keeps one elsewhere`;
+      const text =
+        `continuing without a checkpoint (${(error as Error).message}); ` +
+        `--resume FILE keeps one elsewhere`;
       this.#flags.warn(text);
     }
     return null;

@@ -51,7 +51,7 @@ function parseCells(row: string, header: Header): string[] {
   const { delimiter, quotes, names } = header;
   const cells = cellsOf(row, header);
   const lines = row.split(/\r\n?|\n/);
-  const taken = lines.length > 1 ? `, which takes ${lines.length} lines with it` : '';
+  const taken = lines.length > 1 ? `, which affects ${lines.length} lines` : '';
   if (cells === null)
     throw invalidArgument(
       `a cell begins with a quote and does not end with one${taken}; --no-quotes reads quotes as text`,
@@ -60,7 +60,7 @@ function parseCells(row: string, header: Header): string[] {
   const isCompleteRow = (line: string): boolean => line.split('\t').length === names.length;
   if (delimiter === '\t' && quotes === undefined && lines.length > 1 && lines.every(isCompleteRow))
     throw invalidArgument(
-      `${lines.length} lines are one row with --quotes, and a row each with --no-quotes; say which`,
+      `${lines.length} lines are one row with --quotes, and a row each with --no-quotes; pass one of the two`,
     );
   if (
     countNonBlank(cells) > 0 &&
@@ -95,7 +95,7 @@ export function rowReader(header: Header): (row: string) => string | null {
       if (cells.every((cell, at) => normalizeName(cell) === normalizeName(names[at]!))) return null;
       throw new SecondHeaderError(
         'INVALID_ARGUMENT',
-        `a second header has another order, ${formatNames(cells)}; import each table by itself`,
+        `a second header has a different column order, ${formatNames(cells)}; import each table by itself`,
       );
     }
     const members = fields.flatMap((field, at) =>

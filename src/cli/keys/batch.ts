@@ -27,8 +27,9 @@ import {
 import { DURABILITY_TEXT, formatKeyState, type WriteFlags, withWrite, writeOptions } from './writes.ts';
 
 const HELP = `
-Each line is one operation: put (value, ttlMs), delete, increment (delta, ttlMs) or check, with a key, and but for increments
-with ifAbsent, ifExists or ifVersion if it has a condition. All keys have the same {tag}.
+Each line is one operation: put (value, ttlMs), delete, increment (delta, ttlMs) or check, with a key.
+Any operation except increment can have a condition: ifAbsent, ifExists or ifVersion.
+All keys must have the same {tag}.
 
 Example:
   ringkeep batch - <<END
@@ -85,7 +86,7 @@ async function batch(file: string, flags: WriteFlags): Promise<number> {
 /** Adds the command `batch`. */
 export function addBatchCommand(program: Command, setStatus: SetStatus): void {
   withWrite(withKeyspace(program.command('batch')))
-    .description('write several keys of one hash tag, all or nothing; status 1 if a condition fails')
+    .description('atomically write keys with the same hash tag; exit status 1 if a condition fails')
     .argument('<file>', 'lines of JSON; - reads them from stdin')
     .addHelpText('after', HELP)
     .hook('preAction', reserveExitOne)

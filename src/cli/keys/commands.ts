@@ -62,13 +62,13 @@ function parseTtl(text: string): number {
   const ms = parseDurationMs(text);
   if (ms >= 1 && ms <= TTL_MS_MAX) return ms;
   throw new InvalidArgumentError(
-    'A time to live is a number with its unit, as in 500ms, 30s, 15m, 2h or 7d.',
+    'A time to live must be a number with its unit, as in 500ms, 30s, 15m, 2h or 7d.',
   );
 }
 
 function parseDelta(text: string): bigint {
   if (/^-?\d{1,19}$/.test(text) && isInt64(BigInt(text))) return BigInt(text);
-  throw new InvalidArgumentError('A delta is a whole number of 64 bits.');
+  throw new InvalidArgumentError('A delta must be a 64-bit integer.');
 }
 
 async function put(key: string, text: string, flags: PutFlags): Promise<number> {
@@ -119,7 +119,7 @@ function add(key: string, flags: CounterFlags): Promise<void> {
 }
 
 function withCounter(command: Command): Command {
-  const by = new Option('--by <delta>', 'what is added, an integer of 64 bits').default(1n, '1');
+  const by = new Option('--by <delta>', 'the amount to add, a 64-bit integer').default(1n, '1');
   return withWrite(withKeyspace(command)).argument('<key>').addOption(by.argParser(parseDelta));
 }
 
@@ -138,25 +138,25 @@ function withExpiry(command: Command): Command {
 export function addKeyCommands(program: Command, setStatus: SetStatus): void {
   const codec = new Option(
     '--codec <codec>',
-    'how it is stored (default: json if the value is JSON, else string, else bytes)',
+    'how to encode the value (default: json if the value is JSON, else string, else bytes)',
   );
   withWrite(withConditions(withKeyspace(program.command('put').description('write a value'))))
     .argument('<key>')
     .argument('<value>', 'the value; - reads it from stdin')
     .addOption(codec.choices(['msgpack', 'json', 'string', 'bytes']).argParser(parseCodec))
-    .option('--ttl <time>', 'let it go after a time, as in 30s, 15m or 7d', parseTtl)
+    .option('--ttl <time>', 'expire the key after this time, as in 30s, 15m or 7d', parseTtl)
     .addHelpText(
       'after',
       '\nExamples:\n  ringkeep put user:1 \'{"name":"Ada"}\'\n  ringkeep put photo:1 - --codec bytes < photo.jpg\n  ringkeep put lock:1 me --if-absent\n',
     )
     .action(async (key: string, text: string, flags: PutFlags) => setStatus(await put(key, text, flags)));
 
-  const read = new Option('--read <level>', 'how fresh the answer is').default('linearizable');
-  withKeyspace(program.command('get').description('print the value of a key; status 1 if it is absent'))
+  const read = new Option('--read <level>', 'consistency level of the read').default('linearizable');
+  withKeyspace(program.command('get').description('print the value of a key; exit status 1 if it is absent'))
     .argument('<key>')
     .addOption(read.choices(['linearizable', 'quorum', 'session', 'stale']))
-    .option('--max-staleness <time>', 'with --read stale: how old it may be', parseTtl)
-    .option('--session <token>', 'with --read session: what it has seen, as `put --json` tells it')
+    .option('--max-staleness <time>', 'with --read stale: maximum age of the value', parseTtl)
+    .option('--session <token>', 'with --read session: the session token that `put --json` prints')
     .addHelpText(
       'after',
       '\nExit status: 0 if the key has a value; 1 if it is absent; 4 after an error.\n' +
@@ -174,14 +174,14 @@ export function addKeyCommands(program: Command, setStatus: SetStatus): void {
     .addHelpText('after', '\nExample:\n  ringkeep add visits\n')
     .action(add);
 
-  withExpiry(program.command('expire').description('let what a key holds go after a time'))
+  withExpiry(program.command('expire').description('set a key to expire after a time'))
     .argument('<time>', 'as in 500ms, 30s, 15m, 2h or 7d', parseTtl)
     .addHelpText('after', '\nExample:\n  ringkeep expire session:1 30m\n')
     .action(async (key: string, ttlMs: number, flags: WriteFlags) =>
       setStatus(await writeKey('changed', key, flags, (keys, options) => keys.expire(key, ttlMs, options))),
     );
 
-  withExpiry(program.command('persist').description('let what a key holds stay, whatever time it had'))
+  withExpiry(program.command('persist').description('remove the expiry of a key'))
     .addHelpText('after', '\nExample:\n  ringkeep persist session:1\n')
     .action(async (key: string, flags: WriteFlags) =>
       setStatus(await writeKey('changed', key, flags, (keys, options) => keys.persist(key, options))),

@@ -65,7 +65,7 @@ function deleteKeys(named: readonly string[], flags: DeletionFlags, command: Com
     return writeKey('deleted', first, flags, (keys, options) => keys.delete(first, options));
   if (hasCondition(flags) || flags.idempotencyKey !== undefined)
     command.error(
-      'error: a condition or an idempotency key goes with one key; for several, see `ringkeep batch`',
+      'error: a condition or an idempotency key requires a single key; for several, use `ringkeep batch`',
     );
   const keys = new Set(named);
   return inKeyspace(flags, async (target, client) => {
@@ -100,7 +100,7 @@ function clearWithProgress(
 /** Deletes the keys that begin with `prefix`, and resolves with the exit status. */
 function clearKeys(prefix: string, flags: DeletionFlags, command: Command): Promise<number> {
   if (flags.all && prefix !== '')
-    command.error('error: --all is every key of the keyspace, and takes no prefix');
+    command.error('error: --all deletes every key of the keyspace and cannot be used with a prefix');
   if (prefix === '' && !flags.all && !shouldConfirm(flags))
     command.error('error: the prefix is missing or empty; to delete every key of the keyspace, add --all');
   return inKeyspace(flags, async (target, client) => {
@@ -110,7 +110,7 @@ function clearKeys(prefix: string, flags: DeletionFlags, command: Command): Prom
     else if (isProgressVisible()) found = (await countKeys(target, prefix).catch(() => null)) || null;
     if (found && shouldConfirm(flags)) {
       const scopeText =
-        prefix === '' ? ', all that there are,' : ` with the prefix ${JSON.stringify(prefix)}`;
+        prefix === '' ? ', which is every key,' : ` with the prefix ${JSON.stringify(prefix)}`;
       if (await userDeclines(`${formatKeyCount(found)}${scopeText}`, flags)) return EXIT.FAILED;
     }
     await printDeleted(
@@ -126,17 +126,18 @@ function clearKeys(prefix: string, flags: DeletionFlags, command: Command): Prom
 export function addDeleteCommands(program: Command, setStatus: SetStatus): void {
   withWrite(withConditions(withKeyspace(program.command('del').alias('delete').description('delete keys'))))
     .argument('<key...>')
-    .option('-y, --yes', 'do not ask at a terminal before several keys are deleted', false)
+    .option('-y, --yes', 'do not ask for confirmation before deleting several keys', false)
     .addHelpText('after', '\nExamples:\n  ringkeep del user:1\n  ringkeep del user:1 user:2 user:3\n')
     .action(async (keys, flags, command) => setStatus(await deleteKeys(keys, flags, command)));
   withKeyspace(program.command('clear').description('delete all keys that begin with a prefix'))
-    .argument('[prefix]', 'what the keys begin with', '')
+    .argument('[prefix]', 'the key prefix', '')
     .option('--all', 'every key of the keyspace, instead of a prefix')
-    .option('-y, --yes', 'do not ask', false)
+    .option('-y, --yes', 'do not ask for confirmation', false)
     .addOption(ackOption())
     .addHelpText(
       'after',
-      '\nAt a terminal it counts the keys, and asks. Where it does not ask, it needs a prefix or --all.\n' +
+      '\nAt a terminal, the command counts the keys and asks for confirmation.\n' +
+        'When it does not ask, a prefix or --all is required.\n' +
         '\nExamples:\n  ringkeep clear session:\n  ringkeep clear --all --keyspace drafts --yes\n',
     )
     .action(async (prefix, flags, command) => setStatus(await clearKeys(prefix, flags, command)));

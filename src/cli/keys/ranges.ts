@@ -38,13 +38,13 @@ const LIMIT_MAX = 2 ** 31;
 
 function withRange(command: Command): Command {
   return withKeyspace(command)
-    .argument('[prefix]', 'what the keys begin with', '')
+    .argument('[prefix]', 'the key prefix', '')
     .option('--gt <key>', 'keys after this one only')
     .addOption(new Option('--gte <key>', 'this key and those after it only').conflicts('gt'))
     .option('--lt <key>', 'keys before this one only')
     .addOption(new Option('--lte <key>', 'this key and those before it only').conflicts('lt'))
-    .option('--keys', 'without values', false)
-    .option('--limit <n>', 'end after so many', integerParser(1, LIMIT_MAX));
+    .option('--keys', 'print keys without values', false)
+    .option('--limit <n>', 'stop after this many results', integerParser(1, LIMIT_MAX));
 }
 
 function boundsOf({ gt, gte, lt, lte }: RangeFlags): RangeOptions {
@@ -114,7 +114,7 @@ async function watch(prefix: string, flags: WatchFlags): Promise<void> {
       await changes.ready();
       await printChanges(changes, flags);
       // With JSON, every line has it.
-      if (!flags.json) printNote(`to go on from here: --from ${changes.token}`);
+      if (!flags.json) printNote(`to resume from here: --from ${changes.token}`);
     } finally {
       process.off('SIGINT', stop).off('SIGTERM', stop);
     }
@@ -125,22 +125,23 @@ async function watch(prefix: string, flags: WatchFlags): Promise<void> {
 export function addRangeCommands(program: Command): void {
   withRange(program.command('scan').description('print keys and values in the order of the keys'))
     .option('--reverse', 'from the last key to the first', false)
-    .addOption(new Option('--count', 'print only how many there are').default(false).conflicts(['limit']))
+    .addOption(new Option('--count', 'print only the number of keys').default(false).conflicts(['limit']))
     .addHelpText(
       'after',
-      '\nA line is the key, a tab and the value; what is no text of one line is JSON.\n' +
+      '\nEach line has the key, a tab and the value. Anything but single-line text is printed as JSON.\n' +
         '\nExamples:\n  ringkeep scan user:\n  ringkeep scan user: --keys --limit 10 --reverse\n' +
         '  ringkeep scan --gte 2026-01 --lt 2026-02 --keyspace days --count\n',
     )
     .action(scan);
-  const from = new Option('--from <token>', 'go on where an earlier watch of the same keys has ended');
+  const from = new Option('--from <token>', 'resume an earlier watch of the same keys');
   withRange(program.command('watch'))
-    .description('print every committed change of keys, until it is interrupted')
-    .option('--snapshot', 'print what is there first', false)
+    .description('print every committed change of keys until interrupted')
+    .option('--snapshot', 'print the existing keys first', false)
     .addOption(from.conflicts('snapshot'))
     .addHelpText(
       'after',
-      '\nA line is `put` or `delete`, the key, and the value, with tabs between them. The token is printed at the end, and in every line of --json.\n' +
+      '\nEach line has `put` or `delete`, the key and the value, separated by tabs.\n' +
+        'The resume token is printed at the end, and in every line of --json.\n' +
         '\nExamples:\n  ringkeep watch user:\n  ringkeep watch --snapshot --keyspace orders --json\n',
     )
     .action(watch);

@@ -34,19 +34,19 @@ export function writeOptions({ ack, idempotencyKey, ifAbsent, ifExists, ifVersio
 
 /** Adds `--ack` and `--idempotency-key`. */
 export function withWrite(command: Command): Command {
-  const text = 'a name of this write of this key: repeated within a day, it is told the first result';
+  const text = 'identifies this write of this key: a retry within a day returns the first result';
   return command.addOption(ackOption()).option('--idempotency-key <key>', text);
 }
 
 function parseVersion(text: string): number {
   const version = Number(text);
   if (/^[1-9]\d*$/.test(text) && Number.isSafeInteger(version)) return version;
-  throw new InvalidArgumentError('A version is a whole number from 1.');
+  throw new InvalidArgumentError('A version must be a positive integer.');
 }
 
 /** The option `--if-version`. */
 export function ifVersionOption(): Option {
-  const text = 'only if it holds the value of this version, as `get --json` tells it';
+  const text = 'only if the key has this version, as shown by `get --json`';
   return new Option('--if-version <version>', text).argParser(parseVersion);
 }
 

@@ -100,25 +100,21 @@ function parseNodeId(text: string): string {
 
 function withService(command: Command, listen: string): Command {
   const logLevel = new Option('--log-level <level>', 'what is logged to stderr').choices(LOG_LEVELS);
-  const parentPid = new Option('--parent-pid <pid>', 'end with this process');
+  const parentPid = new Option('--parent-pid <pid>', 'exit when this process exits');
   return withJson(
     withSecurity(command)
-      .option('--listen <host:port>', 'address to listen on; port 0 takes a free one', listen)
-      .option('--http-listen <host:port>', 'serve /metrics and /healthz there')
-      .option('--advertise <host:port>', 'address that nodes and routers are told')
-      .option('--advertise-client <host:port>', 'address that clients are told')
+      .option('--listen <host:port>', 'address to listen on; port 0 selects a free port', listen)
+      .option('--http-listen <host:port>', 'serve /metrics and /healthz on this address')
+      .option('--advertise <host:port>', 'address advertised to nodes and routers')
+      .option('--advertise-client <host:port>', 'address advertised to clients')
       .option(
         '--peer <id=host:port>',
         'how to reach a node or router from here; repeatable',
         collectPeer,
         new Map(),
       )
-      .option('--insecure', 'take plain text from other machines, though nothing is authenticated', false)
-      .option(
-        '--protocol-max <n>',
-        'speak at most this version of the protocol, as before an upgrade',
-        protocol,
-      )
+      .option('--insecure', 'accept unauthenticated plain text connections from other machines', false)
+      .option('--protocol-max <n>', 'use at most this protocol version, as before an upgrade', protocol)
       .addOption(logLevel.env('RINGKEEP_LOG'))
       .addOption(parentPid.argParser(integerParser(1, 2 ** 31)).hideHelp()),
   );
@@ -129,20 +125,16 @@ export function addNodeCommand(program: Command, setStatus: SetStatus): void {
   const command = program.command('node').description('run one storage node');
   command.requiredOption('--data <dir>', 'data directory');
   withService(command, '127.0.0.1:0')
-    .requiredOption('--id <id>', 'name of the node, unique in its cluster for ever', parseNodeId)
+    .requiredOption('--id <id>', 'name of the node, unique in its cluster and never reused', parseNodeId)
     .option('--router <host:port>', 'a router to attach to; repeatable', collectRouters, [])
-    .option(
-      '--join <url>',
-      'a cluster that exists, by its URL: ringkeep://HOST:PORT[,HOST:PORT]',
-      parseRouterUrl,
-    )
+    .option('--join <url>', 'URL of an existing cluster: ringkeep://HOST:PORT[,HOST:PORT]', parseRouterUrl)
     .option('--zone <zone>', 'failure zone; the replicas of a partition are spread over zones')
-    .option('--value-bytes-max <n>', 'longest value in bytes', integerParser(1, VALUE_BYTES_CEILING))
+    .option('--value-bytes-max <n>', 'maximum value size in bytes', integerParser(1, VALUE_BYTES_CEILING))
     .option('--checkpoint-bytes <n>', 'log growth between two checkpoints', bytes)
-    .option('--wal-retention-bytes <n>', 'log kept for followers that come back', bytes)
+    .option('--wal-retention-bytes <n>', 'log retained for followers to catch up', bytes)
     .option('--wal-segment-bytes <n>', 'size of a log file', bytes)
-    .option('--scrub-interval-ms <ms>', 'time between two comparisons of the replicas', interval)
-    .option('--scrub-bytes-per-second <n>', 'most that those comparisons read, all together', bytes)
+    .option('--scrub-interval-ms <ms>', 'time between scrubs, which compare replicas', interval)
+    .option('--scrub-bytes-per-second <n>', 'maximum total read rate of scrubs', bytes)
     .option('--table-check-interval-ms <ms>', 'pause between two checks of all tables for damage', interval)
     .option(
       '--salt-reads-per-second <n>',
@@ -187,20 +179,20 @@ export function addRouterCommand(program: Command, setStatus: SetStatus): void {
       '--topology <place>',
       'embedded (default), etcd://HOST:PORT,... or ringkeep://HOST:PORT of another router',
     )
-    .addOption(fromEnv('--etcd-ca <file>', "authority of etcd's certificates", 'ETCD_CA'))
-    .addOption(fromEnv('--etcd-cert <file>', 'certificate that is shown to etcd', 'ETCD_CERT'))
-    .addOption(fromEnv('--etcd-key <file>', 'its key', 'ETCD_KEY'))
+    .addOption(fromEnv('--etcd-ca <file>', "CA of etcd's certificates", 'ETCD_CA'))
+    .addOption(fromEnv('--etcd-cert <file>', 'client certificate for etcd', 'ETCD_CERT'))
+    .addOption(fromEnv('--etcd-key <file>', 'key of that certificate', 'ETCD_KEY'))
     .addOption(
       fromEnv('--etcd-user <name>', 'user in etcd, whose password is in RINGKEEP_ETCD_PASSWORD', 'ETCD_USER'),
     )
     .option(
       '--lease-seconds <n>',
-      `a lost controller is replaced after so long; default: ${CONTROLLER_LEASE_SECONDS}`,
+      `a lost controller is replaced after this time; default: ${CONTROLLER_LEASE_SECONDS}`,
       integerParser(CONTROLLER_LEASE_SECONDS, 60),
     )
     .option(
       '--initial-nodes <n>',
-      'form a new cluster once this many nodes are here',
+      'form a new cluster once this many nodes have attached',
       integerParser(1, NODES_MAX),
     )
     .option('--partitions <n>', 'partitions of a new cluster', integerParser(1, PARTITIONS_MAX))
@@ -212,7 +204,7 @@ export function addRouterCommand(program: Command, setStatus: SetStatus): void {
     .addOption(newClusterAckOption())
     // For tests only: the SDK's watches count on the default credit.
     .addOption(
-      fromEnv('--stream-in-flight-max <n>', 'credit of each stream of requests', 'STREAM_IN_FLIGHT_MAX')
+      fromEnv('--stream-in-flight-max <n>', 'maximum requests in flight per stream', 'STREAM_IN_FLIGHT_MAX')
         .argParser(integerParser(1, STREAM_IN_FLIGHT_MAX))
         .hideHelp(),
     )

@@ -109,7 +109,7 @@ export async function runService(
   const onSignal = (signal: NodeJS.Signals): void => {
     if (signal === 'SIGINT' && parentPid !== undefined) return;
     if (isStopping) process.exit(EXIT.OK);
-    if (!json) printNote(`${signal}: stopping; once more to stop at once`);
+    if (!json) printNote(`${signal}: stopping; send the signal again to stop immediately`);
     stop(DRAIN_MS);
   };
 

@@ -16,15 +16,13 @@ export interface SecurityFlags {
 /** Adds the options. */
 export function withSecurity(command: Command): Command {
   return command
-    .option('--certs <dir>', 'be secure, with the files that `ringkeep certs` has made')
-    .option('--tls-ca <file>', 'or with your own: the authority')
+    .option('--certs <dir>', 'enable TLS and authentication with the files from `ringkeep certs`')
+    .option('--tls-ca <file>', 'your own CA certificate, instead of --certs')
     .option('--tls-cert <file>', "this process's certificate")
-    .option('--tls-key <file>', 'its key')
-    .addOption(
-      new Option('--tls-min <version>', 'earliest version of TLS; default: 1.3').choices(['1.2', '1.3']),
-    )
-    .option('--allow-plain', 'while switching to TLS: let anybody in without it too')
-    .option('--audit-log <file>', 'default: audit.jsonl in the data directory');
+    .option('--tls-key <file>', 'the private key of that certificate')
+    .addOption(new Option('--tls-min <version>', 'minimum TLS version; default: 1.3').choices(['1.2', '1.3']))
+    .option('--allow-plain', 'while switching to TLS: also accept unauthenticated plain text')
+    .option('--audit-log <file>', 'the audit log; default: audit.jsonl in the data directory');
 }
 
 /** Returns what the flags say; undefined: nothing. */

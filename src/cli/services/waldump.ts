@@ -67,7 +67,8 @@ export function addWaldumpCommand(program: Command, setStatus: SetStatus): void 
     .option('--partition <n>', 'records of this partition only', integerParser(0, PARTITION_CEILING))
     .addHelpText(
       'after',
-      '\nThe status is 1 if any bytes are no record; the end of a log that is in use may look so. It is 4 after an error.\n' +
+      '\nExit status: 1 if any bytes are not a valid record, which can happen at the end of a log in use;\n' +
+        '4 after an error.\n' +
         '\nExample:\n  ringkeep waldump ringkeep-data/n1 --partition 7\n',
     )
     .hook('preAction', reserveExitOne)

@@ -73,7 +73,8 @@ export function readSecret(kind: 'password' | 'token', file: string): string {
   const label = file === '-' ? 'stdin' : `the ${kind} file${existsSync(file) ? ` ${file}` : ''}`;
   const secret = readTextFile(label, file === '-' ? 0 : file).replace(/[\r\n]+$/, '');
   if (secret === '') throw invalidArgument(`${label} is empty`);
-  if (/[\r\n]/.test(secret)) throw invalidArgument(`${label} has several lines: it takes the ${kind} alone`);
+  if (/[\r\n]/.test(secret))
+    throw invalidArgument(`${label} has several lines: it must contain only the ${kind}`);
   return secret;
 }
 
@@ -83,7 +84,7 @@ const isRecord = (value: unknown): value is Record<string, unknown> =>
 function describeSyntaxError(text: string): string {
   try {
     JSON.parse(text);
-    return 'is no JSON object';
+    return 'is not a JSON object';
   } catch (error) {
     const at = /at position (\d+)/.exec((error as Error).message)?.[1];
     return `is not JSON${at === undefined ? '' : ` (line ${text.slice(0, Number(at)).split('\n').length})`}`;
@@ -94,14 +95,15 @@ function parseContext(file: string, name: string, fields: unknown): Context {
   const refuse = (reason: string) => invalidArgument(`context ${name} in ${file} ${reason}`);
   if (!isRecord(fields) || fields.url === undefined) throw refuse('has no "url"');
   const entries = Object.entries(fields).map(([field, value]) => {
-    if (!FIELDS.includes(field)) throw refuse(`has a field "${field}"; there are ${FIELDS.join(', ')}`);
-    if (typeof value !== 'string') throw refuse(`needs a text as "${field}"`);
+    if (!FIELDS.includes(field))
+      throw refuse(`has an unknown field "${field}"; use one of ${FIELDS.join(', ')}`);
+    if (typeof value !== 'string') throw refuse(`needs a string as "${field}"`);
     return [field, PATHS.includes(field) ? resolve(dirname(file), value) : value];
   });
   try {
     parseClusterUrl(fields.url as string);
   } catch (error) {
-    throw refuse(`has a wrong "url": ${messageWithoutCode(error as RingkeepError)}`);
+    throw refuse(`has an invalid "url": ${messageWithoutCode(error as RingkeepError)}`);
   }
   return Object.fromEntries(entries);
 }
@@ -111,7 +113,8 @@ export function readConfig(): Config {
   const file = configFile();
   const text = existsSync(file) ? readTextFile(file, file) : '';
   const saved = text.trim() === '' ? {} : parseJson(text);
-  if (!isRecord(saved)) throw invalidArgument(`${file} ${describeSyntaxError(text)}: mend it, or delete it`);
+  if (!isRecord(saved))
+    throw invalidArgument(`${file} ${describeSyntaxError(text)}: repair or delete the file`);
   const { current = null, contexts = {}, ...rest } = saved;
   if (
     (current !== null && typeof current !== 'string') ||

@@ -44,8 +44,8 @@ export function unreachableError(url: string, error: RingkeepError): RingkeepErr
 }
 
 const ADVICE: Partial<Record<string, string>> = {
-  UNAUTHENTICATED: '`ringkeep login` signs in',
-  TLS_FAILED: 'see --url and --tls-ca',
+  UNAUTHENTICATED: 'log in with `ringkeep login`',
+  TLS_FAILED: 'check --url and --tls-ca',
 };
 
 /** As `unreachable`; says too what helps against a refusal, and which context has led there. */

@@ -65,8 +65,8 @@ it('sends the token of the environment to no context of another cluster', () => 
 });
 
 it('refuses to send credentials to other addresses, or in plain text', () => {
-  expect(() => describeResolved({ context: 'a', url: 'ringkeeps://b:1' })).toThrow('other addresses');
-  expect(() => describeResolved({ url: 'ringkeep://a:1', tokenFile: 'token' })).toThrow('only by TLS');
+  expect(() => describeResolved({ context: 'a', url: 'ringkeeps://b:1' })).toThrow('different addresses');
+  expect(() => describeResolved({ url: 'ringkeep://a:1', tokenFile: 'token' })).toThrow('only over TLS');
 });
 
 it.runIf(process.platform === 'linux')(
@@ -92,8 +92,8 @@ it.each(['utf8', 'utf16le'] as const)(
 
 it.each([
   ['{\n"current": "secret",\n}', 'is not JSON (line 3)'],
-  ['{"contexts":{"a":{"url":"a:1","password":"secret"}}}', 'has a field "password"'],
-  ['{"contexts":{"a":{"url":"ringkeeps://u:secret@a"}}}', 'has a wrong "url"'],
+  ['{"contexts":{"a":{"url":"a:1","password":"secret"}}}', 'has an unknown field "password"'],
+  ['{"contexts":{"a":{"url":"ringkeeps://u:secret@a"}}}', 'has an invalid "url"'],
   ['{"context":{}}', 'must have the form'],
   ['{"current":"gone"}', 'there is no context gone'],
   [Buffer.from('{"current":"\xe4"}', 'latin1'), 'neither UTF-8 nor UTF-16'],

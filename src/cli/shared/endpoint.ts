@@ -81,7 +81,8 @@ export function findTarget(flags: AccessFlags): ClusterTarget {
     if (urlFrom !== 'cli') return { url: stored.url, context, stored };
     if (!isAddressSubset(url, stored.url))
       throw invalidArgument(
-        `--url names other addresses than context ${context}, whose credentials are not for them`,
+        `--url has different addresses from context ${context}, whose credentials are not sent elsewhere: ` +
+          'omit --url or --context',
       );
     return {
       url: parseUrlAccess(stored.url).isSecure && !url.startsWith('ringkeeps:') ? secureUrl(url) : url,
@@ -98,7 +99,7 @@ export function findTarget(flags: AccessFlags): ClusterTarget {
 export function credentialsFromFlags(flags: AccessFlags): StoredCredentials {
   const { tlsCa: ca, tlsCert: cert, tlsKey: key, tlsServername: servername, tokenFile } = flags;
   if ((cert === undefined) !== (key === undefined))
-    throw invalidArgument('--tls-cert and --tls-key go together');
+    throw invalidArgument('--tls-cert and --tls-key must be given together');
   return omitUndefined({ ca, cert, key, servername, tokenFile });
 }
 
@@ -137,7 +138,7 @@ export function secureEndpoint(
   const token = credentials.token ?? (tokenFile === undefined ? undefined : readSecret('token', tokenFile));
   const usesCertificate = (token ?? username) === undefined;
   const tls = omitUndefined({
-    ca: pem('the authority', ca),
+    ca: pem('the CA certificate', ca),
     servername,
     ...(usesCertificate && {
       cert: pem('the certificate', credentials.cert),
@@ -166,7 +167,7 @@ export function resolveEndpoint(
     if (credentials === undefined && Object.keys(fromFlags).length === 0)
       return { ...plainEndpoint(url), ...omitUndefined({ context }) };
     if (flags.urlFrom !== 'default' || context !== undefined)
-      throw invalidArgument(`${url} is plain text, and credentials are sent only by TLS: write ringkeeps://`);
+      throw invalidArgument(`${url} is plain text, and credentials are sent only over TLS: use ringkeeps://`);
   }
   const fallbacks = [envCredentialsFor(target), stored];
   const sources: (StoredCredentials & LoginCredentials)[] = [

@@ -78,7 +78,7 @@ function needsBigInt(digits: string): boolean {
     if (digits.length <= 20 && BigInt(digits) >= -(2n ** 63n) && BigInt(digits) < 2n ** 64n) return true;
     if (String(number) === digits) return false;
   }
-  const text = `the number ${digits.slice(0, 40)} does not fit into 64 bits; only text and the codec json keep it`;
+  const text = `the number ${digits.slice(0, 40)} does not fit into 64 bits; quote it, or use the json codec`;
   throw invalidArgument(text);
 }
 

@@ -97,10 +97,10 @@ export function withJson(command: Command): Command {
 export function withCredentials(command: Command): Command {
   const option = (flags: string, text: string) => new Option(flags, text).helpGroup('Secure clusters:');
   return command
-    .addOption(option('--tls-ca <file>', "the cluster's ca.crt"))
+    .addOption(option('--tls-ca <file>', "the cluster's CA certificate (ca.crt)"))
     .addOption(option('--tls-cert <file>', "a user's certificate"))
-    .addOption(option('--tls-key <file>', 'its key'))
-    .addOption(option('--tls-servername <host>', 'the host that certificates name, if another is dialed'))
+    .addOption(option('--tls-key <file>', 'the private key of that certificate'))
+    .addOption(option('--tls-servername <host>', 'host name to verify, if not that of the URL'))
     .addOption(option('--token-file <file>', 'a file with a token'));
 }
 
@@ -112,14 +112,14 @@ export function withUrl(command: Command): Command {
   );
   command
     .addOption(url.env('RINGKEEP_URL').default(URL_DEFAULT))
-    .option('--context <name>', 'a cluster of `ringkeep context list`')
+    .option('--context <name>', 'the context to use; see `ringkeep context list`')
     .hook('preAction', () => void command.setOptionValue('urlFrom', command.getOptionValueSource('url')));
   return withCredentials(command);
 }
 
 /** Adds the options that find the cluster, and `--json`. */
 export function withCluster(command: Command, timeoutMs: number = REQUEST_TIMEOUT_MS): Command {
-  const text = 'how long one request may take, with its retries';
+  const text = 'timeout of one request, including retries';
   return withJson(
     withUrl(command).option('--timeout <ms>', text, integerParser(1, REQUEST_TIMEOUT_MS_MAX), timeoutMs),
   );
@@ -134,12 +134,13 @@ export function withKeyspace(command: Command, timeoutMs?: number): Command {
 /** The option `--ack` of a write. */
 export function ackOption(): Option {
   const text =
-    'acknowledge when it is on the disks of the leader, of a quorum, or of all voters (default: as `ringkeep ack` tells)';
+    'acknowledge a write when it is on the disks of the leader, of a quorum, or of all voters ' +
+    '(default: the level that `ringkeep ack` shows)';
   return new Option('--ack <level>', text).choices(ACK_LEVELS);
 }
 
 /** The option `--ack` of what forms a cluster. */
 export function newClusterAckOption(): Option {
-  const text = 'whose disks a write waits for in a new cluster, unless it names a level (default: quorum)';
+  const text = 'default acknowledgement level of writes in a new cluster (default: quorum)';
   return new Option('--ack <level>', text).choices(ACK_LEVELS);
 }

@@ -82,7 +82,7 @@ function showWaiting(cluster: Cluster): () => void {
 async function run(layout: Layout, flags: UpFlags): Promise<void> {
   const { port, json, logLevel, startTimeout, ack, handedOver = false, allowPlain = false } = flags;
   if (allowPlain && !layout.secure)
-    throw invalidArgument('--allow-plain is for a cluster that is switched to --secure');
+    throw invalidArgument('--allow-plain applies only when switching a cluster to --secure');
   if (layout.secure) makePrivate(layout.directory);
   const report = new UpReporter(layout, { json, background: handedOver });
   const warn = (text: string) => report.warn(text);
@@ -101,7 +101,7 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
     report.note(layout.existed ? `starting the cluster in ${shortPath(layout.directory)}` : 'starting');
     for (const text of layout.warnings) report.warn(text);
     if (allowPlain)
-      warn('anybody on this machine may do anything in plain text, until a start without --allow-plain');
+      warn('anyone on this machine has full access in plain text until you restart without --allow-plain');
     const started = await Promise.race([cluster.start(), stopRequested]).finally(showWaiting(cluster));
     if (typeof started === 'object') {
       watchdog.started = true;
@@ -114,7 +114,7 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
     const by = await stopRequested;
     report.log.info('stopping', { by });
     if (watchdog.started)
-      report.note(`${by}: stopping${by.startsWith('SIG') ? '; once more to stop at once' : ''}`);
+      report.note(`${by}: stopping${by.startsWith('SIG') ? '; repeat to stop immediately' : ''}`);
   } catch (error) {
     layout.restoreLogs();
     report.log.error('stopping', { reason: asError(error).message });
@@ -140,13 +140,13 @@ async function normalizeTopology(text: string | undefined): Promise<string | und
   if (text === undefined || text === 'embedded') return text;
   const { formatEtcdUrl, isEtcdUrl, parseEtcdUrl } = await import('../../wire/etcd/index.ts');
   if (!isEtcdUrl(text))
-    throw invalidArgument('--topology is embedded, or etcd://HOST:PORT[,HOST:PORT...][/PREFIX]');
+    throw invalidArgument('--topology must be embedded, or etcd://HOST:PORT[,HOST:PORT...][/PREFIX]');
   return formatEtcdUrl(parseEtcdUrl(text));
 }
 
 const HELP = `
 With --topology, routers take RINGKEEP_ETCD_CA, _CERT, _KEY, _USER and _PASSWORD from the environment.
-Those of a secure cluster show etcd their own certificates otherwise, and trust their own authority.
+Otherwise, routers of a secure cluster present their own certificates to etcd and trust the cluster's CA.
 
 Examples:
   ringkeep up
@@ -159,13 +159,13 @@ Examples:
 
 /** Adds the command `up`. */
 export function addUpCommand(program: Command, setStatus: SetStatus): void {
-  const logLevel = new Option('--log-level <level>', 'what the processes log').choices(LOG_LEVELS);
+  const logLevel = new Option('--log-level <level>', 'log level of the processes').choices(LOG_LEVELS);
   const command = program.command('up').description('run a cluster on this machine');
   withJson(command)
     .option('-d, --background', 'return once it takes writes; it runs until `ringkeep down`', false)
     .addOption(new Option('--handed-over').hideHelp())
     .option('--secure', 'TLS, users and rights, with you as the administrator; later starts remember it')
-    .option('--allow-plain', 'while switching to --secure: let anybody in without TLS too')
+    .option('--allow-plain', 'while switching to --secure: also accept connections without TLS')
     .option('--nodes <n>', 'storage nodes (default: 3)', integerParser(1, NODES_MAX))
     .option(
       '--routers <n>',
@@ -185,7 +185,7 @@ export function addUpCommand(program: Command, setStatus: SetStatus): void {
     .option('--port <n>', 'port for clients; 0 takes a free one', integerParser(0, 65_535), 7400)
     .option(
       '--start-timeout <ms>',
-      'give up when it takes no writes by then',
+      'fail if the cluster does not accept writes within this time',
       integerParser(1, 3_600_000),
       START_MS,
     )

@@ -46,7 +46,7 @@ export async function stopUp(directory: string, timeoutMs: number): Promise<bool
     if (waitedMs < timeoutMs) continue;
     const advice =
       pid === null
-        ? 'it may be of a version without `down`: end it with Ctrl-C in its terminal'
+        ? 'it may run a version without `down`: stop it with Ctrl-C in its terminal'
         : `if its \`up\` (pid ${pid}) was suspended, as by Ctrl-Z, it stops once it is resumed`;
     const text = `the cluster in ${directory} still runs after ${timeoutMs} ms; ${advice}`;
     throw new RingkeepError('DEADLINE_EXCEEDED', text, 'unknown');
@@ -65,7 +65,12 @@ export function addDownCommand(program: Command): void {
   withDataOption(
     withJson(program.command('down').description('stop the cluster that `up` runs; its data stays')),
   )
-    .option('--timeout <ms>', 'how long to wait for its end', integerParser(1, 3_600_000), TIMEOUT_MS)
+    .option(
+      '--timeout <ms>',
+      'how long to wait for the cluster to stop',
+      integerParser(1, 3_600_000),
+      TIMEOUT_MS,
+    )
     .addHelpText(
       'after',
       '\nIt returns when all processes have ended. The status is 0 also if the cluster was not running.\n' +

@@ -45,7 +45,7 @@ export async function requireEmptyEtcd(
       reason = storeTrouble || 'another router is the controller there';
     }
     if (performance.now() > deadline)
-      throw new RingkeepError('NOT_READY', `no cluster can be made in ${etcd}: ${reason}`);
+      throw new RingkeepError('NOT_READY', `cannot create a cluster in ${etcd}: ${reason}`);
     await delay(POLL_MS);
   }
 }

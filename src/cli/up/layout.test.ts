@@ -128,7 +128,7 @@ describe('openLayout', () => {
     async () => {
       for (directory of ['/proc/ringkeep', '/proc/ringkeep/below']) {
         await expect(withLayout({}, () => {})).rejects.toThrow(
-          /INVALID_ARGUMENT.*no directory can be made there/,
+          /INVALID_ARGUMENT.*a directory cannot be created there/,
         );
       }
     },

@@ -126,7 +126,7 @@ function isCount(value: unknown): value is number {
 }
 
 function parse(text: string, path: string): UpFile {
-  const advice = 'delete this file, and `ringkeep up` tells what belongs into it';
+  const advice = 'delete this file, and `ringkeep up` shows what it must contain';
   let saved: Partial<UpFile> | null;
   try {
     saved = JSON.parse(text);
@@ -135,14 +135,14 @@ function parse(text: string, path: string): UpFile {
   }
   const { format, formed = true, nodes, replicationFactor, partitions, addresses = {} } = saved ?? {};
   if (isCount(format) && format > FORMAT) {
-    throw new RingkeepError('FORMAT_TOO_NEW', `${path} has format ${format}, this build knows ${FORMAT}`);
+    throw new RingkeepError('FORMAT_TOO_NEW', `${path} has format ${format}, this build supports ${FORMAT}`);
   }
   if (!isCount(format) || !isCount(nodes) || !isCount(replicationFactor) || !isCount(partitions)) {
     throw new RingkeepError('DAMAGED', `${path} lacks a field; ${advice}`);
   }
   const { routers = 1, topology = 'embedded' } = saved ?? {};
   if (!isCount(routers) || typeof topology !== 'string')
-    throw new RingkeepError('DAMAGED', `${path} has a field that makes no sense; ${advice}`);
+    throw new RingkeepError('DAMAGED', `${path} has an invalid field; ${advice}`);
   const secure = Boolean(saved?.secure);
   return { format, secure, formed, nodes, replicationFactor, partitions, routers, topology, addresses };
 }
@@ -402,7 +402,7 @@ function checkDeletedData(layout: Layout): string[] {
 const ERRNO_REASONS: Readonly<Record<string, string>> = {
   EEXIST: 'there is a file in its place',
   ENOTDIR: 'there is a file in the place of one of its parents',
-  ENOENT: 'no directory can be made there (ENOENT)',
+  ENOENT: 'a directory cannot be created there (ENOENT)',
   EROFS: 'the file system is read-only (EROFS)',
   EACCES: 'permission denied (EACCES)',
 };
@@ -441,9 +441,7 @@ export async function openLayout(data: string | null, requested: RequestedShape)
       isMissing(join(directory, CERTS_NAME, 'ca.crt')) &&
       isMissing(join(directory, CERTS_NAME, 'ca.key'))
     )
-      layout.warnings.push(
-        'the authority was deleted or moved: there is a new one, and clients need its ca.crt',
-      );
+      layout.warnings.push('the CA was deleted or moved: a new CA was created, and clients need its ca.crt');
     layout.routers.removeStaleLocations();
     ignoreErrors(() => writeFileSync(join(directory, PID_NAME), `${process.pid}\n`));
     makeDirectories(join(directory, LOGS_NAME));

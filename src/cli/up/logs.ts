@@ -74,7 +74,7 @@ function parseLineCount(text: string): number {
 }
 
 const HELP = `
-Times are UTC. Of each process the newest 8 to 16 MiB are kept, also when the cluster has stopped.
+Times are UTC. The newest 8 to 16 MiB of each process's log are kept, even after the cluster has stopped.
 
 Examples:
   ringkeep logs

@@ -54,7 +54,7 @@ function formatBanner(layout: Layout, ready: ReadyCluster, background: boolean):
     `  Data   ${shortPath(layout.directory)} (${retentionText})`,
     ...(topology === undefined ? [] : [`  etcd   ${topology} (has the topology)`]),
     `  Logs   ${pathOf(LOGS_NAME)}`,
-    ...(layout.secure ? [`  TLS    ${pathOf(CERTS_NAME)} (your commands sign in as the user admin)`] : []),
+    ...(layout.secure ? [`  TLS    ${pathOf(CERTS_NAME)} (your commands log in as the user admin)`] : []),
     '',
     background ? 'Try:' : 'Try in another terminal:',
     `  npx ringkeep put user:1 '{"name":"Ada"}'${url}`,
@@ -69,7 +69,7 @@ function formatBanner(layout: Layout, ready: ReadyCluster, background: boolean):
     "  await db.put('user:1', { name: 'Ada' });",
     "  console.log(await db.get('user:1'));",
     '',
-    ...(background ? commands : ['Ctrl-C ends it.']),
+    ...(background ? commands : ['Press Ctrl-C to stop it.']),
     '',
   ].join('\n');
 }
@@ -136,7 +136,7 @@ export class UpReporter implements ProcessReporter {
   }
 
   joined(id: string, { address, http, pid }: ReadyLine): void {
-    this.#emit('info', 'joined', { id, address, http, pid }, `${id} runs as well (pid ${pid}, ${address})`);
+    this.#emit('info', 'joined', { id, address, http, pid }, `${id} has joined (pid ${pid}, ${address})`);
   }
 
   left(id: string): void {

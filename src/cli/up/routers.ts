@@ -84,7 +84,7 @@ export class Routers {
     const move = `\`ringkeep topology move --to ${requested.topology}\``;
     if (before.every((name) => readLocation(directory, name) === undefined))
       throw invalidArgument(
-        `this cluster has its topology in ${at}: start it without --topology, and then ${move}`,
+        `this cluster has its topology in ${at}: start it without --topology, and then run ${move}`,
       );
     this.warnings.push(`--topology is ignored: the topology was moved to ${at}`);
   }

@@ -67,7 +67,9 @@ async function rebalanceAll(options: ClusterOptions): Promise<MovesSummary> {
   const summary = await moveAll(options);
   const { done, total, stuck } = summary;
   if (summary.state === 'aborted') {
-    const text = `somebody has aborted the moves when ${done} of ${total} were done; \`ringkeep rebalance\` goes on`;
+    const text =
+      `the moves were aborted when ${done} of ${total} were done; ` +
+      'run `ringkeep rebalance` to resume them';
     throw new RingkeepError('NOT_READY', text);
   }
   if (stuck.length > 0) {
@@ -96,7 +98,9 @@ async function forgetStopped(options: Target, nodes: number): Promise<void> {
 async function shrink(options: Target, before: number, nodes: number): Promise<MovesSummary> {
   const { replicationFactor } = await requestMoves(options, { order: 'MOVES_TELL' });
   if (replicationFactor > nodes) {
-    const text = `each partition is on ${replicationFactor} nodes: lower that first, by ringkeep rebalance --replication-factor`;
+    const text =
+      `each partition is on ${replicationFactor} nodes: ` +
+      `lower that first with ringkeep rebalance --replication-factor`;
     throw invalidArgument(text);
   }
   const leaving = nodeNames(before).slice(nodes);
@@ -106,7 +110,7 @@ async function shrink(options: Target, before: number, nodes: number): Promise<M
   for (const node of leaving) {
     const result = await drainNode(options, node);
     if (result.left > 0)
-      throw new RingkeepError('NOT_READY', `${formatDrainResult(node, result)} It runs on.`);
+      throw new RingkeepError('NOT_READY', `${formatDrainResult(node, result)} The node keeps running.`);
     plans.push(result.shown);
   }
   await runNodes(options, nodes);
@@ -141,7 +145,7 @@ export async function scaleTo(directory: string, nodes: number): Promise<MovesSu
 /** Adds the command `scale`. */
 export function addScaleCommand(program: Command): void {
   withDataOption(
-    withJson(program.command('scale').description('add nodes to a running `up`, or take some away')),
+    withJson(program.command('scale').description('add nodes to a running `up`, or remove some')),
   )
     .requiredOption('--nodes <n>', 'number of nodes afterwards', integerParser(1, NODES_MAX))
     .addHelpText(
@@ -157,7 +161,7 @@ export function addScaleCommand(program: Command): void {
       }
       const { nodes } = flags;
       const { nodes: before } = readRunning(directory);
-      if (!flags.json && nodes !== before) printNote(`${before} nodes to ${nodes}`);
+      if (!flags.json && nodes !== before) printNote(`scaling from ${before} nodes to ${nodes}`);
       const summary = await scaleTo(directory, nodes);
       if (!flags.json) await warnAboutDrained(targetOf(directory));
       const text = `${plural(nodes, 'node runs', 'nodes run')}, and every replica is where it belongs.`;

@@ -104,6 +104,6 @@ export function publishCredentials(directory: string, url: string, warn: (text: 
     registerLocalCluster({ url, ...files });
   } catch (error) {
     const advice = `export the variables of ${shortPath(envFile)}, or set RINGKEEP_CONFIG to a path that can be written`;
-    warn(`commands will not find the credentials by themselves (${asError(error).message}): ${advice}`);
+    warn(`commands will not find the credentials automatically (${asError(error).message}): ${advice}`);
   }
 }

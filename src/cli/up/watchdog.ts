@@ -64,7 +64,7 @@ export class Watchdog {
       throw new RingkeepError('DAMAGED', `${text}. ${again}. ${recreateAdvice(directory)}`);
     }
     if (files.length > 0 && layout.restoreFiles())
-      this.#actions.warn(`deleted from ${directory}, and made again: ${files.join(', ')}`);
+      this.#actions.warn(`deleted from ${directory}, and recreated: ${files.join(', ')}`);
     const newlyWiped = wiped.filter((name) => !this.#reported.includes(name));
     this.#reported = wiped;
     const loss = newlyWiped.length > 0 ? assessLoss(directory, names, wiped) : null;

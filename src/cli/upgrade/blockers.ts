@@ -165,7 +165,8 @@ export function controlBlockers({ noController, topology, waitingFor }: ClusterS
 }
 
 function moveBlockers({ moves, topology }: ClusterSurvey): Blocker[] {
-  if (moves === null) return [{ kind: 'moves', text: 'the controller does not tell whether replicas move' }];
+  if (moves === null)
+    return [{ kind: 'moves', text: 'the controller does not report whether replicas are moving' }];
   if (moves > 0) {
     const text = `replicas are being moved, ${moves} to go; \`ringkeep rebalance --abort\` ends that`;
     return [{ kind: 'moves', text }];
@@ -181,12 +182,14 @@ function routerBlockers({ routers, silent }: ClusterSurvey, except?: string): Bl
   const texts = routers.flatMap(({ id, answers, clientAddress, store, storeTrouble }) => {
     if (id === except) return [];
     if (!answers) return `${id} does not answer at ${clientAddress || 'any address that is known'}`;
-    return storeTrouble === '' ? [] : `${id} does not reach ${store}: ${storeTrouble}`;
+    return storeTrouble === '' ? [] : `${id} cannot reach ${store}: ${storeTrouble}`;
   });
-  return [...texts, ...silent.map((at) => `nobody answers at ${at}, which the URL names`)].map((text) => ({
-    kind: 'router',
-    text,
-  }));
+  return [...texts, ...silent.map((at) => `no process answers at ${at}, which the URL names`)].map(
+    (text) => ({
+      kind: 'router',
+      text,
+    }),
+  );
 }
 
 /** Returns all that is missing until every process is there, every partition led and every voter level. */
@@ -199,12 +202,12 @@ function nodeWarnings(topology: Topology | null, records: readonly PartitionReco
   const warnings: string[] = [];
   const has = (voters: number) => records.some((record) => record.voters.length === voters);
   if (has(1))
-    warnings.push('with replication factor 1, the partitions of a node are not served while it is away');
+    warnings.push('with replication factor 1, the partitions of a node are not served while it is down');
   if (has(2))
-    warnings.push('with replication factor 2, the partitions of a node have no quorum while it is away');
+    warnings.push('with replication factor 2, the partitions of a node have no quorum while it is down');
   const { cluster, keyspaces = [] } = topology?.acks ?? {};
   if (records.length > 0 && [cluster, ...keyspaces.map(({ ack }) => ack)].includes('ACK_ALL'))
-    warnings.push('writes at the default level `all` can end with ACK_NOT_REACHED while a node is away');
+    warnings.push('writes at the default level `all` can end with ACK_NOT_REACHED while a node is down');
   return warnings;
 }
 
@@ -245,13 +248,14 @@ function expectsManyRouters({ routers, silent, topology }: ClusterSurvey): boole
 
 function routerWarnings(survey: ClusterSurvey, router: RouterSummary, isAlone: boolean): string[] {
   if (isAlone)
-    return [`${router.id} is the only router: while it is away, routed clients wait and nothing fails over`];
+    return [`${router.id} is the only router: while it is down, routed clients wait and nothing fails over`];
   if (!router.controller) return [];
-  if (!usesEtcd(router)) return [`${router.id} has the embedded store: while it is away, nothing fails over`];
+  if (!usesEtcd(router)) return [`${router.id} has the embedded store: while it is down, nothing fails over`];
   const older = [...survey.nodes.values()].filter(({ version }) => version === null).map(({ id }) => id);
   if (older.length === 0) return [];
   return [
-    `until they are upgraded, these find only a controller that their --router names: ${sortNames(older).join(', ')}`,
+    `until they are upgraded, these nodes find the controller only if their --router lists it: ` +
+      sortNames(older).join(', '),
   ];
 }
 

@@ -36,7 +36,7 @@ const DAY_MS = 86_400_000;
 
 const PLAN_HELP = `
 Run it from the new build. It restarts nothing itself. The status is 0 if a process may be restarted now or none is left,
-1 if something is waited for, and 4 after an error. Name all routers in --url: one that is down is listed nowhere else.
+1 if you must wait, and 4 after an error. Name all routers in --url: one that is down is listed nowhere else.
 
 Examples:
   ringkeep upgrade plan
@@ -45,7 +45,8 @@ Examples:
 `;
 
 const CHECK_HELP = `
-The status is 0 for yes, 1 for no, and 4 after an error. The answer holds for one process: ask again before the next.
+The status is 0 for yes, 1 for no, and 4 after an error. The answer holds for one process:
+check again before the next.
 
 Examples:
   ringkeep upgrade check n2
@@ -84,7 +85,10 @@ function stepTable(steps: readonly Step[]): string {
 function endLines(plan: Plan): string[] {
   const { next, version, steps } = plan;
   if (next !== null)
-    return [`Restart ${next.id} now with ${version}: SIGTERM, wait for its exit, start it. Then ask again.`];
+    return [
+      `Restart ${next.id} now with ${version}: SIGTERM, wait for its exit, start it. ` +
+        `Then run this command again.`,
+    ];
   if (plan.state === 'waiting') return ['Restart nothing yet:', ...waitLines(plan)];
   const etcd =
     'If etcd is to be upgraded: one member at a time, each once `etcdctl endpoint health` finds all healthy.';
@@ -147,8 +151,8 @@ async function pollDecision<T extends StopDecision>(
 
 function withWaiting(command: Command): Command {
   return withCluster(command)
-    .option('--wait', 'return only when nothing is waited for, and tell meanwhile what is', false)
-    .option('--wait-timeout <ms>', 'the same, but for no longer than this', integerParser(1, DAY_MS))
+    .option('--wait', 'wait until nothing blocks a restart, and print the blockers meanwhile', false)
+    .option('--wait-timeout <ms>', 'like --wait, but with this timeout', integerParser(1, DAY_MS))
     .option('--single-router', 'do not wait for a second router: accept the pause without one', false);
 }
 
@@ -156,7 +160,7 @@ function withWaiting(command: Command): Command {
 export function addUpgradeCommand(program: Command, setStatus: SetStatus): void {
   const upgrade = program
     .command('upgrade')
-    .description('say which process may be restarted, and what is waited for');
+    .description('show which process may be restarted, and what blocks a restart');
   const next = new Option('--next', 'print only the id of the process to restart now, or nothing').conflicts(
     'json',
   );
@@ -171,8 +175,8 @@ export function addUpgradeCommand(program: Command, setStatus: SetStatus): void 
         printNote(line);
       if (plan.next !== null) await print(plan.next.id);
     });
-  withWaiting(upgrade.command('check').description('say whether one node or router may be stopped now'))
-    .argument('<id>', 'as `ringkeep status` names it')
+  withWaiting(upgrade.command('check').description('check whether one node or router may be stopped now'))
+    .argument('<id>', 'id of the node or router, as `ringkeep status` shows it')
     .addHelpText('after', CHECK_HELP)
     .action(async (id: string, flags: UpgradeFlags) => {
       const check = await pollDecision(flags, (survey, target) => checkStop(survey, id, target));

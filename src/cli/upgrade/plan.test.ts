@@ -203,7 +203,7 @@ describe('the order', () => {
     const survey = down('n0')(cluster(undefined, { n0: '' }));
     expect(planUpgrade(survey, TARGET)).toMatchObject({
       next: { id: 'n1' },
-      warnings: expect.arrayContaining([expect.stringMatching(/^n0 is away and has no replicas/)]),
+      warnings: expect.arrayContaining([expect.stringMatching(/^n0 is down and has no replicas/)]),
     });
     const forget = inTopology(({ nodes }) => ({
       nodes: nodes.with(3, { ...nodes[3]!, membership: 'NODE_GONE' }),
@@ -245,7 +245,7 @@ describe('what is waited for', () => {
       [`${unled}: sealing`],
     ],
     ['moves', set({ moves: 3 }), [expect.stringMatching(/being moved, 3 to go/)]],
-    ['moves that are not known', set({ moves: null }), [expect.stringMatching(/does not tell/)]],
+    ['moves that are not known', set({ moves: null }), [expect.stringMatching(/does not report/)]],
     [
       'a learner',
       firstRecord({ learners: [{ id: 'x', node: 'n4' }] }),
@@ -299,7 +299,7 @@ describe('routers', () => {
   it.each<[Partial<RouterSummary>, string[]]>([
     [{}, []],
     [{ answers: false }, ['r2 does not answer at r2:2', none]],
-    [{ storeTrouble: 'refused' }, [`r2 does not reach ${ETCD}: refused`, none]],
+    [{ storeTrouble: 'refused' }, [`r2 cannot reach ${ETCD}: refused`, none]],
     [{ store: 'ringkeep://r1:1' }, [none]],
   ])('the controller needs another one that can take over: %o', (fields, expected) => {
     expect(texts(checkStop(withRouters([TWO[0]!, router('r2', fields)]), 'r1', TARGET))).toEqual(expected);
@@ -339,7 +339,7 @@ describe('warnings', () => {
       set({ routers: [{ ...TWO[0]!, store: 'embedded' }, follower] })(cluster()),
       /^r1 has the embedded store/,
     ],
-    [upgraded(two(cluster()), 'n2'), /their --router names: n1, n3$/],
+    [upgraded(two(cluster()), 'n2'), /their --router lists it: n1, n3$/],
     [withSelfReport('n3', { protocol: 4 })(upgraded(cluster(), 'n3', 'router')), /^n3 is held at protocol 4/],
     [
       upgraded(inTopology(() => ({ acks: { cluster: 'ACK_ALL', keyspaces: [] } }))(cluster()), 'router'),

@@ -101,7 +101,9 @@ function isLater(one: string, other: string): boolean {
 function buildBlockers(steps: readonly Step[], target: Target): Blocker[] {
   const later = steps.find(({ version }) => version !== null && isLater(version, target.version));
   if (later === undefined) return [];
-  const text = `${later.id} runs ${later.version}, and this command is only ${target.version}: plan with the later one`;
+  const text =
+    `${later.id} runs ${later.version}, and this command is only ${target.version}: ` +
+    `run it from the newer build`;
   return [{ kind: 'build', text }];
 }
 
@@ -109,10 +111,10 @@ function stepWarnings(survey: ClusterSurvey, step: Step, target: Target): readon
   const { kind, id, state, protocol } = step;
   if (state === 'pending') return decideStop(survey, step, target).warnings;
   if (state === 'done' && protocol !== null && protocol < target.protocol)
-    return [`${id} is held at protocol ${protocol}: restart it without --protocol-max in the end`];
+    return [`${id} is held at protocol ${protocol}: restart it without --protocol-max as the last step`];
   if (state === 'unknown' && kind === 'node' && votingPartitions(survey, id).length === 0)
     return [
-      `${id} is away and has no replicas, so it is left out: upgrade it before it starts, or forget it`,
+      `${id} is down and has no replicas, so it is left out: upgrade it before it starts, or forget it`,
     ];
   return [];
 }

@@ -164,7 +164,7 @@ export class ClientAdmin {
     const { copies, delta = 1, ...rest } = options;
     checkCopies(copies);
     if (delta !== 'mixed' && BigInt(checkDelta(delta)) === 0n)
-      throw invalid("delta must not be 0; 'mixed' is anything");
+      throw invalid("delta must not be 0; use 'mixed' to allow any delta");
     return this.#setCopies(key, { copies, counter: true, delta: delta === 'mixed' ? 0 : delta }, rest);
   }
 

@@ -154,7 +154,7 @@ describe('update', () => {
       ),
     );
     expect(error).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'not_applied' });
-    expect(error.message).toContain('others have written');
+    expect(error.message).toContain('conflicted with another write');
     expect(await db.get('k')).toBe('theirs');
   });
 

@@ -124,7 +124,9 @@ function resolveWaitingBytesMax({
   if (operationsMax === undefined && operationBytesMax === undefined)
     return checkNumber('waitingBytesMax', waitingBytesMax, CLIENT_WAITING_BYTES_MAX, 1, 2 ** 40);
   if (waitingBytesMax === undefined) return 0;
-  throw invalid('with operationsMax or operationBytesMax nothing waits: leave them out, or waitingBytesMax');
+  throw invalid(
+    'waitingBytesMax cannot be combined with operationsMax or operationBytesMax, which disable queueing',
+  );
 }
 
 function resolveEndpoints(endpoints: unknown): string[] {
@@ -133,7 +135,7 @@ function resolveEndpoints(endpoints: unknown): string[] {
     throw invalid('endpoints must be an array of at least one HOST:PORT');
   }
   if (endpoints.some((address) => address.startsWith('ringkeeps:')))
-    throw invalid('endpoints are HOST:PORT; for TLS say `tls: true`');
+    throw invalid('endpoints must be HOST:PORT, without a scheme; for TLS, set `tls: true`');
   return parseClusterUrl(endpoints.join(',')).map(formatAddress);
 }
 
@@ -151,7 +153,8 @@ export function resolveOptions(
   checkOptionNames('connect', overrides, CONNECT_NAMES);
   if (!isUrl) checkOptionNames('connect', target, CONNECT_NAMES);
   const merged: Partial<ConnectOptions> = isUrl ? overrides : { ...target, ...overrides };
-  if (isUrl && merged.endpoints !== undefined) throw invalid('endpoints are given by the URL already');
+  if (isUrl && merged.endpoints !== undefined)
+    throw invalid('the endpoints option cannot be combined with a URL');
   const { mode = 'routed', zone = '', discover = true } = merged;
   if (mode !== 'routed' && mode !== 'direct') throw invalid('mode must be routed or direct');
   if (typeof zone !== 'string') throw invalid('zone must be a string');

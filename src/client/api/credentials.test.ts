@@ -22,13 +22,13 @@ it('takes options before the URL, and that before the environment, which plain t
 });
 
 it.each<[string, AccessOptions, RegExp]>([
-  ['ringkeep://h:1', { token: 't' }, /only by TLS/],
+  ['ringkeep://h:1', { token: 't' }, /credentials require TLS/],
   ['ringkeep://ada:correct horse@h:1', {}, /"ringkeep:\/\/\*\*\*@h:1": credentials are sent only by TLS/],
   ['ada:hunter2@h:1', {}, /"\*\*\*@h:1"/],
   ['ringkeeps://ada:hunter2?@h:1', {}, /"ringkeeps:\/\/\*\*\*@h:1"/],
-  ['ringkeeps://h:1', { tls: false }, /leave `tls: false` out/],
+  ['ringkeeps://h:1', { tls: false }, /remove `tls: false`/],
   ['ringkeeps://h:1', { token: 't', password: 'p' }, /not both/],
-  ['ringkeeps://h:1', { username: 'ada' }, /go together/],
+  ['ringkeeps://h:1', { username: 'ada' }, /must both be set/],
   ['ringkeeps://h:1', { tls: { ca: './ca.crt' } }, /not its path/],
   ['ringkeeps://h:1', { tls: { rejectUnauthorized: false } as never }, /rejectUnauthorized/],
 ])('refuses %s with %j', (url, options, cause) => {

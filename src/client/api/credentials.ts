@@ -47,7 +47,7 @@ const hasLogin = ({ token, username, password }: LoginOptions): boolean =>
 function bearerHeader(token: unknown): string {
   // As it was read from a file, with the end of its line.
   const text = typeof token === 'string' ? token.trim() : '';
-  if (!/^[!-~]+$/.test(text)) throw invalid('a token is a text without spaces');
+  if (!/^[!-~]+$/.test(text)) throw invalid('token must be printable ASCII without spaces');
   return `Bearer ${text}`;
 }
 
@@ -60,18 +60,15 @@ function authorizationOf({ token, username, password }: LoginOptions): Credentia
         return bearerHeader(await token());
       } catch (cause) {
         // A provider that is away for a moment is asked again.
-        throw new RingkeepError(
-          'UNAVAILABLE',
-          `the function has brought no token: ${String(cause)}`,
-          'not_applied',
-          { cause },
-        );
+        throw new RingkeepError('UNAVAILABLE', `the token function failed: ${String(cause)}`, 'not_applied', {
+          cause,
+        });
       }
     };
   }
   if ((token ?? username ?? password) === undefined) return undefined;
   if (token === undefined && (typeof username !== 'string' || typeof password !== 'string'))
-    throw invalid('username and password go together, as texts');
+    throw invalid('username and password must both be set, as strings');
   const authorization =
     token === undefined
       ? `Basic ${Buffer.from(`${username}:${password}`).toString('base64')}`
@@ -107,7 +104,7 @@ function createContextProvider(tls: TlsOptions, hasOtherLogin: boolean): () => S
       key: resolvePem('key', tls.key, usesEnvironmentCert),
     };
     if ((pems.cert === undefined) !== (pems.key === undefined))
-      throw invalid('a certificate and its key go together');
+      throw invalid('a client certificate and its key must both be set');
     const cacheKey = JSON.stringify(pems);
     try {
       if (cached?.cacheKey !== cacheKey)
@@ -136,9 +133,8 @@ export function credentialsOf(url: string | undefined, options: AccessOptions): 
   const { isSecure, ...urlLogin } = url === undefined ? { isSecure: false } : parseUrlAccess(url);
   const { tls = isSecure } = options;
   if (tls === false) {
-    if (isSecure) throw invalid('ringkeeps:// speaks TLS: leave `tls: false` out');
-    if (hasLogin(options))
-      throw invalid('credentials are sent only by TLS: write ringkeeps://, or say `tls: true`');
+    if (isSecure) throw invalid('ringkeeps:// requires TLS: remove `tls: false`');
+    if (hasLogin(options)) throw invalid('credentials require TLS: use ringkeeps://, or set `tls: true`');
     return null;
   }
   if (tls !== true && (tls === null || typeof tls !== 'object'))

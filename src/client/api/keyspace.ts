@@ -480,7 +480,8 @@ export class Keyspace<T = unknown> {
    */
   putEncoded(key: Key, value: Uint8Array, codec: number, options: PutOptions = NO_OPTIONS): Promise<Receipt> {
     return write(this.#context, (defaults) => {
-      if (!isIntegerIn(codec, 0, CODEC_TAG_MAX)) throw invalid(`codec tags are from 0 to ${CODEC_TAG_MAX}`);
+      if (!isIntegerIn(codec, 0, CODEC_TAG_MAX))
+        throw invalid(`a codec tag must be from 0 to ${CODEC_TAG_MAX}`);
       return putSpec(defaults, key, detachBytes(value), codec, options);
     });
   }

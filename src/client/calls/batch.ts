@@ -133,11 +133,11 @@ function encodeItems(
     bytes += batchBytes([item]);
     if (items.push(item) <= BATCH_OPERATIONS_MAX && bytes <= BATCH_BYTES_MAX) return;
     const limits = `${BATCH_OPERATIONS_MAX} operations, and ${BATCH_BYTES_MAX} bytes of keys and values`;
-    throw new RingkeepError('BATCH_TOO_LARGE', `a batch has at most ${limits}`);
+    throw new RingkeepError('BATCH_TOO_LARGE', `a batch may have at most ${limits}`);
   };
   for (const operation of operations) add(encodeItem(defaults, operation, items.length));
   const [first] = items;
-  if (first === undefined) throw invalid('a batch has at least one operation');
+  if (first === undefined) throw invalid('a batch must have at least one operation');
   if (fence !== undefined) for (const check of fenceChecks(fence, defaults.name, first.key)) add(check);
   checkKeys(items, first.key);
   if (items.filter(dependsOnValue).length > BATCH_DEPENDENT_MAX) {
@@ -165,7 +165,7 @@ function encodeItem(defaults: CallDefaults, operation: BatchOperation, index: nu
     return { key, condition, operation: 'put', put };
   }
   if (operation.type === 'delete') return { key, condition, operation: 'delete', delete: {} };
-  if (condition === null) throw invalid(`operation ${index} of the batch: a check has a condition`);
+  if (condition === null) throw invalid(`operation ${index} of the batch: a check must have a condition`);
   return { key, condition, operation: 'check', check: {} };
 }
 
@@ -174,12 +174,14 @@ function checkKeys(items: readonly BatchItem[], first: Uint8Array): void {
   const names = new Set<string>();
   for (const { key } of items) {
     if (keyText(hashTag(key)) !== tag) {
-      const text = `${keyText(first)} and ${keyText(key)} have different hash tags, so they may lie in different partitions; write the same {tag} into each key of a batch`;
+      const text =
+        `${keyText(first)} and ${keyText(key)} have different hash tags, so they may lie in different partitions; ` +
+        'write the same {tag} into each key of a batch';
       throw new RingkeepError('CROSS_PARTITION', text);
     }
     names.add(keyText(key));
   }
-  if (names.size < items.length) throw invalid('a key stands twice in the batch');
+  if (names.size < items.length) throw invalid('a key appears more than once in the batch');
 }
 
 /** Reads the answer to a batch. */

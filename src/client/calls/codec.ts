@@ -229,9 +229,9 @@ export function decodeValue(tag: number, bytes: Uint8Array): unknown {
         return packr.unpack(bytes) as unknown;
     }
   } catch (cause) {
-    throw invalid(`the stored value is not codec ${tag}`, cause);
+    throw invalid(`the stored value cannot be decoded with codec ${tag}`, cause);
   }
-  throw invalid(`the value was stored with codec ${tag}, which is not known here`);
+  throw invalid(`the value was stored with codec ${tag}, which this client does not support`);
 }
 
 /** As `decodeValue`, but returns the bytes of what it cannot decode: a watch or a history must not end at such a value. */

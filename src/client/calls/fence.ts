@@ -68,11 +68,15 @@ export function fenceChecks(fence: Fence, keyspace: string, key: Uint8Array): Ba
   if (!Number.isSafeInteger(token) || token < 1) throw invalid('ifFence must be the `fence` of a lock');
   const keys = lockKeys(fence.lock);
   if (fence.keyspace !== keyspace) {
-    throw invalid(`the lock is in keyspace "${fence.keyspace}" and guards nothing in keyspace "${keyspace}"`);
+    throw invalid(
+      `the lock is in keyspace "${fence.keyspace}" and cannot guard keys in keyspace "${keyspace}"`,
+    );
   }
   const tag = keyText(hashTag(keys.lease));
   if (keyText(hashTag(key)) !== tag) {
-    const text = `the lock guards keys with the hash tag {${tag}}, which ${keyText(key)} has not; write the same {tag} into the key and the name of the lock`;
+    const text =
+      `the lock guards keys with the hash tag {${tag}}, which ${keyText(key)} does not have; ` +
+      'write the same {tag} into the key and the name of the lock';
     throw new RingkeepError('CROSS_PARTITION', text);
   }
   return [checkItem(keys.lease, 'CONDITION_EXISTS', 0), checkItem(keys.fence, 'CONDITION_VERSION', token)];
@@ -93,7 +97,7 @@ export function toFencedBatch(
 ): OperationSpec<Receipt> {
   const { key, condition, put, delta, ttlMs } = spec;
   if (spec.unread)
-    throw invalid('add takes no ifFence, since any part of a counter may take it; increment does');
+    throw invalid('add does not support ifFence, because it may write to any sub-counter; use increment');
   const item: BatchItem =
     spec.kind === 'increment'
       ? { key, operation: 'increment', increment: { delta, ttlMs } }

@@ -76,5 +76,5 @@ export type ResultOf<R> = (reply: Reply, operation: AnsweredOperation) => R;
 /** Refuses a reply that does not fit its request. */
 export function throwUnexpectedReply(reply: Reply, { spec: { kind }, isWrite }: AnsweredOperation): never {
   const outcome = isWrite ? 'unknown' : 'not_applied';
-  throw new RingkeepError('INTERNAL', `a ${kind} was answered by a ${reply.result}`, outcome);
+  throw new RingkeepError('INTERNAL', `unexpected ${reply.result} reply to a ${kind} request`, outcome);
 }

@@ -143,5 +143,5 @@ function readToken(token: string): TokenRow[] {
   const [version, rows] = decodeToken(token);
   if (version === TOKEN_VERSION && Array.isArray(rows) && rows.length <= PARTITIONS_MAX && rows.every(isRow))
     return rows;
-  throw invalid('this is not the token of a session');
+  throw invalid('the session token is not valid');
 }

@@ -264,7 +264,7 @@ function checkRead({ read, maxStalenessMs }: ReadOptions): ReadLevelName {
   if (read !== undefined && (typeof read !== 'string' || !Object.hasOwn(READS, read)))
     throw invalid('read must be linearizable, quorum, session or stale');
   if (maxStalenessMs === undefined) return READS[read ?? 'linearizable'];
-  if (read !== 'stale') throw invalid('maxStalenessMs goes with read: stale');
+  if (read !== 'stale') throw invalid('maxStalenessMs requires read: stale');
   if (isIntegerIn(maxStalenessMs, 1, STALENESS_MS_MAX)) return READS.stale;
   throw invalid(`maxStalenessMs must be a whole number of ms, from 1 to ${STALENESS_MS_MAX}`);
 }
@@ -272,7 +272,7 @@ function checkRead({ read, maxStalenessMs }: ReadOptions): ReadLevelName {
 /** Returns the session of a call, or the fallback if none is given. */
 function checkSession(session: Session | undefined, fallback: Session): Session {
   if (session === undefined || session instanceof Session) return session ?? fallback;
-  throw invalid('session must be what db.session() returned');
+  throw invalid('session must be an object returned by db.session()');
 }
 
 /** Returns the bytes of an idempotency key, none if there is none. */
@@ -282,7 +282,7 @@ export function checkIdempotencyKey(key: string | Uint8Array | undefined): Uint8
   if (!isText && !isUint8Array(key)) throw invalid('idempotencyKey must be well-formed text or bytes');
   const bytes = isText ? Buffer.from(key) : copyBytes(key as Uint8Array);
   if (bytes.length >= 1 && bytes.length <= IDEMPOTENCY_KEY_BYTES_MAX) return bytes;
-  throw invalid(`idempotencyKey has 1 to ${IDEMPOTENCY_KEY_BYTES_MAX} bytes, not ${bytes.length}`);
+  throw invalid(`idempotencyKey must have 1 to ${IDEMPOTENCY_KEY_BYTES_MAX} bytes, not ${bytes.length}`);
 }
 
 /** Returns the signal of a call, null if it has none. */
@@ -297,7 +297,7 @@ export function checkSignal(signal: AbortSignal | undefined): AbortSignal | null
 /** Returns what is added to a counter. */
 export function checkDelta(delta: number | bigint): number | bigint {
   if (typeof delta === 'bigint' ? isInt64(delta) : Number.isSafeInteger(delta)) return delta;
-  throw invalid('delta must be an integer of 64 bits');
+  throw invalid('delta must be a signed 64-bit integer');
 }
 
 /** Returns a time to live in ms, 0 if there is none. */
@@ -322,23 +322,25 @@ export function checkCondition(options: ConditionalOptions): Condition | null {
   const exists = checkFlag('ifExists', options.ifExists);
   const conditions = Number(absent) + Number(exists) + Number(ifVersion !== undefined);
   if (conditions === 0) return null;
-  if (conditions > 1) throw invalid('ifAbsent, ifExists and ifVersion exclude each other');
+  if (conditions > 1) throw invalid('ifAbsent, ifExists and ifVersion are mutually exclusive');
   if (absent) return IF_ABSENT;
   if (exists) return IF_EXISTS;
-  if (!isIntegerIn(ifVersion!, 1)) throw invalid('ifVersion must be a version, from 1');
+  if (!isIntegerIn(ifVersion!, 1)) throw invalid('ifVersion must be a whole number of at least 1');
   return { kind: 'CONDITION_VERSION', version: ifVersion! };
 }
 
 /** Returns the bytes of a value unless they are too many. */
 export function checkSize({ cluster: { valueBytesMax } }: CallDefaults, value: Uint8Array): Uint8Array {
   if (value.length <= valueBytesMax) return value;
-  throw new RingkeepError('VALUE_TOO_LARGE', `the value has ${value.length} bytes; at most ${valueBytesMax}`);
+  throw new RingkeepError(
+    'VALUE_TOO_LARGE',
+    `the value has ${value.length} bytes; the limit is ${valueBytesMax}`,
+  );
 }
 
 /** Refuses an acknowledgement by the leader alone: the result of a write that is not blind is known when it is committed. */
 export function refuseLeaderAck(ack: Ack | null): void {
   if (ack !== 'leader') return;
-  const text =
-    'a write that depends on what is there is acknowledged at quorum or all, when its result is known';
+  const text = 'a write whose result depends on the current value requires ack: quorum or ack: all';
   throw new RingkeepError('CONDITION_UNSUPPORTED', text);
 }

@@ -152,11 +152,16 @@ export function deadlineError(
   const last = routingError ?? operation.lastError ?? connectionError;
   const attempts = operation.attempt === 1 ? '1 attempt' : `${operation.attempt} attempts`;
   if (last === null)
-    return operationError(operation, 'DEADLINE_EXCEEDED', `no answer in time, ${attempts}`, null);
+    return operationError(
+      operation,
+      'DEADLINE_EXCEEDED',
+      `timeout after ${attempts} without a response`,
+      null,
+    );
   // Nodes that name each other, or nobody, as the leader: for the caller, the partition cannot be reached.
   const code = last.code === 'NOT_LEADER' ? 'UNAVAILABLE' : last.code;
   const reason = TIMEOUT_CAUSES.has(code) ? code : 'DEADLINE_EXCEEDED';
-  return finalError(operation, reason, `time ran out after ${attempts}; last: ${last.message}`, last);
+  return finalError(operation, reason, `timeout after ${attempts}; last error: ${last.message}`, last);
 }
 
 /** The error of an operation that its caller gave up, nothing of it being in flight any more. */

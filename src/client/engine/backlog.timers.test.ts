@@ -161,6 +161,6 @@ describe('a burst', () => {
   it('does not wait where operationsMax is set', async () => {
     const { db, ends } = setUp({ operationsMax: 1_100 });
     expect(await ends(times(1_101, () => db.get('k')))).toEqual({ ok: 1_100, 'OVERLOADED not_applied': 1 });
-    expect(() => setUp({ operationsMax: 1, waitingBytesMax: 1 })).toThrow('nothing waits');
+    expect(() => setUp({ operationsMax: 1, waitingBytesMax: 1 })).toThrow('disable queueing');
   });
 });

@@ -34,7 +34,9 @@ export class ClusterInfo {
     const sameId = this.clusterId === '' || clusterId === '' || clusterId === this.clusterId;
     if (!sameId || (this.partitions !== 0 && partitions !== this.partitions)) {
       const known = `${this.clusterId} with ${this.partitions} partitions`;
-      const text = `cluster ${clusterId} with ${partitions} partitions is not the one met before, ${known}`;
+      const text =
+        `cluster ${clusterId} with ${partitions} partitions is not the cluster ` +
+        `that this client first connected to, ${known}`;
       return new RingkeepError('WRONG_CLUSTER', text);
     }
     if (this.clusterId === '') this.clusterId = clusterId;

@@ -157,7 +157,7 @@ export class DirectRoutes implements Routes {
     if (operation.partition < 0) return null;
     const pipeline = this.#nodes.get(this.#view.leaderOf(operation.partition)?.node ?? '')?.pipeline;
     if (pipeline?.state === 'open' && !pipeline.supports(operation))
-      return new RingkeepError('UNAVAILABLE', `${pipeline.address} speaks an earlier protocol`);
+      return new RingkeepError('UNAVAILABLE', `${pipeline.address} uses an older protocol version`);
     const missing = this.#view.describeMissingQuorum(operation.partition);
     return missing === '' ? null : new RingkeepError('NO_QUORUM', missing);
   }

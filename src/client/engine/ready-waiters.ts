@@ -38,7 +38,8 @@ export class ReadyWaiters {
     const due = this.#waiters.filter((waiter) => now >= waiter.deadline);
     if (due.length === 0) return;
     this.#waiters = this.#waiters.filter((waiter) => now < waiter.deadline);
-    const text = connectionError === null ? 'no answer in time' : connectionError.message;
+    const text =
+      connectionError === null ? 'timeout while connecting to the cluster' : connectionError.message;
     const error = new RingkeepError('UNAVAILABLE', text, 'not_applied', {
       cause: connectionError ?? undefined,
     });

@@ -242,13 +242,14 @@ export class OperationRunner {
     if (mustWait) {
       if (this.#backlog.bytes + weightOf(operation) <= waitingBytesMax) return null;
       return overloadedError(
-        `${this.#backlog.size} operations wait in this client, and waitingBytesMax is ${waitingBytesMax}: await some first, or raise it`,
+        `${this.#backlog.size} operations are queued in this client, and waitingBytesMax is ${waitingBytesMax}: ` +
+          'await some first, or raise the limit',
       );
     }
     const size = this.#activeCount;
     const bytes = this.#activeBytes;
     if (size === 0 || (size < operationsMax && bytes + operation.bytes <= operationBytesMax)) return null;
-    return overloadedError(`${size} operations with ${bytes} bytes are open in this client`);
+    return overloadedError(`${size} operations with ${bytes} bytes are pending in this client`);
   }
 
   /** The calls of a run have one signal. */
@@ -313,7 +314,7 @@ export class OperationRunner {
         operation.viewNode === '' &&
         operation.pipeline?.address !== leader;
       if (leader !== undefined && isAtOldLeader)
-        this.#abandonAttempt(operation, 'NOT_LEADER', 'another node leads now');
+        this.#abandonAttempt(operation, 'NOT_LEADER', 'another node is now the leader');
     }
   }
 
@@ -468,7 +469,7 @@ export class OperationRunner {
       return this.#failWith(operation, 'WRITE_LOST', text);
     }
     if (!pipeline.supports(operation)) {
-      const text = `${pipeline.address} speaks an earlier protocol, which has no such ${kind}`;
+      const text = `${pipeline.address} uses an older protocol version, which does not support this ${kind}`;
       if (operation.coalescing !== null || operation.spec.isCoalesced)
         return this.#onFailure(operation, new RingkeepError('VERSION_MISMATCH', text));
       return this.#failWith(operation, 'VERSION_MISMATCH', text);
@@ -494,7 +495,9 @@ export class OperationRunner {
       if (operation.isSpreadable) this.#hotKeys.chooseSubCounter(operation, this.#clock.now());
       return true;
     }
-    const text = `partition ${operation.partition} is not below ${this.cluster.partitions}`;
+    const text =
+      `partition ${operation.partition} does not exist: ` +
+      `the cluster has ${this.cluster.partitions} partitions`;
     this.#failWith(operation, 'INVALID_ARGUMENT', text);
     return false;
   }
@@ -576,7 +579,7 @@ export class OperationRunner {
     for (const operation of this.#inFlight) {
       if (now >= operation.deadline) this.#expire(operation);
       else if (operation.state === 'sent' && now >= operation.attemptDeadline)
-        this.#abandonAttempt(operation, 'DEADLINE_EXCEEDED', 'no answer to this attempt');
+        this.#abandonAttempt(operation, 'DEADLINE_EXCEEDED', 'this attempt timed out');
       else if (operation.state === 'parked' && now >= operation.wakeAt) this.#dispatch(operation, now);
       else if (isSlow(operation, now, this.#hedging.delayMs)) this.#hedge(operation, now);
       else if (isOverdue(operation, now)) this.#routes.suspectStaleTopology(now);

@@ -151,7 +151,7 @@ export async function clearPrefix(
     if (isUntouched || !(cause instanceof RingkeepError)) throw cause;
     throw new RingkeepError(
       cause.code,
-      `${messageWithoutCode(cause)}; keys deleted by then: ${deleted}`,
+      `${messageWithoutCode(cause)}; keys deleted so far: ${deleted}`,
       'unknown',
       {
         cause,

@@ -130,7 +130,7 @@ export class Lease<F extends Fence | null = null> {
       );
       if (applied) return this.#extend(version, sentAt);
       this.#isRowGone = true;
-      this.#markLost(new RingkeepError('DEADLINE_EXCEEDED', 'its time was over, or somebody has removed it'));
+      this.#markLost(new RingkeepError('DEADLINE_EXCEEDED', 'the lease expired or was deleted'));
     } catch (error) {
       ignoreRingkeepError(error);
       const { code, outcome } = error as RingkeepError;
@@ -142,7 +142,7 @@ export class Lease<F extends Fence | null = null> {
   }
 
   #expire(): void {
-    this.#markLost(new RingkeepError('DEADLINE_EXCEEDED', 'it could not be renewed in time'));
+    this.#markLost(new RingkeepError('DEADLINE_EXCEEDED', 'the lease could not be renewed in time'));
   }
 
   #markLost(reason: RingkeepError): void {

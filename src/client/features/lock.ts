@@ -52,7 +52,9 @@ function holderName(): string {
 }
 
 function describeExpiry(expiresAt: number | null): string {
-  return expiresAt === null ? 'and stays' : `until ${new Date(expiresAt).toISOString()} unless it is renewed`;
+  return expiresAt === null
+    ? 'with no expiry'
+    : `until ${new Date(expiresAt).toISOString()} unless it is renewed`;
 }
 
 /** The operations that claims are made of. */
@@ -156,6 +158,6 @@ export function tryLock(context: KeyspaceContext, name: Key, options: LeaseOptio
 }
 
 function assertAcquired<L>(lease: L | null): L {
-  assert(lease !== null, 'who waits has it in the end, or is told why not');
+  assert(lease !== null, 'a waiting acquire returns a lease or throws');
   return lease;
 }

@@ -61,9 +61,9 @@ export function resolveCacheOptions(options: CacheOptions): Required<CacheOption
     maxStalenessMs = STALENESS_MS_DEFAULT,
   } = options;
   if (!isIntegerIn(entriesMax, 1) || !isIntegerIn(bytesMax, 1))
-    throw invalid('entriesMax and bytesMax are whole numbers from 1');
+    throw invalid('entriesMax and bytesMax must be whole numbers of at least 1');
   if (!isIntegerIn(maxStalenessMs, STALENESS_MS_MIN))
-    throw invalid(`maxStalenessMs is a whole number from ${STALENESS_MS_MIN}`);
+    throw invalid(`maxStalenessMs must be a whole number of at least ${STALENESS_MS_MIN}`);
   return { entriesMax, bytesMax, maxStalenessMs };
 }
 

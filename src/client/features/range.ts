@@ -62,7 +62,7 @@ function minEnd(one: Uint8Array, other: Uint8Array): Uint8Array {
  */
 export function rangeOf(prefix: Key, { gt, gte, lt, lte }: RangeOptions): Range {
   if ((gt !== undefined && gte !== undefined) || (lt !== undefined && lte !== undefined))
-    throw invalid('gt and gte exclude each other, and so do lt and lte');
+    throw invalid('gt and gte are mutually exclusive, as are lt and lte');
   const begin = prefix.length === 0 ? NO_BYTES : encodeKey(prefix);
   let from = begin;
   let to = prefixEnd(begin);

@@ -77,7 +77,7 @@ export class ReadView<T = unknown> {
   async getEntry(key: Key): Promise<ScannedEntry<T> | undefined> {
     const bytes = encodeKey(key);
     if (Buffer.compare(hashTag(bytes), this.#tag) !== 0)
-      throw new RingkeepError('CROSS_PARTITION', 'the key has another hash tag than the read view');
+      throw new RingkeepError('CROSS_PARTITION', 'the key and the read view have different hash tags');
     const { rows } = await this.#read(rangeOfKey(bytes));
     return rows[0] === undefined ? undefined : toScannedEntry<T>(rows[0]);
   }

@@ -95,7 +95,7 @@ export function scanQuery(
   const { reverse = false, limit = Number.POSITIVE_INFINITY, pageBytes } = options;
   if (typeof reverse !== 'boolean') throw invalid('reverse must be true or false');
   if (limit !== Number.POSITIVE_INFINITY && !isIntegerIn(limit, 0))
-    throw invalid('limit must be a whole number from 0');
+    throw invalid('limit must be a whole number of at least 0');
   if (pageBytes !== undefined && !isIntegerIn(pageBytes, 1, SCAN_BYTES_MAX))
     throw invalid(`pageBytes must be from 1 to ${SCAN_BYTES_MAX}`);
   const timeoutMs = timeoutOf(context, options);

@@ -70,7 +70,7 @@ export async function runUpdate<T>(
     const receipt = await target.put(key, value, { ...deadline.nextOptions, ...writeOptions, ...condition });
     if (receipt.applied) return { value, receipt, calls };
     if (await deadline.pause(pauseMs(calls))) continue;
-    const text = `others have written in each of the ${calls} times that it was tried`;
+    const text = `update conflicted with another write in each of ${calls} attempts`;
     throw new RingkeepError('DEADLINE_EXCEEDED', text, 'not_applied');
   }
 }

@@ -57,8 +57,8 @@ function isRow(row: unknown): row is TokenRow {
 export function positionsOf(token: string, fingerprint: string): Map<number, Position> {
   const [version, watched, rows] = decodeToken(token);
   if (version !== TOKEN_VERSION || !Array.isArray(rows) || !rows.every(isRow))
-    throw invalid('this is not the token of a watch');
-  if (watched !== fingerprint) throw invalid('the token is of a watch of other keys, or of another cluster');
+    throw invalid('the watch token is not valid');
+  if (watched !== fingerprint) throw invalid('the watch token belongs to different keys or another cluster');
   return new Map(
     rows.map(([partition, index, skip, cursor]) => [
       partition,

@@ -84,7 +84,7 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
   constructor(context: KeyspaceContext, prefix: Key, options: WatchOptions, decode: Decode = decodeOrBytes) {
     checkOptionNames('watch', options, WATCH_NAMES);
     if (options.from !== undefined && options.snapshot === true)
-      throw invalid('from and snapshot exclude each other');
+      throw invalid('from and snapshot are mutually exclusive');
     if (options.from !== undefined && typeof options.from !== 'string')
       throw invalid('from must be the token of a watch');
     this.#context = context;
@@ -125,7 +125,7 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
     const resumed = from === undefined ? null : positionsOf(from, fingerprint);
     const watched = isEmpty(this.#range) ? [] : partitionsOf(this.#range, partitions);
     if (resumed !== null && !watched.every((partition) => resumed.has(partition)))
-      throw invalid('the token does not speak of all partitions');
+      throw invalid('the watch token does not cover all partitions');
     const feeds = await Promise.all(
       watched.map(async (partition) => {
         const start = snapshot ? { index: 0, skip: 0, cursor: NO_BYTES } : resumed?.get(partition);
@@ -170,7 +170,7 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
 
   /** Yields the changes, to one loop. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Change<T>, void, undefined> {
-    if (this.#iterating) throw invalid('a watch has one loop; make another watch');
+    if (this.#iterating) throw invalid('a watch can be iterated only once; create another watch');
     this.#iterating = true;
     try {
       yield* this.#changes(await this.#started);

@@ -70,7 +70,7 @@ function applyGrant(
   const oldRights = old?.rights ?? [];
   // To say nothing would leave a wider grant in force behind the back of who meant to end it.
   if (order === 'disallow' && !grant.rights.some((right) => oldRights.includes(right)))
-    refuse(`role ${name} has no such grant: name the keyspace and the prefix as they were allowed`);
+    refuse(`role ${name} has no such grant: specify the keyspace and prefix exactly as they were granted`);
   const rights = RIGHTS.filter((right) =>
     grant.rights.includes(right) ? order === 'allow' : oldRights.includes(right),
   );
@@ -115,7 +115,7 @@ function setRate(policy: Policy, { order: _, ...rate }: PolicyRequest<'setRate'>
 function setProvider(policy: Policy, { order: _, ...provider }: PolicyRequest<'setProvider'>): Policy {
   const others = policy.providers.filter(({ name }) => name !== provider.name);
   const duplicate = others.find(({ issuer }) => issuer === provider.issuer);
-  if (duplicate !== undefined) refuse(`provider ${duplicate.name} has that issuer`);
+  if (duplicate !== undefined) refuse(`provider ${duplicate.name} already uses that issuer`);
   return { ...policy, providers: [...others, provider] };
 }
 
@@ -123,9 +123,9 @@ function apply(policy: Policy, change: PolicyChange): Policy {
   switch (change.order) {
     case 'addUser': {
       const { name, password, roles } = change;
-      if (policy.users.some((user) => user.name === name)) refuse(`there is a user ${name} already`);
+      if (policy.users.some((user) => user.name === name)) refuse(`user ${name} already exists`);
       if (password !== null && providerOf(name) !== undefined)
-        refuse('users of a provider have no password here');
+        refuse('users of an identity provider cannot have a Ringkeep password');
       return { ...policy, users: [...policy.users, { name, password, roles: [...new Set(roles)] }] };
     }
     case 'removeUser':
@@ -146,7 +146,7 @@ function apply(policy: Policy, change: PolicyChange): Policy {
           : refuse(`user ${change.name} does not have the role ${change.role}`),
       );
     case 'addRole':
-      if (rolesNamed(policy, [change.name]).length > 0) refuse(`there is a role ${change.name} already`);
+      if (rolesNamed(policy, [change.name]).length > 0) refuse(`role ${change.name} already exists`);
       return { ...policy, roles: [...policy.roles, { name: change.name, grants: [] }] };
     case 'removeRole':
       return removeRole(policy, change.name);
@@ -195,7 +195,8 @@ export function applyChange(policy: Policy, change: PolicyChange, now: number): 
   const [before, after] = [policy, next].map((one) => Buffer.byteLength(JSON.stringify(one)));
   if (after! > POLICY_BYTES_MAX && after! > before!)
     refuse(
-      `users, roles and tokens may take ${POLICY_BYTES_MAX} bytes together: remove some, or use a provider`,
+      `users, roles and tokens are limited to ${POLICY_BYTES_MAX} bytes in total: ` +
+        'remove some, or use a provider',
     );
   return next;
 }

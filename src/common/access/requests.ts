@@ -94,7 +94,7 @@ const matching = (description: string, pattern: RegExp): FieldRule => [
   (value) => typeof value === 'string' && pattern.test(value),
 ];
 const text = (min: number, max: number): FieldRule => [
-  `a text of ${min} to ${max} bytes`,
+  `a string of ${min} to ${max} bytes`,
   (value) =>
     typeof value === 'string' &&
     !/\p{Cs}/u.test(value) &&
@@ -190,12 +190,13 @@ export function parsePolicyRequest(json: string): PolicyRequest {
   const refuse = (reason: string): never => {
     throw new RingkeepError('INVALID_ARGUMENT', reason);
   };
-  if (json.length > REQUEST_LENGTH_MAX) refuse(`an order has at most ${REQUEST_LENGTH_MAX} characters`);
+  if (json.length > REQUEST_LENGTH_MAX)
+    refuse(`the request may have at most ${REQUEST_LENGTH_MAX} characters`);
   let parsed: Record<string, unknown> = {};
   try {
     parsed = Object(JSON.parse(json));
   } catch {
-    refuse('the order is not JSON');
+    refuse('the request is not valid JSON');
   }
   const name = POLICY_REQUEST_NAMES.find((known) => known === parsed.order);
   if (name === undefined) return refuse(`order must be one of ${POLICY_REQUEST_NAMES.join(', ')}`);
@@ -203,6 +204,6 @@ export function parsePolicyRequest(json: string): PolicyRequest {
   for (const [field, [description, isValid]] of rules)
     if (!isValid(parsed[field])) refuse(`${field} must be ${description}`);
   if (Object.keys(parsed).length > rules.length + 1)
-    refuse(`${name} has no fields but ${['order', ...Object.keys(FIELD_RULES[name])].join(', ')}`);
+    refuse(`${name} accepts only the fields ${['order', ...Object.keys(FIELD_RULES[name])].join(', ')}`);
   return parsed as PolicyRequest;
 }

@@ -36,8 +36,8 @@ export function readPem(label: string, file: string): string {
   } catch (cause) {
     throw invalidFile(`cannot be read: ${(cause as NodeJS.ErrnoException).code}`, cause);
   }
-  if (!text?.includes('-----BEGIN ')) throw invalidFile('is not in PEM');
+  if (!text?.includes('-----BEGIN ')) throw invalidFile('is not in PEM format');
   if (text.includes('ENCRYPTED PRIVATE KEY-----') || text.includes('Proc-Type: 4,ENCRYPTED'))
-    throw invalidFile('has a passphrase: take it off with `openssl pkey`');
+    throw invalidFile('has a passphrase: remove it with `openssl pkey`');
   return text.replace(/^[ \t]+|[ \t\r]+$/gm, '');
 }

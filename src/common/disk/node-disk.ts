@@ -57,7 +57,7 @@ function writeAllSync(descriptor: number, contents: Uint8Array): void {
   let written = 0;
   while (written < contents.length) {
     const count = fs.writeSync(descriptor, contents, written, contents.length - written, written);
-    if (count === 0) throw new DiskError('EIO', 'write took no bytes');
+    if (count === 0) throw new DiskError('EIO', 'the write call wrote 0 bytes');
     written += count;
   }
 }
@@ -98,7 +98,7 @@ class NodeFile implements DiskFile {
       fs.writev(this.#descriptor, rest, at, (error, written) => {
         left -= error === null ? written : 0;
         if (error !== null) done(diskError(error));
-        else if (written === 0) done(new DiskError('EIO', 'write took no bytes'));
+        else if (written === 0) done(new DiskError('EIO', 'the write call wrote 0 bytes'));
         else if (left === 0) done(null);
         else attempt(at + written, remainingChunks(rest, written));
       });
@@ -110,7 +110,7 @@ class NodeFile implements DiskFile {
     try {
       for (let written = 0; written < bytes; ) {
         const count = fs.writevSync(this.#descriptor, remainingChunks(chunks, written), offset + written);
-        if (count === 0) return new DiskError('EIO', 'write took no bytes');
+        if (count === 0) return new DiskError('EIO', 'the write call wrote 0 bytes');
         written += count;
       }
       return null;

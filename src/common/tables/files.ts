@@ -62,7 +62,7 @@ export class OpenFile {
     } catch (error) {
       throw readError(this.name, error);
     }
-    throw new StoreDamage(this.name, 'it is cut short');
+    throw new StoreDamage(this.name, 'it is truncated');
   }
 
   /** The same, on another thread. */
@@ -70,7 +70,7 @@ export class OpenFile {
     return new Promise((resolve, reject) => {
       fs.read(this.#descriptor, into, 0, into.length, offset, (error, count) => {
         if (error !== null) reject(readError(this.name, error));
-        else if (count < into.length) reject(new StoreDamage(this.name, 'it is cut short'));
+        else if (count < into.length) reject(new StoreDamage(this.name, 'it is truncated'));
         else resolve(into);
       });
     });

@@ -64,7 +64,7 @@ export async function checkTable(file: OpenFile, entry: TableEntry): Promise<Tab
   const checksums = await checkDataBlocks(file, index.handles(), end);
   const digest = digestOf(checksums);
   if (digest !== (entry.digest ?? digest))
-    throw new StoreDamage(file.name, 'it has the rows of another table');
+    throw new StoreDamage(file.name, 'it contains the rows of a different table');
   return { index: index.block, filter, checksums, digest };
 }
 

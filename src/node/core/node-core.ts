@@ -252,7 +252,7 @@ export class NodeCore implements Host {
       const details = { retryAfterMs: OVERLOADED_RETRY_AFTER_MS };
       const error = new RingkeepError(
         'OVERLOADED',
-        'the node holds its maximum of requests',
+        'the node has reached its limit of open requests; retry later',
         'not_applied',
         details,
       );
@@ -273,17 +273,20 @@ export class NodeCore implements Host {
       const details = { retryAfterMs: 100 };
       return this.fail(
         handle,
-        new RingkeepError('NOT_READY', 'the node knows no topology yet', 'not_applied', details),
+        new RingkeepError('NOT_READY', 'the node has not received a topology yet', 'not_applied', details),
       );
     }
     const home = partitionFor(request, topology.partitionCount);
     const partition = request.saltIn ? request.saltIn - 1 : home;
     if (partition >= topology.partitionCount || (request.saltSet && partition === home)) {
-      const message = `partition ${partition} has nothing of that`;
+      const message = `partition ${partition} is not valid for a copy or sub-counter of this key`;
       return this.fail(handle, new RingkeepError('INVALID_ARGUMENT', message));
     }
     if (hasCrossPartitionKey(request, home, topology.partitionCount))
-      return this.fail(handle, new RingkeepError('CROSS_PARTITION', 'the keys of a run have one partition'));
+      return this.fail(
+        handle,
+        new RingkeepError('CROSS_PARTITION', 'all keys of a coalesced request must be in one partition'),
+      );
     const driver = this.replicas.drivers.get(partition);
     const { get } = request;
     this.#awake.add(partition);

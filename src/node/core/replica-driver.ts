@@ -213,7 +213,7 @@ export class ReplicaDriver {
     if (leader.boot !== host.options.boot) return;
     if (record.epoch !== meta.promiseEpoch || record.reservationId !== meta.reservationId) return;
     if (!replica.promiseDurable || replica.log.lastEpoch >= record.epoch) return;
-    this.follower.abortInstall('this replica leads now');
+    this.follower.abortInstall('this replica became the leader');
     replica.setMeta({ ...meta, ledEpoch: record.epoch });
     this.leadership = new Leadership(replica, record, this.#shared);
     replica.leading = this.leadership.leader;

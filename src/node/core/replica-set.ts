@@ -102,7 +102,7 @@ export class ReplicaSet {
     const createdIn = parseReplicaId(replica)?.incarnation;
     return createdIn === this.#host.options.incarnation
       ? null
-      : `it was made in incarnation ${createdIn} of the directory`;
+      : `it was created in incarnation ${createdIn} of the directory`;
   }
 
   #restoreDamaged(recovered: RecoveredReplica, reason: string): void {
@@ -185,7 +185,7 @@ export class ReplicaSet {
     const newId = this.#findCreatableId(record);
     if (existing !== undefined) {
       if (!existing.replica.usable && newId !== null) this.#drop(existing, 'replaced after damage');
-      else if (mayDrop(record, existing.replica)) this.#drop(existing, 'no longer named');
+      else if (mayDrop(record, existing.replica)) this.#drop(existing, 'no longer in the topology');
       else return existing.onRecord(record);
     }
     if (newId !== null) this.#create(record, newId);

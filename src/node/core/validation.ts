@@ -42,7 +42,7 @@ function invalidArgument(message: string): RingkeepError {
 /** Checks everything that can be checked without state; null when the request is well formed. */
 export function checkRequest(request: Request, valueBytesMax: number): RingkeepError | null {
   const { key, keyspace, operation } = request;
-  if (operation === undefined) return invalidArgument('a request without an operation');
+  if (operation === undefined) return invalidArgument('the request has no operation');
   if (!isNonNegativeInteger(request.id)) return invalidArgument('id out of range');
   if (operation === 'scan' || operation === 'watch') return checkRange(request);
   const problem = checkKey(key) ?? checkKeyspace(keyspace);
@@ -50,23 +50,23 @@ export function checkRequest(request: Request, valueBytesMax: number): RingkeepE
   if (operation === 'get') return checkGet(request);
   if (request.saltIn && !isSubCounterIncrement(request))
     return invalidArgument(
-      'only a get can be asked of a copy, and only an increment without a result of a sub-counter',
+      'a key copy accepts only gets, and a sub-counter only increments without a result',
     );
   if (operation === 'gets') return checkGets(request);
   if (operation === 'salt') return checkSalt(request);
   return checkWrite(request, valueBytesMax);
 }
 
-const INVALID_DELTA_MESSAGE = 'the delta is not an integer of 64 bits';
+const INVALID_DELTA_MESSAGE = 'the delta is not a 64-bit integer';
 
 function isNonNegativeInteger(number: number): boolean {
   return Number.isSafeInteger(number) && number >= 0;
 }
 
 function checkGet({ get, saltIn }: Request): RingkeepError | null {
-  if (!get) return invalidArgument('a get without its operation');
+  if (!get) return invalidArgument('the get request has no operation');
   if (saltIn && get.level !== 'READ_LINEARIZABLE')
-    return invalidArgument('copies are read at READ_LINEARIZABLE');
+    return invalidArgument('key copies must be read at READ_LINEARIZABLE');
   const isValidMark = ({ index, epoch }: SessionMark): boolean =>
     isNonNegativeInteger(index) && isNonNegativeInteger(epoch);
   if (
@@ -75,12 +75,12 @@ function checkGet({ get, saltIn }: Request): RingkeepError | null {
     get.early.every(isValidMark)
   )
     return null;
-  return invalidArgument('bad numbers in a get');
+  return invalidArgument('the get request has an invalid numeric field');
 }
 
 function checkGets({ gets }: Request): RingkeepError | null {
   if (!gets?.keys.length || gets.keys.length > COALESCED_OPERATIONS_MAX)
-    return invalidArgument(`a run has 1 to ${COALESCED_OPERATIONS_MAX} gets`);
+    return invalidArgument(`a coalesced request must have 1 to ${COALESCED_OPERATIONS_MAX} gets`);
   for (const key of gets.keys) {
     const problem = checkKey(key);
     if (problem !== null) return problem;
@@ -102,15 +102,15 @@ function isSubCounterIncrement({ operation, increment, saltSet = 0, idempotencyK
 
 function checkRange({ scan, watch, keyspace }: Request): RingkeepError | null {
   const range = scan ?? watch;
-  if (!range) return invalidArgument('a scan or a watch without its operation');
+  if (!range) return invalidArgument('the scan or watch request has no operation');
   const problem = checkKeyspace(keyspace);
   if (problem !== null) return problem;
   const { from = NO_BYTES, to = NO_BYTES } = range;
   const isTooLong = Math.max(from.length, to.length) > KEY_BYTES_MAX + 1;
   if (isTooLong || (scan?.cursor.length ?? 0) > KEY_BYTES_MAX + KEYSPACE_BYTES_MAX + 2)
-    return invalidArgument('a bound of a range is longer than any key');
+    return invalidArgument('a range bound or cursor exceeds the maximum key length');
   if (range.allKeyspaces && from.length + to.length > 0)
-    return invalidArgument('a range of keys is one of a single keyspace');
+    return invalidArgument('a key range cannot be combined with all keyspaces');
   return watch && !isNonNegativeInteger(watch.after) ? invalidArgument('indexes start at 1') : null;
 }
 
@@ -130,8 +130,8 @@ function checkWrite(request: Request, valueBytesMax: number): RingkeepError | nu
   if (!ACK_NAMES.has(request.ack)) return invalidArgument('unknown acknowledgement level');
   if (!Number.isSafeInteger(sequence) || sequence < 1) return invalidArgument('sequences start at 1');
   if (!isNonNegativeInteger(lowWater) || lowWater > sequence)
-    return invalidArgument('the low water is above the sequence');
-  if (!isNonNegativeInteger(sessionTime)) return invalidArgument('bad session time');
+    return invalidArgument('the low-water mark is above the sequence');
+  if (!isNonNegativeInteger(sessionTime)) return invalidArgument('invalid session time');
   if ((request.idempotencyKey?.length ?? 0) > IDEMPOTENCY_KEY_BYTES_MAX) {
     const text = `an idempotency key has at most ${IDEMPOTENCY_KEY_BYTES_MAX} bytes`;
     return invalidArgument(text);
@@ -149,7 +149,7 @@ function checkKeyCommand(
   const problem = checkCondition(operation, condition);
   if (problem !== null) return problem;
   if (operation === 'put') {
-    if (!put) return invalidArgument('a put without its operation');
+    if (!put) return invalidArgument('the put request has no operation');
     if (put.value.length > valueBytesMax) {
       return new RingkeepError(
         'VALUE_TOO_LARGE',
@@ -159,20 +159,20 @@ function checkKeyCommand(
     // 0: a client in another language that says nothing; read as bytes.
     if (put.codec > CODEC_TAG_MAX) return invalidArgument(`codec tags are 0 to ${CODEC_TAG_MAX}`);
     if (put.codec === CODEC_COUNTER && parseCounter(put.value) === null)
-      return invalidArgument('a counter is put as the digits of a 64-bit integer');
+      return invalidArgument('a counter value must be the digits of a 64-bit integer');
   }
   if (operation === 'increment' && !(increment && isValidDelta(increment.delta)))
     return invalidArgument(INVALID_DELTA_MESSAGE);
-  if (operation === 'touch' && !touch) return invalidArgument('a touch without its operation');
+  if (operation === 'touch' && !touch) return invalidArgument('the touch request has no operation');
   return checkTtl(put?.ttlMs ?? increment?.ttlMs ?? touch?.ttlMs ?? 0);
 }
 
 function checkBatch({ key, condition, batch }: Request, valueBytesMax: number): RingkeepError | null {
   const items = batch?.items ?? [];
   if (condition && condition.kind !== 'CONDITION_NONE') {
-    return invalidArgument('the conditions of a batch are those of its operations');
+    return invalidArgument('a batch cannot have a condition: set conditions on its operations');
   }
-  if (items.length === 0) return invalidArgument('a batch without operations');
+  if (items.length === 0) return invalidArgument('the batch has no operations');
   const bytes = batchBytes(items);
   if (items.length > BATCH_OPERATIONS_MAX || bytes > BATCH_BYTES_MAX) {
     const limits = `at most ${BATCH_OPERATIONS_MAX} operations and ${BATCH_BYTES_MAX} bytes`;
@@ -180,26 +180,27 @@ function checkBatch({ key, condition, batch }: Request, valueBytesMax: number): 
   }
   const dependentCount = items.filter(dependsOnValue).length;
   if (dependentCount > BATCH_DEPENDENT_MAX) {
-    const text = `at most ${BATCH_DEPENDENT_MAX} operations of a batch depend on values, not ${dependentCount}`;
+    const text =
+      `at most ${BATCH_DEPENDENT_MAX} operations of a batch may depend on values, ` + `not ${dependentCount}`;
     return new RingkeepError('BATCH_TOO_LARGE', text);
   }
   if (batch?.run && (dependentCount > 0 || items.length > COALESCED_OPERATIONS_MAX))
     return invalidArgument(
-      `a run has up to ${COALESCED_OPERATIONS_MAX} puts and deletes, without conditions`,
+      `a coalesced request may have up to ${COALESCED_OPERATIONS_MAX} puts and deletes, without conditions`,
     );
   const tag = asBuffer(hashTag(key));
   const names = new Set<string>();
   for (const item of items) {
-    if (item.operation === undefined) return invalidArgument('a batch with an empty operation');
+    if (item.operation === undefined) return invalidArgument('the batch contains an empty operation');
     const problem = checkKey(item.key) ?? checkItem(item, valueBytesMax);
     if (problem !== null) return problem;
     if (!batch?.run && !tag.equals(hashTag(item.key))) {
-      const text = 'the keys of a batch have one hash tag: write the same {tag} into each of them';
+      const text = 'all keys of a batch must have the same hash tag: include the same {tag} in each key';
       return new RingkeepError('CROSS_PARTITION', text);
     }
     names.add(toLatin1(item.key));
   }
-  if (names.size < items.length) return invalidArgument('a batch with a key twice');
+  if (names.size < items.length) return invalidArgument('the batch contains the same key twice');
   return null;
 }
 
@@ -207,7 +208,7 @@ function checkItem(item: BatchItem, valueBytesMax: number): RingkeepError | null
   if (item.operation !== 'check') return checkKeyCommand(item, valueBytesMax);
   if (item.condition && item.condition.kind !== 'CONDITION_NONE')
     return checkCondition('check', item.condition);
-  return invalidArgument('a check without a condition');
+  return invalidArgument('a check requires a condition');
 }
 
 function checkKey(key: Uint8Array): RingkeepError | null {
@@ -242,7 +243,7 @@ function checkCondition(
   }
   const { kind, version } = condition;
   if (operation === 'touch' && kind === 'CONDITION_ABSENT') {
-    return invalidArgument('what is absent has no time to live');
+    return invalidArgument('a touch cannot require the key to be absent');
   }
   if (kind === 'CONDITION_ABSENT' || kind === 'CONDITION_EXISTS') return null;
   if (kind !== 'CONDITION_VERSION') return invalidArgument('unknown condition');

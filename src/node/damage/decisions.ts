@@ -19,10 +19,10 @@ import { hasCompleteLog, rebuild, salvage, storedIndex } from './salvage.ts';
 
 /** What may become of a replica, as people are told. */
 export const OUTCOME_MESSAGES = {
-  replaced: 'replicas are given up and built anew from the others',
-  rebuilt: 'replicas are made anew from the WAL, no key is lost',
-  whole: 'replicas go on from the store, no key is lost',
-  lost: 'keys are lost and refused: see `ringkeep damage`',
+  replaced: 'replicas are discarded and rebuilt from the other replicas',
+  rebuilt: 'replicas are rebuilt from the WAL, no key is lost',
+  whole: 'replicas are recovered from the store, no key is lost',
+  lost: 'keys are lost and requests for them are rejected: see `ringkeep damage`',
 } as const;
 
 /** What is to become of one. */
@@ -77,7 +77,7 @@ async function findOrphanedReplicas({
     const [last] = (await store.page({ ...range, reverse: true, bytesMax: 1 })).rows;
     const generation = last === undefined ? spareGeneration(options) : generationOf(last.key);
     const meta = { ...initialMeta(ownVoter.id, generation), voters, configuration };
-    replicas.push({ partition, meta, firstIndex: 1, lastIndex: 0, epochs: [], damage: 'its log is gone' });
+    replicas.push({ partition, meta, firstIndex: 1, lastIndex: 0, epochs: [], damage: 'its log is missing' });
   }
   return replicas;
 }

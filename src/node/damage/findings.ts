@@ -28,8 +28,7 @@ export class Findings {
     expose(registry, 'ringkeep_node_damage_found_total', foundHelp, () => byLabel('kind', this.#counts), [
       'kind',
     ]);
-    const openHelp =
-      'What is left of damage: replicas being replaced, ranges of lost keys, stores set aside.';
+    const openHelp = 'Unresolved damage: replicas being replaced, ranges of lost keys, quarantined stores.';
     const counts = () => {
       const { mending, lost, setAside } = report();
       return Object.entries({ mending: mending.length, lost: lost.length, set_aside: setAside.length });

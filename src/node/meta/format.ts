@@ -92,7 +92,7 @@ export interface Format {
 }
 
 /** The end of what is said of a directory that cannot be used any more. */
-const WIPE_ADVICE = 'wipe the directory and let the node join anew';
+const WIPE_ADVICE = 'wipe the directory and let the node rejoin the cluster';
 
 function encode(fields: FormatFields): Uint8Array {
   const line = JSON.stringify(fields);
@@ -118,11 +118,11 @@ function decode(bytes: Uint8Array): FormatFields {
     throw damagedError('cannot be parsed', cause);
   }
   const { format, cluster, node, incarnation, boot, admitted, runs, logEnd } = fields;
-  if (!isCount(format)) throw damagedError('names no version');
+  if (!isCount(format)) throw damagedError('has no format version');
   if (format > FORMAT_VERSION) {
     throw new RingkeepError(
       'FORMAT_TOO_NEW',
-      `data format ${format}, this build knows up to ${FORMAT_VERSION}`,
+      `data format ${format}, this build supports up to ${FORMAT_VERSION}`,
     );
   }
   if (typeof cluster !== 'string' || typeof node !== 'string') throw damagedError('lacks cluster or node');
@@ -175,7 +175,10 @@ export function repairFormat(
   if (copy.boot < knownBoot(copy.incarnation)) return null;
   if (typeof primary !== 'string' && (primary.boot >= copy.boot || primary.node !== copy.node)) return null;
   disk.replaceSync(FORMAT_NAME, encode(copy));
-  return { file: FORMAT_NAME, problem: typeof primary === 'string' ? primary : 'it is of an earlier start' };
+  return {
+    file: FORMAT_NAME,
+    problem: typeof primary === 'string' ? primary : 'it is from an earlier start',
+  };
 }
 
 function requireCluster(found: string, wanted: string): void {

@@ -142,7 +142,7 @@ export class ControllerLinks {
     const attachment = this.#connector.attachController(address, hello, this.#events.opening(), {
       onWelcome: (welcome) => {
         if (!this.#events.acceptWelcome(welcome)) {
-          const text = `the router at ${address} leads ${welcome.clusterId}`;
+          const text = `the router at ${address} belongs to cluster ${welcome.clusterId}`;
           this.#events.onRefused(new RingkeepError('WRONG_CLUSTER', text));
           return attachment.close();
         }

@@ -44,7 +44,7 @@ export class DamageService {
     const meta = core.replicas.byPartition.get(partition)?.meta;
     if (meta === undefined || this.#directory.abandonedReplicas.has(meta.replica)) return false;
     const isOnlyReplica = isSoleVoter(meta, core.recordOf(partition));
-    const action = isOnlyReplica ? 'the node opens its directory again' : OUTCOME_MESSAGES.replaced;
+    const action = isOnlyReplica ? 'the node reopens its data directory' : OUTCOME_MESSAGES.replaced;
     this.#findings.add({
       kind: 'replica',
       file: '',
@@ -88,7 +88,7 @@ export class DamageService {
       waitedMs += TICK_MS
     ) {
       if (waitedMs >= DURABLE_TIMEOUT_MS)
-        throw new RingkeepError('UNAVAILABLE', 'the WAL has not taken it', 'unknown');
+        throw new RingkeepError('UNAVAILABLE', 'timed out writing the change to the WAL', 'unknown');
       await delay(TICK_MS);
     }
     return ranges;

@@ -47,7 +47,7 @@ export function randomId(): string {
 }
 
 function markLogEndsLost(opened: OpenedWal): OpenedWal {
-  const damage = 'it ends before what the router has heard of';
+  const damage = 'its log ends before the position last reported to the router';
   const replicas = opened.replicas.map((replica) => ({ ...replica, damage }));
   return {
     ...opened,
@@ -101,14 +101,14 @@ export class NodeDirectory {
         'format',
         formatProblem.file,
         formatProblem.problem,
-        'written anew from the other copy',
+        'rewritten from the other copy',
       );
     if (this.topology === null && disk.existsSync(TOPOLOGY_NAME))
       this.#reportDamage(
         'topology',
         TOPOLOGY_NAME,
         'it fails its checksum',
-        'written anew when a router tells the topology',
+        'rewritten when a router sends the topology',
       );
     const checkInterval = tableCheckIntervalMs === undefined ? {} : { checkIntervalMs: tableCheckIntervalMs };
     const openStore = (): Promise<NodeStore> => {
@@ -212,7 +212,7 @@ export class NodeDirectory {
     if (problem)
       this.#reportDamage('wal', 'wal', problem, inWal.length > 0 ? '' : OUTCOME_MESSAGES.replaced, inWal);
     if (unreported.size > 0)
-      this.#reportDamage('replica', '', 'found damaged before this start', '', [...unreported]);
+      this.#reportDamage('replica', '', 'marked as damaged before this start', '', [...unreported]);
     for (const { replica, outcome } of decisions)
       if (outcome === 'replaced') this.abandonedReplicas.add(replica.meta.replica);
   }

@@ -16,14 +16,11 @@ export interface NodeStats extends CoreStats {
 type MetricTable<Stats> = Readonly<Record<string, readonly [keyof Stats & string, string]>>;
 
 const NODE_METRICS: MetricTable<NodeStats> = {
-  shared_reads_total: [
-    'sharedReads',
-    'Gets that were answered by what was read for another get of the same key.',
-  ],
-  scrub_bytes_total: ['scrubbedBytes', 'Bytes of rows that scrubs have read here.'],
+  shared_reads_total: ['sharedReads', 'Gets that shared the result of another get of the same key.'],
+  scrub_bytes_total: ['scrubbedBytes', 'Bytes of rows read by scrubs on this node.'],
   replicas: ['replicas', 'Replicas on this node.'],
   leaders: ['leaders', 'Partitions led by this node.'],
-  open_requests: ['openRequests', 'Requests that wait for an answer.'],
+  open_requests: ['openRequests', 'Requests awaiting a response.'],
   wal_bytes: ['walBytes', 'Bytes in all WAL segments.'],
   wal_durable_lsn: ['durableLsn', 'Last fsynced WAL record.'],
   sessions: ['sessions', 'Open client and router sessions.'],
@@ -31,49 +28,52 @@ const NODE_METRICS: MetricTable<NodeStats> = {
   disk_full: ['diskFull', '1 while writes are refused for lack of space.'],
   move_limit_bytes_per_second: [
     'moveLimit',
-    'What moves may use now, in each direction: less than their rate while timers run late.',
+    'Current bandwidth limit for moves, per direction; below the configured rate while timers run late.',
   ],
-  hottest_key_share: ['hottestKeyShare', 'Of the operations here, the part that the hottest key has.'],
+  hottest_key_share: ['hottestKeyShare', 'Fraction of operations on this node for the hottest key.'],
   hottest_partition_share: [
     'hottestPartitionShare',
-    'Of the operations here, the part that the hottest partition has.',
+    'Fraction of operations on this node for the hottest partition.',
   ],
-  salted_keys: ['saltedKeys', 'Salted keys of the partitions led here.'],
-  key_copies: ['keyCopies', 'Copies of salted keys of others that answer reads here.'],
-  salted_writes_waiting: ['writesWaiting', 'Writes of salted keys that wait until no copy can answer.'],
-  room_for_copies: ['roomForCopies', '0 while no copies of replicas are taken for lack of space.'],
+  salted_keys: ['saltedKeys', 'Salted keys in partitions led by this node.'],
+  key_copies: ['keyCopies', 'Copies of salted keys that serve reads on this node.'],
+  salted_writes_waiting: ['writesWaiting', 'Writes to salted keys waiting for key copies to be dropped.'],
+  room_for_copies: ['roomForCopies', '0 while replica transfers are refused for lack of disk space.'],
   slowed_partitions: [
     'slowedPartitions',
-    'Partitions led here whose writers are slowed down until a replica has caught up.',
+    'Partitions led by this node whose writes are throttled until a replica has caught up.',
   ],
   controller_attached: ['controllerAttached', '1 while a router is connected.'],
   expiry_lateness_seconds: [
     'expiryLatenessMs',
-    'How far values that are due are behind their time, at the worst of the partitions led here.',
+    'Longest delay in removing expired values among the partitions led by this node.',
   ],
 };
 
 /** What is written how often, how much is on the disk, and how long writers waited. */
 const STORAGE_METRICS: MetricTable<StorageStats> = {
-  client_bytes_total: ['clientBytes', 'Keys and values of writes that took effect here.'],
+  client_bytes_total: ['clientBytes', 'Bytes of keys and values in writes applied on this node.'],
   wal_written_bytes_total: ['walBytesWritten', 'Bytes written to the WAL.'],
   table_written_bytes_total: [
     'tableBytesWritten',
-    'Bytes of tables that flushes and compactions wrote, to the MiB per level.',
+    'Table bytes written by flushes and compactions, with a precision of 1 MiB per level.',
   ],
-  batches_total: ['batches', 'Batches that the store has taken.'],
-  batch_bytes_total: ['batchBytes', 'Bytes of keys and values in these batches.'],
+  batches_total: ['batches', 'Batches written to the store.'],
+  batch_bytes_total: ['batchBytes', 'Bytes of keys and values in batches written to the store.'],
   slow_batches_total: ['slowBatches', `Batches that took over ${SLOW_BATCH_MS} ms.`],
-  slow_batch_seconds_total: ['slowBatchMs', 'Time that these took.'],
+  slow_batch_seconds_total: ['slowBatchMs', 'Total time spent on slow batches.'],
   table_bytes: ['tableBytes', 'Bytes in the tables of LevelDB.'],
-  level0_files: ['level0Files', 'Files in level 0: 8 slow writes, 12 stop them.'],
-  write_amplification: ['writeAmplification', 'Bytes written to the WAL and to tables per byte of clients.'],
-  space_amplification: ['spaceAmplification', 'Bytes in all tables per byte in those of the deepest level.'],
+  level0_files: ['level0Files', 'Files in level 0. Writes slow down at 8 files and stop at 12.'],
+  write_amplification: [
+    'writeAmplification',
+    'Bytes written to the WAL and to tables per byte written by clients.',
+  ],
+  space_amplification: ['spaceAmplification', 'Bytes in all tables per byte in the deepest level.'],
   views: ['views', 'Open read views, scrubs and outgoing snapshots.'],
   oldest_view_age_seconds: ['oldestViewMs', 'Age of the oldest open view; 0 without views.'],
   view_memory_bytes: ['viewMemoryBytes', 'Memory that is retained only for open views.'],
   view_disk_bytes: ['viewDiskBytes', 'Bytes of replaced tables that are retained only for open views.'],
-  views_revoked_total: ['revokedViews', 'Views that were ended because views retained too much.'],
+  views_revoked_total: ['revokedViews', 'Views revoked because open views retained too much old data.'],
 };
 
 function exposeAll<Stats>(registry: Registry, table: MetricTable<Stats>, read: () => Stats): void {
@@ -110,31 +110,31 @@ export class NodeMetrics {
     ]);
     this.#events = new Counter({
       name: 'ringkeep_node_events_total',
-      help: 'Events of the replicas: leaderships, snapshots, damage.',
+      help: 'Replica events: leadership changes, snapshots, damage.',
       labelNames: ['event'],
       registers,
     });
     this.#lost = new Counter({
       name: 'ringkeep_node_leader_writes_lost_total',
-      help: 'Writes acknowledged at `leader` that a failover has truncated here.',
+      help: 'Writes acknowledged at `leader` that a failover truncated on this node.',
       registers,
     });
     this.#scrubs = new Counter({
       name: 'ringkeep_node_scrubs_total',
-      help: 'Scrubs of partitions led here, by result.',
+      help: 'Scrubs of partitions led by this node, by result.',
       labelNames: ['result'],
       registers,
     });
     this.#scrubbedAt = new Gauge({
       name: 'ringkeep_node_scrub_last_timestamp_seconds',
-      help: 'When a scrub of a partition led here last had this result.',
+      help: 'Time of the last scrub with this result, of a partition led by this node.',
       labelNames: ['result'],
       registers,
     });
     expose(
       this.registry,
       'ringkeep_node_copied_bytes_total',
-      'Bytes that replicas were filled with, by this node and on it: rows of snapshots, entries of the log.',
+      'Bytes of snapshot rows and log entries that this node sent or received to fill replicas.',
       () => {
         const current = stats();
         return [

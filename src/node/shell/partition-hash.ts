@@ -45,7 +45,8 @@ export async function hashPartition(store: Store, replica: Replica): Promise<Has
     const mark = storeKey(partition, generation, TABLE_META, NO_BYTES);
     const { rows } = await readRows(view, mark, Buffer.concat([mark, Buffer.of(0)]));
     const row = rows[0];
-    if (row === undefined) throw new RingkeepError('NOT_READY', 'nothing was applied yet');
+    if (row === undefined)
+      throw new RingkeepError('NOT_READY', 'the replica has not applied any entries yet');
     const appliedIndex = decodeApplied(stripRowChecksum(NO_BYTES, row.value)).index;
     const hash = createHash('sha256');
     const range = storeRange(partition, generation, TABLE_VALUES);

@@ -83,7 +83,7 @@ export class PeerLinks {
     onSubscribe: (peer: Peer, push: PeerPush) => {
       const { nodeId, role } = peer.hello;
       if (role !== 'node' || nodeId === '' || nodeId === this.#options.nodeId) {
-        throw new RingkeepError('INVALID_ARGUMENT', 'only another node subscribes to replication');
+        throw new RingkeepError('INVALID_ARGUMENT', 'only another node may subscribe to replication');
       }
       this.#inbound.get(nodeId)?.link.retryNow();
       return this.#options.runner.sendTo(nodeId, push);

@@ -32,7 +32,12 @@ export class TopologyWatchers {
       const topology = this.#getTopology();
       if (topology === null) {
         const details = { retryAfterMs: 100 };
-        throw new RingkeepError('NOT_READY', 'the node knows no topology yet', 'not_applied', details);
+        throw new RingkeepError(
+          'NOT_READY',
+          'the node has not received a topology yet',
+          'not_applied',
+          details,
+        );
       }
       this.#watchers.add(push);
       push.send(topology);
@@ -60,7 +65,7 @@ async function scrub(runner: CoreRunner, { run, partitions }: ScrubCall): Promis
     });
   }
   const found = runner.core.scrubs.statusOf(scrubId);
-  if (found === null) throw new RingkeepError('INVALID_ARGUMENT', `this process knows of no scrub ${run}`);
+  if (found === null) throw new RingkeepError('INVALID_ARGUMENT', `scrub ${run} is unknown to this process`);
   const topology = runner.core.topology();
   return { run: scrubId, partitions: found.map((result) => addRepairStatus(result, topology)) };
 }
@@ -114,11 +119,14 @@ export function adminService(
     setAck: async () => {
       throw new RingkeepError(
         'INVALID_ARGUMENT',
-        'a node does not set defaults of the cluster: ask a router',
+        'a node cannot set cluster defaults: send the request to a router',
       );
     },
     moves: async () => {
-      throw new RingkeepError('INVALID_ARGUMENT', 'a node moves no replicas: ask a router');
+      throw new RingkeepError(
+        'INVALID_ARGUMENT',
+        'a node cannot move replicas: send the request to a router',
+      );
     },
     hot: async (_peer, limit) => buildHotReply(runner, limit),
     scrub: (_peer, request) => scrub(runner, request),

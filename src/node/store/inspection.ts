@@ -87,7 +87,7 @@ class Inspection {
     if (!this.#names.has(CHECKED_NAME)) return null;
     const checkedList = await catchDamage(this.#files.read(CHECKED_NAME).then(decodeChecked));
     return checkedList instanceof StoreDamage
-      ? this.#recordRepair(checkedList, 'written anew from the manifest')
+      ? this.#recordRepair(checkedList, 'rewritten from the manifest')
       : checkedList;
   }
 
@@ -103,7 +103,7 @@ class Inspection {
     const list = await catchDamage(this.#readManifest(checkedList));
     if (!(list instanceof StoreDamage)) return list;
     if (checkedList === null) throw list;
-    return this.#recordRepair(list, `written anew from ${CHECKED_NAME}`);
+    return this.#recordRepair(list, `rewritten from ${CHECKED_NAME}`);
   }
 
   async #readManifest(checkedList: CheckedList | null): Promise<TableList> {
@@ -111,7 +111,9 @@ class Inspection {
     const [only, another] = this.#manifestNumbers();
     if (only !== undefined && another === undefined && number !== only) {
       const damage =
-        number instanceof StoreDamage ? number : new StoreDamage(CURRENT_NAME, 'it names another manifest');
+        number instanceof StoreDamage
+          ? number
+          : new StoreDamage(CURRENT_NAME, 'it names a different manifest');
       this.#recordRepair(damage, 'written anew');
       number = only;
     }
@@ -121,7 +123,7 @@ class Inspection {
       checkedList !== null &&
       ((number - checkedList.manifest || list.end - checkedList.end) < 0 || list.log < checkedList.log);
     if (list.sequence < 0 || isBehind)
-      throw new StoreDamage(manifestName(number), 'its last records are gone');
+      throw new StoreDamage(manifestName(number), 'its last records are missing');
     const known = new Map(checkedList?.tables.map((table) => [table.number, table]));
     const withDigest = (table: TableEntry): TableEntry => ({ ...known.get(table.number), ...table });
     return { ...list, tables: list.tables.map(withDigest) };
@@ -136,7 +138,7 @@ class Inspection {
       if (this.#names.has(name) || !(await this.#files.link(tableName(table, 'kept'), name))) continue;
       this.#names.add(name);
       if (manifestList !== null && listed.has(table.number))
-        this.#recordRepair(new StoreDamage(name, 'it is missing'), 'put back from its second name');
+        this.#recordRepair(new StoreDamage(name, 'it is missing'), 'restored from its hard link');
     }
     await this.#check(list.tables);
     if (checkedList === null || checkedList.manifest !== list.manifest) return list;
@@ -147,7 +149,7 @@ class Inspection {
     if (met !== undefined && this.#damaged.size + this.#repairs.length === 0)
       this.#recordRepair(
         new StoreDamage(met.file, met.problem),
-        'went back to the tables that were checked before, which are whole',
+        'rolled back to the previously checked tables, which are intact',
       );
     return met !== undefined || this.#damaged.size > 0 ? checkedList : list;
   }
@@ -214,8 +216,7 @@ class Inspection {
     const { table, lost } =
       damage === undefined ? { table: { entry: old, bytes }, lost: [] } : repairTable(bytes, old);
     if (damage !== undefined) {
-      const action =
-        lost.length === 0 ? 'written anew with all its rows' : 'written anew without the bad blocks';
+      const action = lost.length === 0 ? 'rewritten with all its rows' : 'rewritten without the bad blocks';
       this.#recordRepair(damage, table === null ? 'dropped' : action, lost);
     }
     if (lost.length > 0) await this.#files.link(tableName(old), tableName(old, 'damaged'));

@@ -519,7 +519,7 @@ export class LevelStore implements Store {
     await this.#reader.refresh();
     const { log, manifest } = this.#reader.tables.set.list;
     if (log <= newest)
-      this.#reader.fail(new StoreDamage(manifestName(manifest), 'it does not tell of a flush'));
+      this.#reader.fail(new StoreDamage(manifestName(manifest), 'it does not record a flush'));
     this.#reader.dropRecent(sequence);
   }
 
@@ -528,7 +528,7 @@ export class LevelStore implements Store {
     const before = listLogs(this.#options);
     await this.#database.compactRange(KEY_ABOVE_ALL, KEY_ABOVE_ALL);
     const after = listLogs(this.#options);
-    if (after.size === 0) throw new DiskError('EIO', 'the store has no log any more');
+    if (after.size === 0) throw new DiskError('EIO', 'the log file of the store is missing');
     return [...before.keys()].filter((number) => after.has(number));
   }
 

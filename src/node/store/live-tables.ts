@@ -99,14 +99,14 @@ export class LiveTables {
       const { manifest, end } = this.#newest;
       const expect = async (name: string, isIntact: (bytes: Buffer) => boolean): Promise<void> => {
         if (!isIntact(await this.#files.read(name)))
-          throw new StoreDamage(name, 'it is not what was written');
+          throw new StoreDamage(name, 'its content differs from what was written');
       };
       await expect(CHECKED_NAME, (bytes) => bytes.equals(this.#saved));
       await expect(CURRENT_NAME, (bytes) => decodeCurrent(bytes) === manifest);
       let crc = 0;
       for await (const chunk of this.#files.readChunks(manifestName(manifest), end)) crc = crc32c(chunk, crc);
       if (crc !== this.#manifestCrc)
-        throw new StoreDamage(manifestName(manifest), 'it is not what was written');
+        throw new StoreDamage(manifestName(manifest), 'its content differs from what was written');
     });
   }
 

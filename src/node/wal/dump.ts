@@ -81,7 +81,7 @@ export function* dumpWal(disk: Disk, directory: string): Generator<DumpLine> {
         segment,
         offset: 0,
         length: 0,
-        reason: 'the segment is missing or is another one',
+        reason: 'the segment is missing or is not the expected one',
       };
       continue;
     }

@@ -51,7 +51,7 @@ export function encodeManifest(manifest: Manifest): Uint8Array {
 function parseManifest({ format, salt, durableLsn, segments: pairs }: Fields): Manifest | null {
   if (!isCount(format)) return null;
   if (format > MANIFEST_VERSION) {
-    const known = `this build knows up to ${MANIFEST_VERSION}`;
+    const known = `this build supports up to ${MANIFEST_VERSION}`;
     throw new RingkeepError('FORMAT_TOO_NEW', `WAL manifest format ${format}, ${known}`);
   }
   if (typeof salt !== 'string' || !/^[0-9a-f]{16}$/.test(salt) || !isCount(durableLsn)) return null;

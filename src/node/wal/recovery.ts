@@ -132,7 +132,7 @@ export function readDirectory(disk: Disk, directory: string, newSalt: () => Uint
   return {
     manifest: fallback ?? { salt: newSalt(), durableLsn: 0, segments: [] },
     numbers,
-    problem: fresh ? null : 'the manifest is lost: nothing proves that the segments are all there',
+    problem: fresh ? null : 'the manifest is lost: cannot verify that all segments are present',
   };
 }
 
@@ -296,7 +296,7 @@ function retryWithReserve(disk: Disk, directory: string, write: () => void): voi
 }
 
 function diskFullError(cause: DiskError): RingkeepError {
-  const text = 'the WAL needs room for a copy of its last segment to start';
+  const text = 'the WAL needs disk space for a copy of its last segment to start; free some space';
   return new RingkeepError('DISK_FULL', text, 'not_applied', { cause });
 }
 

@@ -292,7 +292,7 @@ export class Replay {
     if (!isNext || !log.acceptsRewrite(header.index, header.epoch)) {
       this.#markDamaged(
         state,
-        `entry ${header.index} of epoch ${header.epoch} is no copy of one in this log`,
+        `entry ${header.index} of epoch ${header.epoch} is not a copy of an entry in this log`,
       );
       return;
     }
@@ -302,7 +302,8 @@ export class Replay {
     if (epochBelow === 0) return;
     if (log.acceptsRewrite(header.index - 1, epochBelow))
       log.recordPreviousEpoch(header.index - 1, epochBelow);
-    else this.#markDamaged(state, `entry ${header.index - 1} is not of epoch ${epochBelow}, as a copy says`);
+    else
+      this.#markDamaged(state, `entry ${header.index - 1} is not of epoch ${epochBelow}, as a copy records`);
   }
 
   #applyTruncate(state: PartitionState, header: RecordHeader): void {
@@ -338,7 +339,7 @@ export class Replay {
     else if (state.damage === null) log.raiseBase(meta.baseIndex, meta.baseEpoch);
     state.isPositionUnknown = false;
     if (state.damage === null && log.lastIndex !== header.index) {
-      this.#markDamaged(state, `the log ends at ${log.lastIndex}, its META says ${header.index}`);
+      this.#markDamaged(state, `the log ends at ${log.lastIndex}, its META records ${header.index}`);
     }
   }
 
@@ -354,14 +355,14 @@ export class Replay {
       } else if (log.lastLsn !== line.lastLsn) {
         this.#markDamaged(state, this.#gapReason(state));
       } else if (state.damage === null && log.lastIndex !== line.lastIndex) {
-        this.#markDamaged(state, `the log ends at ${log.lastIndex}, a mark says ${line.lastIndex}`);
+        this.#markDamaged(state, `the log ends at ${log.lastIndex}, a mark records ${line.lastIndex}`);
       }
       this.ends.set(line.partition, line.lastIndex);
       log.lastLsn = line.lastLsn;
       state.gapsCleared = this.#gaps.length;
     }
     for (const state of this.partitions.values()) {
-      if (!listed.has(state.log.partition)) this.#markDamaged(state, 'a mark does not know it any more');
+      if (!listed.has(state.log.partition)) this.#markDamaged(state, 'a mark no longer lists it');
     }
   }
 }

@@ -72,7 +72,7 @@ export function decodeSegmentHeader(segment: Uint8Array): SegmentHeader | null {
   if (view.getUint32(0, true) !== MAGIC || view.getUint32(4, true) !== crc32c(bytes.subarray(8))) return null;
   const version = view.getUint32(8, true);
   if (version > SEGMENT_VERSION) {
-    const known = `this build knows up to ${SEGMENT_VERSION}`;
+    const known = `this build supports up to ${SEGMENT_VERSION}`;
     throw new RingkeepError('FORMAT_TOO_NEW', `WAL segment format ${version}, ${known}`);
   }
   return { number: getUint64(view, 16), baseLsn: getUint64(view, 24), salt: bytes.slice(32, 40) };

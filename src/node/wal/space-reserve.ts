@@ -79,7 +79,7 @@ export class SpaceReserve {
       const isAborted = this.#filling !== file;
       this.#filling = null;
       this.#isComplete = failure === null && !isAborted;
-      let error = isAborted ? new DiskError('ENOSPC', 'the reserve was given up') : failure;
+      let error = isAborted ? new DiskError('ENOSPC', 'the space reserve was released') : failure;
       try {
         if (failure !== null && !isAborted) this.#undoRestore(file);
       } catch (cause) {

@@ -145,7 +145,7 @@ describe('a start from summaries', () => {
     expect(machine.replica(1)).toMatchObject({ damage: null, lastIndex: 60 });
     expect(() => machine.read(1, 5)).toThrow(/damaged/);
     machine.clock.run(1_000);
-    expect(machine.damage).toEqual([`${segmentName(segment)} is not what its summary says`]);
+    expect(machine.damage).toEqual([`${segmentName(segment)} does not match its summary`]);
     machine.close();
     machine.open();
     expect(machine.replica(1)?.damage).toMatch(/payload damaged/);

@@ -136,7 +136,7 @@ export class SummaryWriter {
     } catch (error) {
       expectDiskError(error);
     }
-    if (used !== undefined) this.#host.damaged(`${segmentName(number)} is not what its summary says`);
+    if (used !== undefined) this.#host.damaged(`${segmentName(number)} does not match its summary`);
     else if (summary === null && number >= this.#intactFrom)
       this.#host.damaged(`${segmentName(number)} fails its checksums`);
     this.#next();

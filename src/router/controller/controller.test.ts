@@ -85,7 +85,7 @@ describe('a new cluster', () => {
     cluster.run(1_000);
     const { mode, waitingFor } = controller.status();
     expect(mode).toBe('fatal');
-    expect(waitingFor).toMatch(/beginnings of a new cluster, but n\d carries data of cluster /);
+    expect(waitingFor).toMatch(/a partly formed new cluster, but n\d carries data of cluster /);
     expect(cluster.store.all()).toEqual(begun);
   });
 

@@ -25,7 +25,7 @@ export function parseLocation(text: string): TopologyLocation {
   if (/^ringkeeps?:\/\//.test(text))
     return { kind: 'router', addresses: parseClusterUrl(text).map(formatAddress) };
   const forms = 'embedded, etcd://HOST:PORT[,HOST:PORT...], or ringkeep://HOST:PORT for another router';
-  throw new RingkeepError('INVALID_ARGUMENT', `the place of the topology is ${forms}`);
+  throw new RingkeepError('INVALID_ARGUMENT', `the topology location must be ${forms}`);
 }
 
 /** Writes a place so that `parsePlace` reads it back. */
@@ -51,7 +51,7 @@ export function readLocationFile(directory: string): LocationFile | null {
     const { at, storeId, option } = JSON.parse(new TextDecoder().decode(disk.readSync(LOCATION_FILE)));
     return { at: parseLocation(at), storeId: String(storeId), option: String(option) };
   } catch (cause) {
-    const text = `${LOCATION_FILE} in ${directory} cannot be read: delete it, and say with --topology where the topology is`;
+    const text = `${LOCATION_FILE} in ${directory} cannot be read: delete it and specify --topology`;
     throw new RingkeepError('DAMAGED', text, 'not_applied', { cause });
   }
 }

@@ -74,7 +74,7 @@ function checkMove(
   if (from.kind === to.kind) refuse('the topology is in another etcd: move it to `embedded` first');
   if (directory === null) refuse(`the controller, ${self.id}, has no directory for it: start it with --data`);
   if (self.address === '')
-    refuse(`other routers cannot be told where ${self.id} is: start it with --advertise HOST:PORT`);
+    refuse(`${self.id} has no address that other routers can use: start it with --advertise HOST:PORT`);
 }
 
 /** Returns why the controller must not stop now, and whether that passes within seconds as a rule; null: it may. */
@@ -154,7 +154,7 @@ export class TopologyMigration {
       if (performance.now() > until)
         throw new RingkeepError(
           'DEADLINE_EXCEEDED',
-          `the topology is moved, and goes on at ${reply.to} once etcd answers`,
+          `the topology was moved; the controller resumes at ${reply.to} once etcd responds`,
           'applied',
         );
       await delay(POLL_MS);

@@ -179,7 +179,7 @@ export class TopologySource {
       onMovedOut: (move) => {
         if (move.address === self().address && move.storeId !== this.#locationFile?.storeId) {
           const text = `etcd says that the topology was moved to this router, which does not have it`;
-          const action = `name its place with --topology, or delete ${url.prefix}/store/ to have it rebuilt`;
+          const action = `set --topology to its location, or delete ${url.prefix}/store/ to have it rebuilt`;
           throw new RingkeepError('NOT_READY', `${text}: ${action}`);
         }
         this.#leaveElection(move).catch(this.#options.onFatal);
@@ -215,7 +215,7 @@ export class TopologySource {
     try {
       writeLocationFile(this.#options.directory!, locationFile);
     } catch (cause) {
-      const error = new FailStop('where the topology is cannot be written down', cause);
+      const error = new FailStop('the location of the topology cannot be saved', cause);
       this.#options.onFatal(error);
       throw error;
     }

@@ -121,7 +121,7 @@ export class Dispatcher {
     } else if (pipeline.load >= this.#options.limits.nodeRequestsMax) {
       this.#requests.finish(
         forward,
-        overloadedReply(this.#counters, 'node', `the way to node ${pipeline.node}`),
+        overloadedReply(this.#counters, 'node', `the queue for node ${pipeline.node}`),
       );
     } else {
       if (!pipeline.ready) copyBuffers(forward);

@@ -158,7 +158,7 @@ export function isForAnyVoter({ get }: Request): boolean {
 export function overloadedReply(counters: RequestCounters, bound: Bound, subject: string): Reply {
   counters.refused[bound] += 1;
   const details = { retryAfterMs: OVERLOADED_RETRY_AFTER_MS };
-  return failureReply('OVERLOADED', 'not_applied', `${subject} holds as much as it takes`, details);
+  return failureReply('OVERLOADED', 'not_applied', `${subject} is at capacity`, details);
 }
 
 /** Returns why a request was not sent in time. `unavailable`: reasons by partition; `lane`: the way to the node that it waits for. */
@@ -178,6 +178,6 @@ export function unsentReply(
       : answer('NO_QUORUM', `partition ${partition} has no leader: ${reason}`);
   }
   return pipeline === undefined || pipeline.ready
-    ? answer('DEADLINE_EXCEEDED', `the time ran out before node ${node} took the request`)
+    ? answer('DEADLINE_EXCEEDED', `the request timed out before node ${node} accepted it`)
     : answer('UNAVAILABLE', `node ${node} cannot be reached (${pipeline.lastError})`);
 }

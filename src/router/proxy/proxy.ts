@@ -195,7 +195,7 @@ export class RequestProxy implements KeyValueHandler {
         this.#routerList.remove(connection);
         for (const forward of stream.open.values()) {
           forward.owner = null;
-          this.#dispatcher.cancel(forward, 'the caller has gone');
+          this.#dispatcher.cancel(forward, 'the caller has disconnected');
         }
         stream.open.clear();
       },
@@ -333,7 +333,7 @@ export function checkForwarded(request: Request, partitions: number): string {
     const range = request.scan ?? request.watch;
     return range && range.partition < partitions
       ? ''
-      : `a ${request.operation} names a partition below ${partitions}`;
+      : `a ${request.operation} must specify a partition below ${partitions}`;
   }
   if (isSubCounterIncrement(request) && request.saltIn! > partitions)
     return `there is no partition ${request.saltIn! - 1}`;

@@ -185,13 +185,13 @@ export class RequestPipeline {
   #send(stream: RequestStream, forward: ForwardedRequest, now: number): boolean {
     const { request } = forward;
     if (forward.deadline - now < 1) {
-      const text = `the time ran out before node ${this.node} took the request`;
+      const text = `the request timed out before node ${this.node} accepted it`;
       return this.#reject(forward, 'DEADLINE_EXCEEDED', text);
     }
     if (this.#protocol < PROTOCOL_MAX && this.#protocol < requiredProtocol(request)) {
       // A run is taken apart by its client. Anything else waits for another node to lead there.
       const isCoalesced = requiredProtocol(request) === COALESCING_PROTOCOL;
-      const text = `node ${this.node} speaks an earlier protocol, which has no such ${request.operation}`;
+      const text = `node ${this.node} uses an older protocol that does not support this ${request.operation}`;
       const { code, message } = new RingkeepError(isCoalesced ? 'VERSION_MISMATCH' : 'UNAVAILABLE', text);
       return this.#reject(forward, code, message);
     }

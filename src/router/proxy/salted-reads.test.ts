@@ -134,7 +134,7 @@ it('sends increments of sub-counters to no node that speaks an earlier protocol'
   salted.client.session.send(put(1_000, 0, sub));
   const { failure } = await salted.reply(1_000);
   expect(failure).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not_applied' });
-  expect(failure!.message).toContain('node n2 speaks an earlier protocol');
+  expect(failure!.message).toContain('node n2 uses an older protocol');
   expect(salted.counts()).toEqual([0, 0, 0]);
   salted.client.session.send(put(1_001, 0, { operation: 'increment', put: null, increment }));
   expect((await salted.reply(1_001)).result).toBe('receipt');

@@ -166,7 +166,7 @@ describe('a scrub of the cluster', () => {
     };
     for (const node of ['n1', 'n2']) cluster.answers.set(node, older);
     const told = cluster.begin();
-    const reason = 'n1 speaks an earlier protocol, without scrubs on demand';
+    const reason = 'n1 uses an older protocol that does not support on-demand scrubs';
     await until(() => told()[0]!.reason === reason);
     expect(told()[0]!.state).toBe('SCRUB_RUNNING');
     cluster.answers.delete('n2');

@@ -185,7 +185,7 @@ export class ClusterScrubs {
       const older = error.code === 'VERSION_MISMATCH';
       const forgotten = error.code === 'INVALID_ARGUMENT' || older;
       const detail = older
-        ? `${node.id} speaks an earlier protocol, without scrubs on demand`
+        ? `${node.id} uses an older protocol that does not support on-demand scrubs`
         : `${node.id} does not answer: ${error.message}`;
       for (const part of parts) {
         if (forgotten || part.assignment === null || this.#leaderOf(part) !== node.id) part.assignment = null;

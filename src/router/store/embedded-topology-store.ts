@@ -81,7 +81,7 @@ function decodeRow(key: string, row: Buffer): { revision: number; value: unknown
   }
   const version = row.readUInt8(0);
   if (version !== FORMAT) {
-    throw new RingkeepError('FORMAT_TOO_NEW', `the topology store has format ${version}, known is ${FORMAT}`);
+    throw new RingkeepError('FORMAT_TOO_NEW', `the topology store has format ${version}, expected ${FORMAT}`);
   }
   return { revision: readU64(row, 8), value: packr.unpack(row.subarray(ROW_HEAD_BYTES)) };
 }
@@ -206,7 +206,7 @@ function restore(rows: readonly (readonly [Uint8Array, Uint8Array])[]): LoadedRo
     // The checksum says that this is what `compareAndSwap` was given; `isEntry` that it was given that under
     // this key.
     const entry = { key, revision, value } as StoreEntry;
-    if (!isValidEntry(entry)) throw damagedError(`the row "${rowKey}" holds something else`);
+    if (!isValidEntry(entry)) throw damagedError(`the row "${rowKey}" holds an invalid entry`);
     entries.set(key, entry);
     const hash = rowHash(rowKey, row);
     hashes.set(key, hash);

@@ -78,7 +78,7 @@ export class EtcdKeys {
     if (format > FORMAT)
       throw new RingkeepError(
         'FORMAT_TOO_NEW',
-        `the topology in etcd has format ${format}, known is ${FORMAT}`,
+        `the topology in etcd has format ${format}, expected ${FORMAT}`,
       );
     if (format !== FORMAT || typeof storeId !== 'string' || !Number.isSafeInteger(revision))
       throw this.#damagedError(row.key);
@@ -109,10 +109,10 @@ export class EtcdKeys {
   }
 
   #damagedError(key: string): RingkeepError {
-    const action = 'delete it, and it is rebuilt from what the nodes know';
+    const action = 'delete it to have it rebuilt from the state of the nodes';
     return new RingkeepError(
       'DAMAGED',
-      `the key ${key} in etcd is not as Ringkeep has written it: ${action}`,
+      `the key ${key} in etcd is corrupt or was modified outside Ringkeep: ${action}`,
     );
   }
 }

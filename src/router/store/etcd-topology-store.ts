@@ -122,7 +122,7 @@ export class EtcdTopologyStore extends QueuedStore {
 
   /** Has every call fail that is not with etcd yet: another store writes from now on. */
   abandon(): void {
-    this.#failure ??= new RingkeepError('UNAVAILABLE', 'a later run of the controller has begun');
+    this.#failure ??= new RingkeepError('UNAVAILABLE', 'a newer controller instance has started');
   }
 
   protected override groupSize(waiting: readonly Job[]): number {

@@ -147,7 +147,7 @@ export class AccessService {
         ];
       case 'logout':
         if (!isUser(caller) || caller.tokenId === undefined)
-          throw invalid('logout ends a token of this cluster; the caller has shown none');
+          throw invalid('logout needs a token issued by this cluster; the caller sent none');
         return [{ order: 'revokeToken', id: caller.tokenId }];
       case 'login':
       case 'createToken': {
@@ -181,7 +181,7 @@ export class AccessService {
       this.#store.apply(newer ?? next);
       if (newer === null) return next;
     }
-    throw new RingkeepError('OVERLOADED', 'others change the policy all the time', 'not_applied', {
+    throw new RingkeepError('OVERLOADED', 'too many concurrent policy changes; retry', 'not_applied', {
       retryAfterMs: 200,
     });
   }

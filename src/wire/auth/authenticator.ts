@@ -36,10 +36,10 @@ const findUser = ({ users }: Policy, name: string): User | undefined =>
 function authenticateToken(policy: Policy, secret: string): AuthenticatedUser {
   const token = findToken(policy.tokens, secret);
   if (token === undefined)
-    throw new AuthenticationError('the token is not known: it is wrong, was revoked or has run out');
+    throw new AuthenticationError('the token is not known: it is wrong, was revoked or has expired');
   const { id, user: name, expiresAt } = token;
   if (expiresAt !== null && expiresAt <= Date.now())
-    throw new AuthenticationError('the token has run out', findUser(policy, name));
+    throw new AuthenticationError('the token has expired', findUser(policy, name));
   const rolesIn = (latest: Policy) =>
     latest.tokens.some((one) => one.id === id) ? findUser(latest, name)!.roles : null;
   return { kind: 'user', name, by: 'token', expiresAt, tokenId: id, rolesIn };
@@ -57,7 +57,7 @@ function authenticateCertificate(
     throw new AuthenticationError(`the caller's certificate is that of ${role} ${name}, not of a user`);
   if (findUser(policy, name) === undefined)
     throw new AuthenticationError(`the certificate's user ${name} is not known here`);
-  if (expiresAt <= Date.now()) throw new AuthenticationError("the caller's certificate has run out");
+  if (expiresAt <= Date.now()) throw new AuthenticationError("the caller's certificate has expired");
   return {
     kind: 'user',
     name,
@@ -83,7 +83,7 @@ export class Authenticator {
       throw new AuthenticationError(`credentials have at most ${AUTHORIZATION_BYTES_MAX} bytes`);
     const [, scheme, secret] = /^(bearer|basic) +(\S+)$/i.exec(authorization) ?? [];
     if (secret === undefined)
-      throw new AuthenticationError('credentials are `Bearer TOKEN` or `Basic BASE64`');
+      throw new AuthenticationError('credentials must be `Bearer TOKEN` or `Basic BASE64`');
     if (scheme!.toLowerCase() === 'basic') return this.#authenticatePassword(policy, connection.host, secret);
     return isOwnToken(secret) ? authenticateToken(policy, secret) : this.#authenticateJwt(policy, secret);
   }

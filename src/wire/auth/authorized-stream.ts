@@ -32,7 +32,7 @@ export interface AuthContext {
   rightsOf(user: AuthenticatedUser): Rights | null;
 }
 
-const REVOKED_MESSAGE = 'the credentials or rights of this connection have ended';
+const REVOKED_MESSAGE = 'the credentials or rights of this connection expired or were revoked';
 
 /** See the head of this file. */
 export class AuthorizedStream {

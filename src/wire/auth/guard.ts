@@ -47,7 +47,7 @@ function identifyMember(
   if (certificate === null)
     throw new AuthenticationError(
       certificateError === ''
-        ? `a ${claimed} must show its certificate`
+        ? `a ${claimed} must present its certificate`
         : `the caller's certificate ${certificateError}`,
     );
   const name = (claimed === 'node' ? hello!.nodeId : hello!.router?.id) || certificate.name;
@@ -105,7 +105,7 @@ export class ClusterGuard implements Guard, AuthContext {
   /** The policy that it goes by. @throws RingkeepError NOT_READY */
   get currentPolicy(): { readonly revision: number; readonly policy: Policy } {
     if (this.#currentPolicy !== null) return this.#currentPolicy;
-    const text = 'this process knows no topology yet, and so no users';
+    const text = 'this process has no topology yet, so it cannot authenticate users';
     throw new RingkeepError('NOT_READY', text, 'not_applied', { retryAfterMs: 100 });
   }
 
@@ -213,7 +213,7 @@ export class ClusterGuard implements Guard, AuthContext {
     if (caller.kind === 'anonymous') {
       // Whoever can speak plain text now must not leave a user behind for later, nor have the policy moved to an etcd of theirs.
       if (/Access$|MoveTopology$/.test(call))
-        throw new RingkeepError('TLS_FAILED', 'users and rights are changed, and moved, only by TLS');
+        throw new RingkeepError('TLS_FAILED', 'changing or moving users and rights requires TLS');
     } else if (!isUser(caller)) {
       if (!rule.members.some((kind) => kind === caller.kind))
         throw permissionDenied(`a ${caller.kind} may not call ${call}`);
@@ -222,7 +222,7 @@ export class ClusterGuard implements Guard, AuthContext {
     else {
       // The policy may have changed while the password was checked.
       const rights = this.rightsOf(caller);
-      if (rights === null) throw new AuthenticationError('the credentials have just ended');
+      if (rights === null) throw new AuthenticationError('the credentials expired or were revoked');
       if (rule.user === 'administer' && !rights.isAdmin)
         throw permissionDenied(
           `no role of user ${caller.name} gives the right administer that ${call} needs`,

@@ -7,7 +7,7 @@ export function exposeSecurity(registry: Registry, guard: ClusterGuard): void {
   expose(
     registry,
     'ringkeep_certificate_expiry_timestamp_seconds',
-    'When the certificate of this process, or its authority, runs out.',
+    'When the certificate of this process, or its CA certificate, expires.',
     () => guard.stats().expiresAt / 1_000,
   );
   expose(
@@ -19,7 +19,7 @@ export function exposeSecurity(registry: Registry, guard: ClusterGuard): void {
   expose(
     registry,
     'ringkeep_refusals_total',
-    'Calls and requests that were refused for who made them, or for their rate.',
+    'Calls and requests refused by authentication, authorization or a rate limit.',
     () => byLabel('code', guard.audit.refusals),
     ['code'],
   );

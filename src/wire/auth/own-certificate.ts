@@ -95,7 +95,8 @@ function validateCertificate(
   ];
   const identity = parseIdentity(leaf.toLegacyObject());
   if (identity?.role !== role || identity.name !== name) {
-    const description = identity === null ? 'names nobody' : `is that of ${identity.role} ${identity.name}`;
+    const description =
+      identity === null ? 'has no identity' : `is that of ${identity.role} ${identity.name}`;
     throw invalid(`${files.cert} ${description}; this process needs OU=ringkeep-${role} and CN=${name}`);
   }
   let keyMatches: boolean;
@@ -109,13 +110,14 @@ function validateCertificate(
   if (leaf.keyUsage && ![1, 2].every((use) => leaf.keyUsage.includes(`1.3.6.1.5.5.7.3.${use}`)))
     throw invalid(`${files.cert} needs the extended key usages serverAuth and clientAuth`);
   const expiresAt = chainExpiry(leaf, intermediates, parseCertificates(files.ca, pems.ca));
-  if (expiresAt === 0) throw invalid(`${files.cert} is of another authority than ${files.ca}`);
+  if (expiresAt === 0) throw invalid(`${files.cert} is not signed by the CA in ${files.ca}`);
   if (expiresAt <= Date.now())
     throw invalid(
-      `${files.cert} or its authority has run out on ${new Date(expiresAt).toISOString()}: run \`ringkeep certs renew\``,
+      `${files.cert} or its CA certificate expired on ${new Date(expiresAt).toISOString()}: ` +
+        `run \`ringkeep certs renew\``,
     );
   if (Date.parse(leaf.validFrom) > Date.now())
-    throw invalid(`${files.cert} is not valid yet: compare the clocks`);
+    throw invalid(`${files.cert} is not valid yet: check the system clocks`);
   return expiresAt;
 }
 
@@ -142,7 +144,7 @@ export class OwnCertificate {
       if (options.certs === undefined) throw error;
       const command = `ringkeep certs ${identity.role} ${identity.name}`;
       throw invalid(
-        `${messageWithoutCode(error as RingkeepError)}; \`${command}\` makes this process's certificate`,
+        `${messageWithoutCode(error as RingkeepError)}; \`${command}\` creates this process's certificate`,
         error,
       );
     }
@@ -177,7 +179,7 @@ export class OwnCertificate {
   #read(): CertificateFiles {
     const { ca, cert, key } = this.#files;
     return {
-      ca: readPem('the authority', ca),
+      ca: readPem('the CA certificate', ca),
       cert: readPem('the certificate', cert),
       key: readPem('the key', key),
     };

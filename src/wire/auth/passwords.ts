@@ -98,7 +98,7 @@ export class PasswordHasher {
   /** @throws RingkeepError OVERLOADED */
   #enqueue<T>(work: () => Promise<T>): Promise<T> {
     if (this.#waiting >= WAITING_MAX)
-      throw new RingkeepError('OVERLOADED', 'many passwords wait to be checked', 'not_applied', {
+      throw new RingkeepError('OVERLOADED', 'too many password checks are queued', 'not_applied', {
         retryAfterMs: 500,
       });
     this.#waiting += 1;

@@ -35,10 +35,11 @@ function errorOf(
         `the token's algorithm is not allowed: provider ${name} signs with ${algorithms.join(', ')}`,
       );
     case 'ERR_JWT_EXPIRED':
-      return unauthenticated('the token has run out');
+      return unauthenticated('the token has expired');
     case 'ERR_JWT_CLAIM_VALIDATION_FAILED':
       if (error.claim === 'aud') return unauthenticated(`the token's audience is not ${audience}`);
-      if (error.claim === 'nbf') return unauthenticated('the token is not valid yet: compare the clocks');
+      if (error.claim === 'nbf')
+        return unauthenticated('the token is not valid yet: check the system clocks');
       return unauthenticated(`the token's claim ${error.claim} is missing or wrong`);
     case 'ERR_JWS_SIGNATURE_VERIFICATION_FAILED':
       return unauthenticated("the token's signature is wrong");
@@ -65,7 +66,7 @@ export class JwtVerifier {
       throw unauthenticated('the token is neither one of this cluster nor a JSON Web Token');
     }
     const provider = providers.find((known) => known.issuer === issuer);
-    if (provider === undefined) throw unauthenticated("the token's issuer is no provider of this cluster");
+    if (provider === undefined) throw unauthenticated("the token's issuer is not a provider of this cluster");
     const { name, jwksUrl, audience, algorithms, clockSkewSeconds, userClaim, groupsClaim } = provider;
     const getKey: JWTVerifyGetKey = async (...args) => {
       try {

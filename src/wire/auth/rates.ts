@@ -20,7 +20,7 @@ export class RateLimiter {
   #queuedUntil = 0;
 
   constructor(subject: string, unit: 'requests' | 'bytes', perSecond: number, now: number) {
-    this.#message = `${subject} may take ${perSecond} ${unit} a second`;
+    this.#message = `${subject} is limited to ${perSecond} ${unit} per second`;
     this.#bucket = new TokenBucket(perSecond, perSecond, now);
     this.countsBytes = unit === 'bytes';
   }

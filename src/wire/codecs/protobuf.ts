@@ -236,7 +236,7 @@ export class ProtoReader {
   next(): number {
     if (this.#at >= this.#end) return 0;
     const tag = this.#varint();
-    if (tag >= 2 ** 32 || tag < 8) throw malformedError('a field number');
+    if (tag >= 2 ** 32 || tag < 8) throw malformedError('an invalid field number');
     this.#wireType = tag % 8;
     return (tag - this.#wireType) / 8;
   }
@@ -343,11 +343,11 @@ export class ProtoReader {
     else if (this.#wireType === FIXED64) this.#advance(8);
     else if (this.#wireType === LENGTH_DELIMITED) this.#advance(this.#varint());
     else if (this.#wireType === FIXED32) this.#advance(4);
-    else throw malformedError('a group');
+    else throw malformedError('an unsupported group field');
   }
 
   #expect(wireType: number): void {
-    if (this.#wireType !== wireType) throw malformedError('a wire type');
+    if (this.#wireType !== wireType) throw malformedError('an unexpected wire type');
   }
 
   #byte(): number {
@@ -371,7 +371,7 @@ export class ProtoReader {
       }
       scale *= 128;
     }
-    throw malformedError('an endless number');
+    throw malformedError('an unterminated number');
   }
 
   #skipVarint(): void {

@@ -48,7 +48,8 @@ export function parseAddress(text: string, options: { readonly listen?: boolean 
   if (host.includes(':')) throw invalid(text, 'write an IPv6 address in brackets, [::1]:7400');
   if (host === '') throw invalid(text, 'the host is missing');
   const numeric = /^[\d.]+$/.test(host);
-  if (numeric ? !isIPv4(host) : !HOST_NAME.test(host)) throw invalid(text, 'this is no host name or address');
+  if (numeric ? !isIPv4(host) : !HOST_NAME.test(host))
+    throw invalid(text, 'the host is not a valid name or address');
   return { host, port: parsePort(text, text.slice(colon + 1), lowest) };
 }
 
@@ -132,7 +133,9 @@ export function isLoopback(host: string): boolean {
 export function listenError(address: Address, code: string | undefined, cause: unknown): RingkeepError {
   const hostPort = formatAddress(address);
   return code === 'EADDRINUSE'
-    ? new RingkeepError('ADDRESS_IN_USE', `${hostPort} is taken by another process`, 'not_applied', { cause })
+    ? new RingkeepError('ADDRESS_IN_USE', `${hostPort} is in use by another process`, 'not_applied', {
+        cause,
+      })
     : new RingkeepError('INVALID_ARGUMENT', `cannot listen on ${hostPort} (${code})`, 'not_applied', {
         cause,
       });

@@ -37,7 +37,7 @@ describe('checkOwnAddresses', () => {
   });
 
   it('wants an advertised address of who listens on a wildcard, if others are told', () => {
-    expect(refusal(everywhere)).toContain('say --advertise HOST:PORT');
+    expect(refusal(everywhere)).toContain('set --advertise HOST:PORT');
     expect(refusal({ listen: '[::]:0', insecure: true })).toContain('--listen [::]:0 is a wildcard');
     expect(refusal(everywhere, false)).toBe('');
   });

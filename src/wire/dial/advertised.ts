@@ -44,7 +44,7 @@ export function isExposed(own: OwnAddresses): boolean {
 
 function checkAdvertised(option: string, address: string): void {
   if (!isWildcard(parseAddress(address).host)) return;
-  const text = `${option} ${address}: nobody can connect to a wildcard; name an address that others reach`;
+  const text = `${option} ${address}: cannot connect to a wildcard; specify an address that others can reach`;
   throw new RingkeepError('INVALID_ARGUMENT', text);
 }
 
@@ -62,7 +62,7 @@ export function checkOwnAddresses(own: OwnAddresses, advertisesListen: boolean):
     own.advertise === undefined &&
     isWildcard(parseAddress(own.listen, { listen: true }).host)
   ) {
-    const text = `--listen ${own.listen} is a wildcard, to which nobody can connect; say --advertise HOST:PORT`;
+    const text = `--listen ${own.listen} is a wildcard that others cannot reach; set --advertise HOST:PORT`;
     throw new RingkeepError('INVALID_ARGUMENT', `${text}, by which nodes and routers reach this process`);
   }
 }

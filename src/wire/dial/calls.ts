@@ -149,10 +149,10 @@ export class FramedCall<Name extends StreamName> implements Call<Name> {
     const consumed = Math.min(count, PREFACE_BYTES - this.#prefaceReceived.length);
     this.#prefaceReceived += chunk.toString('latin1', 0, consumed);
     if (!preface.startsWith(this.#prefaceReceived))
-      this.#fail(unavailableError('the other side knows no frames'));
+      this.#fail(unavailableError('the other side does not support framed streams'));
     else if (this.#prefaceReceived === preface) {
       const timeoutMs = KEEPALIVE_MS + KEEPALIVE_TIMEOUT_MS;
-      const onTimeout = () => this.#fail(unavailableError(`no sign of life for ${timeoutMs} ms`));
+      const onTimeout = () => this.#fail(unavailableError(`timeout: nothing received for ${timeoutMs} ms`));
       const shouldPing = (sinceSendMs: number, sinceReceiveMs: number) =>
         sinceReceiveMs > KEEPALIVE_MS || sinceSendMs >= SERVER_KEEPALIVE_MS / 2;
       this.#keepalive = new Keepalive(this.#socket, { timeoutMs, onTimeout, shouldPing });

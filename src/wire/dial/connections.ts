@@ -277,7 +277,8 @@ function adminCaller(credentials: Credentials | null): AdminCaller {
 /** A function that brings tokens may never answer. */
 function withTokenTimeout(timeoutMs: number, pendingHello: Promise<Hello>): Promise<Hello> {
   return new Promise((resolve, reject) => {
-    const onTimeout = () => reject(new RingkeepError('UNAVAILABLE', `no token came within ${timeoutMs} ms`));
+    const onTimeout = () =>
+      reject(new RingkeepError('UNAVAILABLE', `no token was provided within ${timeoutMs} ms`));
     const timer = setTimeout(onTimeout, timeoutMs);
     pendingHello.then(resolve, reject).finally(() => clearTimeout(timer));
   });

@@ -28,7 +28,7 @@ export function assertListenAllowed(address: Address, insecure: boolean): void {
   throw new RingkeepError(
     'INSECURE_LISTEN',
     `${formatAddress(address)} can be reached from other machines and the connection is not encrypted; ` +
-      'name certificates with --certs, listen on 127.0.0.1, or say --insecure if the network is trusted',
+      'enable TLS with --certs, listen on 127.0.0.1, or use --insecure if the network is trusted',
   );
 }
 

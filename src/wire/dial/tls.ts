@@ -56,10 +56,10 @@ const UNTRUSTED_CA = /UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|SELF_SIGNED|CERT_SIGNAT
 
 /** Says what is wrong with a certificate that OpenSSL has refused with `code`; undefined: the code is not about a certificate. */
 export function describeCertificateError(code: string): string | undefined {
-  if (code === 'CERT_HAS_EXPIRED') return 'has run out';
-  if (code === 'CERT_NOT_YET_VALID') return 'is not valid yet: compare the clocks';
-  if (code === 'INVALID_PURPOSE') return 'was made for another purpose';
-  return UNTRUSTED_CA.test(code) ? 'is of another authority' : undefined;
+  if (code === 'CERT_HAS_EXPIRED') return 'has expired';
+  if (code === 'CERT_NOT_YET_VALID') return 'is not valid yet: check the system clocks';
+  if (code === 'INVALID_PURPOSE') return 'was issued for another purpose';
+  return UNTRUSTED_CA.test(code) ? 'is signed by an untrusted CA' : undefined;
 }
 
 /** Nodes and routers know each other by role and name, wherever they meet; clients go by the host as well. */
@@ -115,12 +115,14 @@ export function handshakeFailure(address: string, cause: NodeJS.ErrnoException):
   const tlsError = (text: string) => new RingkeepError('TLS_FAILED', text, 'not_applied', { cause });
   const problem = describeCertificateError(code);
   if (problem !== undefined) {
-    const hint = UNTRUSTED_CA.test(code) ? ": name the cluster's ca.crt" : '';
+    const hint = UNTRUSTED_CA.test(code) ? ": specify the cluster's ca.crt" : '';
     return tlsError(`the certificate at ${address} ${problem}${hint}`);
   }
   if (NOT_TLS.test(code))
     return tlsError(`${address} speaks plain text, not TLS: an open cluster's URL begins with ringkeep://`);
   if (/PROTOCOL_VERSION|UNSUPPORTED_PROTOCOL/.test(code))
     return tlsError(`${address} and this process have no version of TLS in common`);
-  return /^ERR_(SSL|TLS)_|CERT/.test(code) ? tlsError(`no TLS with ${address}: ${code}`) : null;
+  return /^ERR_(SSL|TLS)_|CERT/.test(code)
+    ? tlsError(`the TLS handshake with ${address} failed: ${code}`)
+    : null;
 }

@@ -115,7 +115,7 @@ export class EtcdClient {
     const member = await selection;
     const send = async (token: string): Promise<Response> => {
       if (!this.#members.has(member))
-        throw new RingkeepError('UNAVAILABLE', `etcd at ${member.address} was given up`);
+        throw new RingkeepError('UNAVAILABLE', `the request to etcd at ${member.address} was abandoned`);
       return member.call<Response>(name, request, token, Date.now() + timeoutMs);
     };
     try {

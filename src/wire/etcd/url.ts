@@ -23,7 +23,7 @@ export function isEtcdUrl(text: string): boolean {
 export function parseEtcdUrl(text: string): EtcdUrl {
   const invalid = (reason: string) => new RingkeepError('INVALID_ARGUMENT', `the URL of etcd: ${reason}`);
   if (text.includes('@'))
-    throw invalid('a user does not go into it; say --etcd-user and set RINGKEEP_ETCD_PASSWORD');
+    throw invalid('it must not contain a user; use --etcd-user and set RINGKEEP_ETCD_PASSWORD');
   const [, secure, members = '', path = ''] = ETCD_URL.exec(text) ?? [];
   if (members === '') throw invalid('write etcd://HOST:PORT[,HOST:PORT...][/PREFIX]');
   const prefix = path.replace(/\/+$/, '') || PREFIX_DEFAULT;

@@ -43,7 +43,7 @@ export const ADMIN_CALLS = {
   /** Begins a scrub, or asks how one stands; resolves at once with what is known. INVALID_ARGUMENT for a run that is not known. */
   scrub: { since: SCRUB_PROTOCOL },
   /** Has the controller move the topology to another store; resolves once it is there. */
-  moveTopology: { ifUnhandled: 'a node keeps no topology store: ask a router' },
+  moveTopology: { ifUnhandled: 'a node has no topology store: send the request to a router' },
   /** Gives an order about users and rights, as JSON; resolves with its answer. */
   access: { field: 'order', isSecret: true, ifUnhandled: 'only the routers of a secure cluster know users' },
   /** Has the controller store a policy; resolves once that is durable, or with the later one that is there. */

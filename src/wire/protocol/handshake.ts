@@ -46,7 +46,7 @@ function checkShape(hello: Hello): void {
     throw new RingkeepError('INVALID_ARGUMENT', `hello: a client id has ${CLIENT_ID_BYTES} bytes or none`);
   }
   if (hello.role === 'node' && hello.nodeId === '') {
-    throw new RingkeepError('INVALID_ARGUMENT', 'hello: a node must say its id');
+    throw new RingkeepError('INVALID_ARGUMENT', 'hello: a node must send its id');
   }
   if (hello.router && JSON.stringify(hello.router).length > ROUTER_RECORD_LENGTH_MAX)
     throw new RingkeepError('INVALID_ARGUMENT', 'hello: the record of the router is too long');

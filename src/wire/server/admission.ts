@@ -146,7 +146,7 @@ export class StreamAdmission {
     if (this.mayStart(request, now)) return '';
     const waiting = this.#load.waitingBytes - this.#accountedWaiting + this.#waitingBytes;
     const full = waiting + sizeOfRequest(request) > this.#limits.serverWaitingBytesMax;
-    return full ? 'too many requests wait for their turn' : '';
+    return full ? 'too many requests are queued' : '';
   }
 
   /** What is told instead of a reply that is too long, or that the client does not read; null: the reply itself. */

@@ -88,7 +88,7 @@ export function serveWatch(
       if (stream.ended || stream.outbox.push(redactPolicyFor(peer, topology))) return;
       // What is queued would not be read either.
       stream.outbox.close();
-      stream.fail(overloaded('the watcher does not read'));
+      stream.fail(overloaded('the watcher is not reading its updates'));
     };
   stream.acceptReader((peer) => handler.onWatch(peer, Object.assign(stream, { send: sendTo(peer) })));
   return stream;

@@ -223,7 +223,8 @@ class ListeningServer implements WireServer {
       throw new RingkeepError('SHUTTING_DOWN', 'the process is stopping', 'not_applied', { retryAfterMs });
     }
     const max = this.#context.limits[kind === 'streams' ? 'streamsMax' : 'unaryMax'];
-    if (this.#slots[kind] >= max && !isMember) throw overloaded(`the server has as many ${kind} as it takes`);
+    if (this.#slots[kind] >= max && !isMember)
+      throw overloaded(`the server has reached its limit of ${kind}`);
     this.#slots[kind] += 1;
     return () => {
       this.#slots[kind] -= 1;

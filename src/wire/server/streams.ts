@@ -93,13 +93,16 @@ export class ServerStream<Item, Message, Sink extends EndSink = EndSink> impleme
   read<Received>(onMessage: (message: Received) => void, onHalfClose: () => void): void {
     if (this.#ended) return;
     this.#helloTimer = setTimeout(() => {
-      this.fail(new RingkeepError('DEADLINE_EXCEEDED', 'no hello came'));
+      this.fail(new RingkeepError('DEADLINE_EXCEEDED', 'timeout while waiting for the hello message'));
     }, this.#context.limits.helloTimeoutMs);
     const onData = (message: Received): void => {
       if (this.#ended) return;
       if (this.#held === null) onMessage(message);
       else if (this.#options.gate !== undefined) this.#held.push(() => onData(message));
-      else this.fail(new RingkeepError('INVALID_ARGUMENT', 'a message before the welcome'));
+      else
+        this.fail(
+          new RingkeepError('INVALID_ARGUMENT', 'a message arrived before the handshake was complete'),
+        );
     };
     const onEnd = (): void => {
       if (this.#held !== null) this.#held.push(onEnd);

@@ -19,7 +19,7 @@ function readConnectionInfo(socket: TLSSocket): ConnectionInfo {
   }
   const identity = parseIdentity(peerCertificate);
   if (identity === null)
-    return { ...base, certificateError: 'names nobody: it needs OU=ringkeep-ROLE and CN=NAME' };
+    return { ...base, certificateError: 'has no identity: it needs OU=ringkeep-ROLE and CN=NAME' };
   return {
     ...base,
     certificate: { ...identity, expiresAt: Date.parse(peerCertificate.valid_to) },

@@ -175,7 +175,9 @@ class SingleRequestStream {
   cancel(): void {
     if (this.#finished) return;
     this.#sink?.onCancels([1]);
-    this.#finish(toFailure(new RingkeepError('CANCELLED', 'the caller has gone', 'unknown')));
+    this.#finish(
+      toFailure(new RingkeepError('CANCELLED', 'the caller cancelled the call or disconnected', 'unknown')),
+    );
   }
 
   #finish(reply: Reply | Failure): void {
@@ -284,7 +286,10 @@ export class UnaryMethods {
       if ('code' in reply) return fail(reply);
       const response = kind === 'get' ? reply.value : reply.receipt;
       if (response) return respond(response);
-      fail(reply.failure ?? toFailure(new RingkeepError('INTERNAL', 'a reply of another kind', 'unknown')));
+      fail(
+        reply.failure ??
+          toFailure(new RingkeepError('INTERNAL', 'the reply does not match the operation', 'unknown')),
+      );
     };
     let current: SingleRequestStream | undefined;
     const attempt = (request: Request): void => {
@@ -335,7 +340,8 @@ export class UnaryMethods {
       const refuse = (error: RingkeepError): void => fail(toFailure(error));
       const orFail = (run: () => void): void => runOrRefuse(run, refuse);
       const onAdmitted = (caller: Caller | undefined): void => {
-        if (call.cancelled) throw new RingkeepError('CANCELLED', 'the caller has gone');
+        if (call.cancelled)
+          throw new RingkeepError('CANCELLED', 'the caller cancelled the call or disconnected');
         serve(call, this.#peerOf(call, caller), { respond, fail, orFail });
       };
       orFail(() => {

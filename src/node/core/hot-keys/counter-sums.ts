@@ -85,14 +85,15 @@ export class CounterSums {
   add(handle: RequestHandle, key: Uint8Array, set: SubCounterSet, weak: boolean, done: SumCallback): void {
     if (!weak && set.counter.delta === 0n) {
       const message =
-        'the sub-counters of this key take increments of any size, so that no sum of them is linearizable: read it at `session`, or unsalt it';
+        'the sub-counters of this key accept increments of any size, so their sum is not linearizable: ' +
+        'read the key at `session`, or unsalt it';
       return this.#replica.refuse(handle, 'COUNTER_SALTED', message);
     }
     if (this.#readerCount >= READERS_MAX)
       return this.#replica.refuse(
         handle,
         'OVERLOADED',
-        'too many reads of salted counters wait for their sums',
+        'too many reads of salted counters are pending; retry later',
         50,
       );
     const state = this.#getOrCreate(key);
@@ -204,7 +205,7 @@ export class CounterSums {
     this.#readerCount--;
     if (!this.#host.isOpen(handle)) return false;
     const where = round === null ? '' : ` of partitions ${round.set.partitions.join(', ')}`;
-    const message = `the leaders${where}, which have sub-counters of the key, have not all told them in time`;
+    const message = `the leaders${where}, which hold sub-counters of the key, did not all respond in time`;
     if (handle.deadline <= now) this.#replica.refuse(handle, 'DEADLINE_EXCEEDED', message);
     else this.#replica.refuse(handle, 'UNAVAILABLE', message, 250);
     return false;

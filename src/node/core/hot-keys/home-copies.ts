@@ -178,11 +178,20 @@ export class HomeCopies {
     if (keys.every(areAllCopiesDropped)) return false;
     if (proposal.handle.calls > 1) {
       // A copy that does not answer would hold up all its other keys. Its client sends them one by one.
-      this.#replica.refuse(proposal.handle, 'BATCH_TOO_LARGE', 'a key with copies is written in no run');
+      this.#replica.refuse(
+        proposal.handle,
+        'BATCH_TOO_LARGE',
+        'a salted key cannot be written in a coalesced request',
+      );
       return true;
     }
     if (keys.some(({ waitingWrites }) => waitingWrites >= WAITING_MAX)) {
-      this.#replica.refuse(proposal.handle, 'OVERLOADED', 'too many writes of a key wait for its copies', 50);
+      this.#replica.refuse(
+        proposal.handle,
+        'OVERLOADED',
+        'too many writes are waiting for the copies of this key to be dropped; retry later',
+        50,
+      );
       return true;
     }
     this.#waiting.push({
@@ -360,7 +369,11 @@ export class HomeCopies {
       return;
     }
     for (const before of salted.change?.handles ?? [])
-      this.#replica.refuse(before, 'CANCELLED', 'the copies of the key were ordered otherwise meanwhile');
+      this.#replica.refuse(
+        before,
+        'CANCELLED',
+        'a newer request to change the copies of the key replaced this one',
+      );
     salted.change = { set, handles: handle === null ? [] : [handle], index: 0 };
     this.requests.dropAll(salted);
     this.#propose(salted);
@@ -435,7 +448,8 @@ export class HomeCopies {
       (handle) => this.#host.isOpen(handle) && handle.deadline > this.#host.now,
     );
     for (const handle of change.handles)
-      if (!open.includes(handle)) this.#failChange(change, handle, 'DEADLINE_EXCEEDED', 'not in time');
+      if (!open.includes(handle))
+        this.#failChange(change, handle, 'DEADLINE_EXCEEDED', 'the request timed out');
     change.handles = open;
     if (open.length > 0 || change.index > 0) return;
     salted.change = null;

@@ -137,7 +137,7 @@ export class HomeCounters {
     for (const salted of this.#countersIn(command))
       assert(
         salted.phase === 'opening' || (isSetInLog(salted) && incrementOf(command) !== null),
-        'a salted counter is written by increments alone',
+        'a salted counter accepts only increments',
       );
   }
 
@@ -167,14 +167,14 @@ export class HomeCounters {
       return;
     }
     if (operation.counter !== true) {
-      const message = 'the key is a counter with sub-counters, and has no copies besides: unsalt it first';
+      const message = 'the key has sub-counters and cannot also have copies: unsalt it first';
       return this.#replica.refuse(handle, 'COUNTER_SALTED', message);
     }
     if (this.#home.hasCopies(key))
       return this.#replica.refuse(
         handle,
         'INVALID_ARGUMENT',
-        'the key has copies, and no sub-counters besides: unsalt it first',
+        'the key has copies and cannot also have sub-counters: unsalt it first',
       );
     const desired: DesiredCounter = { copies, delta: BigInt(operation.delta ?? 0), handle };
     if (existing === undefined) return this.#beginSalting(key, desired);
@@ -247,12 +247,12 @@ export class HomeCounters {
       // Expiry is about to remove it. The key is read again when that entry is decided.
       if (isExpired(stored?.expiresAt ?? 0, this.#leader.clock)) return;
       if (stored !== null && stored.kind !== 'counter')
-        return this.#abortSalting(salted, 'NOT_A_COUNTER', 'the key holds a value that is no counter');
+        return this.#abortSalting(salted, 'NOT_A_COUNTER', 'the key holds a value that is not a counter');
       if (!canBeSalted(stored))
         return this.#abortSalting(
           salted,
           'INVALID_ARGUMENT',
-          'the counter has a time to live: let it stay first',
+          'the counter has a time to live: remove the time to live first',
         );
       this.#append(salted);
     });
@@ -322,7 +322,7 @@ export class HomeCounters {
     const handles = waitingHandles(salted);
     salted.handles = [];
     salted.next = null;
-    const message = 'the sum of the sub-counters does not fit into 64 bits: bring it down first';
+    const message = 'the sum of the sub-counters does not fit into 64 bits: bring it back into range first';
     for (const handle of handles) this.#replica.refuse(handle, 'COUNTER_OVERFLOW', message);
   }
 
@@ -342,7 +342,12 @@ export class HomeCounters {
     if (salted?.set.counter.id !== set.counter.id) return;
     const isApplied = this.#machine.salts.subCounterSetOf(key)?.counter.id === set.counter.id;
     // No leader appends a set that has no effect.
-    if (!isApplied) return this.#abortSalting(salted, 'UNAVAILABLE', 'the key was written meanwhile');
+    if (!isApplied)
+      return this.#abortSalting(
+        salted,
+        'UNAVAILABLE',
+        'the key was written while it was being salted; retry',
+      );
     salted.phase = 'salted';
     for (const handle of salted.handles) this.#reply(handle, set);
     salted.handles = [];
@@ -400,11 +405,7 @@ export class HomeCounters {
       if (!this.#host.isOpen(handle)) return false;
       if (this.#leader.isPaused) this.#replica.refuse(handle, 'NOT_LEADER', 'the leader is about to change');
       else if (handle.deadline <= this.#host.now)
-        this.#replica.refuse(
-          handle,
-          'DEADLINE_EXCEEDED',
-          'the counter is being salted, which has taken too long',
-        );
+        this.#replica.refuse(handle, 'DEADLINE_EXCEEDED', 'timed out waiting for the counter to be salted');
       else return true;
       return false;
     });
@@ -415,7 +416,7 @@ export class HomeCounters {
             salted,
             handle,
             'DEADLINE_EXCEEDED',
-            'the sub-counters of the key have not changed in time',
+            'timed out changing the sub-counters of the key',
           );
   }
 

@@ -74,13 +74,13 @@ export class LocalReads {
 
   #onConfirmed(read: LocalRead): void {
     if (read.get.sessionIndex > this.#replica.log.lastIndex) {
-      this.#fail(read, 'WRITE_LOST', 'what this session has seen is not there any more');
+      this.#fail(read, 'WRITE_LOST', 'data that this session has seen no longer exists');
     } else if (!this.#tryComplete(read)) this.#wait(read);
   }
 
   #wait(read: LocalRead): void {
     if (this.#waiting.length >= WAITING_MAX)
-      return this.#fail(read, 'UNAVAILABLE', 'too many reads wait here');
+      return this.#fail(read, 'UNAVAILABLE', 'too many reads are waiting on this replica');
     this.#waiting.push(read);
     this.#replica.hasReads = true;
     this.#wakeIndex = Math.min(this.#wakeIndex, requiredIndex(read));
@@ -107,7 +107,8 @@ export class LocalReads {
     const mayWait = this.#replica.leading !== null;
     this.#waiting = this.#waiting.filter((read) => {
       if (!this.#host.isOpen(read.handle)) return false;
-      if (read.handle.deadline <= now) this.#fail(read, 'DEADLINE_EXCEEDED', 'not fresh enough in time');
+      if (read.handle.deadline <= now)
+        this.#fail(read, 'DEADLINE_EXCEEDED', 'timed out waiting for this replica to catch up');
       else if (!mayWait && read.redirectAt <= now) this.#fail(read, 'UNAVAILABLE', 'this replica is behind');
       else return true;
       return false;
@@ -182,7 +183,7 @@ export class LocalReads {
 
   /** This replica answers nothing any more. */
   end(): void {
-    for (const read of this.#waiting) this.#fail(read, 'UNAVAILABLE', 'this replica is gone');
+    for (const read of this.#waiting) this.#fail(read, 'UNAVAILABLE', 'this replica is no longer available');
     this.#waiting = [];
   }
 }

@@ -262,7 +262,7 @@ export class QuorumReads {
   /** Asks again: what was waited for may have been truncated. In the end the leader knows best. */
   #retry(read: QuorumRead): void {
     read.retries++;
-    if (read.retries > RETRIES_MAX) this.#fail(read, 'this voter does not hear what is decided');
+    if (read.retries > RETRIES_MAX) this.#fail(read, 'this voter is not receiving decided entries');
     else this.#waiting.push(read);
   }
 
@@ -270,7 +270,7 @@ export class QuorumReads {
   #keepOrExpire(handle: RequestHandle): boolean {
     if (!this.#host.isOpen(handle)) return false;
     if (handle.deadline > this.#host.now) return true;
-    const message = 'no quorum of voters answered, or what they told was not decided in time';
+    const message = 'no quorum of voters responded, or the entries they reported were not decided in time';
     this.#replica.refuse(handle, 'DEADLINE_EXCEEDED', message);
     return false;
   }
@@ -295,6 +295,6 @@ export class QuorumReads {
 
   /** This replica answers nothing any more. */
   end(): void {
-    this.#failAll('this replica is gone');
+    this.#failAll('this replica is no longer available');
   }
 }

@@ -50,7 +50,7 @@ export class ReadViews {
       this.#opening++;
       return null;
     }
-    const text = `this node keeps ${READ_VIEWS_MAX} read views, and no more`;
+    const text = `this node has reached its limit of ${READ_VIEWS_MAX} read views; close one and retry`;
     return new RingkeepError('OVERLOADED', text, 'not_applied', { partition, retryAfterMs: 1_000 });
   }
 

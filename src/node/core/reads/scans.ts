@@ -101,7 +101,7 @@ function reserveView(replica: Replica, views: ReadViews, keyspace: string): Ring
   );
   if (!isSalted) return views.reserve(partition);
   const text =
-    'the keyspace has salted counters in this partition, which no read view can show; unsalt them before';
+    'the keyspace has salted counters in this partition, which read views do not support; unsalt them first';
   return new RingkeepError('COUNTER_SALTED', text, 'not_applied', { partition });
 }
 
@@ -116,7 +116,10 @@ export function scanView(views: ReadViews, host: Host, handle: RequestHandle, re
   if (state === undefined) return host.fail(handle, viewGoneError(partition));
   if (state.keyspace !== request.keyspace) {
     views.unpin(id);
-    return host.fail(handle, new RingkeepError('INVALID_ARGUMENT', 'the read view is of another keyspace'));
+    return host.fail(
+      handle,
+      new RingkeepError('INVALID_ARGUMENT', 'the read view belongs to a different keyspace'),
+    );
   }
   readPage(host, state, request, (failure, rows) => {
     views.unpin(id);

@@ -91,7 +91,7 @@ export class SharedGets {
     const { handle, stalenessMs, weak } = pending;
     const context = this.#leaderContext();
     if (context === null)
-      return this.#replica.redirect(handle, 'UNAVAILABLE', 'a salted counter is read at its leader');
+      return this.#replica.redirect(handle, 'UNAVAILABLE', 'a salted counter must be read from its leader');
     context.salting.sum(handle, key, set, weak, (sum) => {
       if (sum === null) this.#requeue(key, [pending]);
       else this.#replica.host.reply(handle, { result: 'value', value: { ...sum, stalenessMs } });

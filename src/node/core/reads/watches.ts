@@ -122,7 +122,8 @@ export class Watches {
 
   /** Nothing is told any more. */
   end(): void {
-    for (const { handle } of this.#waiting) this.#replica.refuse(handle, 'NOT_LEADER', 'the leadership ends');
+    for (const { handle } of this.#waiting)
+      this.#replica.refuse(handle, 'NOT_LEADER', 'this node is no longer the leader');
     this.#limiter.waitingCount -= this.#waiting.size;
     this.#waiting.clear();
   }
@@ -191,7 +192,7 @@ export class Watches {
 
   #failTooOld(watcher: Watcher): void {
     this.#remove(watcher);
-    const text = `the log does not reach back to entry ${watcher.scannedIndex + 1} any more`;
+    const text = `the log no longer contains entry ${watcher.scannedIndex + 1}`;
     this.#replica.refuse(watcher.handle, 'TOO_OLD', text);
   }
 
@@ -245,7 +246,7 @@ export class Watches {
     this.#finishRead(watcher);
     this.#remove(watcher);
     this.#host.fail(watcher.handle, readError(this.#replica.partition, error));
-    if (error !== null) this.#replica.onReadError('what is watched', error);
+    if (error !== null) this.#replica.onReadError('the data for a watch', error);
   }
 
   /** Reads the outcomes of entries from the WAL: from the store, and what that has not finished from memory. */

@@ -171,7 +171,7 @@ export class Follower {
       return this.#appendEntries(append);
     } catch (error) {
       if (!(error instanceof UnknownEntryError)) throw error;
-      this.#replica.markDamaged(`an entry that this version does not know: ${error.message}`);
+      this.#replica.markDamaged(`this version cannot decode a log entry: ${error.message}`);
       return 0;
     }
   }

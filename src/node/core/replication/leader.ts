@@ -327,7 +327,7 @@ export class Leader {
     for (const other of this.progress.values())
       if (other.isVoter && !other.hasHigherPromise) remainingVoters++;
     if (remainingVoters < this.quorum)
-      this.replica.stepDown(`a quorum has promised an epoch such as ${promise}`);
+      this.replica.stepDown(`a quorum has promised a newer epoch, such as ${promise}`);
   }
 
   onSnapshotPull(from: string, pull: SnapshotPull): void {
@@ -357,9 +357,9 @@ export class Leader {
   checkProtocolSupport(protocol: number): string {
     for (const { replica, lastSeenAt } of this.progress.values()) {
       if (this.#host.now - lastSeenAt > PROTOCOL_KNOWN_MS)
-        return `node ${replica.node} has not been heard of for a while`;
+        return `node ${replica.node} has not responded recently`;
       if (!this.#host.protocols.supports(replica.node, protocol))
-        return `node ${replica.node} speaks an earlier protocol`;
+        return `node ${replica.node} uses an older protocol version`;
     }
     return '';
   }

@@ -68,7 +68,7 @@ export class ReadIndex {
   /** Queues a read; `answer` runs once it may look at the state. */
   read(handle: RequestHandle, onReady: () => void): void {
     if (!this.#leader.hasQuorumContact()) {
-      return this.#replica.refuse(handle, 'NO_QUORUM', 'no quorum of voters answers', 250);
+      return this.#replica.refuse(handle, 'NO_QUORUM', 'no quorum of voters is responding', 250);
     }
     this.#enqueue({ handle, deadline: handle.deadline, onReady });
   }

@@ -189,7 +189,7 @@ export class Replica {
       this.machine.advance(log, stepLimit);
     } catch (error) {
       if (!(error instanceof UnknownEntryError)) throw error;
-      return this.markDamaged(`an entry that this version does not know: ${error.message}`);
+      return this.markDamaged(`this version cannot decode a log entry: ${error.message}`);
     }
     // The end of the store's batch asks for the next step.
     if (stepLimit < limit) this.machine.flush();

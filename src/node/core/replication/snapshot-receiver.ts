@@ -108,7 +108,7 @@ export class SnapshotReceiver {
   /** What has come so far is removed, before the node has to refuse its clients. */
   #abortForDiskSpace(): void {
     this.#host.diskHeadroom.onTransferAborted(this.#replica.snapshotBytes!);
-    this.#hooks.abort('the disk has no room for copies');
+    this.#hooks.abort('not enough disk space to receive a snapshot');
   }
 
   /** The sender is there, and says so while it has to wait with the next chunk. */
@@ -172,7 +172,8 @@ export class SnapshotReceiver {
     if (table === TABLE_EPOCHS) this.#epochs = EpochStarts.decode(stripRowChecksum(row, value));
     if (table !== TABLE_DEDUP) return;
     const { dedup, index } = DedupTable.decode(stripRowChecksum(row, value), dedupLimits(this.#host.options));
-    if (index !== this.offer.index) throw new DamagedRowError('a snapshot with another deduplication index');
+    if (index !== this.offer.index)
+      throw new DamagedRowError('the snapshot has an unexpected deduplication index');
     this.#dedup = dedup;
   }
 
@@ -206,7 +207,7 @@ export class SnapshotReceiver {
     if (this.#closed || this.#busy) return;
     if (!this.#replica.hasTransferHeadroom) return this.#abortForDiskSpace();
     if (this.#host.now - this.#progressAt > STALL_TIMEOUT_MS)
-      return this.#hooks.abort('the sender is silent');
+      return this.#hooks.abort('the sender stopped responding');
     if (this.#waitsForBudget || this.#host.now - this.#pulledAt > PULL_RETRY_MS) this.#pull();
   }
 

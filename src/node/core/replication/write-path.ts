@@ -115,7 +115,7 @@ export class WritePath {
         this.#refuse(
           handle,
           'DEADLINE_EXCEEDED',
-          'not taken in time: a replica that is moved has to catch up',
+          'timed out: writes are throttled until a replica that is being moved catches up',
         );
       return !this.#leader.isPaused && handle.deadline > this.#host.now;
     });
@@ -125,7 +125,11 @@ export class WritePath {
   submit(proposal: Proposal): void {
     const { handle, id, ack, command, unread } = proposal;
     if (ack === 'leader' && !isBlind(command)) {
-      return this.#refuse(handle, 'CONDITION_UNSUPPORTED', 'a conditional result is known at commit only');
+      return this.#refuse(
+        handle,
+        'CONDITION_UNSUPPORTED',
+        'the result of a conditional write is known only at commit; use a higher acknowledgement level',
+      );
     }
     const timestamp = this.#leader.clock;
     const pendingIndex = this.#pending.get(idKey(id));
@@ -138,16 +142,20 @@ export class WritePath {
     }
     if (found.kind === 'unknown') return this.#provideSessionTime(handle);
     if (found.kind === 'expired') {
-      return this.#refuse(handle, 'SESSION_EXPIRED', 'the deduplication window of this request has passed');
+      return this.#refuse(handle, 'SESSION_EXPIRED', 'the deduplication window of this request has expired');
     }
     if (id.sessionTime <= (this.#replica.meta.forgotAt ?? -1)) {
-      return this.#refuse(handle, 'SESSION_EXPIRED', 'what was known of this session was lost by damage');
+      return this.#refuse(
+        handle,
+        'SESSION_EXPIRED',
+        'the state of this session was lost because of data damage',
+      );
     }
     const { lost } = this.#replica.meta;
     if (lost !== undefined && dependsOnLostKey(lost, command))
       return this.#host.fail(handle, lostKeyError(this.#replica.partition));
     if (found.kind === 'full' || this.#isDedupNearlyFull(id.client)) {
-      return this.#refuse(handle, 'OVERLOADED', 'no room for further client sessions', 1_000);
+      return this.#refuse(handle, 'OVERLOADED', 'the limit of client sessions has been reached', 1_000);
     }
     if (id.sequence - id.lowWater >= SESSION_SEQUENCES_MAX * 2) {
       return this.#refuse(handle, 'INVALID_ARGUMENT', 'the sequence is too far above the low water');
@@ -157,12 +165,12 @@ export class WritePath {
       return this.#refuse(
         handle,
         'OVERLOADED',
-        'too much is waiting to be applied',
+        'too many writes are waiting to be applied; retry later',
         OVERLOADED_RETRY_AFTER_MS,
       );
     }
     if (!this.#leader.hasQuorumContact()) {
-      return this.#refuse(handle, 'NO_QUORUM', 'no quorum of voters answers', 250);
+      return this.#refuse(handle, 'NO_QUORUM', 'no quorum of voters is responding', 250);
     }
     if (this.#leader.gate?.intercept(proposal)) return;
     const acksEarly =
@@ -201,7 +209,7 @@ export class WritePath {
 
   /** The write is in effect; who has it only the next leader can tell. */
   #failDeposed(handle: RequestHandle, { index, epoch }: { index: number; epoch: number }): void {
-    const text = 'deposed before every voter had acknowledged';
+    const text = 'the leader changed before every voter had acknowledged the write';
     this.#fail(handle, 'ACK_NOT_REACHED', 'applied', text, { epoch, version: index });
   }
 
@@ -217,7 +225,7 @@ export class WritePath {
       this.#host.wallMs - this.#replica.machine.mark.logTime <= this.#host.options.sessionWindowMs / 4;
     if (recent && this.#leader.serving) return this.#sendSessionTime(handle);
     if (!this.#leader.hasQuorumContact()) {
-      return this.#refuse(handle, 'NO_QUORUM', 'no quorum of voters answers', 250);
+      return this.#refuse(handle, 'NO_QUORUM', 'no quorum of voters is responding', 250);
     }
     if (this.#host.diskFull) return this.#refuse(handle, 'DISK_FULL', 'the leader has no disk space', 1_000);
     this.#sessionTimeWaiters.push(handle);
@@ -262,7 +270,12 @@ export class WritePath {
     }
     this.#replica.machine.readResult(waiter.id, (result) => {
       if (result === null) {
-        this.#fail(waiter.handle, 'SESSION_EXPIRED', 'unknown', 'the stored result of this request is gone');
+        this.#fail(
+          waiter.handle,
+          'SESSION_EXPIRED',
+          'unknown',
+          'the result of this request is no longer stored',
+        );
       } else this.#finish(waiter, result, true);
     });
   }
@@ -270,7 +283,7 @@ export class WritePath {
   #finish(waiter: Waiter, result: WriteResult, duplicate: boolean): void {
     const { handle, ack } = waiter;
     if (result.kind === 'refused') {
-      return this.#refuse(handle, result.code, 'the write was decided to have no effect');
+      return this.#refuse(handle, result.code, 'the write was rejected and had no effect');
     }
     if (result.kind === 'duplicate') return;
     const isOnAllVoters = ack === 'all' && this.#leader.minVoterMatch() >= result.index;
@@ -370,12 +383,12 @@ export class WritePath {
     for (const [index, waiters] of this.#waiters) {
       if (!waiters.some(isLate)) continue;
       for (const { handle } of this.#takeWaiters(index, isLate))
-        this.#fail(handle, code, 'unknown', 'appended, but not committed in time');
+        this.#fail(handle, code, 'unknown', 'the write was appended, but not committed in time');
     }
     this.#ackAllWaiters = this.#ackAllWaiters.filter((waiter) => {
       if (waiter.handle.deadline > now) return true;
       const { match, voters } = this.#leader.ackCount(waiter.result.index);
-      const text = `${match} of ${voters} voters have it`;
+      const text = `${match} of ${voters} voters have the write`;
       const { epoch } = waiter.result;
       const receipt = { epoch, version: waiter.result.index, reached: match, voters };
       this.#fail(waiter.handle, 'ACK_NOT_REACHED', 'applied', text, receipt);
@@ -392,7 +405,12 @@ export class WritePath {
   end(): void {
     for (const waiters of this.#waiters.values()) {
       for (const waiter of waiters) {
-        this.#fail(waiter.handle, 'NOT_LEADER', 'unknown', 'deposed before the write was committed');
+        this.#fail(
+          waiter.handle,
+          'NOT_LEADER',
+          'unknown',
+          'the leader changed before the write was committed',
+        );
       }
     }
     for (const waiter of this.#ackAllWaiters) {

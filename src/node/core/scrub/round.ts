@@ -101,7 +101,7 @@ export class ScrubRound {
     if (reason !== '') return this.#postpone(reason);
     this.#blockedAt = Number.POSITIVE_INFINITY;
     if (this.#scheduler.tryBeginRound()) this.#begin();
-    else if (this.#requested !== null) this.#requested.reason = 'others come first';
+    else if (this.#requested !== null) this.#requested.reason = 'waiting for other scrubs to finish';
   }
 
   #blockingReason(): string {

@@ -359,7 +359,7 @@ function readCondition(bytes: Buffer, offset: number, kind: Condition['kind']): 
 function readPut(bytes: Buffer, offset: number, end: number, condition: Condition): KeyCommand {
   const key = readKey(bytes, offset);
   const keyEnd = offset + 4 + key.length;
-  if (keyEnd + 9 > end) throw new RangeError('a put beyond its end');
+  if (keyEnd + 9 > end) throw new RangeError('a put extends beyond the end of its entry');
   const expiresAt = readU64(bytes, keyEnd + 1);
   return {
     kind: 'put',
@@ -389,7 +389,7 @@ function readOnce(bytes: Buffer): Command {
   const fingerprint = bytes.subarray(offset, offset + FINGERPRINT_BYTES);
   const keptUntil = readU64(bytes, offset + FINGERPRINT_BYTES);
   const [write, ...more] = readNested(bytes.subarray(offset + FINGERPRINT_BYTES + 8));
-  if (write === undefined || more.length > 0) throw new UnknownEntryError('entry with not one write');
+  if (write === undefined || more.length > 0) throw new UnknownEntryError('entry without exactly one write');
   return { kind: 'once', record, fingerprint, keptUntil, write };
 }
 
@@ -489,7 +489,7 @@ export function decodeEntry(bytes: Uint8Array): Entry {
     const command = decodeBody(buffer, offset, kind, condition);
     return { epoch, index, timestamp: readU64(buffer, 20), ack, requestId, command, checksExpiry };
   } catch (error) {
-    if (error instanceof RangeError) throw new UnknownEntryError(`entry ${index} is cut short`);
+    if (error instanceof RangeError) throw new UnknownEntryError(`entry ${index} is truncated`);
     throw error;
   }
 }

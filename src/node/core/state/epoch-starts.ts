@@ -48,7 +48,8 @@ export class EpochStarts {
   /** Decodes what `encode` made. Throws `DamagedRowError`. */
   static decode(bytes: Uint8Array): EpochStarts {
     const buffer = asBuffer(bytes);
-    if (buffer.byteLength % 16 !== 0) throw new DamagedRowError('starts of epochs of a wrong size');
+    if (buffer.byteLength % 16 !== 0)
+      throw new DamagedRowError('the list of epoch starts has the wrong size');
     const starts: { index: number; epoch: number }[] = [];
     for (let at = 0; at < buffer.byteLength; at += 16) {
       starts.push({ index: readU64(buffer, at), epoch: readU64(buffer, at + 8) });

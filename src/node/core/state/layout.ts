@@ -149,7 +149,7 @@ export function expiryRow(expiresAt: number, key: Uint8Array): Buffer {
 /** Splits what `expiryRow` made. */
 export function splitExpiryRow(row: Uint8Array): DueKey {
   const buffer = asBuffer(row);
-  if (buffer.length < 9) throw new DamagedRowError('an expiry without a key');
+  if (buffer.length < 9) throw new DamagedRowError('an expiry row has no key');
   return { expiresAt: Number(buffer.readBigUInt64BE(0)), key: buffer.subarray(8) };
 }
 
@@ -255,6 +255,6 @@ export function appliedMarkTrailer(bytes: Uint8Array): Uint8Array {
 /** Decodes an applied mark. */
 export function decodeApplied(bytes: Uint8Array): AppliedMark {
   const buffer = asBuffer(bytes);
-  if (buffer.length < MARK_BYTES) throw new DamagedRowError('an applied mark of a wrong size');
+  if (buffer.length < MARK_BYTES) throw new DamagedRowError('the applied mark has the wrong size');
   return { index: readU64(buffer, 0), epoch: readU64(buffer, 8), logTime: readU64(buffer, 16) };
 }

@@ -64,7 +64,9 @@ export function guardLostKey({ lost, baseIndex }: ReplicaMeta, read: StoreRead):
 
 /** Returns what clients are told. `voters: 1` says that asking again is of no use. */
 export function lostKeyError(partition: number): RingkeepError {
-  const text = `the only replica of partition ${partition} has lost keys that this needs; \`ringkeep damage\` names them`;
+  const text =
+    `the only replica of partition ${partition} has lost keys that this request needs; ` +
+    'run `ringkeep damage` to list them';
   return new RingkeepError('DAMAGED', text, 'not_applied', { partition, voters: 1, reached: 0 });
 }
 

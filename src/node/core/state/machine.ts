@@ -530,7 +530,8 @@ export class Machine {
       done: (error, bytes) => {
         this.#pendingReads.end(pending);
         // The rows of a copy that was replaced are being cleared: their absence means nothing.
-        if (this.#closed) return done(new DiskError('EOTHER', 'this copy is not in use any more'), null, 0);
+        if (this.#closed)
+          return done(new DiskError('EOTHER', 'the data of this replica is no longer in use'), null, 0);
         if (error !== null && error.code === 'EIO') this.#hooks.onDamaged(error.message);
         if (error !== null) return done(error, null, 0);
         const value = this.#decodeOrReportDamage(decodeValue, key, bytes);

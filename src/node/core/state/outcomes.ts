@@ -93,7 +93,7 @@ export function decodeEffects(entry: Entry, row: Uint8Array | null): readonly Ke
     at += 2;
     if (position !== EXPLICIT) {
       const command = commands[position];
-      if (command === undefined) throw new DamagedRowError('an outcome of a command that is not there');
+      if (command === undefined) throw new DamagedRowError('a stored outcome refers to a missing command');
       effects.push(effectOfCommand(command, entry));
       continue;
     }

@@ -48,7 +48,7 @@ export function readState(get: (table: number) => Uint8Array | undefined, limits
   const salts = SaltSets.decode(appliedMarkTrailer(applied ?? NO_BYTES));
   const epochs = EpochStarts.decode(starts ?? NO_BYTES);
   if (epochs.lastEpoch !== mark.epoch)
-    throw new DamagedRowError('the starts of epochs do not fit the applied mark');
+    throw new DamagedRowError('the epoch starts do not match the applied mark');
   const outcomes = new Outcomes(mark.index, rowOf(TABLE_OUTCOMES));
   return { mark, salts, epochs, outcomes, dedup, checkpointIndex: index };
 }
@@ -91,7 +91,7 @@ export function checkRecoveredState(
   tableIndex: number,
 ): string | null {
   const { meta, firstIndex, lastIndex, epochs } = recovered;
-  if (meta.damaged) return 'found damaged before';
+  if (meta.damaged) return 'previously marked as damaged';
   if ((epochs[epochs.length - 1]?.epoch ?? 0) > meta.promiseEpoch) return 'the log is ahead of the promise';
   if (applied.index < meta.baseIndex) return `the store lacks the snapshot at ${meta.baseIndex}`;
   if (applied.index > lastIndex)

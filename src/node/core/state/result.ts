@@ -115,7 +115,7 @@ export function decodeResult(bytes: Uint8Array): WriteResult {
     case 3:
       return { kind: 'refused', code: result[1] };
     default:
-      throw new DamagedRowError(`a result of kind ${result[0]}`);
+      throw new DamagedRowError(`a stored result has the unknown kind ${result[0]}`);
   }
 }
 

@@ -132,7 +132,7 @@ export class SaltSets {
       }
     } catch (error) {
       if (!(error instanceof RangeError)) throw error;
-      throw new DamagedRowError('salts beyond the end of their row');
+      throw new DamagedRowError('the salts extend beyond the end of their row');
     }
     return sets;
   }

@@ -57,7 +57,7 @@ function restoreCluster(context: Context, nodes: readonly NodeState[]): Formatio
   }
   // Begun before these nodes attached. Under the old cluster's id, those records would hide its data.
   if (hasPartitions(context)) {
-    const text = `the store holds the beginnings of a new cluster, but ${nodes[0]!.id} carries data`;
+    const text = `the store holds a partly formed new cluster, but ${nodes[0]!.id} carries data`;
     return { mode: 'fatal', waitingFor: `${text} of cluster ${clusters[0] ?? 'unknown'}: empty the store` };
   }
   const topologies = nodes.map((node) => node.knownTopology).filter((known) => known !== null);

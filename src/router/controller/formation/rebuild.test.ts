@@ -19,7 +19,7 @@ describe('a controller that starts before the nodes', () => {
     const { controller } = cluster.start({}, 9);
     cluster.run(5_000);
     const reasons = () => controller.status().partitions.map(({ unavailable }) => unavailable);
-    expect(reasons()[0]).toMatch(/^0 of 2 voters heard of since the start/);
+    expect(reasons()[0]).toMatch(/^0 of 2 voters have reported since startup/);
     for (const id of THREE) cluster.node(id).up = true;
     cluster.run(5_000);
     expect(cluster.store.records().some(({ epoch }, at) => epoch === before[at]!.epoch)).toBe(true);
@@ -71,7 +71,7 @@ describe('a store that has lost everything', () => {
     expect(controller.status().partitions[0]).toMatchObject({
       phase: 'rebuilding',
       unavailable: expect.stringMatching(
-        /^fenced until rebuilt: 1 of 2 voters heard of; waiting for n\d, n\d; start them, or mend the network to them$/,
+        /^fenced until rebuilt: 1 of 2 voters have reported; waiting for n\d, n\d; start them, or restore the network connection to them$/,
       ),
     });
     cluster.node('n3').restart();
@@ -104,7 +104,7 @@ describe('a store that has lost everything', () => {
     cluster.start({}, 9);
     cluster.run(3_000);
     const status = cluster.instances[0]!.controller.status().partitions[0]!;
-    expect(status.unavailable).toMatch(/1 of 2 voters heard of; waiting for n9/);
+    expect(status.unavailable).toMatch(/1 of 2 voters have reported; waiting for n9/);
     expect(cluster.store.records()).toEqual([]);
   });
 });

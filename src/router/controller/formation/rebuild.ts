@@ -108,7 +108,7 @@ function findVoterSets(
   isLost: (replica: Replica) => boolean,
 ): RebuiltSets | string {
   const known = evidence.filter(({ voters }) => voters.length > 0);
-  if (known.length === 0) return 'no node has told of this partition';
+  if (known.length === 0) return 'no node has reported this partition';
   const epoch = Math.max(...known.map((one) => one.epoch));
   const resolved = resolveEvidence(
     known.filter((one) => one.epoch === epoch),
@@ -130,9 +130,9 @@ function findVoterSets(
     const isQuorumPossible =
       have + silent.filter((replica) => !isLost(replica)).length >= quorumSize(set.length);
     const action = isQuorumPossible
-      ? 'start them, or mend the network to them'
+      ? 'start them, or restore the network connection to them'
       : 'too many of their replicas are lost: restore a newer backup of the topology store';
-    return `${have} of ${quorumSize(set.length)} ${name} heard of; waiting for ${nodes}; ${action}`;
+    return `${have} of ${quorumSize(set.length)} ${name} have reported; waiting for ${nodes}; ${action}`;
   }
   return { voters, previousVoters, configuration };
 }

@@ -42,7 +42,7 @@ function missingReports(context: Context, record: PartitionRecord): string {
     if (have >= needed) continue;
     const silent = remaining.filter((replica) => health(replica) !== 'healthy');
     const nodes = silent.map(({ node }) => node).join(', ');
-    return `${have} of ${needed} ${name} heard of since the start; waiting for ${nodes}`;
+    return `${have} of ${needed} ${name} have reported since startup; waiting for ${nodes}`;
   }
   return '';
 }

@@ -17,7 +17,7 @@ function formatMoveState({ state, reason }: MoveStatus): string {
 
 function formatLearnerReason(move: MoveStatus | undefined): string {
   if (move === undefined) return 'catches up, for a repair or of a plan that has ended';
-  const purpose = move.from === null ? 'to be one voter more' : `to take the place of ${move.from}`;
+  const purpose = move.from === null ? 'to become an additional voter' : `to take the place of ${move.from}`;
   return `catches up, ${purpose} (${formatMoveState(move)})`;
 }
 
@@ -42,7 +42,7 @@ export function explainReplicas(context: Context, now: number, partition: number
     }
     const leaves = moves.find(({ from }) => from === node);
     if (leaves === undefined) return { ...choice, learns: false };
-    const change = leaves.to === null ? 'is given up' : `is replaced by ${leaves.to}`;
+    const change = leaves.to === null ? 'is being removed' : `is replaced by ${leaves.to}`;
     return { ...choice, learns: false, reason: `${reason}; ${change} (${formatMoveState(leaves)})` };
   });
 }
@@ -91,7 +91,7 @@ export function explainPartition(
   const listed = new Set(input.nodes.map(({ id }) => id));
   for (const id of current[partition]!)
     if (!listed.has(id))
-      choices.push({ node: id, votes: true, reason: 'not to stay: it leaves, or is lost' });
+      choices.push({ node: id, votes: true, reason: 'to be replaced: the node is leaving or lost' });
   return choices;
 }
 
@@ -118,7 +118,7 @@ function formatZone(layout: ReplicaLayout, node: number): string {
 function reasonToVote(layout: ReplicaLayout, node: number, isOffered: boolean): string {
   const load = formatLoad(layout, node);
   if (isOffered) return `next on the ring in ${formatZone(layout, node)}, ${load}`;
-  return `kept, since nothing asks for a move: put here to level the nodes, by a repair, or when the nodes were others; ${load}`;
+  return `kept, no move is needed: placed by balancing, a repair or an earlier set of nodes; ${load}`;
 }
 
 function reasonNotToVote(
@@ -133,5 +133,5 @@ function reasonNotToVote(
   if (neighbour !== undefined)
     return `${offer}${layout.nodes[neighbour]!.id} votes in its ${formatZone(layout, node)}`;
   if (!layout.hasCapacity(node)) return `${offer}full: ${load}`;
-  return `${offer}nothing asks for a move: the others are kept; ${load}`;
+  return `${offer}no move is needed: the current voters are kept; ${load}`;
 }

@@ -116,7 +116,7 @@ describe('an order', () => {
     const { cluster, controller } = lab;
     const forget = (): Promise<MovesReply> => lab.ask({ order: 'MOVES_FORGET', node: 'n4' });
     const shown = (): string[] => controller.topology().nodes.map(({ id }) => id);
-    await expect(forget()).rejects.toThrow('n4 runs: stop it first');
+    await expect(forget()).rejects.toThrow('n4 is running: stop it first');
     cluster.node('n4').up = false;
     lab.run(5_000);
     await expect(forget()).rejects.toThrow(/n4 still has replicas of \d partitions/);

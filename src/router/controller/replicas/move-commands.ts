@@ -72,7 +72,7 @@ export class MoveCommands {
         };
       }
       default:
-        return refuse('unknown order');
+        return refuse('unknown command');
     }
   }
 
@@ -120,7 +120,8 @@ export class MoveCommands {
   /** Asks for a node to give its replicas away, or to be a member again. */
   setMembership(now: number, id: string, membership: Membership): void {
     const record = this.#context.store.node(id);
-    if (membership === 'NODE_GONE' && !isGone(record)) refuse('nodes are forgotten otherwise');
+    if (membership === 'NODE_GONE' && !isGone(record))
+      refuse('a node cannot be forgotten by setting its membership');
     if (record === null || isGone(record)) refuse(`there is no node ${id}`);
     // Protobuf passes an enum value that this build does not know on as a number.
     if (membership !== 'NODE_MEMBER' && membership !== 'NODE_LEAVING')
@@ -134,7 +135,7 @@ export class MoveCommands {
     const { store, nodes, partitions, pending } = this.#context;
     const record = store.node(id);
     if (record === null || isGone(record)) refuse(`there is no node ${id}`);
-    if (nodes.get(id)?.attached === true) refuse(`${id} runs: stop it first`);
+    if (nodes.get(id)?.attached === true) refuse(`${id} is running: stop it first`);
     let referenceCount = 0;
     for (const state of partitions.values()) {
       if (state.record === null || state.rebuilding)
@@ -143,8 +144,7 @@ export class MoveCommands {
       if ([...voters, ...previousVoters, ...learners].some(({ node }) => node === id)) referenceCount += 1;
     }
     const replicas = referenceCount === 1 ? 'a replica' : `replicas of ${referenceCount} partitions`;
-    if (referenceCount > 0)
-      refuse(`${id} still has ${replicas}: let it give them away first, by ringkeep drain ${id}`);
+    if (referenceCount > 0) refuse(`${id} still has ${replicas}: drain it first with ringkeep drain ${id}`);
     pending.membership.set(id, 'NODE_GONE');
     writeNodes(this.#context, now);
   }
@@ -240,7 +240,7 @@ function configurationFrom({ settings, replicationFactor }: MovesRequest): MoveC
 
 function checkRange(label: string, value: number | undefined, min: number, max: number): void {
   if (value === undefined || (Number.isSafeInteger(value) && value >= min && value <= max)) return;
-  refuse(`${label} is a whole number from ${min} to ${max}`);
+  refuse(`${label} must be a whole number from ${min} to ${max}`);
 }
 
 /** A misspelt zone would be no preference at all, silently. */

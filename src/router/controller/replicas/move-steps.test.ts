@@ -157,7 +157,7 @@ describe('a voter is given up', () => {
       });
     const { moves } = one.controller.moves.status(one.cluster.now);
     const reasons = new Set(moves.filter(({ state }) => state !== 'done').map(({ reason }) => reason));
-    expect([...reasons]).toEqual(['n2 has to be well before a voter is given up']);
+    expect([...reasons]).toEqual(['n2 must be healthy before a voter is removed']);
     one.cluster.node('n2').restart();
     waitForRebalance(one);
     for (const { voters } of one.cluster.store.records()) expect(voters).toHaveLength(2);
@@ -227,8 +227,7 @@ describe('a target whose disk gets full while it is copied to', () => {
       one.cluster.run(1_000);
       expect(learning()).toBe(0);
       const { moves } = one.controller.moves.status(one.cluster.now);
-      for (const { reason } of moves)
-        expect(reason).toMatch(/^the disk of n4 was full, it is tried again in \d+ s$/);
+      for (const { reason } of moves) expect(reason).toMatch(/^the disk of n4 was full; retrying in \d+ s$/);
       const before = one.cluster.now;
       one.cluster.until('another try', () => learning() > 0, LIMIT_MS);
       expect(one.cluster.now - before).toBeGreaterThanOrEqual(2_000 * 2 ** (round - 1) - 1_200);

@@ -65,12 +65,12 @@ function obstacleOf(context: Context, state: PartitionState, move: VoterMove, no
   if (record === null || state.rebuilding) return 'the partition’s record is being rebuilt';
   if (record.leader === null || !record.established)
     return state.unavailableReason || 'the partition has no leader now';
-  if (!isMovePossible(record, move)) return 'its voters are others than when it was planned';
+  if (!isMovePossible(record, move)) return 'its voters have changed since the move was planned';
   const lost = lostVoter(context, state, move, now);
   if (lost !== null) return `the lost replica of ${lost.node} is replaced first`;
   if (move.to === null) {
     const unhealthy = unhealthyVoter(context, state, move.from);
-    if (unhealthy !== null) return `${unhealthy.node} has to be well before a voter is given up`;
+    if (unhealthy !== null) return `${unhealthy.node} must be healthy before a voter is removed`;
   } else {
     const target = context.nodes.live(move.to);
     if (target === null)
@@ -78,10 +78,11 @@ function obstacleOf(context: Context, state: PartitionState, move: VoterMove, no
     if (isDiskFull(context, move.to)) return `the disk of ${move.to} is full`;
     const until = context.moves.full.get(move.to)?.until ?? now;
     if (now < until)
-      return `the disk of ${move.to} was full, it is tried again in ${Math.ceil((until - now) / 1_000)} s`;
+      return `the disk of ${move.to} was full; retrying in ${Math.ceil((until - now) / 1_000)} s`;
     if (context.nodes.isDraining(move.to)) return `${move.to} is being stopped`;
   }
-  if (now < state.changeNotBefore) return 'its last attempt was not level in time, and it is tried again';
+  if (now < state.changeNotBefore)
+    return 'the new replica did not catch up in time; the move will be retried';
   return '';
 }
 
@@ -122,7 +123,7 @@ function nextMove(
   const { waiting } = context.moves;
   const { move: chosen } = state;
   if (chosen !== null && !moves.some(({ from, to }) => from === chosen.from && to === chosen.to)) {
-    for (const move of moves) waiting.set(move, 'a voter of its partition is moved by hand');
+    for (const move of moves) waiting.set(move, 'a voter of its partition is being moved manually');
     return null;
   }
   const obstacles = new Map(moves.map((move) => [move, obstacleOf(context, state, move, now)]));
@@ -180,7 +181,7 @@ export function stepMoves(context: Context, plan: MovePlan, now: number): void {
       state.move = move;
       occupy(state, move);
     } else {
-      waiting.set(move, 'its turn: its nodes take part in as many moves as they may');
+      waiting.set(move, 'queued: its nodes are at their limit of concurrent moves');
     }
   }
 }

@@ -353,7 +353,7 @@ describe('explainPartition', () => {
     expect(left.at(-1)).toEqual({
       node: voters[0]![0],
       votes: true,
-      reason: 'not to stay: it leaves, or is lost',
+      reason: 'to be replaced: the node is leaving or lost',
     });
   });
 
@@ -367,14 +367,15 @@ describe('explainPartition', () => {
       {
         node: first,
         votes: false,
-        reason: 'next on the ring, but nothing asks for a move: the others are kept; 0 of at most 1 replicas',
+        reason:
+          'next on the ring, but no move is needed: the current voters are kept; 0 of at most 1 replicas',
       },
       ...[second, third].map((node) => ({
         node,
         votes: true,
         reason: `next on the ring in zone ${nodes.find(({ id }) => id === node)!.zone}, 1 of at most 1 replicas`,
       })),
-      { node: fourth, votes: true, reason: expect.stringMatching(/^kept, since nothing asks for a move: /) },
+      { node: fourth, votes: true, reason: expect.stringMatching(/^kept, no move is needed: /) },
     ]);
   });
 

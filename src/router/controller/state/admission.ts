@@ -54,7 +54,7 @@ export function rejectStaleStart(context: Context, now: number, id: string): voi
   const stored = context.store.node(id);
   if (node?.attached !== true) return;
   if (isSupersededStart(stored, node)) {
-    const message = `another run of ${id} has been admitted since this one attached`;
+    const message = `another instance of ${id} has been admitted since this one attached`;
     context.outbox.rejections.push({ node: id, code: 'UNAVAILABLE', message });
     context.nodes.refuse(now, id);
     return;

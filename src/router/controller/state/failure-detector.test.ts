@@ -101,7 +101,7 @@ describe('FailureDetector', () => {
     const detector = new FailureDetector();
     detector.watch(0, 'n');
     expect(silenceUntilDeath(detector, 0)).toBe(3_000);
-    expect(detector.verdict(3_000, 'n').reason).toBe('not heard of for 3000 ms');
+    expect(detector.verdict(3_000, 'n').reason).toBe('no contact for 3000 ms');
   });
 
   it('suspects more the longer the silence', () => {

@@ -146,7 +146,7 @@ export class FailureDetector {
     if (watched.lastSeenAt === null) {
       const silenceMs = now - watched.watchedSince;
       if (silenceMs < firstContactMs) return { alive: true, reason: '', phi: 0 };
-      return { alive: false, reason: `not heard of for ${Math.round(silenceMs)} ms`, phi: phiThreshold };
+      return { alive: false, reason: `no contact for ${Math.round(silenceMs)} ms`, phi: phiThreshold };
     }
     const silenceMs = Math.max(0, now - watched.lastSeenAt);
     const phi = this.#phi(watched, silenceMs);

@@ -99,7 +99,7 @@ export class NodeRegistry {
     const known = this.#durablePositions.get(id);
     const lsn = known?.incarnation === incarnation && known.run !== run ? known.durableLsn : 0;
     const walRegression =
-      durableLsn < lsn ? `its WAL ends at ${durableLsn}, it had told ${lsn} to be durable` : '';
+      durableLsn < lsn ? `its WAL ends at ${durableLsn}, but it had reported ${lsn} as durable` : '';
     this.#nodes.set(id, {
       ...attachment,
       id,
