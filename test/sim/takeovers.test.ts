@@ -124,11 +124,11 @@ describe.each([1, 2, 4])('with a lease, seed %i', (seed) => {
     cluster.stopNode(leader, 'power');
     scenario.wait(30_000);
     expect(scenario.isLedWithout(leader)).toBe(true);
-    const { electionKey: seat, head } = etcd.keys;
+    const { electionKey, head } = etcd.keys;
     first.process.resume();
     expect([first.isActive, second.isActive]).toEqual([false, true]);
     scenario.wait(3_000);
-    expect(etcd.keys).toMatchObject({ seat, head });
+    expect(etcd.keys).toMatchObject({ electionKey, head });
     scenario.writesWithin(1_000);
   });
 
