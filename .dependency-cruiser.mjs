@@ -98,7 +98,7 @@ export const PURE = [
   '^src/(node/core|router/controller|wire/protocol)/',
   '^src/node/(wal|store)/contract\\.ts$',
   '^src/node/damage/rollback\\.ts$',
-  '^src/router/(router-role|proxy/routing|election/candidacy|shell/node-liveness|store/topology-store)\\.ts$',
+  '^src/router/(router-role|proxy/routing|election/(candidacy|election|election-ports)|shell/node-liveness|store/topology-store)\\.ts$',
   '^src/cli/upgrade/(blockers|plan)\\.ts$',
   '^src/client/engine/(retry-policy|dedup|cluster-view|routes)\\.ts$',
   '^src/client/features/cache-state\\.ts$',

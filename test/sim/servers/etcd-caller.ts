@@ -1,13 +1,14 @@
 /**
- * How a simulated router calls etcd. Production awaits promises, which cannot run on virtual time; here a task is a generator, and
- * `yield*` stands where production has `await`.
+ * How a simulated router calls etcd. Promises cannot run on virtual time, so a task is a generator in which
+ * `yield*` takes the place of `await`. The tasks are those of the production election and of `term-store.ts`.
  * INVARIANT: a task goes on only inside its process: not while that is paused, and never after its end.
  */
 import { RingkeepError } from '../../../src/common/errors.ts';
 import type { SimEtcd } from './sim-etcd.ts';
 import type { SimProcess } from './sim-process.ts';
 
-interface Call {
+/** One request to the simulated etcd. */
+export interface Call {
   readonly timeoutMs: number;
   readonly isLocal: boolean;
   /** Runs in etcd. */

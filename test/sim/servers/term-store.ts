@@ -30,8 +30,8 @@ interface Job {
 export class TermStore {
   /** As it was read or written last. */
   head: EtcdKeys['head'];
+  readonly electionKey: ElectionKey;
   private readonly deps: EtcdDeps;
-  private readonly electionKey: ElectionKey;
   private readonly onLost: (reason: string) => void;
   private readonly waiting: Job[] = [];
   private isBusy = false;

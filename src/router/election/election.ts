@@ -1,0 +1,270 @@
+/**
+ * One router's part in the election of the controller, as a pure state machine that both production and the
+ * simulation run. The router keeps a lease, registers itself, and is the controller while the controller's
+ * key is on that lease. Four times per lease, and whenever a watch reports a change, it renews the lease and
+ * reads the election's keys; `candidacy.ts` decides what to do. Steps that wait for etcd are generators, in
+ * which `yield*` takes the place of `await`.
+ * INVARIANT: a tenure ends as soon as its term is no longer certain, or etcd has been rolled back. The next
+ * tenure loads the store again.
+ * INVARIANT: while nothing changes, nothing is written.
+ */
+import { RingkeepError } from '../../common/errors.ts';
+import type { Head } from '../store/index.ts';
+import { Candidacy, detectRollback, type ElectionStep, electionTimings } from './candidacy.ts';
+import type {
+  ControllerKey,
+  ElectionEtcd,
+  ElectionHost,
+  ElectionSnapshot,
+  ElectionTask,
+  TenureStore,
+} from './election-ports.ts';
+
+/** The pause after a poll that could not reach etcd. */
+const RETRY_MS = 100;
+/** The timeout for revoking the lease when the router stops. If that fails, the lease expires. */
+const REVOKE_MS = 500;
+
+export class Election<Call, Store extends TenureStore> {
+  /** The error that keeps this router from etcd or from being the controller, or null. */
+  lastError: RingkeepError | null = null;
+  readonly #etcd: ElectionEtcd<Call, Store>;
+  readonly #host: ElectionHost<Call, Store>;
+  readonly #candidacy = new Candidacy();
+  /** 0 if the router has no lease. */
+  #lease = 0;
+  #leaseMs: number;
+  /** The head that the last poll read. */
+  #head: Head | null = null;
+  /** The term of the current tenure, set before its store is opened; 0 if there is no tenure. */
+  #term = 0;
+  /** The store of the current or last tenure; null while a store is being opened, and after a rollback. */
+  #store: Store | null = null;
+  /** The last tenure in which the controller was started. */
+  #lastTenure: { readonly term: number; readonly store: Store } | null = null;
+  #tenureId = 0;
+  #isMoving = false;
+  #isPolling = false;
+  #pollAgain = false;
+  #cancelTimer: (() => void) | undefined;
+  #stopWatch: (() => void) | undefined;
+  #isStopped = false;
+
+  /** `leaseMs` is the requested duration of the lease. It applies until etcd has granted one. */
+  constructor(etcd: ElectionEtcd<Call, Store>, host: ElectionHost<Call, Store>, leaseMs: number) {
+    this.#etcd = etcd;
+    this.#host = host;
+    this.#leaseMs = leaseMs;
+  }
+
+  /** Starts polling. Returns after the first poll, whether or not it succeeded. */
+  *start(): ElectionTask<Call> {
+    this.#stopWatch = this.#etcd.watch(() => this.#pollNow());
+    yield* this.#pollAndReschedule();
+  }
+
+  /** Ends the tenure but keeps the controller's key, until `endMove`. Returns the store to migrate. */
+  beginMove(): Store | null {
+    const store = this.#store;
+    this.#isMoving = true;
+    this.#endTenure('the topology is being moved');
+    return store;
+  }
+
+  /** Allows a new tenure after a migration has succeeded or failed. */
+  endMove(): void {
+    this.#isMoving = false;
+    this.#pollNow();
+  }
+
+  /** Leaves the election. With `shouldResign`, another router can take over before the lease expires. */
+  *stop(shouldResign: boolean): ElectionTask<Call> {
+    this.#isStopped = true;
+    this.#cancelTimer?.();
+    this.#stopWatch?.();
+    this.#endTenure('the router leaves etcd');
+    if (!shouldResign || this.#lease === 0) return;
+    try {
+      yield* this.#etcd.revoke(this.#lease, REVOKE_MS);
+    } catch {
+      // The lease expires by itself.
+    }
+  }
+
+  get #timeoutMs(): number {
+    return electionTimings(this.#leaseMs).callMs;
+  }
+
+  #pollNow(): void {
+    this.#host.spawn(this.#pollAndReschedule());
+  }
+
+  *#pollAndReschedule(): ElectionTask<Call> {
+    this.#pollAgain = this.#isPolling;
+    if (this.#isPolling || this.#isStopped) return;
+    this.#isPolling = true;
+    this.#cancelTimer?.();
+    let pauseMs = electionTimings(this.#leaseMs).pollMs;
+    try {
+      yield* this.#poll();
+    } catch (error) {
+      if (!(error instanceof RingkeepError)) throw error;
+      this.#setLastError(error);
+      if (error.code === 'UNAVAILABLE') pauseMs = RETRY_MS;
+    }
+    this.#isPolling = false;
+    if (this.#isStopped) return;
+    this.#host.onPolled();
+    this.#cancelTimer = this.#host.schedule(this.#pollAgain ? 0 : pauseMs, () => this.#pollNow());
+  }
+
+  #setLastError(error: RingkeepError | null): void {
+    if (this.#isStopped) return;
+    if (error?.code !== this.lastError?.code)
+      this.#host.report(error === null ? { kind: 'recovered' } : { kind: 'failed', error });
+    this.lastError = error;
+  }
+
+  *#poll(): ElectionTask<Call> {
+    const host = this.#host;
+    const renewSentAt = host.now();
+    yield* this.#renew();
+    // Taken before the read, because the controller keeps writing while the read is in flight.
+    const known = [this.#head, this.#store?.head];
+    const snapshot = yield* this.#etcd.read(this.#timeoutMs);
+    if (this.#isStopped) return;
+    const { head, controllerKey } = snapshot;
+    this.#checkRollback(head, known);
+    if (head?.move?.state === 'left') return host.onMovedOut(head.move);
+    const step = this.#chooseStep(snapshot, renewSentAt);
+    if (step !== 'hold') this.#endTenure(step === 'resign' ? 'it resigns' : 'it has lost the seat');
+    else if (this.#mayAct() && this.#store !== null && head?.storeId !== this.#store.storeId)
+      this.#endTenure('etcd holds another topology now');
+    else if (this.#term === 0 && !this.#isMoving) host.spawn(this.#beginTenure(controllerKey!));
+    if (head?.move !== undefined && head.storeId !== host.movedStoreId())
+      this.#setLastError(this.#moveInProgressError());
+    else if (host.isControllerRunning() || (step !== 'hold' && this.#candidacy.isEligible(host.now())))
+      this.#setLastError(null);
+    if (step === 'resign') return yield* this.#resign();
+    yield* this.#register(snapshot);
+    if (step === 'claim') yield* this.#claim();
+    if (head?.move !== undefined && head.storeId === host.movedStoreId()) yield* this.#finishMove(head);
+  }
+
+  *#renew(): ElectionTask<Call> {
+    const etcd = this.#etcd;
+    let leaseMs = this.#lease === 0 ? 0 : yield* etcd.keepAlive(this.#lease, this.#timeoutMs);
+    if (leaseMs === 0) {
+      this.#candidacy.clearTerm();
+      this.#endTenure('its lease has run out');
+      // If the response is lost, the next renewal finds out whether the lease exists.
+      this.#lease = etcd.newLeaseId();
+      leaseMs = yield* etcd.grant(this.#lease, this.#timeoutMs);
+    }
+    this.#leaseMs = leaseMs;
+  }
+
+  #checkRollback(head: Head | null, known: readonly (TenureStore['head'] | null | undefined)[]): void {
+    const rollback = detectRollback(head, known);
+    this.#head = head;
+    if (rollback === null) return;
+    this.#host.report({ kind: 'rolledBack', ...rollback });
+    this.#endTenure('etcd has gone back');
+    this.#store = null;
+  }
+
+  #chooseStep(snapshot: ElectionSnapshot, renewSentAt: number): ElectionStep {
+    const { head, controllerKey } = snapshot;
+    const others = snapshot.readRegistrations().filter(({ lease }) => lease !== this.#lease);
+    return this.#candidacy.observe(this.#host.now(), {
+      renewSentAt,
+      leaseMs: this.#leaseMs,
+      holder:
+        controllerKey === null
+          ? 'nobody'
+          : controllerKey.lease === this.#lease
+            ? controllerKey.term
+            : 'another',
+      isOpen: head?.move === undefined,
+      reachableNodes: this.#host.reachableNodes(),
+      reachableByOthers: Math.max(0, ...others.map(({ reachableNodes }) => reachableNodes)),
+    });
+  }
+
+  /** The lease is never used again: if the call times out, etcd may still revoke it at any moment. */
+  *#resign(): ElectionTask<Call> {
+    const lease = this.#lease;
+    this.#lease = 0;
+    yield* this.#etcd.revoke(lease, this.#timeoutMs);
+  }
+
+  *#register(snapshot: ElectionSnapshot): ElectionTask<Call> {
+    const reachableNodes = this.#host.reachableNodes();
+    if (snapshot.isRegistered(this.#lease, reachableNodes)) return;
+    yield* this.#etcd.register(this.#lease, reachableNodes, this.#timeoutMs);
+  }
+
+  *#claim(): ElectionTask<Call> {
+    yield* this.#etcd.claim(this.#lease, this.#timeoutMs);
+    this.#pollAgain = true;
+  }
+
+  #moveInProgressError(): RingkeepError {
+    const text =
+      'another router is moving the topology into etcd; if that one has stopped, start it and repeat the move';
+    return new RingkeepError('NOT_READY', `${text}, or if it is lost, delete ${this.#etcd.storePrefix}/`);
+  }
+
+  /** The last step of a migration into etcd. */
+  *#finishMove(head: Head): ElectionTask<Call> {
+    yield* this.#etcd.finishMove(head, this.#timeoutMs);
+    this.#pollAgain = true;
+  }
+
+  /** Ends the tenure if its term is no longer certain. */
+  #mayAct(): boolean {
+    if (this.#term !== 0 && this.#candidacy.term(this.#host.now()) === this.#term) return true;
+    this.#endTenure('its lease was not renewed in time');
+    return false;
+  }
+
+  *#beginTenure(controllerKey: ControllerKey): ElectionTask<Call> {
+    const etcd = this.#etcd;
+    const { term } = controllerKey;
+    const tenureId = ++this.#tenureId;
+    const isCurrent = (): boolean => tenureId === this.#tenureId;
+    const mayAct = (): boolean => isCurrent() && this.#mayAct();
+    this.#term = term;
+    this.#store = null;
+    try {
+      const onLost = (reason: string) => isCurrent() && this.#endTenure(reason);
+      const store = yield* etcd.openStore(controllerKey, electionTimings(this.#leaseMs).storeCallMs, onLost);
+      if (!isCurrent()) return;
+      // The term fences off late writes of other terms, but not those of an earlier tenure in this term.
+      this.#lastTenure?.store.abandon();
+      const state = yield* term === this.#lastTenure?.term ? etcd.rewriteHead(store) : etcd.loadStore(store);
+      if (!mayAct()) return;
+      this.#store = store;
+      this.#lastTenure = { term, store };
+      this.#candidacy.onStarted();
+      this.#setLastError(null);
+      this.#host.report({ kind: 'tenureBegan', term, storeId: state.storeId });
+      this.#host.startController({ store, state, term, mayAct });
+    } catch (error) {
+      if (!(error instanceof RingkeepError)) throw error;
+      if (!isCurrent()) return;
+      this.#term = 0;
+      this.#candidacy.onStartFailed(this.#host.now(), this.#leaseMs);
+      this.#setLastError(error);
+    }
+  }
+
+  #endTenure(reason: string): void {
+    if (this.#term === 0) return;
+    const isPlanned = this.#isStopped || this.#isMoving;
+    if (this.#store !== null) this.#host.report({ kind: 'tenureEnded', term: this.#term, reason, isPlanned });
+    this.#term = 0;
+    this.#tenureId += 1;
+    this.#host.stopController();
+  }
+}
