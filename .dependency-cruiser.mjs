@@ -110,7 +110,9 @@ export const PURE = [
   '^lab/chaos/(plan|stats|bounds|violations|verdict|summary|text-report|cluster/health)\\.ts$',
   '^bench/(load/(arrivals|gaps|histogram|recorder)|profile/cpu-shares|servers/sample)\\.ts$',
   '^bench/compare/(document|etcd-requests|h2load-log|measurements|redis-benchmark|resp)\\.ts$',
-  '^bench/(growth|moves|reads)/(checks|conditions|dimensions|document|figures|memory|page|results|rules)\\.ts$',
+  '^bench/growth/(checks|dimensions|figures|memory)\\.ts$',
+  '^bench/reads/(conditions|document|page|results)\\.ts$',
+  '^bench/study/(render|report)\\.ts$',
 ];
 const library = (names) => `(^|/)node_modules/(${names})/`;
 const PURE_LIBRARIES = library('msgpackr|@node-rs|hdr-histogram-js');

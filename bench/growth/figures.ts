@@ -5,8 +5,6 @@
 import { latencyOf } from '../load/histogram.ts';
 import type { RunResult } from '../report/run-result.ts';
 import type { ServerSample } from '../servers/sample.ts';
-import type { LoadStats } from '../study/index.ts';
-import type { Point } from './dimensions.ts';
 
 /** One run of puts, or of gets. Null: the servers could not be looked at (not on Linux), or nothing succeeded. */
 export interface Figures {
@@ -20,16 +18,6 @@ export interface Figures {
   readonly clientCpuUs: number | null;
   /** Highest RssAnon of any node in a sample of the run. */
   readonly nodeRssAnonBytes: number | null;
-}
-
-/** A point with what was measured there. */
-export interface MeasuredPoint extends Omit<Point, 'dimension' | 'goesOn'> {
-  /** What the load of what was missing took; null: everything was there. */
-  readonly load: LoadStats | null;
-  readonly puts: Figures;
-  readonly gets: Figures;
-  /** After both; on a cluster that goes on, with all that was before. Null: no node has told. */
-  readonly storage: WorstStorage | null;
 }
 
 /** Storage since the start of the cluster: the worst of its nodes, of each figure by itself. */
@@ -55,10 +43,6 @@ export function worstOf(nodes: readonly WorstStorage[]): WorstStorage | null {
     slowBatchMs: Math.max(...nodes.map(({ slowBatchMs }) => slowBatchMs)),
   };
 }
-
-export const OPERATIONS = ['puts', 'gets'] as const;
-
-export type Operation = (typeof OPERATIONS)[number];
 
 /** Percent of a core, and operations per second, to µs per operation. */
 const US_PER_PERCENT = 10_000;

@@ -1,26 +1,15 @@
 /**
- * `npm run bench:growth`: how throughput, latency, CPU and memory change when one thing grows: keys, partitions, values, nodes,
- * operations in flight; checks of what is promised of it; and a long run that watches the nodes' memory.
+ * `npm run bench:growth`: measures how throughput, latency, CPU and memory change as one dimension grows:
+ * keys, partitions, value size, nodes or operations in flight. The checks compare two distant sizes, and one
+ * long run tracks the memory of the nodes. dimensions.ts and checks.ts list the cases.
  */
-import { readFileSync } from 'node:fs';
 import { Command } from 'commander';
 import { integerParser } from '#src/cli/shared/index.ts';
-import { RingkeepError } from '#src/common/errors.ts';
 import { decimal, subsetParser } from '../options.ts';
-import { describeMachine } from '../servers/machine.ts';
-import { type Output, runStudy } from '../study/index.ts';
+import { runSectionStudy } from '../study/index.ts';
 import { CHECKS, type Check } from './checks.ts';
 import { PARTS, type Part } from './dimensions.ts';
-import {
-  checkText,
-  dimensionText,
-  FORMAT,
-  type GrowthDocument,
-  memoryText,
-  mergeDocuments,
-} from './document.ts';
-import { measureCheck, measureDimension, measureMemory } from './measure.ts';
-import { renderGrowth } from './page.ts';
+import { runCheck, runDimension, runMemory } from './measure.ts';
 
 interface Flags {
   readonly only?: readonly Part[];
@@ -50,68 +39,25 @@ const command = new Command()
     integerParser(1_000, 1e8),
     5_000_000,
   )
-  .option('--minutes <m>', 'of the run for memory', decimal(1_440), 10)
-  .option('--quick', 'a try: two small sizes each, short runs', false);
+  .option('--minutes <m>', 'of the run for memory', decimal(1_440), 10);
 
 function partsOf({ only, checks }: Flags): Part[] {
   if (only === undefined && checks === undefined) return PARTS.filter((part) => part !== 'memory');
   return PARTS.filter((part) => only?.includes(part) || (part === 'checks' && checks !== undefined));
 }
 
-function readEarlier(file: string): GrowthDocument | null {
-  let text: string;
-  try {
-    text = readFileSync(file, 'utf8');
-  } catch {
-    return null;
-  }
-  try {
-    return JSON.parse(text) as GrowthDocument;
-  } catch (error) {
-    throw new RingkeepError('INVALID_ARGUMENT', `${file} is not a document of bench:growth`, 'not_applied', {
-      cause: error,
-    });
-  }
-}
-
-/** Writes what is new into the document: after every part, so that none is lost by a later one. */
-function publishPart(
-  output: Output<GrowthDocument>,
-  part: Pick<GrowthDocument, 'dimensions' | 'checks' | 'memory'>,
-  text: string,
-): Promise<void> {
-  const fresh: GrowthDocument = { format: FORMAT, machine: describeMachine(), ...part };
-  return output.publish(mergeDocuments(readEarlier(output.file), fresh), `${text}\n`);
-}
-
-await runStudy<Flags, GrowthDocument>({
+await runSectionStudy<Flags>({
   name: 'growth',
+  title: 'Growth, one dimension at a time',
   command,
   quick: { seconds: 1, warmup: 0.3, keys: 2_000, minutes: 0.1 },
-  suffix: ({ quick }) => (quick ? '-quick' : ''),
-  page: renderGrowth,
-  async run(flags, context, output) {
+  async run(flags, context) {
     const { checks = CHECKS, seconds, warmup, processes, keys, minutes, quick } = flags;
-    // A file that is none of its documents is better found now than after the measurements.
-    readEarlier(output.file);
     const host = { ...context, pace: { seconds, warmUpSeconds: warmup, processes, quick } };
     for (const part of partsOf(flags)) {
-      if (part === 'memory') {
-        try {
-          const memory = await measureMemory(keys, minutes, host);
-          await publishPart(output, { dimensions: [], memory }, memoryText(memory));
-        } catch (error) {
-          context.failed(part, error);
-        }
-      } else if (part === 'checks') {
-        for (const check of checks) {
-          const result = await measureCheck(check, keys, host);
-          await publishPart(output, { dimensions: [], checks: [result], memory: null }, checkText(result));
-        }
-      } else {
-        const result = await measureDimension(part, keys, host);
-        await publishPart(output, { dimensions: [result], memory: null }, dimensionText(result));
-      }
+      if (part === 'memory') await runMemory(keys, minutes, host);
+      else if (part === 'checks') for (const check of checks) await runCheck(check, keys, host);
+      else await runDimension(part, keys, host);
     }
   },
 });

@@ -1,105 +1,202 @@
 /**
- * How growth is measured. The cases of a dimension are its points (dimensions.ts), each a run of puts and a run of gets; what fails is
- * noted. Those of a check are its two ends (checks.ts), each on a new cluster. Memory is one case with one long run.
+ * Measures the sections of the growth study. Each point of a dimension (dimensions.ts) is a run of puts and a
+ * run of gets. Each end of a check (checks.ts) gets a new cluster. The memory section is one long run. A case
+ * that fails is recorded, and the next one starts on a new cluster.
  */
-import { captureEnvironment } from '../servers/machine.ts';
-import { type Host, runCases, type Testbed } from '../study/index.ts';
-import { type Check, type End, endsOf, LOADS, type Load, type MeasuredEnd, PLANS } from './checks.ts';
-import { BASE, type Dimension, type Point, pointsOf } from './dimensions.ts';
+import { formatNumber } from '#lab/report/index.ts';
+import type { RunResult } from '../report/run-result.ts';
 import {
-  type CheckResult,
-  type Circumstances,
-  checkResult,
-  type DimensionResult,
-  dimensionResult,
-  type MemoryResult,
-  type PointFailure,
-  progressText,
-} from './document.ts';
-import { type Figures, figuresOf, type MeasuredPoint, worstOf } from './figures.ts';
-import { memoryOf } from './memory.ts';
+  type Case,
+  type Host,
+  type Layout,
+  type Measurement,
+  type Metric,
+  type NamedCase,
+  type Pace,
+  type SectionContext,
+  type Table,
+  type Testbed,
+  TestbedSlot,
+} from '../study/index.ts';
+import { type Check, type End, endsOf, LOADS, PLANS } from './checks.ts';
+import { BASE, type Dimension, type Point, pointsOf } from './dimensions.ts';
+import { figuresOf, worstOf } from './figures.ts';
+import { memoryOf, type NodeMemory } from './memory.ts';
 
-type GrowthHost = Host<Circumstances['options']>;
+type GrowthHost = SectionContext & Host<Pace & { readonly quick: boolean }>;
+type Values = Measurement['values'];
 
+const MEBIBYTE = 1024 * 1024;
 const HALF = 0.5;
-/** A new cluster takes this many warm-ups to compile its code, and one that is left alone as many to come to rest. */
+/** A new cluster needs this many warm-up periods to compile its code, and as many to become idle. */
 const SETTLE_WARM_UPS = 5;
 
-async function measurePoint(testbed: Testbed, point: Point, { log: say }: Host): Promise<MeasuredPoint> {
-  const load = await testbed.load(point);
-  const puts = figuresOf(await testbed.run(point, 1));
-  const gets = figuresOf(await testbed.run(point, 0));
-  const storage = worstOf([...(await testbed.storage()).values()]);
-  const { x, records, valueBytes, partitions, nodes, inFlight } = point;
-  const measured = { x, records, valueBytes, partitions, nodes, inFlight, load, puts, gets, storage };
-  say(progressText(measured));
-  return measured;
+const UNITS: Readonly<Record<Dimension, string>> = {
+  keys: 'keys',
+  partitions: 'partitions',
+  values: 'bytes per value',
+  nodes: 'nodes',
+  inflight: 'operations in flight',
+};
+
+const RUN_METRICS: readonly Metric[] = [
+  { key: 'throughput', label: 'ops/s', plot: true },
+  { key: 'p50Ms', label: 'p50 ms', plot: true },
+  { key: 'p99Ms', label: 'p99 ms', plot: true },
+  { key: 'serverCpuUs', label: 'server µs/op', plot: true },
+  { key: 'clientCpuUs', label: 'client µs/op', plot: true },
+  { key: 'nodeRssAnonMiB', label: 'RssAnon MiB', plot: true },
+  { key: 'errors', label: 'errors' },
+];
+const CHECK_METRICS: readonly Metric[] = [
+  ...RUN_METRICS,
+  { key: 'cpuUs', label: 'total µs/op', compare: 'ratio' },
+];
+const CLUSTER_TABLE: Table = {
+  title: 'cluster',
+  metrics: [
+    { key: 'startSeconds', label: 'start, seconds', compare: 'ratio' },
+    { key: 'idleCpuPercent', label: 'idle CPU, % of a core', compare: 'ratio' },
+  ],
+};
+/** Each value is the highest of any node, since the cluster started. */
+const STORAGE_TABLE: Table = {
+  title: 'storage of the worst node',
+  metrics: [
+    { key: 'writeAmplification', label: 'write amplification' },
+    { key: 'spaceAmplification', label: 'space amplification' },
+    { key: 'slowBatches', label: 'slow batches' },
+    { key: 'slowBatchMs', label: 'ms in slow batches' },
+  ],
+};
+
+/** One case runs several loads, so the keys of a run are prefixed with its load, as in `puts.p99Ms`. */
+function runValues(load: string, run: RunResult): Values {
+  const { nodeRssAnonBytes, ...figures } = figuresOf(run);
+  const { serverCpuUs, clientCpuUs } = figures;
+  const values = {
+    ...figures,
+    cpuUs: serverCpuUs === null || clientCpuUs === null ? null : serverCpuUs + clientCpuUs,
+    nodeRssAnonMiB: nodeRssAnonBytes === null ? null : nodeRssAnonBytes / MEBIBYTE,
+  };
+  return Object.fromEntries(Object.entries(values).map(([key, value]) => [`${load}.${key}`, value]));
 }
 
-/** Measures the points of a dimension, smallest first. Rejects only when stopped. */
-export async function measureDimension(
-  dimension: Dimension,
-  keysMax: number,
+function runTable(load: string, metrics = RUN_METRICS): Table {
+  return { title: load, metrics: metrics.map((metric) => ({ ...metric, key: `${load}.${metric.key}` })) };
+}
+
+async function storageValues(testbed: Testbed): Promise<Values> {
+  return { ...worstOf([...(await testbed.storage()).values()]) };
+}
+
+async function runOnClusters<C extends Case & NamedCase>(
   host: GrowthHost,
-): Promise<DimensionResult> {
-  const told = captureEnvironment(host.directory);
-  host.log(`growth by ${dimension}`);
-  host.log(progressText(null));
-  const failures: PointFailure[] = [];
-  const points = await runCases(
-    pointsOf(dimension, keysMax, host.pace.quick),
-    host,
-    (testbed, point) => measurePoint(testbed, point, host),
-    ({ x }, error) => failures.push({ x, message: host.failed(`${dimension} ${x}`, error) }),
-  );
-  return dimensionResult(dimension, points, failures, { ...told(), options: host.pace });
+  section: Layout & { readonly cases: readonly C[] },
+  measure: (testbed: Testbed, studyCase: C) => Promise<Measurement>,
+): Promise<void> {
+  const slot = new TestbedSlot(host);
+  try {
+    await host.runSection<C>({
+      ...section,
+      continueOnFailure: true,
+      measure: (studyCase) => slot.use(studyCase, (testbed) => measure(testbed, studyCase)),
+    });
+  } finally {
+    await slot.close();
+  }
 }
 
-async function measureEnd(testbed: Testbed, check: Check, end: End, host: Host): Promise<MeasuredEnd> {
+async function measurePoint(testbed: Testbed, point: Point): Promise<Measurement> {
+  const load = await testbed.load(point);
+  const puts = runValues('puts', await testbed.run(point, 1));
+  const gets = runValues('gets', await testbed.run(point, 0));
+  const loaded = { loadedRecords: load?.records ?? 0, loadSeconds: load?.seconds ?? 0 };
+  return { values: { ...loaded, ...puts, ...gets, ...(await storageValues(testbed)) } };
+}
+
+/** Measures the points of a dimension, smallest first. */
+export function runDimension(dimension: Dimension, keysMax: number, host: GrowthHost): Promise<void> {
+  const { seconds, processes, quick } = host.pace;
+  const layout: Layout = {
+    name: `growth by ${dimension}`,
+    description: `sizes are ${UNITS[dimension]}; runs of ${seconds} s, ${processes} client processes`,
+    tables: [runTable('puts'), runTable('gets'), STORAGE_TABLE],
+    xAxis: { label: UNITS[dimension], kind: dimension === 'nodes' ? 'linear' : 'log' },
+  };
+  const cases = pointsOf(dimension, keysMax, quick).map((point) => ({
+    ...point,
+    name: formatNumber(point.x),
+  }));
+  return runOnClusters(host, { ...layout, cases }, measurePoint);
+}
+
+async function measureEnd(testbed: Testbed, check: Check, end: End, pace: Pace): Promise<Measurement> {
   const { loads, atRest } = PLANS[check];
-  const settleSeconds = SETTLE_WARM_UPS * host.pace.warmUpSeconds;
-  host.log(`check of ${check}: ${end.x}`);
+  const settleSeconds = SETTLE_WARM_UPS * pace.warmUpSeconds;
   await testbed.load(end);
-  const runs: Partial<Record<Load, Figures>> = {};
+  const runs: Record<string, number | null> = {};
   for (const load of loads) {
     const { putShare, distribution } = LOADS[load];
-    // A cold base would look dear, and make any growth look small.
+    // A cold base cluster would look expensive, which would make any growth look small.
     const changes = load === loads[0] ? { warmUpMs: settleSeconds * 1_000 } : {};
-    runs[load] = figuresOf(await testbed.run({ ...end, distribution }, putShare, changes));
+    Object.assign(runs, runValues(load, await testbed.run({ ...end, distribution }, putShare, changes)));
   }
   const idleCpuPercent = atRest ? await testbed.idle(settleSeconds) : null;
-  return { ...end, startSeconds: testbed.startSeconds, idleCpuPercent, runs };
+  return { values: { ...runs, startSeconds: testbed.startSeconds, idleCpuPercent } };
 }
 
-/** Measures both ends of a check, with one client process, and judges them. Rejects only when stopped. */
-export async function measureCheck(check: Check, keysMax: number, study: GrowthHost): Promise<CheckResult> {
-  const host = { ...study, pace: { ...study.pace, processes: 1 } };
-  const told = captureEnvironment(host.directory);
-  const failures: PointFailure[] = [];
-  const ends = await runCases(
-    endsOf(check, keysMax, host.pace.quick),
-    host,
-    (testbed, end) => measureEnd(testbed, check, end, host),
-    ({ x }, error) => failures.push({ x, message: host.failed(`check of ${check} ${x}`, error) }),
+/** Measures both ends of a check with one client process, and compares the far end with the base. */
+export function runCheck(check: Check, keysMax: number, study: GrowthHost): Promise<void> {
+  const pace = { ...study.pace, processes: 1 };
+  const layout: Layout = {
+    name: `check of ${check}`,
+    description: `sizes are ${check}; runs of ${pace.seconds} s, 1 client process; ratios are to the base`,
+    tables: [...PLANS[check].loads.map((load) => runTable(load, CHECK_METRICS)), CLUSTER_TABLE],
+  };
+  // `--keys` can make both ends the same size, so the size alone is not a unique name.
+  const [base, far] = endsOf(check, keysMax, pace.quick) as [End, End];
+  const baseline = `${formatNumber(base.x)} (base)`;
+  const cases = [
+    { ...base, name: baseline },
+    { ...far, name: formatNumber(far.x), baseline },
+  ];
+  return runOnClusters({ ...study, pace }, { ...layout, cases }, (testbed, end) =>
+    measureEnd(testbed, check, end, pace),
   );
-  return checkResult(check, ends, failures, { ...told(), options: host.pace });
 }
 
-/** Loads a cluster, keeps it under full load, and watches the memory of its nodes. */
-export async function measureMemory(
-  records: number,
-  minutes: number,
-  host: GrowthHost,
-): Promise<MemoryResult> {
-  const told = captureEnvironment(host.directory);
-  host.log(`memory: loading ${records} records`);
-  const [result] = await runCases([{ ...BASE, records }], host, async (testbed, size) => {
+function formatNodeMemory({ node, samples, maxBytes, slopeMiBPerMinute }: NodeMemory): string {
+  const slope = `${slopeMiBPerMinute?.toFixed(2) ?? '–'} MiB per minute in the second half`;
+  return `${node} used at most ${formatNumber(maxBytes / MEBIBYTE)} MiB; ${slope}; ${samples} samples`;
+}
+
+/** Loads a cluster, keeps it under full load, and tracks the memory of its nodes. */
+export function runMemory(records: number, minutes: number, host: GrowthHost): Promise<void> {
+  const layout: Layout = {
+    name: 'memory',
+    description: `half puts and half gets for ${minutes} minutes, ${BASE.inFlight} in flight`,
+    tables: [runTable('mixed'), STORAGE_TABLE],
+    curveChart: {
+      title: 'Memory of the nodes under full load',
+      x: { label: 'seconds since the measured part began', kind: 'linear' },
+      y: { label: 'RssAnon in MiB', kind: 'linear' },
+    },
+  };
+  const cases = [{ ...BASE, name: `${formatNumber(records)} records`, records, minutes }];
+  return runOnClusters(host, { ...layout, cases }, async (testbed, size) => {
     const loadSeconds = (await testbed.load(size))?.seconds ?? 0;
-    host.log(`memory: loaded in ${loadSeconds.toFixed(0)} s; ${minutes} minutes of load`);
+    host.log(`  loaded in ${loadSeconds.toFixed(0)} s; running for ${minutes} minutes`);
     const run = await testbed.run(size, HALF, { durationMs: minutes * 60_000 });
-    const storage = worstOf([...(await testbed.storage()).values()]);
-    const measured = { loadSeconds, figures: figuresOf(run), storage, byNode: memoryOf(run.servers) };
-    return { ...told(), options: host.pace, ...size, minutes, ...measured };
+    const byNode = memoryOf(run.servers);
+    return {
+      values: { loadSeconds, ...runValues('mixed', run), ...(await storageValues(testbed)) },
+      notes: byNode.map(formatNodeMemory),
+      curves: byNode.map(({ node, series }) => ({
+        name: node,
+        points: series.map(([second, bytes]) => [second, bytes / MEBIBYTE] as const),
+      })),
+      details: { byNode },
+    };
   });
-  return result!;
 }

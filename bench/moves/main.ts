@@ -1,15 +1,12 @@
 /**
- * `npm run bench:moves`: what clients see while a cluster of three nodes becomes one of five and one of three again. Tells its progress
- * on stderr, prints a table on stdout, and writes one JSON document and a page. docs/BENCHMARKS.md has the method. Exit status: 0 when
- * all was measured, whatever the figures are; 1 when something failed to run.
+ * `npm run bench:moves`: measures what clients see while a cluster grows from three nodes to five and shrinks
+ * again. docs/BENCHMARKS.md describes the method.
  */
 import { Command } from 'commander';
 import { integerParser } from '#src/cli/shared/index.ts';
 import { decimal } from '../options.ts';
-import { runStudy } from '../study/index.ts';
-import { createDocument, documentText, type MovesDocument } from './document.ts';
-import { type MovesPace, measureMoves } from './measure.ts';
-import { renderMoves } from './page.ts';
+import { LATENCY_CURVES, runCases, runSectionStudy, type Table } from '../study/index.ts';
+import { LARGE, type MovesPace, type Phase, Resizing, SMALL, sizeOf } from './measure.ts';
 
 interface Flags {
   readonly records: number;
@@ -24,6 +21,38 @@ interface Flags {
   readonly quick: boolean;
 }
 
+/** During a resize the larger number of nodes is running, so the baseline is the large, quiet cluster. */
+const PHASES: readonly Phase[] = [
+  { name: 'quiet small' },
+  { name: 'growing', baseline: 'quiet large', resize: { from: SMALL, to: LARGE } },
+  { name: 'quiet large' },
+  { name: 'shrinking', baseline: 'quiet large', resize: { from: LARGE, to: SMALL } },
+];
+
+const TABLES: readonly Table[] = [
+  {
+    title: 'load',
+    metrics: [
+      { key: 'throughput', label: 'ops/s' },
+      { key: 'p50Ms', label: 'p50 ms' },
+      { key: 'p99Ms', label: 'p99 ms', compare: 'ratio' },
+      { key: 'p999Ms', label: 'p99.9 ms' },
+      { key: 'maxMs', label: 'max ms' },
+      { key: 'errors', label: 'errors' },
+    ],
+  },
+  {
+    title: 'resize',
+    metrics: [
+      { key: 'moves', label: 'moves' },
+      { key: 'seconds', label: 'seconds' },
+      { key: 'neededBytes', label: 'bytes needed' },
+      { key: 'receivedBytes', label: 'bytes received' },
+      { key: 'receivedPerNeeded', label: 'received / needed' },
+    ],
+  },
+];
+
 const command = new Command()
   .description('measure what clients see while replicas move')
   .option('--records <n>', 'records', integerParser(1, 1e8), 1_000_000)
@@ -34,22 +63,37 @@ const command = new Command()
   .option('--window <s>', 'seconds that are measured at a time', decimal(600), 5)
   .option('--warmup <s>', 'before the first window of a phase', decimal(60), 2)
   .option('--quiet-windows <n>', 'windows on the quiet cluster at each size', integerParser(1, 1_000), 6)
-  .option('--processes <n>', 'client processes', integerParser(1, 64), 1)
-  .option('--quick', 'a try: few records, short windows', false);
+  .option('--processes <n>', 'client processes', integerParser(1, 64), 1);
 
-await runStudy<Flags, MovesDocument>({
+await runSectionStudy<Flags>({
   name: 'moves',
+  title: 'While replicas move',
   command,
   quick: { records: 2_000, partitions: 6, rate: 100, window: 1, warmup: 0.3, quietWindows: 1 },
-  suffix: ({ quick }) => (quick ? '-part' : ''),
-  page: renderMoves,
-  async run(flags, context, output) {
+  async run(flags, context) {
     const { records, valueSize, partitions, puts, quietWindows, processes, quick } = flags;
     const pace: MovesPace = {
       ...{ records, valueBytes: valueSize, partitions, putShare: puts, quietWindows, processes, quick },
       ...{ rate: flags.rate ?? null, seconds: flags.window, warmUpSeconds: flags.warmup },
     };
-    const document = createDocument(await measureMoves({ ...context, pace }), pace, output.environment());
-    await output.publish(document, documentText(document));
+    const host = { ...context, pace };
+    await runCases([sizeOf(pace)], host, async (testbed) => {
+      const resizing = new Resizing(host, testbed);
+      const { rate, knees } = await resizing.prepare();
+      const kneeList = knees.map((knee) => `${knee.rate}/s with ${knee.nodes} nodes`).join(', ');
+      await context.runSection({
+        name: `from ${SMALL} to ${LARGE} nodes and back`,
+        description: [
+          `${records} records of ${valueSize} bytes, ${partitions} partitions`,
+          `${rate} operations/s${knees.length === 0 ? '' : ` (half of the lower knee: ${kneeList})`}`,
+          `${Math.round(puts * 100)} % puts, ${processes} client processes`,
+          'ratios are to the quiet large cluster',
+        ].join('; '),
+        tables: TABLES,
+        curveChart: LATENCY_CURVES,
+        cases: PHASES,
+        measure: (phase) => resizing.measure(phase, rate),
+      });
+    });
   },
 });

@@ -10,12 +10,12 @@ import { statusAt } from '#src/cli/shared/index.ts';
 import { scaleTo } from '#src/cli/up/scale.ts';
 import { connect } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { percentileMs } from '../load/histogram.ts';
+import { curveOf, latencyOf, percentileMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { findKnee, nextRate, type SweepPlan, type SweepPoint } from '../report/knee.ts';
-import { mergeRuns } from '../report/merge.ts';
+import { errorsOf, mergeRuns } from '../report/merge.ts';
 import type { RunResult } from '../report/run-result.ts';
-import { type Host, type Pace, runCases, type Size, type Testbed } from '../study/index.ts';
+import type { Host, Measurement, NamedCase, Pace, Size, Testbed } from '../study/index.ts';
 
 /** Sizes of the cluster: the one that it has, the one that it grows to. */
 export const SMALL = 3;
@@ -35,36 +35,14 @@ export interface MovesPace extends Pace {
   readonly quick: boolean;
 }
 
-export const PHASES = ['quiet small', 'growing', 'quiet large', 'shrinking'] as const;
-export type Phase = (typeof PHASES)[number];
-
-/** The load while a phase lasted, a result per window. */
-export interface MeasuredPhase {
-  readonly phase: Phase;
-  readonly windows: readonly RunResult[];
-}
-
-/** What a change of size has moved. */
-export interface Change {
-  readonly from: number;
-  readonly to: number;
-  readonly seconds: number;
-  readonly moves: number;
-  /** Of the replicas that were made anew, by what a row takes; and what nodes have really received. */
-  readonly neededBytes: number;
-  readonly receivedBytes: number;
+/** One phase of the study. Without `resize`, the cluster keeps its size. */
+export interface Phase extends NamedCase {
+  readonly resize?: { readonly from: number; readonly to: number };
 }
 
 export interface Knee {
   readonly nodes: number;
   readonly rate: number;
-}
-
-export interface MovesResults {
-  readonly knees: readonly Knee[];
-  readonly rate: number;
-  readonly phases: readonly MeasuredPhase[];
-  readonly changes: readonly Change[];
 }
 
 const ASK_MS = 5_000;
@@ -78,23 +56,35 @@ const KNEE_TRIES = 3;
 /** Header of a stored value, and what stands before a row's key in a copy (src/node/core/state/layout.ts). */
 const STORED_BYTES = 32 + 1 + 1;
 
-function sizeOf({ records, valueBytes, partitions }: MovesPace): Size {
+/** Returns the cluster that the study starts with. */
+export function sizeOf({ records, valueBytes, partitions }: MovesPace): Size {
   return { records, valueBytes, partitions, nodes: SMALL, inFlight: CLOSED_IN_FLIGHT };
 }
 
-/** The one case: its phases follow each other on the same cluster. */
-class Resizing {
+/** Combines the windows of a phase, so that percentiles cover all of its operations. */
+export function combineWindows(name: string, windows: readonly RunResult[]): Measurement {
+  const { throughput, all } = mergeRuns(windows);
+  const { p50: p50Ms, p99: p99Ms, p999: p999Ms, max: maxMs } = latencyOf(all);
+  const { errors, failures } = errorsOf(windows);
+  return {
+    values: { windows: windows.length, throughput, p50Ms, p99Ms, p999Ms, maxMs, errors },
+    notes: failures,
+    curves: [{ name, points: curveOf(all) }],
+  };
+}
+
+/** Measures the phases one after another on the same cluster. */
+export class Resizing {
   readonly #host: Host<MovesPace>;
   readonly #testbed: Testbed;
-  readonly #phases: MeasuredPhase[] = [];
-  readonly #changes: Change[] = [];
 
   constructor(host: Host<MovesPace>, testbed: Testbed) {
     this.#host = host;
     this.#testbed = testbed;
   }
 
-  async run(): Promise<MovesResults> {
+  /** Loads the records and chooses the rate for all phases. */
+  async prepare(): Promise<{ rate: number; knees: Knee[] }> {
     const { pace, log: say } = this.#host;
     await this.#testbed.load(sizeOf(pace));
     await this.#testbed.cluster.waitUntilHealthy();
@@ -107,11 +97,13 @@ class Resizing {
       say(`knees: ${knees.map(({ nodes, rate }) => `${rate}/s with ${nodes} nodes`).join(', ')}`);
     }
     const rate = pace.rate ?? Math.round(Math.min(...knees.map((knee) => knee.rate)) / 2);
-    await this.#quiet('quiet small', rate);
-    await this.#change('growing', LARGE, rate);
-    await this.#quiet('quiet large', rate);
-    await this.#change('shrinking', SMALL, rate);
-    return { knees, rate, phases: this.#phases, changes: this.#changes };
+    return { rate, knees };
+  }
+
+  /** Measures one phase at `rate` operations per second. */
+  measure({ name, resize }: Phase, rate: number): Promise<Measurement> {
+    this.#host.log(`${name}, ${rate}/s`);
+    return resize === undefined ? this.#quiet(name, rate) : this.#change(name, resize.to, rate);
   }
 
   #window(rate: number, warm: boolean): Promise<RunResult> {
@@ -149,18 +141,15 @@ class Resizing {
     }
   }
 
-  async #quiet(phase: Phase, rate: number): Promise<void> {
-    const { pace, log: say } = this.#host;
-    say(`${phase}, ${rate}/s`);
+  async #quiet(name: string, rate: number): Promise<Measurement> {
+    const { pace } = this.#host;
     const windows: RunResult[] = [];
     for (let at = 0; at < pace.quietWindows; at += 1) windows.push(await this.#window(rate, at === 0));
-    this.#phases.push({ phase, windows });
+    return combineWindows(name, windows);
   }
 
-  async #change(phase: Phase, nodes: number, rate: number): Promise<void> {
-    const { log: say } = this.#host;
+  async #change(name: string, nodes: number, rate: number): Promise<Measurement> {
     const windows: RunResult[] = [];
-    say(`${phase}, ${rate}/s`);
     // The clients are warm and at their rate when it begins.
     await this.#window(rate, true);
     const before = await this.#received();
@@ -178,12 +167,11 @@ class Resizing {
     const seconds = (monotonicMs() - startedAt) / 1_000;
     const after = await this.#received();
     const copies = shown.moves.filter(({ to }) => to !== '').length;
-    this.#phases.push({ phase, windows });
-    this.#changes.push({
-      ...{ from: nodes === LARGE ? SMALL : LARGE, to: nodes, seconds, moves: shown.moves.length },
-      neededBytes: Math.round(copies * (await this.#replicaBytes())),
-      receivedBytes: [...after].reduce((sum, [id, bytes]) => sum + bytes - (before.get(id) ?? 0), 0),
-    });
+    const neededBytes = Math.round(copies * (await this.#replicaBytes()));
+    const receivedBytes = [...after].reduce((sum, [id, bytes]) => sum + bytes - (before.get(id) ?? 0), 0);
+    const transfer = { neededBytes, receivedBytes, receivedPerNeeded: receivedBytes / neededBytes };
+    const load = combineWindows(name, windows);
+    return { ...load, values: { ...load.values, seconds, moves: shown.moves.length, ...transfer } };
   }
 
   #scale(nodes: number): Promise<MovesSummary> {
@@ -221,10 +209,4 @@ class Resizing {
     }
     throw new RingkeepError('INTERNAL', 'the first partition has no rows');
   }
-}
-
-/** Measures it. Rejects with RingkeepError, or when it is stopped, and leaves nothing. */
-export async function measureMoves(host: Host<MovesPace>): Promise<MovesResults> {
-  const [results] = await runCases([sizeOf(host.pace)], host, (testbed) => new Resizing(host, testbed).run());
-  return results!;
 }

@@ -1,15 +1,18 @@
 /**
- * `npm run bench:salts`: what copies of hot keys gain, and what a write of such a key costs. Tells its progress on stderr, prints tables on
- * stdout, and writes one JSON document and a page. docs/BENCHMARKS.md has the method. Exit status: 0 when all was measured, whatever the
- * figures are; 1 when something failed to run.
+ * `npm run bench:salts`: measures what reads of hot keys gain from key copies, and what a write of such a key
+ * costs. docs/BENCHMARKS.md describes the method.
  */
 import { Command, Option } from 'commander';
 import { integerParser } from '#src/cli/shared/index.ts';
 import { decimal } from '../options.ts';
-import { runStudy } from '../study/index.ts';
-import { createDocument, documentText, type SaltsDocument } from './document.ts';
-import { measureSalts, type SaltsPace } from './measure.ts';
-import { renderSalts } from './page.ts';
+import {
+  LATENCY_CURVES,
+  type Metric,
+  runCases,
+  runSectionStudy,
+  type SectionContext,
+} from '../study/index.ts';
+import { type CopiesCase, HotKeyLoads, LOADS, type SaltsPace } from './measure.ts';
 
 interface Flags {
   readonly records: number;
@@ -25,6 +28,53 @@ interface Flags {
   readonly quick: boolean;
 }
 
+const CLUSTER_SIZES = [3, 5];
+/** Turns off automatic salting, so that only the study creates key copies. */
+const NODE_ARGS = ['--salt-reads-per-second', '0'];
+
+const GET_METRICS: readonly Metric[] = [
+  { key: 'throughput', label: 'gets/s', compare: 'ratio' },
+  { key: 'p50Ms', label: 'p50 ms' },
+  { key: 'p99Ms', label: 'p99 ms' },
+  { key: 'errors', label: 'errors' },
+];
+const BALANCE_METRICS: readonly Metric[] = [
+  { key: 'getsVariation', label: 'variation of gets' },
+  { key: 'cpuVariation', label: 'variation of CPU' },
+  { key: 'computedThroughput', label: 'computed gets/s with one core per node', compare: 'ratio' },
+];
+const WRITE_METRICS: readonly Metric[] = [
+  { key: 'p50Ms', label: 'p50 ms', compare: 'ratio' },
+  { key: 'p99Ms', label: 'p99 ms' },
+];
+
+async function runSections(loads: HotKeyLoads, nodes: number, pace: SaltsPace, context: SectionContext) {
+  const cases: CopiesCase[] = [
+    { name: 'without copies', copies: 0 },
+    { name: `with ${nodes - 1} copies`, copies: nodes - 1, baseline: 'without copies' },
+  ];
+  const data = `${pace.records} records of ${pace.valueBytes} bytes, ${pace.partitions} partitions`;
+  const gets = `linearizable gets, ${pace.inFlight} in flight, ${pace.mode}`;
+  for (const load of LOADS) {
+    await context.runSection({
+      name: `${load}, ${nodes} nodes`,
+      description: `${data}; ${gets}; ${pace.processes} client processes; windows of ${pace.seconds} s`,
+      tables: [{ metrics: GET_METRICS }, { title: 'across nodes', metrics: BALANCE_METRICS }],
+      curveChart: LATENCY_CURVES,
+      cases,
+      rounds: pace.windows,
+      measure: (studyCase) => loads.measureGets(load, studyCase),
+    });
+  }
+  await context.runSection({
+    name: `writes, ${nodes} nodes`,
+    description: `${data}; ${pace.writes} writes of one key, one at a time`,
+    tables: [{ metrics: WRITE_METRICS }],
+    cases,
+    measure: (studyCase) => loads.measureWrites(studyCase),
+  });
+}
+
 const command = new Command()
   .description('measure hot keys with and without copies')
   .option('--records <n>', 'records', integerParser(1, 1e7), 100_000)
@@ -34,24 +84,32 @@ const command = new Command()
   .option('--windows <n>', 'windows of each load, with and without copies each', integerParser(1, 1_000), 4)
   .option('--window <s>', 'seconds that are measured at a time', decimal(600), 6)
   .option('--warmup <s>', 'before each window', decimal(60), 2)
-  .option('--writes <n>', 'writes whose cost is told', integerParser(1, 1e6), 300)
+  .option('--writes <n>', 'writes to measure', integerParser(1, 1e6), 300)
   .option('--processes <n>', 'client processes', integerParser(1, 64), 1)
-  .addOption(new Option('--mode <mode>', 'of the clients').choices(['direct', 'routed']).default('direct'))
-  .option('--quick', 'a try: few records, short windows', false);
+  .addOption(new Option('--mode <mode>', 'of the clients').choices(['direct', 'routed']).default('direct'));
 
-await runStudy<Flags, SaltsDocument>({
+await runSectionStudy<Flags>({
   name: 'salts',
+  title: 'Hot keys with and without copies',
   command,
   quick: { records: 500, windows: 1, window: 1, warmup: 0.3, writes: 10 },
-  suffix: ({ quick }) => (quick ? '-part' : ''),
-  page: renderSalts,
-  async run(flags, context, output) {
-    const { records, valueSize, partitions, inFlight, windows, writes, processes, mode, quick } = flags;
+  async run(flags, context) {
+    const { records, valueSize, partitions, inFlight, windows, writes, processes, mode } = flags;
     const pace: SaltsPace = {
-      ...{ records, valueBytes: valueSize, partitions, inFlight, windows, writes, processes, mode, quick },
+      ...{ records, valueBytes: valueSize, partitions, inFlight, windows, writes, processes, mode },
       ...{ seconds: flags.window, warmUpSeconds: flags.warmup },
     };
-    const document = createDocument(await measureSalts({ ...context, pace }), pace, output.environment());
-    await output.publish(document, documentText(document));
+    const base = { records, valueBytes: valueSize, partitions, inFlight, nodeArgs: NODE_ARGS };
+    const sizes = CLUSTER_SIZES.map((nodes) => ({ ...base, nodes }));
+    await runCases(sizes, { ...context, pace }, async (testbed, size) => {
+      const loads = new HotKeyLoads(pace, testbed, size);
+      try {
+        await testbed.load(size);
+        await testbed.cluster.waitUntilHealthy();
+        await runSections(loads, size.nodes, pace, context);
+      } finally {
+        await loads.close();
+      }
+    });
   },
 });

@@ -7,16 +7,14 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type RingkeepClient } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { createHistogram, type Histogram, recordMs } from '../load/histogram.ts';
+import { createHistogram, curveOf, latencyOf, recordMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
+import { errorsOf } from '../report/merge.ts';
 import type { RunResult } from '../report/run-result.ts';
-import { type Host, type Pace, runCases, type Size, type Testbed } from '../study/index.ts';
+import type { Measurement, NamedCase, Pace, Size, Testbed } from '../study/index.ts';
 import { hottestRecord } from '../workload/choosers.ts';
 import { readParameters } from '../workload/parameters.ts';
 import { keyName } from '../workload/records.ts';
-
-/** Sizes of the clusters. */
-export const SIZES = [3, 5] as const;
 
 /** Loads: all gets of one key, and gets of keys that are zipfian with this exponent. */
 export const LOADS = ['single key', 'zipfian 1.2'] as const;
@@ -36,13 +34,11 @@ export interface SaltsPace extends Pace {
   /** Writes of which the cost is told. */
   readonly writes: number;
   readonly mode: 'routed' | 'direct';
-  readonly quick: boolean;
 }
 
-/** One window: the load, what nodes have answered meanwhile, and the time of the processor that they have used. */
-export interface Window {
-  readonly run: RunResult;
-  readonly byNode: readonly NodeShare[];
+export interface CopiesCase extends NamedCase {
+  /** The number of copies of each hot key. */
+  readonly copies: number;
 }
 
 /** What one node did in a window. */
@@ -50,26 +46,6 @@ export interface NodeShare {
   readonly node: string;
   readonly gets: number;
   readonly cpuMs: number;
-}
-
-/** One load on one cluster, with copies of its hottest keys or without. */
-export interface MeasuredLoad {
-  readonly nodes: number;
-  readonly load: Load;
-  readonly salted: boolean;
-  readonly windows: readonly Window[];
-}
-
-/** Writes of a key, one after the other, with pauses in which its copies come back. */
-export interface MeasuredWrites {
-  readonly nodes: number;
-  readonly salted: boolean;
-  readonly latency: Histogram;
-}
-
-export interface SaltsResults {
-  readonly loads: readonly MeasuredLoad[];
-  readonly writes: readonly MeasuredWrites[];
 }
 
 /** Where the records are. */
@@ -80,49 +56,49 @@ const HELD_MS = 20_000;
 /** Longer than a key has to be quiet until its copies are back. */
 const WRITE_PAUSE_MS = 60;
 
-/** One case: all loads, and then the writes, on a cluster of one size. */
-class HotKeyLoads {
-  readonly #host: Host<SaltsPace>;
+/** Returns the coefficient of variation: standard deviation divided by mean, or 0 if the mean is 0. */
+export function variationOf(values: readonly number[]): number {
+  const mean = values.reduce((sum, value) => sum + value, 0) / Math.max(1, values.length);
+  if (mean === 0) return 0;
+  const variance = values.reduce((sum, value) => sum + (value - mean) ** 2, 0) / values.length;
+  return Math.sqrt(variance) / mean;
+}
+
+/** Returns the measurement for one window of gets. */
+export function summarizeWindow(name: string, run: RunResult, byNode: readonly NodeShare[]): Measurement {
+  const { p50: p50Ms, p99: p99Ms, max: maxMs } = latencyOf(run.all);
+  const { errors, failures } = errorsOf([run]);
+  const busiestMs = Math.max(0, ...byNode.map(({ cpuMs }) => cpuMs));
+  return {
+    values: {
+      ...{ throughput: run.throughput, p50Ms, p99Ms, maxMs, errors },
+      getsVariation: variationOf(byNode.map(({ gets }) => gets)),
+      cpuVariation: variationOf(byNode.map(({ cpuMs }) => cpuMs)),
+      // An estimate of the throughput if the busiest node had a core to itself and were the only limit.
+      computedThroughput: busiestMs === 0 ? null : (run.counts.succeeded * 1_000) / busiestMs,
+    },
+    notes: failures,
+    curves: [{ name, points: curveOf(run.all) }],
+    details: { byNode },
+  };
+}
+
+/** Measures gets and writes of hot keys on one cluster. The owner must call `close`. */
+export class HotKeyLoads {
+  readonly #pace: SaltsPace;
   readonly #testbed: Testbed;
   readonly #size: Size;
   readonly #client: RingkeepClient;
-  readonly #loads: MeasuredLoad[] = [];
-  readonly #writes: MeasuredWrites[] = [];
 
-  constructor(host: Host<SaltsPace>, testbed: Testbed, size: Size) {
-    this.#host = host;
+  constructor(pace: SaltsPace, testbed: Testbed, size: Size) {
+    this.#pace = pace;
     this.#testbed = testbed;
     this.#size = size;
     this.#client = connect(testbed.cluster.url);
   }
 
-  async run(): Promise<SaltsResults> {
-    try {
-      await this.#testbed.load(this.#size);
-      await this.#testbed.cluster.waitUntilHealthy();
-      for (const load of LOADS) await this.#load(load);
-      for (const salted of [false, true]) await this.#write(salted);
-      return { loads: this.#loads, writes: this.#writes };
-    } finally {
-      await this.#client.close();
-    }
-  }
-
-  /** Windows with and without copies, in turns. */
-  async #load(load: Load): Promise<void> {
-    const { pace, log: say } = this.#host;
-    const { nodes } = this.#size;
-    const windows: Record<'with' | 'without', Window[]> = { with: [], without: [] };
-    for (let at = 0; at < pace.windows; at += 1) {
-      for (const turn of ['without', 'with'] as const) {
-        await this.#salt(load, turn === 'with' ? nodes - 1 : 0);
-        const window = await this.#window(load);
-        windows[turn].push(window);
-        say(`  ${nodes} nodes, ${load}, ${turn} copies: ${Math.round(window.run.throughput)}/s`);
-      }
-    }
-    for (const turn of ['without', 'with'] as const)
-      this.#loads.push({ nodes, load, salted: turn === 'with', windows: windows[turn] });
+  close(): Promise<void> {
+    return this.#client.close();
   }
 
   /** The hottest keys of a load. */
@@ -149,8 +125,10 @@ class HotKeyLoads {
     }
   }
 
-  async #window(load: Load): Promise<Window> {
-    const { pace } = this.#host;
+  /** Measures one window of gets. */
+  async measureGets(load: Load, { name, copies }: CopiesCase): Promise<Measurement> {
+    const pace = this.#pace;
+    await this.#salt(load, copies);
     const { workload } = readParameters({
       recordcount: `${this.#size.records}`,
       ...{ readproportion: '1', updateproportion: '0', fieldcount: '1', fieldlength: `${pace.valueBytes}` },
@@ -169,7 +147,7 @@ class HotKeyLoads {
         samples.reduce((sum, { cpuPercent }) => sum + cpuPercent, 0) / Math.max(1, samples.length);
       return { node, gets: gets - (before.get(node) ?? 0), cpuMs: (percent / 100) * run.elapsedMs };
     });
-    return { run, byNode };
+    return summarizeWindow(name, run, byNode);
   }
 
   /** Gets that each node has answered since its start. */
@@ -186,32 +164,18 @@ class HotKeyLoads {
   }
 
   /** Writes of the one key, each with all copies in place, or with none. */
-  async #write(salted: boolean): Promise<void> {
-    const { pace, log: say } = this.#host;
-    const { nodes } = this.#size;
-    await this.#salt('single key', salted ? nodes - 1 : 0);
+  async measureWrites({ copies }: CopiesCase): Promise<Measurement> {
+    await this.#salt('single key', copies);
     const [key = ''] = this.#keys('single key');
     const latency = createHistogram();
     const table = this.#client.keyspace(TABLE.keyspace);
-    for (let at = 0; at < pace.writes; at += 1) {
+    for (let at = 0; at < this.#pace.writes; at += 1) {
       await delay(WRITE_PAUSE_MS);
       const from = monotonicMs();
       await table.put(key, `${at}`);
       recordMs(latency, monotonicMs() - from);
     }
-    say(`  ${nodes} nodes: ${pace.writes} writes ${salted ? 'with' : 'without'} copies`);
-    this.#writes.push({ nodes, salted, latency });
+    const { count: writes, p50: p50Ms, p99: p99Ms } = latencyOf(latency);
+    return { values: { writes, p50Ms, p99Ms } };
   }
-}
-
-/** Measures it. Rejects with RingkeepError, or when it is stopped, and leaves nothing. */
-export async function measureSalts(host: Host<SaltsPace>): Promise<SaltsResults> {
-  const { records, valueBytes, partitions, inFlight } = host.pace;
-  const nodeArgs = ['--salt-reads-per-second', '0'];
-  const cases = SIZES.map((nodes) => ({ records, valueBytes, partitions, inFlight, nodes, nodeArgs }));
-  const results = await runCases(cases, host, (testbed, size) => new HotKeyLoads(host, testbed, size).run());
-  return {
-    loads: results.flatMap(({ loads }) => loads),
-    writes: results.flatMap(({ writes }) => writes),
-  };
 }

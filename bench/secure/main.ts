@@ -1,6 +1,8 @@
 /**
- * `npm run bench:secure`: what TLS, a token and rights cost. An open and a secure cluster run side by side, and take each load in turns;
- * the one that waits is at rest. docs/BENCHMARKS.md has the method, document.ts the figures.
+ * `npm run bench:secure`: measures the cost of TLS, a token and access rights. An open and a secure cluster
+ * run side by side and take each load in turn, while the other one is idle. The two runs of a pair are
+ * consecutive, so other activity on the machine affects both. docs/BENCHMARKS.md describes the method.
+ * INVARIANT: a run counts only if no operation has failed.
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,18 +14,15 @@ import { percentileMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { decimal } from '../options.ts';
 import { readProcessStats } from '../servers/sampler.ts';
-import { type Host, rotateForRound, runStudy, type Size, Testbed } from '../study/index.ts';
 import {
-  costsOf,
-  costsText,
-  figureText,
-  isSingle,
-  LOADS,
-  type Load,
-  type Pair,
-  type SecureDocument,
-  titleOf,
-} from './document.ts';
+  type Measurement,
+  type NamedCase,
+  rotateForRound,
+  runSectionStudy,
+  type Size,
+  type Table,
+  Testbed,
+} from '../study/index.ts';
 
 interface Flags {
   readonly rounds: number;
@@ -36,7 +35,38 @@ const SIZE: Size = { records: 10_000, valueBytes: 100, partitions: 48, nodes: 3,
 /** Of every run: its clients are new, and have to connect. */
 const WARM_UP_SECONDS = 0.3;
 
-type Testbeds = Record<(typeof SIDES)[number], Testbed>;
+type Side = (typeof SIDES)[number];
+
+interface Load {
+  readonly operation: 'put' | 'get';
+  readonly mode: 'direct' | 'routed';
+  readonly inFlight: number;
+}
+
+interface SecureCase extends NamedCase, Load {
+  readonly side: Side;
+}
+
+const LOADS = (['direct', 'routed'] as const).flatMap((mode): Load[] => [
+  { operation: 'put', mode, inFlight: 256 },
+  { operation: 'get', mode, inFlight: 256 },
+  { operation: 'put', mode, inFlight: 1 },
+]);
+
+/** Each load on the open and on the secure cluster. */
+const PAIRS = LOADS.map((load): SecureCase[] => {
+  const name = `${load.operation}, ${load.inFlight} in flight, ${load.mode}`;
+  return [
+    { ...load, name: `${name}, open`, side: 'open' },
+    { ...load, name: `${name}, secure`, side: 'secure', baseline: `${name}, open` },
+  ];
+});
+
+/** Loads with many operations in flight are compared by CPU, and single operations by latency. */
+const TABLES: readonly Table[] = [
+  { metrics: [{ key: 'cpuUs', label: 'CPU µs/op', compare: 'ratio' }] },
+  { metrics: [{ key: 'p50Ms', label: 'p50 ms', compare: 'difference' }] },
+];
 
 function cpuMsOf({ cluster }: Testbed): number {
   const each = cluster.servers().map(({ pid }) => readProcessStats(pid ?? 0)?.cpuMs);
@@ -45,8 +75,8 @@ function cpuMsOf({ cluster }: Testbed): number {
 }
 
 /** Resolves with the result of one run. If no operation completes in it, as on a very busy machine, the run is made longer. */
-async function measure(testbed: Testbed, load: Load, durationMs: number): Promise<number> {
-  const { operation, mode, inFlight } = load;
+async function measure(testbed: Testbed, load: SecureCase, durationMs: number): Promise<Measurement> {
+  const { name, operation, mode, inFlight } = load;
   let serversPercent = 0;
   // The samples of the harness are of whole seconds, which need not be those that are measured.
   const during = async ({ measureFrom, endAt }: { measureFrom: number; endAt: number }): Promise<void> => {
@@ -58,44 +88,27 @@ async function measure(testbed: Testbed, load: Load, durationMs: number): Promis
   const putShare = operation === 'put' ? 1 : 0;
   const run = await testbed.run({ ...SIZE, inFlight }, putShare, { mode, durationMs }, during);
   const [failure] = run.failures;
-  if (failure !== undefined) throw new RingkeepError('UNAVAILABLE', `${titleOf(load)}: ${failure.code}`);
+  if (failure !== undefined) throw new RingkeepError('UNAVAILABLE', `${name}: ${failure.code}`);
   // This ends: an operation that never completes fails with its timeout.
   if (run.throughput === 0) return measure(testbed, load, 2 * durationMs);
-  if (isSingle(load)) return percentileMs(run.all, 50);
+  if (inFlight === 1) return { values: { p50Ms: percentileMs(run.all, 50) } };
   const percent = run.clients.reduce((sum, { cpuPercent }) => sum + cpuPercent, serversPercent);
-  return (percent * 10_000) / run.throughput;
-}
-
-/** The round before the first is not counted: all processes compile in it. */
-async function measurePairs(testbeds: Testbeds, rounds: number, { log: say, pace }: Host): Promise<Pair[]> {
-  const pairs: Pair[] = [];
-  for (let round = 0; round <= rounds; round += 1) {
-    say(round === 0 ? 'warming up' : `round ${round} of ${rounds}`);
-    for (const load of LOADS) {
-      const pair = { load, open: 0, secure: 0 };
-      for (const side of rotateForRound(SIDES, round + 1))
-        pair[side] = await measure(testbeds[side], load, pace.seconds * 1_000);
-      say(`  ${titleOf(load)}: ${SIDES.map((side) => `${side} ${figureText(load, pair[side])}`).join(', ')}`);
-      if (round > 0) pairs.push(pair);
-    }
-  }
-  return pairs;
+  return { values: { cpuUs: (percent * 10_000) / run.throughput } };
 }
 
 const command = new Command()
   .description('measure what TLS, a token and rights cost, in paired runs')
   .option('--rounds <n>', 'pairs of each load', integerParser(1, 100), 15)
-  .option('--seconds <n>', 'of each run', decimal(600), 1)
-  .option('--quick', 'a try: one short round', false);
+  .option('--seconds <n>', 'of each run', decimal(600), 1);
 
-await runStudy<Flags, SecureDocument>({
+await runSectionStudy<Flags>({
   name: 'secure',
+  title: 'The cost of security',
   command,
   quick: { rounds: 1, seconds: 0.5 },
-  suffix: ({ quick }) => (quick ? '-quick' : ''),
-  async run({ rounds, seconds }, context, output) {
+  async run({ rounds, seconds }, context) {
     const host = { ...context, pace: { seconds, warmUpSeconds: WARM_UP_SECONDS, processes: 1 } };
-    const testbeds: Partial<Testbeds> = {};
+    const testbeds: Partial<Record<Side, Testbed>> = {};
     try {
       for (const side of SIDES) {
         const directory = join(context.directory, side);
@@ -103,9 +116,17 @@ await runStudy<Flags, SecureDocument>({
         testbeds[side] = await Testbed.open({ ...SIZE, secure: side === 'secure' }, { ...host, directory });
         await testbeds[side].load(SIZE);
       }
-      const pairs = await measurePairs(testbeds as Testbeds, rounds, host);
-      const costs = costsOf(pairs);
-      await output.publish({ ...output.environment(), seconds, costs, pairs }, costsText(costs));
+      await context.runSection({
+        name: 'open and secure clusters',
+        description: `runs of ${seconds} s; each secure run is compared with the open run of the same round`,
+        tables: TABLES,
+        cases: PAIRS.flat(),
+        // All processes compile their hot code during this extra round.
+        warmUp: PAIRS.flat(),
+        rounds,
+        order: (round) => PAIRS.flatMap((pair) => rotateForRound(pair, round + 1)),
+        measure: (load) => measure(testbeds[load.side]!, load, seconds * 1_000),
+      });
     } finally {
       await Promise.all(Object.values(testbeds).map((testbed) => testbed.close()));
     }

@@ -10,9 +10,38 @@ export interface Case extends Size {
   readonly goesOn?: boolean;
 }
 
+/** Holds the cluster of the current case. The owner must call `close`. */
+export class TestbedSlot {
+  readonly #host: Host;
+  #testbed: Testbed | null = null;
+
+  constructor(host: Host) {
+    this.#host = host;
+  }
+
+  /** Calls `measure` with a cluster for the case. After a failure, the next case gets a new cluster. */
+  async use<R>(studyCase: Case, measure: (testbed: Testbed) => Promise<R>): Promise<R> {
+    try {
+      if (!studyCase.goesOn) await this.close();
+      this.#testbed ??= await Testbed.open(studyCase, this.#host);
+      return await measure(this.#testbed);
+    } catch (error) {
+      await this.close();
+      throw error;
+    }
+  }
+
+  /** Stops the current cluster, if there is one. */
+  async close(): Promise<void> {
+    const closing = this.#testbed;
+    this.#testbed = null;
+    await closing?.close();
+  }
+}
+
 /**
- * Resolves with what `measure` has made of each case. With `failed`, a case that fails is told to it, and the next one starts on a
- * new cluster; without, it rejects. Rejects when stopped.
+ * Resolves with the result of `measure` for each case. With `failed`, a failure is passed to that function
+ * and the next case starts on a new cluster; without it, a failure rejects. Also rejects when stopped.
  */
 export async function runCases<C extends Case, R>(
   cases: Iterable<C>,
@@ -21,28 +50,20 @@ export async function runCases<C extends Case, R>(
   failed?: (studyCase: C, error: unknown) => void,
 ): Promise<R[]> {
   const results: R[] = [];
-  let testbed: Testbed | null = null;
-  const close = async (): Promise<void> => {
-    const closing = testbed;
-    testbed = null;
-    await closing?.close();
-  };
+  const slot = new TestbedSlot(host);
   try {
     for (const studyCase of cases) {
       host.stopped.throwIfAborted();
       try {
-        if (!studyCase.goesOn) await close();
-        testbed ??= await Testbed.open(studyCase, host);
-        results.push(await measure(testbed, studyCase));
+        results.push(await slot.use(studyCase, (testbed) => measure(testbed, studyCase)));
       } catch (error) {
         if (failed === undefined || host.stopped.aborted) throw error;
-        await close();
         failed(studyCase, error);
       }
     }
     return results;
   } finally {
-    await close();
+    await slot.close();
   }
 }
 

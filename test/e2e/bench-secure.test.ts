@@ -48,13 +48,13 @@ it('measures a running one as a user who is no administrator', { timeout: TIMEOU
 });
 
 it.each([
-  ['secure', /p50 of one put at a time, routed +\d/],
-  ['overload', /slow-reader +\d/],
-  ['neighbours', /wrong passwords a second +\d+ +\d/],
+  ['secure', /put, 1 in flight, routed, secure +\d[\d,.]* +[+-]\d/, ['result.html', 'result.json']],
+  ['overload', /slow-reader +\d/, ['result.json']],
+  ['neighbours', /wrong passwords a second +\d[\d,.]* +\d/, ['result.html', 'result.json']],
 ])(
   'bench:%s measures to its last row, and leaves nothing behind',
   { timeout: 200_000 },
-  async (study, row) => {
+  async (study, row, files) => {
     const folder = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
     const args = [
@@ -68,6 +68,6 @@ it.each([
     const { status, stdout, stderr } = await runProgram(process.execPath, args, { timeoutMs: 190_000 });
     expect(status, stderr).toBe(0);
     expect(stdout).toMatch(row);
-    expect(readdirSync(folder)).toEqual(['result.json']);
+    expect(readdirSync(folder).sort()).toEqual(files);
   },
 );

@@ -7,7 +7,8 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import type { MovesDocument } from '../../bench/moves/document.ts';
+import type { Phase } from '../../bench/moves/measure.ts';
+import type { Report } from '../../bench/study/index.ts';
 import type { MovesSummary } from '../../src/cli/admin/format-moves.ts';
 import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect } from '../../src/client/index.ts';
@@ -266,22 +267,22 @@ describe('npm run bench:moves', () => {
     const program = join(import.meta.dirname, '../../dist/bench/moves/main.js');
     const flags = ['--quick', '--data', data, '--output', output];
     await ok(runProgram(process.execPath, [program, ...flags], { timeoutMs: 150_000 }));
-    const { phases, changes, verdicts } = JSON.parse(readFileSync(output, 'utf8')) as MovesDocument;
-    expect(phases.map(({ phase }) => phase)).toEqual(['quiet small', 'growing', 'quiet large', 'shrinking']);
-    for (const { phase, throughput, failures } of phases) {
-      expect(throughput, phase).toBeGreaterThan(0);
-      expect(failures, phase).toEqual([]);
+    const phases = (JSON.parse(readFileSync(output, 'utf8')) as Report).sections[0]!.cases;
+    expect(phases.map(({ name }) => name)).toEqual(['quiet small', 'growing', 'quiet large', 'shrinking']);
+    for (const { name, samples } of phases) {
+      expect(samples[0]!.values.throughput, name).toBeGreaterThan(0);
+      expect(samples[0]!.notes, name).toEqual([]);
     }
-    expect(changes.map(({ from, to }) => [from, to])).toEqual([
-      [3, 5],
-      [5, 3],
+    expect(phases.flatMap(({ resize }: Phase) => resize ?? [])).toEqual([
+      { from: 3, to: 5 },
+      { from: 5, to: 3 },
     ]);
-    for (const { moves, neededBytes } of changes) {
-      expect(moves).toBeGreaterThan(0);
+    for (const { samples, comparison } of [phases[1]!, phases[3]!]) {
+      expect(samples[0]!.values.moves).toBeGreaterThan(0);
       // How much of it comes in snapshots is not for so few records to show: they come by the log.
-      expect(neededBytes).toBeGreaterThan(0);
+      expect(samples[0]!.values.neededBytes).toBeGreaterThan(0);
+      expect(comparison.p99Ms!.median).toBeGreaterThan(0);
     }
-    expect(verdicts).toHaveLength(2);
     expect(readFileSync(join(root, 'moves.html'), 'utf8')).toContain('While replicas move');
   });
 });

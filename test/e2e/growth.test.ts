@@ -7,7 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
-import type { GrowthDocument } from '../../bench/growth/document.ts';
+import type { NodeMemory } from '../../bench/growth/memory.ts';
+import type { Report } from '../../bench/study/index.ts';
 import { runProgram } from '../support/command.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../dist/bench/growth/main.js', import.meta.url));
@@ -26,39 +27,48 @@ describe('growth', () => {
       timeoutMs: TIMEOUT_MS,
     });
     expect(status, stderr + stdout).toBe(0);
-    const { dimensions, checks, memory } = JSON.parse(readFileSync(output, 'utf8')) as GrowthDocument;
-    expect(dimensions.map(({ dimension, failures }) => [dimension, failures])).toEqual([['keys', []]]);
+    const { sections } = JSON.parse(readFileSync(output, 'utf8')) as Report;
+    expect(sections.map(({ name, failures }) => [name, failures])).toEqual([
+      ['growth by keys', []],
+      ['check of partitions', []],
+      ['memory', []],
+    ]);
+    const [points, ends, [memory] = []] = sections.map(({ cases }) => cases);
     // The second point has the records of the first already.
-    const { points } = dimensions[0]!;
-    expect(points.map(({ x, load }) => [x, load?.records])).toEqual([
+    expect(points!.map(({ x, samples }) => [x, samples[0]!.values.loadedRecords])).toEqual([
       [1_000, 1_000],
       [4_000, 3_000],
     ]);
-    for (const { puts, gets, storage } of points) {
+    for (const { samples } of points!) {
+      const { values } = samples[0]!;
       // Null while a slow machine has not written a MiB.
-      expect(storage!.writeAmplification ?? Number.POSITIVE_INFINITY).toBeGreaterThan(1);
-      expect(storage!.slowBatchMs).toBeGreaterThanOrEqual(100 * storage!.slowBatches);
-      for (const { errors, p50Ms, p99Ms } of [puts, gets]) {
-        expect(errors).toBe(0);
-        expect(p99Ms).toBeGreaterThanOrEqual(p50Ms);
+      expect(values.writeAmplification ?? Number.POSITIVE_INFINITY).toBeGreaterThan(1);
+      expect(values.slowBatchMs).toBeGreaterThanOrEqual(100 * values.slowBatches!);
+      for (const load of ['puts', 'gets']) {
+        expect(values[`${load}.errors`]).toBe(0);
+        expect(values[`${load}.p99Ms`]).toBeGreaterThanOrEqual(values[`${load}.p50Ms`]!);
       }
     }
-    expect(memory).toMatchObject({ records: 2_000, minutes: 0.1, figures: { errors: 0 } });
-    expect(memory!.figures.throughput).toBeGreaterThan(0);
+    expect(memory).toMatchObject({ records: 2_000, minutes: 0.1 });
+    const { values, details } = memory!.samples[0]!;
+    expect(values['mixed.errors']).toBe(0);
+    expect(values['mixed.throughput']).toBeGreaterThan(0);
     if (process.platform === 'linux') {
-      expect(memory!.byNode.map(({ node }) => node)).toEqual(['n1', 'n2', 'n3']);
-      for (const { maxBytes, samples } of memory!.byNode) {
+      const { byNode } = details as { byNode: NodeMemory[] };
+      expect(byNode.map(({ node }) => node)).toEqual(['n1', 'n2', 'n3']);
+      for (const { maxBytes, samples } of byNode) {
         expect(maxBytes).toBeGreaterThan(1024 * 1024);
         expect(samples).toBeGreaterThan(1);
       }
     }
-    expect(checks!.map(({ check, ends }) => [check, ends.length])).toEqual([['partitions', 2]]);
-    for (const { runs, startSeconds, idleCpuPercent } of checks![0]!.ends) {
-      expect(runs['YCSB A']!.errors).toBe(0);
-      expect(startSeconds).toBeGreaterThan(0);
-      if (process.platform === 'linux') expect(idleCpuPercent).toBeGreaterThan(0);
+    expect(ends!.map(({ x }) => x)).toEqual([1, 16]);
+    for (const { samples } of ends!) {
+      const { values } = samples[0]!;
+      expect(values['YCSB A.errors']).toBe(0);
+      expect(values.startSeconds).toBeGreaterThan(0);
+      if (process.platform === 'linux') expect(values.idleCpuPercent).toBeGreaterThan(0);
     }
-    expect(stdout).toMatch(/check of partitions, 1 to 16: (not )?met/);
+    expect(stdout).toMatch(/^check of partitions$.*^1 \(base\) +\d.*^16 +\d/ms);
     expect(stdout).toContain('growth by keys');
     expect(readFileSync(join(root, 'growth.html'), 'utf8')).toContain('Memory of the nodes under full load');
     expect(readdirSync(data)).toEqual([]);

@@ -1,0 +1,31 @@
+/** Classifies the outcomes of login attempts with a wrong password. */
+import { RingkeepError } from '#src/common/errors.ts';
+import { HELLO_TIMEOUT_MS } from '#src/common/limits.ts';
+
+/** The outcome of an attempt that succeeded. Every other outcome is an error code. */
+export const ACCEPTED = 'accepted';
+
+const REFUSALS = new Set(['UNAUTHENTICATED', 'RATE_LIMITED', 'OVERLOADED']);
+
+/**
+ * Returns the outcome of an attempt that failed with `code` after `elapsedMs`. A handshake that times out on
+ * either side is reported as UNAVAILABLE, so only its duration distinguishes it from an unreachable server.
+ */
+export function failureOutcome(code: string, elapsedMs: number): string {
+  return code === 'UNAVAILABLE' && elapsedMs >= HELLO_TIMEOUT_MS ? 'DEADLINE_EXCEEDED' : code;
+}
+
+/**
+ * Counts refused and timed-out attempts; an overloaded machine can cause timeouts. Throws RingkeepError if an
+ * attempt was accepted or failed in any other way.
+ */
+export function countGuesses(outcomes: readonly string[]): { refused: number; timedOut: number } {
+  if (outcomes.includes(ACCEPTED)) throw new RingkeepError('INTERNAL', 'a wrong password was accepted');
+  const counts = { refused: 0, timedOut: 0 };
+  for (const outcome of outcomes) {
+    if (REFUSALS.has(outcome)) counts.refused += 1;
+    else if (outcome === 'DEADLINE_EXCEEDED') counts.timedOut += 1;
+    else throw new RingkeepError('INTERNAL', `a login with a wrong password failed with ${outcome}`);
+  }
+  return counts;
+}

@@ -1,0 +1,148 @@
+/**
+ * The JSON document that the growth, moves, salts, secure and neighbours studies write. A report is a list of
+ * sections, a section is a list of cases, and a case has one sample per round. Fields may be added, but are
+ * not renamed or removed while `format` stays the same.
+ * INVARIANT: a case is compared with its baseline within each round, never median against median, so that a
+ * temporary slowdown of the machine affects both sides of a comparison.
+ */
+import type { Chart, Line } from '#lab/report/index.ts';
+import { type Spread, spreadOf } from '../report/spread.ts';
+import type { Environment, Machine } from '../servers/machine.ts';
+
+/** Format 1 was a different document for each study. */
+export const FORMAT = 2;
+
+/** One entry in a study's list of cases. Studies add their own parameters, which must be plain data. */
+export interface NamedCase {
+  /** Unique within the section. */
+  readonly name: string;
+  /** The name of the case that this one is compared with. */
+  readonly baseline?: string | undefined;
+  /** The position of the case on the section's `xAxis`. */
+  readonly x?: number;
+}
+
+/** The result of measuring one case once. */
+export interface Measurement {
+  /** By metric key. Null means that the value could not be measured. */
+  readonly values: Readonly<Record<string, number | null>>;
+  /** Remarks to print below the tables, such as the errors of failed operations. */
+  readonly notes?: readonly string[];
+  /** Lines for the section's `curveChart`. */
+  readonly curves?: readonly Pick<Line, 'name' | 'points'>[];
+  /** Raw data that appears only in the JSON document. */
+  readonly details?: unknown;
+}
+
+export interface Sample extends Measurement {
+  /** Counted from 1. */
+  readonly round: number;
+}
+
+/** A column of a table. */
+export interface Metric {
+  readonly key: string;
+  readonly label: string;
+  /** Adds a column that compares each case with its baseline. */
+  readonly compare?: 'ratio' | 'difference';
+  /** Adds a chart over the section's `xAxis`. Metrics with the same label share a chart. */
+  readonly plot?: boolean;
+}
+
+/** A table has one row for each case that has a value for any of its metrics. */
+export interface Table {
+  readonly title?: string;
+  readonly metrics: readonly Metric[];
+}
+
+/** Describes a section and how it is displayed. */
+export interface Layout {
+  /** Unique within the study. */
+  readonly name: string;
+  /** The load and the cluster, in a sentence. */
+  readonly description: string;
+  readonly tables: readonly Table[];
+  readonly xAxis?: Chart['x'];
+  readonly curveChart?: Pick<Chart, 'title' | 'x' | 'y'>;
+}
+
+/** The `curveChart` for curves of [percentile, ms] points. */
+export const LATENCY_CURVES: NonNullable<Layout['curveChart']> = {
+  title: 'Latency by percentile',
+  x: { label: 'percentile', kind: 'percentile' },
+  y: { label: 'ms', kind: 'log' },
+};
+
+export interface CaseResult extends NamedCase {
+  readonly samples: readonly Sample[];
+  /** Median and range over the rounds, by metric key. Metrics without any value are omitted. */
+  readonly summary: Readonly<Record<string, Spread>>;
+  /** Median and range of the per-round ratio to, or difference from, the baseline, by metric key. */
+  readonly comparison: Readonly<Record<string, Spread>>;
+}
+
+export interface SectionResults extends Layout {
+  readonly cases: readonly CaseResult[];
+  /** Cases that could not be measured. */
+  readonly failures: readonly { readonly name: string; readonly message: string }[];
+}
+
+export interface Section extends SectionResults {
+  /** Describes the invocation that measured this section, from its start to the end of the section. */
+  readonly environment: Environment;
+  readonly flags: { readonly quick: boolean };
+  /** Reasons to doubt the results. */
+  readonly warnings: readonly string[];
+}
+
+export interface Report {
+  readonly format: typeof FORMAT;
+  readonly title: string;
+  readonly machine: Machine;
+  readonly sections: readonly Section[];
+}
+
+function spreadsOf(keys: readonly string[], valuesOf: (key: string) => number[]): Record<string, Spread> {
+  return Object.fromEntries(
+    keys.flatMap((key) => {
+      const values = valuesOf(key).filter(Number.isFinite);
+      return values.length === 0 ? [] : [[key, spreadOf(values)]];
+    }),
+  );
+}
+
+/** Summarizes the samples of each case. `samples` is keyed by case name. */
+export function summarizeCases(
+  cases: readonly NamedCase[],
+  tables: readonly Table[],
+  samples: ReadonlyMap<string, readonly Sample[]>,
+): CaseResult[] {
+  const metrics = tables.flatMap((table) => table.metrics);
+  const comparisons = new Map(metrics.flatMap(({ key, compare }) => (compare ? [[key, compare]] : [])));
+  const valueIn = (sample: Sample | undefined, key: string) => sample?.values[key] ?? Number.NaN;
+  return cases.map((studyCase) => {
+    const own = samples.get(studyCase.name) ?? [];
+    const baseline = studyCase.baseline === undefined ? [] : (samples.get(studyCase.baseline) ?? []);
+    const keys = [...new Set(own.flatMap(({ values }) => Object.keys(values)))];
+    const summary = spreadsOf(keys, (key) => own.map((sample) => valueIn(sample, key)));
+    const comparison = spreadsOf([...comparisons.keys()], (key) =>
+      own.map((sample) => {
+        const paired = baseline.find(({ round }) => round === sample.round);
+        const [value, base] = [valueIn(sample, key), valueIn(paired, key)];
+        return comparisons.get(key) === 'ratio' ? value / base : value - base;
+      }),
+    );
+    return { ...studyCase, samples: own, summary, comparison };
+  });
+}
+
+/**
+ * Returns `fresh` together with the sections of `earlier` that were not measured again. An earlier report of
+ * another format, study or machine is discarded.
+ */
+export function mergeReports(earlier: Report | null, fresh: Report): Report {
+  const identity = ({ format, title, machine }: Report) => JSON.stringify([format, title, machine]);
+  if (earlier === null || identity(earlier) !== identity(fresh)) return fresh;
+  const byName = new Map([...earlier.sections, ...fresh.sections].map((section) => [section.name, section]));
+  return { ...fresh, sections: [...byName.values()] };
+}
