@@ -160,14 +160,14 @@ function findDocument(content: string): Fields {
     throw new BaselineError('is empty: its run failed, or the output of this one is sent to the same file');
   }
   if (/^\s*<(!doctype|html)/i.test(content))
-    throw new BaselineError(`is a page of HTML, not the JSON of a run; ${SAVE_HINT}`);
+    throw new BaselineError(`is an HTML page, not the JSON of a run; ${SAVE_HINT}`);
   if (/^\s*\[\s*[{\]]/.test(content))
     throw new BaselineError(`is a list, not the JSON of one run; ${SAVE_HINT}`);
   const line = content.search(begin);
   if (line < 0) throw new BaselineError(`has no JSON document in it; ${SAVE_HINT}`);
   const from = content.indexOf('{', line);
   const to = endOfObject(content, from);
-  if (to === null) throw new BaselineError('is cut off: its JSON does not end');
+  if (to === null) throw new BaselineError('is truncated: its JSON is incomplete');
   const document = parseFields(content.slice(from, to));
   if (document === null) throw new BaselineError('is damaged: it is not valid JSON');
   if (begin.test(content.slice(to))) throw new BaselineError('has several JSON documents in it; keep one');

@@ -121,7 +121,7 @@ function createPlan(flags: BenchFlags, command: Command): Plan {
   try {
     const urlGiven = command.getOptionValueSource('url') === 'cli';
     const { settings, ignored } = readSettings(flags, urlGiven);
-    if (ignored.length > 0) printNote(`without effect here: ${ignored.join(', ')}`);
+    if (ignored.length > 0) printNote(`ignoring unsupported properties: ${ignored.join(', ')}`);
     const baseline = loadBaseline(flags, settings);
     prepareFiles(flags);
     return { settings, baseline };

@@ -128,7 +128,7 @@ export function addOptions(command: Command): Command {
     .option('--requestdistribution <name>', `choice of the records: ${DISTRIBUTIONS.join(', ')}`)
     .option('--value-size <bytes>', 'bytes of a value (default: 1000)', integerParser(0, VALUE_BYTES_MAX))
     .option('-p, --property <name=value>', 'any parameter of YCSB; repeatable', collect, [])
-    .option('-P, --properties <file>', 'parameters from a file, as YCSB has them; repeatable', collect, [])
+    .option('-P, --properties <file>', 'parameters from a file, in YCSB format; repeatable', collect, [])
     .addOption(
       choice(
         '--mode <mode>',
@@ -149,41 +149,37 @@ export function addOptions(command: Command): Command {
     .option('--warmup <s>', 'seconds before the measured part', number(0, 86_400), 3)
     .option(
       '--drain <s>',
-      'seconds to wait for open operations at the end (default: the timeout of a request)',
+      'seconds to wait for pending operations at the end (default: the timeout of a request)',
       number(0, 3_600),
     )
     .option('--no-load', 'do not write the records first')
     .option('--spin', 'start operations to the microsecond; costs a core per process', false)
     .option('--seed <n>', 'seed of all random choices', integerParser(0, 2 ** 31), 1)
-    .option(
-      '--spawn [nodes]',
-      'start a throw-away cluster for it (default: 3 nodes)',
-      integerParser(1, NODES_MAX),
-    )
-    .option('--secure', 'a spawned cluster has TLS, and the load a token with rights to its records')
+    .option('--spawn [nodes]', 'start a temporary cluster (default: 3 nodes)', integerParser(1, NODES_MAX))
+    .option('--secure', 'spawn the cluster with TLS, and use a token limited to the records')
     .option('--partitions <n>', 'partitions of a spawned cluster', integerParser(1, PARTITIONS_MAX))
     .option(
       '--replication-factor <n>',
-      'copies in a spawned cluster',
+      'replicas in a spawned cluster',
       integerParser(1, REPLICATION_FACTOR_MAX),
     )
-    .option('--kill <node@s>', 'kill a node of a spawned cluster then, such as leader@10s', parseKillPlan)
+    .option('--kill <node@s>', 'kill a spawned node at this time, such as leader@10s', parseKillPlan)
     .option(
       '--sweep [rates]',
-      'raise the rate until it is not kept up (the knee), or try these: 1000,2000,4000',
+      'raise the rate until the cluster cannot keep up (the knee), or try these rates: 1000,2000,4000',
       parseRates,
     )
     .option('--sweep-factor <n>', 'ratio of each rate to the one before', number(1.01, 100), 1.5)
     .option(
       '--sweep-refine <n>',
-      'rates between the last good one and the first bad one',
+      'number of rates to try between the last sustained rate and the first failed one',
       integerParser(0, 20),
       2,
     )
     .option('--p99-limit <ms>', 'the knee is also where p99 is above this', number(0, 3_600_000))
     .option('--prometheus <name=url>', 'sample this server over HTTP; repeatable', collect, [])
-    .option('--html <file>', 'write a page with charts')
-    .option('--compare-with <file>', 'say and draw what changed since the run whose --json is in this file')
+    .option('--html <file>', 'write an HTML report with charts')
+    .option('--compare-with <file>', 'compare with the --json output of an earlier run')
     .option('--hgrm <dir>', 'write percentile files of HdrHistogram');
 }
 
@@ -274,10 +270,10 @@ export function readSettings(
   const preset = chosenPreset(flags, properties);
   const parameters = readParameters({ ...(preset === null ? {} : PRESETS[preset]), ...properties });
   if (flags.spawn !== undefined && urlGiven) {
-    throw new RingkeepError('INVALID_ARGUMENT', '--spawn and --url exclude each other');
+    throw new RingkeepError('INVALID_ARGUMENT', '--spawn and --url cannot be used together');
   }
   if (flags.spawn !== undefined && flags.context !== undefined) {
-    throw new RingkeepError('INVALID_ARGUMENT', '--spawn and --context exclude each other');
+    throw new RingkeepError('INVALID_ARGUMENT', '--spawn and --context cannot be used together');
   }
   const reach = flags.spawn === undefined ? resolveCluster(flags) : null;
   const { mode, ack, read, arrival, processes, runs, load, spin, seed, kill, timeout } = flags;

@@ -82,14 +82,14 @@ export function checkSettings(settings: Settings): Settings {
     throw new RingkeepError('INVALID_ARGUMENT', text);
   };
   if (kill !== null) {
-    if (url !== null) refuse('--kill is for a cluster that is started here: give --spawn instead of --url');
-    if (sweep !== null) refuse('--kill and --sweep exclude each other');
+    if (url !== null) refuse('--kill needs a spawned cluster: use --spawn instead of --url');
+    if (sweep !== null) refuse('--kill and --sweep cannot be used together');
     if (durationMs === null || operations !== null)
-      refuse('--kill needs a run by time: maxexecutiontime, no operationcount');
+      refuse('--kill needs a timed run: set maxexecutiontime and omit operationcount');
     else if (kill.second * SECOND_MS >= durationMs) refuse('--kill is after the end of the run');
   }
   if (sweep !== null && rate !== null && sweep.rates.length > 0) {
-    refuse('--sweep has rates already: leave target out');
+    refuse('--sweep already lists the rates: omit target');
   }
   if (operations !== null && operations < processes) refuse('operationcount is less than one per process');
   return settings;

@@ -37,7 +37,7 @@ class Client {
     this.#child = fork(PROGRAM, [], { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
     this.#child.on('message', (message: FromClient) => this.#onMessage(message));
     const ended = (reason: string) =>
-      this.#fail(new RingkeepError('INTERNAL', `client process ${number} ended ${reason}`));
+      this.#fail(new RingkeepError('INTERNAL', `client process ${number} exited ${reason}`));
     this.#child.on('error', (error) => ended(error.message));
     this.#child.on('exit', (status, signal) =>
       ended(signal === null ? `with status ${status}` : `by ${signal}`),

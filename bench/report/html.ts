@@ -47,7 +47,7 @@ export function environmentHtml(
 ): string {
   const changed = commit?.changed ? ', changed' : '';
   const commitText = commit === null ? '' : ` (${commit.hash.slice(0, 12)}${changed})`;
-  const quickNote = quick ? '; a try: the figures say nothing' : '';
+  const quickNote = quick ? '; trial run: the results are not meaningful' : '';
   const text = `${startedAt}: Ringkeep ${version}${commitText}; ${pace}; data on ${fileSystem}; load average before ${loadAverage.toFixed(1)}${quickNote}`;
   return `<p class="faint">${escapeHtml(text)}</p>`;
 }

@@ -170,8 +170,8 @@ function comparisonHtml(
   const origins = `${nameOf(steps.before, 'Before')}: ${formatOrigin(before)}. ${nameOf(steps.now, 'Now')}: ${formatOrigin(now)}.`;
   const isSingle = steps.before.runs.length === 1 || steps.now.runs.length === 1;
   const caveat = isSingle
-    ? 'A single run does not show how much of a change is chance: give both --runs 3.'
-    : 'Where the ranges of the runs overlap, a change may be chance.';
+    ? 'A single run does not show how much of a change is noise: run both benchmarks with --runs 3.'
+    : 'Where the ranges of the runs overlap, a change may be noise.';
   return [
     '<h2>What changed</h2>',
     paragraph('faint', `${origins} ${caveat}`),
@@ -192,7 +192,7 @@ export function renderBenchmark(document: BenchmarkDocument, baseline: Baseline 
     ...(comparison?.warnings ?? []).map((text) => paragraph('illegal', `Warning: ${text}`)),
     ...warnings.map((text) => paragraph('unknown', `Note: ${text}`)),
     ...(comparison === null || baseline === null ? [] : comparisonHtml(document, comparison, baseline)),
-    `<h2>${comparison === null ? 'Figures' : 'This benchmark alone'}</h2>`,
+    `<h2>${comparison === null ? 'Results' : 'This benchmark alone'}</h2>`,
     summaryHtml(steps),
     latenciesHtml(steps),
     ...(sweep === null ? [] : [chartHtml(kneeChart(document))]),

@@ -29,7 +29,8 @@ function runWarnings(run: RunResult, rate: number | null, settings: Settings): s
   if (!settings.spin && busiest > BUSY_MAX) {
     const share = `${Math.round(100 * busiest)} %`;
     warnings.push(
-      `a client process was busy ${share} of the time${rateSuffix(rate)}: it was the limit; use more --processes or another machine`,
+      `a client process was busy ${share} of the time${rateSuffix(rate)}: it was the bottleneck; ` +
+        'use more --processes or another machine',
     );
   }
   const isBacklog = counts.backlog > counts.started * BACKLOG_SHARE_MAX;
@@ -39,7 +40,8 @@ function runWarnings(run: RunResult, rate: number | null, settings: Settings): s
     );
   } else if (startDelay !== null && startDelay.p99 > START_DELAY_MS_MAX) {
     warnings.push(
-      `operations started up to ${startDelay.p99.toFixed(1)} ms late (p99)${rateSuffix(rate)}: the latencies have that in them`,
+      `operations started up to ${startDelay.p99.toFixed(1)} ms late (p99)${rateSuffix(rate)}: the ` +
+        'latencies include this delay',
     );
   }
   if (settings.load && counts.absent > 0) warnings.push(`${counts.absent} reads found nothing`);
@@ -60,7 +62,8 @@ export function warningsOf(steps: readonly Step[], settings: Settings, cluster: 
   if (cluster.spawned) warnings.push('servers and clients shared one machine');
   if (settings.kill !== null && settings.rate === null) {
     warnings.push(
-      'in a closed loop, gaps are also times in which all operations waited elsewhere: use --target',
+      'in a closed loop, gaps include times when all operations were waiting on other partitions: ' +
+        'use --target',
     );
   }
   return [...new Set(warnings)];

@@ -86,7 +86,7 @@ async function pollUntilHealthy(reach: ClusterEndpoint): Promise<void> {
     const { nodes, partitions } = summarizeStatus(await fetchStatus(reach));
     const allAlive = nodes.length > 0 && nodes.every(({ alive }) => alive) && partitions.length > 0;
     if (allAlive && partitions.every(({ established, reason }) => established && reason === '')) return;
-    if (monotonicMs() > until) throw new RingkeepError('NOT_READY', 'the cluster did not become whole again');
+    if (monotonicMs() > until) throw new RingkeepError('NOT_READY', 'the cluster did not recover in time');
     await delay(POLL_MS);
   }
 }
@@ -140,7 +140,7 @@ export async function attachCluster(
     status: async () => summarizeStatus(await fetchStatus(reach)),
     waitUntilHealthy: () => pollUntilHealthy(reach),
     signal: (node) => {
-      throw new RingkeepError('INVALID_ARGUMENT', `${node} is not of a cluster that was started here`);
+      throw new RingkeepError('INVALID_ARGUMENT', `${node} is not part of a spawned cluster`);
     },
     stop: async () => {},
   };

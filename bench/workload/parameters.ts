@@ -182,7 +182,7 @@ function checkWorkload(workload: Workload): Workload {
   if (minScanLength > maxScanLength) throw invalid('minscanlength is above maxscanlength');
   if (minFieldLength > fieldLength) throw invalid('minfieldlength is above fieldlength');
   if (valueBytesMax(workload) > VALUE_BYTES_MAX) {
-    throw invalid(`a value of fieldcount times fieldlength bytes may have ${VALUE_BYTES_MAX} bytes`);
+    throw invalid(`the value size (fieldcount times fieldlength) must be at most ${VALUE_BYTES_MAX} bytes`);
   }
   if (!KINDS.some((kind) => proportions[kind] > 0)) throw invalid('all proportions are 0');
   return workload;

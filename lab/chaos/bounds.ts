@@ -145,7 +145,7 @@ export function formatBoundCells(bound: Bound): [string, string, string, string,
   const { what, unit, limit, measured, standstillMs, result, detail } = bound;
   const formatValue = (value: number): string =>
     unit === 'ms' ? `${(value / 1_000).toFixed(2)} s` : `${value}`;
-  const stallRemark = standstillMs >= 5 ? `${formatValue(standstillMs)} of it standstill` : '';
+  const stallRemark = standstillMs >= 5 ? `${formatValue(standstillMs)} of it in a test runner stall` : '';
   const remarks = [detail, stallRemark].filter((text) => text !== '').join(', ');
   const required = unit === 'ms' ? `at most ${formatValue(limit)}` : 'none';
   return [what, measured === null ? 'never' : formatValue(measured), required, result, remarks];
@@ -170,8 +170,8 @@ export function judgeBounds(bounds: readonly Bound[], unconfirmedKinds: readonly
     ...unconfirmedKinds.map((kind) => `${kind} did not take effect`),
     ...bounds
       .filter(({ result }) => result === 'undecided')
-      .map(({ kind, what }) => `${kind}: ${what}: too long, but this program stood still`),
-    ...(bounds.length === 0 ? ['no fault that has a bound'] : []),
+      .map(({ kind, what }) => `${kind}: ${what}: too long, but the test runner stalled`),
+    ...(bounds.length === 0 ? ['no injected fault has a bound'] : []),
   ];
   if (reasons.length > 0)
     return { ...heading, result: 'not exercised', reason: reasons[0]!, breaches: violations };

@@ -19,13 +19,15 @@ function parseSeed(text: string): number {
 }
 
 const HELP = `
-The status is 0 if nothing was broken, 1 if a guarantee was, 2 after an error, 3 if nothing was exercised. Without --url it starts
-processes of its own, and ends them; docs/CHAOS.md says what each fault does and how to read the report.
+The exit status is 0 if no guarantee was broken, 1 if one was, 2 after an error, and 3 if no guarantee was
+exercised. Without --url, the command starts a temporary cluster and stops it at the end.
+docs/CHAOS.md describes each fault and how to read the report.
 
-With --url nothing is started. A cluster that others use becomes slower for them, and refuses requests of theirs, while it is
-flooded: do not name one whose users must not be disturbed. Faults of clients are the only ones unless others are named; pause, kill,
-terminate and kill-router hit processes of this machine, and what they end has to be started again by whatever watches over it,
-such as \`ringkeep up\`. The run works in a keyspace of its own and deletes it at the end.
+With --url, no process is started. While the cluster is flooded, it is slower for its other users and rejects
+some of their requests: do not use a cluster whose users must not be disturbed. Only client faults are
+injected unless you name others. The faults pause, kill, terminate and kill-router act on processes on this
+machine, and a supervisor such as \`ringkeep up\` must restart the processes that they terminate.
+The run uses its own keyspace and deletes it at the end.
 
 Examples:
   ringkeep chaos --faults split-one,kill,pause --seconds 60 --seed 1 --html chaos.html
@@ -39,45 +41,61 @@ function addOptions(command: Command): Command {
   return withJson(command)
     .option(
       '--url <url>',
-      'a running cluster instead, ringkeep[s]://HOST:PORT[,HOST:PORT]; its users will notice',
+      'use a running cluster, ringkeep[s]://HOST:PORT[,HOST:PORT]; this disrupts its users',
     )
     .addOption(
-      new Option('--scenario <name>', 'which faults')
+      new Option('--scenario <name>', 'set of faults to inject')
         .choices(SCENARIOS.map(({ name }) => name))
         .default(SCENARIOS[0]!.name),
     )
-    .option('--faults <names>', 'kinds or families of faults instead, with commas: split-one,kill,disk')
-    .option('--mixed <percent>', 'part of the rounds with several faults at once', integerParser(0, 100))
+    .option(
+      '--faults <names>',
+      'comma-separated fault kinds or families, instead of a scenario: split-one,kill,disk',
+    )
+    .option('--mixed <percent>', 'percentage of rounds with concurrent faults', integerParser(0, 100))
     .option(
       '--together <n>',
-      `faults at once at most, where several are; default: ${CONCURRENT_FAULTS_MAX}`,
+      `maximum number of concurrent faults in a mixed round; default: ${CONCURRENT_FAULTS_MAX}`,
       integerParser(2, 8),
     )
     .option(
       '--seconds <n>',
-      'how long faults are injected; the last one runs to its end',
+      'how long faults are injected; the last fault runs to completion',
       integerParser(1, SECONDS_MAX),
       60,
     )
-    .option('--rounds <n>', 'end after so many rounds, if that is sooner', integerParser(1, 1_000_000))
-    .option('--seed <n>', 'which faults, in which order; default: any', parseSeed)
+    .option(
+      '--rounds <n>',
+      'stop after this many rounds, or after --seconds if sooner',
+      integerParser(1, 1_000_000),
+    )
+    .option('--seed <n>', 'seed for the choice and order of faults; default: random', parseSeed)
     .option('--nodes <n>', 'storage nodes', integerParser(1, 9), 3)
     .option('--partitions <n>', 'partitions', integerParser(1, 64), 6)
     .option('--replication-factor <n>', 'nodes that hold each partition', integerParser(1, 7), 3)
-    .option('--clients <n>', 'clients; half of them go to the leaders directly', integerParser(2, 256), 6)
+    .option(
+      '--clients <n>',
+      'clients; half of them connect directly to the leaders',
+      integerParser(2, 256),
+      6,
+    )
     .addOption(
-      new Option('--etcd', 'three zones with a node and a member of etcd each, and two routers')
+      new Option('--etcd', 'three zones with one node and one etcd member each, and two routers')
         .default(false)
         .conflicts(['nodes', 'replicationFactor']),
     )
-    .option('--secure', 'TLS on every connection, a user with few rights, and renewed certificates', false)
+    .option(
+      '--secure',
+      'TLS on every connection, a user with limited permissions, and certificate renewal',
+      false,
+    )
     .option(
       '--outage-seconds <n>',
       'how long etcd has no quorum, and the controller is paused',
       integerParser(1, 3_600),
     )
-    .option('--slack <n>', 'allow so many times each bound on time, on a busy machine', integerParser(1, 10))
-    .option('--html <file>', 'write a report')
+    .option('--slack <n>', 'multiply every time bound by n, for a busy machine', integerParser(1, 10))
+    .option('--html <file>', 'write an HTML report')
     .option('--history <file>', 'write every operation, for check-history')
     .option('--keep', 'keep the data directories and the logs', false)
     .option('--list', 'print all faults and scenarios', false);
@@ -87,9 +105,7 @@ function addOptions(command: Command): Command {
 export function addChaosCommand(program: Command, done: (status: number) => void): void {
   const command = program
     .command('chaos')
-    .description(
-      'inject faults into a cluster of its own or a running one, and show that the guarantees held',
-    );
+    .description('inject faults into a temporary or running cluster and check that the guarantees hold');
   withCredentials(addOptions(command))
     .addHelpText('after', HELP)
     .action(async (given: Omit<ChaosFlags, 'scenarioNamed'>) => {
@@ -100,7 +116,7 @@ export function addChaosCommand(program: Command, done: (status: number) => void
       );
       if (flags.url !== undefined && conflicting.length > 0)
         command.error(
-          `error: ${conflicting.join(', ')} with --url: a running cluster is as large as it is, and keeps its data`,
+          `error: ${conflicting.join(', ')} cannot be used with --url, which uses a running cluster as it is`,
         );
       if (!flags.etcd && (isGiven('outageSeconds') || isGiven('slack')))
         command.error('error: --outage-seconds and --slack need --etcd');

@@ -62,7 +62,7 @@ async function comparePartition(
     const [first] = differing;
     if (first === undefined) return [{ key: null, text }];
     return [
-      { key: first.key, text: `${text}; in ${differing.length} known keys; of this one ${first.text}` },
+      { key: first.key, text: `${text}; in ${differing.length} known keys; for this key, ${first.text}` },
     ];
   } catch (error) {
     if (!(error instanceof RingkeepError)) throw error;

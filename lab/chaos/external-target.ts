@@ -43,7 +43,7 @@ class ExternalRecovery implements Recovery {
     for (const member of [this.#cluster.router, ...this.#cluster.nodes]) {
       const formerStartId = this.#startIds.get(member) ?? member.startId;
       if (formerStartId !== member.startId && !member.isExitExpected)
-        findings.push(`${member.name} is another process than before, and no fault of this run has ended it`);
+        findings.push(`${member.name} was restarted, but no fault of this run terminated it`);
       this.#startIds.set(member, member.startId);
       member.isExitExpected = false;
     }
@@ -53,7 +53,7 @@ class ExternalRecovery implements Recovery {
   async waitUntilHealthy(timeoutMs: number): Promise<number> {
     const start = performance.now();
     await eventually(
-      'a whole cluster',
+      'a healthy cluster',
       async (missing) => {
         const healthy = await this.#cluster.checkHealth(missing);
         if (healthy === null) await delay(POLL_MS);
@@ -66,7 +66,7 @@ class ExternalRecovery implements Recovery {
 
   /** Nothing is damaged in a cluster that is somebody else's, and so nothing is looked for. */
   async scrub(): Promise<number> {
-    assert(false, 'no fault destroys anything of a cluster that runs already');
+    assert(false, 'no fault destroys data of an external cluster');
   }
 }
 
@@ -128,7 +128,7 @@ class ExternalTarget implements Target<ExternalCluster> {
       await this.recovery.waitUntilHealthy(HEALTHY_TIMEOUT_MS);
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      const text = `the cluster is not whole, and was left alone: ${error.message}`;
+      const text = `the cluster is not healthy, so no fault was injected: ${error.message}`;
       throw new RingkeepError('NOT_READY', text, 'not_applied', { cause: error });
     }
     this.#isStarted = true;

@@ -133,7 +133,7 @@ function renderCharts(summary: ChaosSummary): string {
     ],
   });
   const latency = drawChart({
-    title: 'Latency and changes of leaders',
+    title: 'Latency and leader changes',
     x,
     y: { label: 'p99, ms', kind: 'log' },
     bands,
@@ -163,9 +163,9 @@ function renderKinds({ kinds: all, calm }: ChaosSummary): string {
     'succeeded',
     'p50',
     'p99',
-    'no writes',
-    'no quorum reads',
-    'whole after',
+    'write outage',
+    'quorum read outage',
+    'recovery',
   ];
   return renderTable(head, [...rows, ['none', '', ...formatPhaseCells(calm), '', '', '']]);
 }
@@ -187,10 +187,10 @@ function renderFaults(summary: ChaosSummary): string {
     'round',
     'fault',
     'of',
-    'at, for',
-    'no writes',
-    'no quorum reads',
-    'whole after',
+    'start, duration',
+    'write outage',
+    'quorum read outage',
+    'recovery',
     'took effect',
   ];
   return renderTable(head, rows);
@@ -208,15 +208,19 @@ export function renderChaos(summary: ChaosSummary, check: Pick<CheckReport, 'key
     renderVerdicts(summary),
     ...renderBounds(summary),
     '<h2>Course</h2>',
-    '<p class="faint">Shaded: faults, by what they are done to; their names are in the tooltips. Dashed: partitions have other leaders; where that happened too often to be marked, the upper chart says how often.</p>',
+    '<p class="faint">Shaded areas are faults, coloured by family and named in the tooltips. ' +
+      'Dashed lines are leader changes; if there are too many to mark, the upper chart shows their ' +
+      'rate.</p>',
     renderCharts(summary),
     '<h2>Kinds of faults</h2>',
-    '<p class="faint">Times without an answer are the longest of any partition, p50 · p99 · most over the faults that were on alone; “whole after” counts from the end of a fault until every replica had caught up.</p>',
+    '<p class="faint">An outage is the longest time without a response in any partition, shown ' +
+      'as p50 · p99 · max over the faults that ran alone. Recovery is the time from the end of a ' +
+      'fault until every replica had caught up.</p>',
     renderKinds(summary),
     ...(illegal === '' ? [] : ['<h2>Illegal histories</h2>', illegal]),
     ...(summary.failing.length === 0
       ? []
-      : ['<h2>Operations on keys of breaches</h2>', ...summary.failing.map(renderOperations)]),
+      : ['<h2>Operations on keys with violations</h2>', ...summary.failing.map(renderOperations)]),
     '<h2>Faults</h2>',
     renderFaults(summary),
   ];

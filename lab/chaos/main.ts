@@ -120,7 +120,7 @@ interface ChaosEnvironment<C extends ChaosCluster> {
 
 /** What is in brackets behind a fault that is not possible. */
 function formatUnsupported({ lack }: { readonly lack: string }): string {
-  return lack === '' ? '' : ` [not here: ${lack}]`;
+  return lack === '' ? '' : ` [unavailable: ${lack}]`;
 }
 
 function selectFaults<C extends ChaosCluster>(
@@ -139,7 +139,7 @@ function selectFaults<C extends ChaosCluster>(
   const reasons = (refused.length > 0 ? refused : matching).map(
     (entry) => `${entry.kind}${formatUnsupported(entry)}`,
   );
-  const problem = refused.length > 0 ? 'not possible' : 'no fault is possible';
+  const problem = refused.length > 0 ? 'cannot inject' : 'no fault can be injected';
   throw new RingkeepError('INVALID_ARGUMENT', `${problem}: ${reasons.join(', ')}`);
 }
 
@@ -186,7 +186,7 @@ async function externalEnvironment(reach: ClusterEndpoint): Promise<ChaosEnviron
   });
   const entries = [...DRIVERS, ...ZONE_DRIVERS].map(({ kind, family, text }) => {
     const driver = EXTERNAL_DRIVERS.find((each) => each.kind === kind) ?? null;
-    if (driver === null) return { kind, family, text, lack: 'needs a cluster of its own', driver };
+    if (driver === null) return { kind, family, text, lack: 'not supported with --url', driver };
     const lack = driver.missing(cluster) ?? '';
     return { kind, family, text: driver.text, lack, driver: lack === '' ? driver : null };
   });

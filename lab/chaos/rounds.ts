@@ -57,7 +57,7 @@ async function waitForProof({
     (error: unknown) => ({ proof: '', problem: String(error) }),
   );
   const abort = new AbortController();
-  const timedOut = { proof: '', problem: `nothing is known after ${PROOF_TIMEOUT_MS + lastsMs} ms` };
+  const timedOut = { proof: '', problem: `no confirmation within ${PROOF_TIMEOUT_MS + lastsMs} ms` };
   const timeout = delay(PROOF_TIMEOUT_MS + lastsMs, timedOut, { signal: abort.signal }).catch(() => timedOut);
   try {
     return await Promise.race([settled, timeout]);
@@ -140,7 +140,7 @@ export class Rounds<C extends ChaosCluster> {
       await this.#sleep(round.idleMs);
       if (this.#aborted) return;
       // Also what ended by itself since the last round: one fault begins where all is well.
-      if ((await this.#recover('the calm')) === null) return;
+      if ((await this.#recover('the fault-free phase')) === null) return;
       if (!(await this.#runRound(number, round))) return;
     }
   }
@@ -208,7 +208,8 @@ export class Rounds<C extends ChaosCluster> {
     await Promise.all(injected.map((fault) => this.#undoFault(fault)));
     for (const [at, { active }] of injected.entries()) {
       const stats = await active.abuse?.();
-      if (stats === null) proofs[at] = { proof: '', problem: 'the client has not said what it was told' };
+      if (stats === null)
+        proofs[at] = { proof: '', problem: 'the client did not report the responses that it received' };
       else if (stats !== undefined) this.#judgeAbuse(stats);
     }
     this.#target.heal();
@@ -253,7 +254,7 @@ export class Rounds<C extends ChaosCluster> {
       return ms;
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      const text = `not whole ${RECOVERY_TIMEOUT_MS / 1_000} s after ${after}: ${error.message}`;
+      const text = `not recovered ${RECOVERY_TIMEOUT_MS / 1_000} s after ${after}: ${error.message}`;
       this.#harness.addViolation('recovery', null, text);
       return null;
     }
@@ -274,7 +275,7 @@ export class Rounds<C extends ChaosCluster> {
     let found = NOT_SCRUBBED;
     await reportIfFails(this.#harness, `scrub after ${after}`, async () => {
       const bad = await this.#target.recovery.scrub();
-      const text = bad === 0 ? 'nothing more' : `${bad} bad replicas, which are replaced`;
+      const text = bad === 0 ? 'no further damage' : `${bad} bad replicas, which are replaced`;
       found = { bad, text: `; the scrub finds ${text}` };
     });
     return found;
@@ -289,7 +290,7 @@ export class Rounds<C extends ChaosCluster> {
       this.#harness.addViolation(
         'G9',
         null,
-        `${stats.wrong} refusals are not OVERLOADED, not applied, retry after`,
+        `${stats.wrong} rejections were not OVERLOADED with not_applied and a retry delay`,
       );
   }
 
@@ -305,7 +306,7 @@ export class Rounds<C extends ChaosCluster> {
       this.#harness.addViolation(
         'G7',
         key,
-        'a write acknowledged at leader is gone after planned changes alone',
+        'a write acknowledged at leader was lost although all changes were planned',
       );
   }
 

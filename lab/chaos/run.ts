@@ -99,7 +99,7 @@ class Run<C extends ChaosCluster> {
     const values = await this.harness.client(0).getMany(this.rounds.refusedKeys, { timeoutMs: 60_000 });
     for (const [at, key] of this.rounds.refusedKeys.entries())
       if (values[at] !== undefined)
-        this.harness.addViolation('G9', key, 'was refused with OVERLOADED and is there');
+        this.harness.addViolation('G9', key, 'was rejected with OVERLOADED but exists');
   }
 
   /** Writes what slow readers ask for. */
@@ -111,7 +111,7 @@ class Run<C extends ChaosCluster> {
     await this.harness.stop();
     for (const workload of this.workloads)
       await reportIfFails(this.harness, workload.name, () => workload.verify(this.harness));
-    await reportIfFails(this.harness, 'what floods were refused', () => this.#verifyRefused());
+    await reportIfFails(this.harness, 'the check of rejected flood writes', () => this.#verifyRefused());
     const keys = this.harness.history.map(({ key }) => key);
     await reportIfFails(this.harness, 'the comparison of all replicas', async () => {
       const { problems, uncompared: open } = await this.target.compare(keys);

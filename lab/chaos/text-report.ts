@@ -23,7 +23,7 @@ function formatMedianAndMax({ p50, max }: Quantiles): string {
 function formatStalls({ standstillMs: { count, max } }: ChaosSummary): string[] {
   if (count === 0) return [];
   return [
-    `this program itself stood still ${count} times, for ${max.toFixed(0)} ms at most: not counted as away`,
+    `the test runner stalled ${count} times, for at most ${max.toFixed(0)} ms; not counted as an outage`,
   ];
 }
 
@@ -45,9 +45,9 @@ export function formatVerdict(summary: ChaosSummary, repeat: string): string[] {
     'confirmed',
     'available',
     'p99',
-    'writes away p50/max',
-    'reads away',
-    'whole after',
+    'write outage p50/max',
+    'read outage',
+    'recovery',
   ];
   const rows = kinds.map(({ kind, times, confirmed, phase, writeGapMs, readGapMs, wholeMs }) => [
     kind,
@@ -75,7 +75,7 @@ export function formatVerdict(summary: ChaosSummary, repeat: string): string[] {
     ),
     '',
     `${verdict}: ${totals.operations} operations, ${totals.failed} not applied, ${totals.unknown} unknown; ` +
-      `${totals.faults} faults in ${totals.rounds} rounds, ${totals.leaderChanges} changes of leaders; ` +
+      `${totals.faults} faults in ${totals.rounds} rounds, ${totals.leaderChanges} leader changes; ` +
       `${seconds.toFixed(0)} s, seed ${seed}`,
     ...formatStalls(summary),
     ...Object.entries(totals.skipped).map(([kind, times]) => `${kind} could not be injected, ${times} times`),
@@ -92,8 +92,8 @@ export function formatEvent(event: ChaosEvent): string {
   if (event.event === 'left') return event.text;
   if (event.event === 'checking') return `checking ${event.operations} operations`;
   if (event.event === 'fault') return `${event.round}: ${event.kind} ${event.target}`;
-  if (event.event === 'skipped') return `${event.round}: no ${event.kind}: ${event.reason}`;
+  if (event.event === 'skipped') return `${event.round}: skipped ${event.kind}: ${event.reason}`;
   const { fault } = event;
   const evidence = fault.proof !== '' ? fault.proof : `NOT CONFIRMED: ${fault.problem}`;
-  return `${event.round}: over, whole after ${formatMs(fault.wholeMs)}; ${evidence}`;
+  return `${event.round}: ended, recovered in ${formatMs(fault.wholeMs)}; ${evidence}`;
 }

@@ -126,7 +126,7 @@ describe('a verdict', () => {
     const keys = [true, true, false].map((damaged) => fault('damage', 'disk', { destroys: true, damaged }));
     const rulings = judgeGuarantees({ ...EVERYTHING, faults: [...EVERYTHING.faults, ...keys] });
     expect(rulings.find(({ guarantee }) => guarantee === 'G8')?.reason).toContain(
-      '3 damages were found, 2 of them flipped bits in keys',
+      '3 corruptions were detected, 2 of them flipped bits in keys',
     );
   });
 

@@ -88,23 +88,23 @@ function coveredIfAny(count: number, by: string, not: string): Coverage {
 }
 
 function linearizabilityCoverage({ check: { result, operations, keys }, faults }: Evidence): Coverage {
-  if (operations === 0 || faults.length === 0) return { not: 'no operation beside a fault' };
+  if (operations === 0 || faults.length === 0) return { not: 'no operation ran during a fault' };
   const undecided = keys.filter((key) => key.result === 'unknown').length;
   if (result !== 'illegal' && undecided > 0)
     return { not: `the checker could not decide ${formatCount(undecided, 'keys')}` };
   return {
-    by: `${formatCount(operations, 'operations')} on ${formatCount(keys.length, 'keys')} are checked`,
+    by: `${formatCount(operations, 'operations')} on ${formatCount(keys.length, 'keys')} were checked`,
   };
 }
 
 const COVERAGE: Readonly<Record<GeneralGuarantee, (evidence: Evidence) => Coverage>> = {
   G1: ({ exercised, faults }) => {
     const hits = faults.filter(({ family }) => family !== 'clients' && family !== 'clock');
-    if (hits.length === 0) return { not: 'no fault that could unseat a leader or end a process' };
+    if (hits.length === 0) return { not: 'no fault that could replace a leader or terminate a process' };
     const count = exercised.get('G1') ?? 0;
     return coveredIfAny(
       count,
-      `${formatCount(count, 'acknowledged writes')} are there after ${formatCount(hits.length, 'faults')}`,
+      `${formatCount(count, 'acknowledged writes')} survived ${formatCount(hits.length, 'faults')}`,
       'no write',
     );
   },
@@ -114,7 +114,9 @@ const COVERAGE: Readonly<Record<GeneralGuarantee, (evidence: Evidence) => Covera
     const count = exercised.get('G3') ?? 0;
     if (earlyCounted === null && earlyLost > 0)
       return {
-        not: `${formatCount(earlyLost, 'of them')} are lost; only logs tell whether nodes have counted that`,
+        not:
+          `${formatCount(earlyLost, 'of them')} were lost; only the logs show whether the nodes ` +
+          'counted the losses',
       };
     const counted = earlyCounted === null ? '' : `, ${formatCount(earlyCounted, 'losses')} counted by nodes`;
     const lost = `${formatCount(earlyLost, 'of them')} lost${counted}`;
@@ -132,24 +134,25 @@ const COVERAGE: Readonly<Record<GeneralGuarantee, (evidence: Evidence) => Covera
     const refused = exercised.get('G5') ?? 0;
     return coveredIfAny(
       refused,
-      `${formatCount(refused, 'writes')} of ${formatCount(failedWrites, 'that failed')} were told as not applied, and are not there`,
-      'no write was told as not applied',
+      `${formatCount(refused, 'writes')} of ${formatCount(failedWrites, 'that failed')} were ` +
+        'reported as not applied, and are absent',
+      'no write was reported as not applied',
     );
   },
   G6: ({ minorityProbes }) =>
     coveredIfAny(
       minorityProbes,
-      `${formatCount(minorityProbes, 'questions')} to nodes that were cut off, none answered`,
+      `${formatCount(minorityProbes, 'requests')} to nodes that were cut off, none answered`,
       'no node was cut off from a quorum',
     ),
   G7: ({ exercised, faults, earlyCounted }) => {
     if (earlyCounted === null && faults.some(({ planned }) => planned))
-      return { not: 'only logs tell whether planned changes have stayed ones' };
+      return { not: 'only the logs show whether planned changes caused a failover' };
     const count = exercised.get('G7') ?? 0;
     return coveredIfAny(
       count,
       `nothing lost at any level in ${formatCount(count, 'rounds')} of planned changes`,
-      'no planned change alone',
+      'no round had only planned changes',
     );
   },
   G8: ({ faults }) => {
@@ -158,20 +161,21 @@ const COVERAGE: Readonly<Record<GeneralGuarantee, (evidence: Evidence) => Covera
     const inKeys = keys === 0 ? '' : `, ${formatCount(keys, 'of them flipped bits in keys')}`;
     return coveredIfAny(
       damage,
-      `${formatCount(damage, 'damages')} were found${inKeys}; no value was read that nobody wrote`,
-      'nothing was damaged that anybody has met',
+      `${formatCount(damage, 'corruptions')} were detected${inKeys}; no read returned a value that ` +
+        'was never written',
+      'no corruption was injected and detected',
     );
   },
   G9: ({ faults, floodRequests, floodRefused, residentMax, residentBound }) => {
     if (!faults.some(({ family }) => family === 'clients'))
-      return { not: 'no client without regard has shown an effect' };
+      return { not: 'no abusive client had a confirmed effect' };
     const mib = (bytes: number): string => `${Math.round(bytes / 1024 / 1024)} MiB`;
     const memory =
       residentMax === null ? '' : `; at most ${mib(residentMax)} of ${mib(residentBound)} in a process`;
     const refused = `${formatCount(floodRefused, 'of them refused')}`;
     return coveredIfAny(
       floodRequests,
-      `${formatCount(floodRequests, 'requests without regard')}, ${refused}${memory}`,
+      `${formatCount(floodRequests, 'abusive requests')}, ${refused}${memory}`,
       'no flood',
     );
   },
@@ -180,8 +184,8 @@ const COVERAGE: Readonly<Record<GeneralGuarantee, (evidence: Evidence) => Covera
       return { not: 'the router was never killed alone' };
     return coveredIfAny(
       answersWithoutRouter,
-      `${formatCount(answersWithoutRouter, 'answers')} while there was no router`,
-      'no question',
+      `${formatCount(answersWithoutRouter, 'responses')} while there was no router`,
+      'no request',
     );
   },
   session: ({ exercised }) => {
@@ -196,12 +200,12 @@ const COVERAGE: Readonly<Record<GeneralGuarantee, (evidence: Evidence) => Covera
     const count = exercised.get('ranges') ?? 0;
     return coveredIfAny(
       count,
-      `${formatCount(count, 'changes and scans')} are whole and in order`,
+      `${formatCount(count, 'changes and scans')} are complete and in order`,
       'no scan, and no watch',
     );
   },
   recovery: ({ faults, exercised, uncompared }) => {
-    const recovered = `${formatCount(exercised.get('recovery') ?? 0, 'times')} every replica was whole again`;
+    const recovered = `${formatCount(exercised.get('recovery') ?? 0, 'times')} all replicas recovered`;
     const equal =
       uncompared === 0
         ? ', and all replicas are equal at the end'
@@ -213,7 +217,7 @@ const COVERAGE: Readonly<Record<GeneralGuarantee, (evidence: Evidence) => Covera
 /** Returns the ruling on every guarantee, in their order. A fault that has not shown its effect counts for nothing. */
 export function judgeGuarantees(all: Evidence): GuaranteeVerdict[] {
   const evidence = { ...all, faults: all.faults.filter(({ confirmed }) => confirmed) };
-  const none = evidence.faults.length === 0 ? { not: 'no fault has shown that it took effect' } : null;
+  const none = evidence.faults.length === 0 ? { not: 'no fault was confirmed to have taken effect' } : null;
   return (Object.keys(TITLES) as GeneralGuarantee[]).map((guarantee) => {
     const violations = evidence.violations.filter((violation) => violation.guarantee === guarantee);
     const coverage = none ?? COVERAGE[guarantee](evidence);
@@ -249,7 +253,7 @@ export function judgeSecurity(
   stats: RenewalStats,
   history: readonly Pick<HistoryEvent, 'key' | 'output'>[],
 ): GuaranteeVerdict {
-  const heading = { guarantee: 'secure', title: 'Certificates and rights' } as const;
+  const heading = { guarantee: 'secure', title: 'Certificates and permissions' } as const;
   const { guarantee } = heading;
   const violations: Violation[] = stats.missed.map((text) => ({ guarantee, key: null, text }));
   for (const code of AUTH_ERROR_CODES) {
@@ -267,10 +271,10 @@ export function judgeSecurity(
     return {
       ...heading,
       result: 'not exercised',
-      reason: 'no process has lived through a renewal',
+      reason: 'no process kept running through a certificate renewal',
       breaches: violations,
     };
-  const taken = `taken up ${formatCount(stats.takenUp, 'times')} without a restart`;
-  const reason = `${formatCount(stats.renewals, 'renewals')} of all certificates, ${taken}; nobody was turned away`;
+  const taken = `reloaded ${formatCount(stats.takenUp, 'times')} without a restart`;
+  const reason = `${formatCount(stats.renewals, 'renewals')} of all certificates, ${taken}; no rejection`;
   return { ...heading, result: 'held', reason, breaches: violations };
 }

@@ -56,7 +56,7 @@ describe('a value that was read', () => {
       readEvent('a', 'xne'),
     ];
     expect(findUnwrittenValues(history)).toEqual([
-      { guarantee: 'G8', key: 'a', text: '"ond" was read, which nobody wrote' },
+      { guarantee: 'G8', key: 'a', text: '"ond" was read but never written' },
     ]);
   });
 
@@ -80,7 +80,7 @@ describe('losses at leader', () => {
       {
         guarantee: 'G3',
         key: 'e1',
-        text: '2 writes acknowledged at leader are gone, and nodes have counted 1',
+        text: '2 writes acknowledged at leader were lost, but the nodes counted 1',
       },
     ]);
   });
@@ -124,7 +124,7 @@ describe('while the router is away', () => {
       {
         guarantee: 'G10',
         key: keyOf(0),
-        text: '2 operations of direct clients on partition 0 have no answer without a router',
+        text: '2 operations of direct clients on partition 0 got no response while the router was down',
       },
     ]);
   });
@@ -142,6 +142,6 @@ it('memory beyond its bound is a breach, where it can be seen', () => {
   expect(findMemoryViolations(2 ** 30, 2 ** 30)).toEqual([]);
   expect(findMemoryViolations(null, 2 ** 30)).toEqual([]);
   expect(findMemoryViolations(2 ** 31, 2 ** 30)).toEqual([
-    { guarantee: 'G9', key: null, text: 'a process has taken 2048 MiB, more than 1024 MiB' },
+    { guarantee: 'G9', key: null, text: 'a process used 2048 MiB, more than 1024 MiB' },
   ]);
 });

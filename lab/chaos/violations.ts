@@ -39,7 +39,7 @@ export function findUnwrittenValues(history: readonly HistoryEvent[]): Violation
     const value = toJson(output.value);
     // Who writes without a record, as abusive clients do, has keys that no recorded write names.
     if (written.get(key)?.has(value) ?? true) continue;
-    violations.set(key, { guarantee: 'G8', key, text: `${value} was read, which nobody wrote` });
+    violations.set(key, { guarantee: 'G8', key, text: `${value} was read but never written` });
   }
   return [...violations.values()];
 }
@@ -60,7 +60,7 @@ export function findUncountedLosses(
   const [key] = lost;
   if (key === undefined || counted === null || lost.length <= counted) return [];
   if (faults.some(({ destroys, family }) => destroys || family === 'disk')) return [];
-  const text = `${lost.length} writes acknowledged at leader are gone, and nodes have counted ${counted}`;
+  const text = `${lost.length} writes acknowledged at leader were lost, but the nodes counted ${counted}`;
   return [{ guarantee: 'G3', key, text }];
 }
 
@@ -110,7 +110,9 @@ function findUnservedInWindow(
   );
   return [...requested].flatMap(([partition, { key, count }]) => {
     if (answered.has(partition) || changing.some((change) => change.partition === partition)) return [];
-    const text = `${count} operations of direct clients on partition ${partition} have no answer without a router`;
+    const text =
+      `${count} operations of direct clients on partition ${partition} got no response while the ` +
+      'router was down';
     return [{ guarantee: 'G10' as const, key, text }];
   });
 }
@@ -119,6 +121,6 @@ function findUnservedInWindow(
 export function findMemoryViolations(residentMax: number | null, bound: number): Violation[] {
   if (residentMax === null || residentMax <= bound) return [];
   const mib = (bytes: number): string => `${Math.round(bytes / 1024 / 1024)} MiB`;
-  const text = `a process has taken ${mib(residentMax)}, more than ${mib(bound)}`;
+  const text = `a process used ${mib(residentMax)}, more than ${mib(bound)}`;
   return [{ guarantee: 'G9', key: null, text }];
 }

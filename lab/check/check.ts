@@ -87,7 +87,7 @@ function finish(work: Work, reports: JobResult): void {
 
 /** What a thread had that ran out of memory is not decided. */
 function reportUndecided({ keys }: Job): JobResult {
-  const unknown = 'its thread ran out of memory';
+  const unknown = 'the worker thread ran out of memory';
   return keys.map((events) => {
     const { keyspace, key } = events[0]!;
     return { keyspace, key, result: 'unknown', operations: events.length, steps: 0, elapsedMs: 0, unknown };

@@ -58,7 +58,7 @@ describe('check-history', () => {
     expect(status).toBe(1);
     expect(stdout).toContain('k: illegal, 5 operations');
     expect(stdout).toContain(
-      'no order explains the answer to get by b; the smallest illegal sub-history found:',
+      'no order of operations explains the result of get by b; the smallest illegal sub-history found:',
     );
     expect(stdout).toContain('    1  a  put 1  ok  0.000 to 1.000 ms\n');
     expect(stdout).toContain('    ✗  b  get    1   6.000 to 7.500 ms\n');
@@ -82,7 +82,7 @@ describe('check-history', () => {
   it('ends with 3 if it runs out of time', async () => {
     const { status, stdout } = await run(fileOf(legal), '--timeout', '0.0000001');
     expect(status).toBe(3);
-    expect(stdout).toContain('k: unknown, 2 operations, 0.0 ms: the time ran out before it');
+    expect(stdout).toContain('k: unknown, 2 operations, 0.0 ms: timeout before this key was checked');
   });
 
   it('ends with 2 for what it cannot read, and says which line', async () => {
@@ -90,7 +90,7 @@ describe('check-history', () => {
     writeFileSync(path, `${toJson(legal[0])}\n{"op":"put"}\n`);
     const { status, stdout, stderr } = await run(path);
     expect({ status, stdout }).toEqual({ status: 2, stdout: '' });
-    expect(stderr).toContain('line 2: client is no text');
+    expect(stderr).toContain('line 2: client must be a non-empty string');
     expect(await run(join(directory, 'none'), '--json')).toMatchObject({
       status: 2,
       stderr: expect.stringContaining('"code":"ENOENT"'),

@@ -93,12 +93,12 @@ export function addCheckHistoryCommand(program: Command, done: (status: number) 
     .description('check that a recorded history is linearizable, key by key');
   withJson(command)
     .argument('<file>', 'the history as JSON Lines; - is stdin')
-    .option('--html <file>', 'write a timeline of what is illegal')
-    .option('--timeout <seconds>', 'time for the check', parseSeconds, CHECK_TIMEOUT_MS / 1_000)
+    .option('--html <file>', 'write an HTML timeline of the operations that are not linearizable')
+    .option('--timeout <seconds>', 'timeout of the check', parseSeconds, CHECK_TIMEOUT_MS / 1_000)
     .addHelpText(
       'after',
-      '\nThe status is 0 if it is linearizable, 1 if it is not, 3 if the check did not come to an end, and 2 if the\n' +
-        'history cannot be read. The format is described in docs/HISTORIES.md.\n' +
+      '\nThe exit status is 0 if the history is linearizable, 1 if it is not, 3 if the check did not\n' +
+        'finish, and 2 if the history cannot be read. The format is described in docs/HISTORIES.md.\n' +
         '\nExample:\n  ringkeep check-history history.jsonl --html timeline.html\n',
     )
     .action(async (file: string, flags: CheckFlags) => {

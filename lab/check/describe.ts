@@ -16,7 +16,7 @@ export function describeCall(event: HistoryEvent): string {
   const value = `${input === undefined ? '' : ` ${shorten(toJson(input))}`}${ttl}`;
   if (condition === undefined) return `${op}${value}`;
   if (condition.ifVersion !== undefined) return `${op}${value} if version ${condition.ifVersion}`;
-  return `${op}${value} if ${condition.ifAbsent ? 'absent' : 'there'}`;
+  return `${op}${value} if ${condition.ifAbsent ? 'absent' : 'present'}`;
 }
 
 /** Returns what was told: `ok, version 3`. */

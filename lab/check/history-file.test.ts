@@ -75,14 +75,14 @@ describe('readHistory', () => {
     ['CR alone', Buffer.from(`${toJson(GOOD)}\r`.repeat(2))],
     ['UTF-32', Buffer.from(`\ufeff${LINE}`.replace(/./gs, '$&\0'), 'utf16le')],
     ['UTF-16 amid UTF-8', Buffer.concat([Buffer.from(LINE), Buffer.from(LINE, 'utf16le')])],
-    ['not UTF-16LE', Buffer.from(LINE, 'utf16le').subarray(0, -1)],
+    ['not valid UTF-16LE', Buffer.from(LINE, 'utf16le').subarray(0, -1)],
     ['nested deeper', Buffer.from(LINE.replace('1', '['.repeat(10_000) + ']'.repeat(10_000)))],
   ])('names the cause: %s', async (cause, file) => {
     await expect(read(file)).rejects.toThrow(cause);
   });
 
   it('refuses a line without an end before it fills the memory', async () => {
-    await expect(read(Buffer.alloc(65 << 20, 'x'), 1 << 20)).rejects.toThrow('line 1: it has no end');
+    await expect(read(Buffer.alloc(65 << 20, 'x'), 1 << 20)).rejects.toThrow('line 1: it is longer than');
   });
 
   it('skips remarks, and takes an operation that has not ended', async () => {
@@ -99,9 +99,7 @@ describe('readHistory', () => {
       message: expect.stringContaining('line 3: it is not JSON'),
     });
     const broken = Buffer.concat([Buffer.from(`${toJson(GOOD)}\n`), Uint8Array.of(0xff, 0x0a)]);
-    await expect(read(broken, 1_000)).rejects.toThrow(
-      'line 1: there are bytes behind here that are not UTF-8',
-    );
+    await expect(read(broken, 1_000)).rejects.toThrow('line 1: bytes after this point are not valid UTF-8');
   });
 });
 
@@ -133,7 +131,7 @@ describe('parseEvent', () => {
     ['condition', { ...GOOD, condition: { ifAbsent: true, ifExists: true } }],
     ['ifVersion', { ...GOOD, condition: { ifVersion: 0 } }],
     ['without a condition', { ...GOOD, output: { result: 'ok', applied: false, version: 1 } }],
-    ['tells the version', { ...GOOD, condition, output: { result: 'ok', applied: false } }],
+    ['must report the current version', { ...GOOD, condition, output: { result: 'ok', applied: false } }],
     ['counter', { ...GOOD, op: 'increment', output: { result: 'ok', value: 'x' } }],
     ['version', { ...READ, op: 'watch' }],
     ['watch', { ...READ, op: 'watch', output: { result: 'unknown' } }],

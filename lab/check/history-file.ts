@@ -27,7 +27,7 @@ function ensure(condition: boolean, message: string): asserts condition {
 
 function ensureOneOf(fields: Fields, name: string, allowed: readonly unknown[]): void {
   const value = fields[name];
-  ensure(value === undefined || allowed.includes(value), `${name} is none of ${allowed.join(', ')}`);
+  ensure(value === undefined || allowed.includes(value), `${name} must be one of ${allowed.join(', ')}`);
 }
 
 function isVersion(value: unknown, least: number): boolean {
@@ -35,59 +35,62 @@ function isVersion(value: unknown, least: number): boolean {
 }
 
 function checkCondition(condition: unknown): asserts condition is HistoryCondition {
-  ensure(isFields(condition), 'condition is no object');
+  ensure(isFields(condition), 'condition must be an object');
   const { ifAbsent, ifExists, ifVersion } = condition;
   const given = [ifAbsent, ifExists, ifVersion].filter((value) => value !== undefined);
-  ensure(given.length === 1, 'condition has not exactly one of ifAbsent, ifExists and ifVersion');
+  ensure(given.length === 1, 'condition must have exactly one of ifAbsent, ifExists and ifVersion');
   const fits = ifVersion === undefined ? given[0] === true : isVersion(ifVersion, 1);
-  ensure(fits, 'ifAbsent and ifExists are true, ifVersion is a whole number from 1');
+  ensure(fits, 'ifAbsent and ifExists must be true, and ifVersion must be a positive integer');
 }
 
 function checkWriteAnswer(event: Fields, output: Fields): void {
-  ensure(output.applied === undefined || typeof output.applied === 'boolean', 'applied is no boolean');
+  ensure(output.applied === undefined || typeof output.applied === 'boolean', 'applied must be a boolean');
   const refused = output.applied === false;
   const conditional = event.condition !== undefined || event.op === 'touch';
   ensure(!refused || conditional, 'applied is false without a condition');
   ensure(
     !refused || isVersion(output.version, 0),
-    'a condition that failed tells the version there, 0 for none',
+    'a failed condition must report the current version, or 0 if the key is absent',
   );
   ensure(
     refused || output.version === undefined || isVersion(output.version, 1),
-    'version is no whole number from 1',
+    'version must be a positive integer',
   );
   ensureOneOf(output, 'durability', ACKS);
   if (event.op !== 'increment' || output.value === undefined) return;
-  ensure(Number.isSafeInteger(output.value), 'the value of a counter is no safe integer');
+  ensure(Number.isSafeInteger(output.value), 'the value of a counter must be a safe integer');
 }
 
 function checkOutput(event: Fields, output: unknown): asserts output is HistoryOutput {
-  ensure(isFields(output), 'output is no object');
-  ensure(RESULTS.includes(output.result), `output.result is none of ${RESULTS.join(', ')}`);
+  ensure(isFields(output), 'output must be an object');
+  ensure(RESULTS.includes(output.result), `output.result must be one of ${RESULTS.join(', ')}`);
   ensure(
     output.code === undefined || (typeof output.code === 'string' && Object.hasOwn(ERROR_CODES, output.code)),
-    'code is no error code',
+    'code must be an error code',
   );
   if (output.result !== 'ok') return;
   if (event.op !== 'get' && event.op !== 'watch') return checkWriteAnswer(event, output);
-  ensure(typeof output.found === 'boolean', 'a read that succeeded has found');
+  ensure(typeof output.found === 'boolean', 'a successful read must have output.found');
   // A value that has another time to live alone is not told again.
   const isWatch = event.op === 'watch';
-  ensure(isWatch || !output.found || output.value !== undefined, 'a read that found something has a value');
+  ensure(
+    isWatch || !output.found || output.value !== undefined,
+    'a read that found the key must have output.value',
+  );
   const hasVersion = isWatch || (output.found && output.version !== undefined);
-  ensure(!hasVersion || isVersion(output.version, 1), 'version is no whole number from 1');
+  ensure(!hasVersion || isVersion(output.version, 1), 'version must be a positive integer');
 }
 
 function checkTimes({ call, return: end, output }: Fields): void {
-  ensure(Number.isFinite(call), 'call is no time');
+  ensure(Number.isFinite(call), 'call must be a timestamp');
   const ended = end !== null && end !== undefined;
   ensure(
     ended === (output !== null && output !== undefined),
-    'return and output are given both or not at all',
+    'return and output must both be present or both be absent',
   );
   ensure(
     !ended || (Number.isFinite(end) && (end as number) >= (call as number)),
-    'return is no time from call on',
+    'return must be a timestamp that is not before call',
   );
 }
 
@@ -97,27 +100,27 @@ function isOk(output: unknown): boolean {
 
 /** Checks that a value is an event. Throws Malformed. */
 function checkEvent(event: unknown): HistoryEvent {
-  ensure(isFields(event), 'it is no object');
+  ensure(isFields(event), 'the event must be an object');
   ensure(!isTooDeep(event), `it is nested deeper than ${JSON_DEPTH_MAX} levels`);
-  ensure(OPERATIONS.includes(event.op), `op is none of ${OPERATIONS.join(', ')}`);
-  ensure(typeof event.client === 'string' && event.client !== '', 'client is no text');
-  ensure(typeof event.key === 'string' && event.key !== '', 'key is no text');
-  ensure(event.keyspace === undefined || typeof event.keyspace === 'string', 'keyspace is no text');
-  ensure(event.op !== 'put' || event.input !== undefined, 'a put has an input');
+  ensure(OPERATIONS.includes(event.op), `op must be one of ${OPERATIONS.join(', ')}`);
+  ensure(typeof event.client === 'string' && event.client !== '', 'client must be a non-empty string');
+  ensure(typeof event.key === 'string' && event.key !== '', 'key must be a non-empty string');
+  ensure(event.keyspace === undefined || typeof event.keyspace === 'string', 'keyspace must be a string');
+  ensure(event.op !== 'put' || event.input !== undefined, 'a put must have an input');
   ensure(
     event.op !== 'increment' || Number.isSafeInteger(event.input),
-    'the input of an increment is no safe integer',
+    'the input of an increment must be a safe integer',
   );
   if (event.condition !== undefined) {
-    ensure(CONDITIONAL.includes(event.op), `${event.op} has no condition`);
+    ensure(CONDITIONAL.includes(event.op), `${event.op} cannot have a condition`);
     checkCondition(event.condition);
-    ensure(event.op !== 'touch' || !event.condition.ifAbsent, 'what is absent has no time to live');
+    ensure(event.op !== 'touch' || !event.condition.ifAbsent, 'a touch cannot have the condition ifAbsent');
   }
-  ensure(event.spread === undefined || event.op === 'increment', `${event.op} is not spread`);
-  ensure(event.spread === undefined || event.spread === true, 'spread is true or missing');
-  ensure(event.ttlMs === undefined || isVersion(event.ttlMs, 1), 'ttlMs is no whole number from 1');
-  ensure(event.op !== 'expire' || !event.output, 'an expire has no output');
-  ensure(event.op !== 'watch' || isOk(event.output), 'what a watch told has an output that is ok');
+  ensure(event.spread === undefined || event.op === 'increment', `${event.op} cannot be spread`);
+  ensure(event.spread === undefined || event.spread === true, 'spread must be true or omitted');
+  ensure(event.ttlMs === undefined || isVersion(event.ttlMs, 1), 'ttlMs must be a positive integer');
+  ensure(event.op !== 'expire' || !event.output, 'an expire cannot have an output');
+  ensure(event.op !== 'watch' || isOk(event.output), 'a watch event must have an output whose result is ok');
   ensureOneOf(event, 'level', LEVELS);
   ensureOneOf(event, 'ack', ACKS);
   checkTimes(event);
@@ -137,8 +140,8 @@ function lineError(line: number, message: string): RingkeepError {
 
 function explainInvalidJson(text: string): string {
   if (text.includes('\0'))
-    return 'it has zero bytes, as UTF-32 has, or UTF-16 amid UTF-8; save the file as UTF-8';
-  if (/\}\r+\{/.test(text)) return 'its events are parted by CR alone; end lines with LF or CRLF';
+    return 'it contains NUL bytes (UTF-32, or UTF-16 amid UTF-8); save the file as UTF-8';
+  if (/\}\r+\{/.test(text)) return 'its events are separated by CR alone; end lines with LF or CRLF';
   return 'it is not JSON';
 }
 
@@ -177,7 +180,7 @@ async function* decodeChunks(chunks: AsyncIterable<Uint8Array>, line: () => numb
     try {
       return decoder.decode(bytes, { stream });
     } catch {
-      throw lineError(line(), `there are bytes behind here that are not ${decoder.encoding.toUpperCase()}`);
+      throw lineError(line(), `bytes after this point are not valid ${decoder.encoding.toUpperCase()}`);
     }
   };
   let pending = Buffer.alloc(0);
@@ -209,7 +212,7 @@ export async function* readHistory(chunks: AsyncIterable<Uint8Array>): AsyncGene
     rest = lines.pop()!;
     yield* parseLines(lines);
     if (rest.length > LINE_LENGTH_MAX)
-      throw lineError(line + 1, `it has no end within ${LINE_LENGTH_MAX} characters`);
+      throw lineError(line + 1, `it is longer than ${LINE_LENGTH_MAX} characters`);
   }
   yield* parseLines([rest]);
 }

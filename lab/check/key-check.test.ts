@@ -280,7 +280,7 @@ describe('checkKey', () => {
   it('names the write that was said not to be applied, and is read', () => {
     const { illegal } = check(ILLEGAL['a dirty read: a value whose put was told not_applied']![1]);
     expect(illegal!.events.map(({ client, op }) => `${client} ${op}`)).toEqual(['b put', 'c get']);
-    expect(illegal!.reason).toBe('get by c shows a value whose put was told not_applied');
+    expect(illegal!.reason).toBe('get by c returned a value whose put was reported not_applied');
   });
 
   it('gets stuck at the answer that does not fit', () => {
@@ -289,7 +289,7 @@ describe('checkKey', () => {
     expect(illegal).toMatchObject({
       order: [0, 1],
       stuck: 2,
-      reason: 'no order explains the answer to get by b',
+      reason: 'no order of operations explains the result of get by b',
     });
   });
 

@@ -80,16 +80,17 @@ function reasonOf(
   unappliedPuts: readonly HistoryEvent[],
 ): string {
   const operation = `${describeCall(stuck)} by ${stuck.client}`;
-  if (stuck.op !== 'get' || !stuck.output?.found) return `no order explains the answer to ${operation}`;
+  if (stuck.op !== 'get' || !stuck.output?.found)
+    return `no order of operations explains the result of ${operation}`;
   const readValue = toJson(stuck.output.value);
   if (unappliedPuts.some(({ input }) => toJson(input) === readValue)) {
-    return `${operation} shows a value whose put was told not_applied`;
+    return `${operation} returned a value whose put was reported not_applied`;
   }
   const others = events.filter(({ op }) => op === 'put' || op === 'increment');
   const written = others.some(({ op, input }) => op === 'increment' || toJson(input) === readValue);
   return written
-    ? `no order explains the answer to ${operation}`
-    : `${operation} shows a value that nobody had written`;
+    ? `no order of operations explains the result of ${operation}`
+    : `${operation} returned a value that was never written`;
 }
 
 function explain(
@@ -118,7 +119,13 @@ export function checkKey(recorded: readonly HistoryEvent[], limits: KeyLimits): 
   const start = now();
   const identity = { keyspace: first.keyspace, key: first.key, operations: recorded.length };
   if (start >= deadline) {
-    return { ...identity, result: 'unknown', steps: 0, elapsedMs: 0, unknown: 'the time ran out before it' };
+    return {
+      ...identity,
+      result: 'unknown',
+      steps: 0,
+      elapsedMs: 0,
+      unknown: 'timeout before this key was checked',
+    };
   }
   const events = stripUnreliableVersions(recorded);
   // Of a counter that may be salted versions mean nothing.
@@ -143,7 +150,7 @@ export function checkKey(recorded: readonly HistoryEvent[], limits: KeyLimits): 
   const done = { ...identity, result, steps, elapsedMs: now() - start };
   if (result === 'ok') return done;
   if (result === 'unknown') {
-    const unknown = now() >= deadline ? 'the time ran out' : `undecided after ${steps} steps`;
+    const unknown = now() >= deadline ? 'timeout' : `undecided after ${steps} steps`;
     return { ...done, unknown };
   }
   const end = now() + minimizeMs;

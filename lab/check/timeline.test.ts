@@ -20,7 +20,7 @@ describe('renderTimeline', () => {
     expect(page).toContain('1. put');
     expect(page).toContain('2. put');
     expect(page).toContain('✗ get');
-    expect(page).toContain('c: get | 1 | 0.040 to 0.050 ms | no order goes on from here');
+    expect(page).toContain('c: get | 1 | 0.040 to 0.050 ms | no valid order continues from here');
     expect(page).toContain('3 of 4 operations are enough to show it.');
     expect(page).toContain('<span class="illegal">illegal</span>');
   });
@@ -47,7 +47,7 @@ describe('renderTimeline', () => {
     const legal = await render(stale.slice(0, 2));
     expect(legal).toContain('Every key has an order');
     expect(legal).not.toContain('<svg');
-    expect(page).toContain('shows a value that nobody had written');
+    expect(page).toContain('returned a value that was never written');
   });
 });
 
@@ -58,7 +58,7 @@ describe('renderOperations', () => {
     const part = renderOperations(shown);
     expect(part.match(/<rect /g)).toHaveLength(2);
     expect(part).toContain('G1: it is gone.');
-    expect(part).toContain('7 earlier operations left out');
+    expect(part).toContain('7 earlier operations omitted');
     expect(part).not.toContain('order<');
     expect(part).not.toContain('in the order');
     expect(part).not.toContain('<script');

@@ -112,7 +112,7 @@ function labelOf(event: HistoryEvent): string {
 
 /** Where an operation is in the order that was found; nothing of operations that were not ordered. */
 function describeRank({ stuck }: Counterexample, isStuck: boolean, rank: number): string[] {
-  if (isStuck) return ['no order goes on from here'];
+  if (isStuck) return ['no valid order continues from here'];
   if (stuck === UNORDERED) return [];
   return [rank >= 0 ? `number ${rank + 1} in the order` : 'not in the order'];
 }
@@ -192,14 +192,14 @@ function renderIllegalSection({ keyspace, key, operations, illegal }: KeyReport)
 }
 
 const VERDICTS = {
-  ok: 'Every key has an order that explains all answers.',
-  illegal: 'For the keys below, no order of the operations explains all answers.',
-  unknown: 'The check did not come to an end. This is not a pass.',
+  ok: 'Every key has an order of operations that explains all results.',
+  illegal: 'For the keys below, no order of the operations explains all results.',
+  unknown: 'The check did not finish. This is not a pass.',
 } as const;
 
 const LEGEND =
-  'Bars run from call to return; dashed ones are open for ever. Numbers are the longest order that explains the ' +
-  'answers up to there; ✗ marks the operation at which it gets stuck. Times are drawn in their order, not to scale.';
+  'Bars run from call to return; dashed bars never completed. Numbers show the longest valid order; ' +
+  '✗ marks the operation at which it gets stuck. Times are drawn in order, not to scale.';
 
 /** Returns what is illegal as HTML, drawn; empty: nothing is. */
 export function renderIllegal({ keys }: Pick<CheckReport, 'keys'>): string {
@@ -226,7 +226,7 @@ export function renderOperations({ keyspace, key, reason, events, earlier }: Key
   const left =
     earlier === 0
       ? ''
-      : ` <span class="faint">${describeCount(earlier, 'earlier operation')} left out.</span>`;
+      : ` <span class="faint">${describeCount(earlier, 'earlier operation')} omitted.</span>`;
   return [
     `<h3>${escapeHtml(describeKey(keyspace, key))}</h3>`,
     `<p>${escapeHtml(reason)}.${left}</p>`,

@@ -35,26 +35,30 @@ describe('what watches have told', () => {
     [
       'out of order',
       [watched('w/1', 'b', 8, 60), watched('w/1', null, 5, 61)],
-      'w/1 was told version 5 after 8',
+      'w/1 received version 5 after 8',
     ],
-    ['twice', [watched('w/1', 'b', 8, 60), watched('w/1', 'b', 8, 61)], 'w/1 was told version 8 after 8'],
+    ['twice', [watched('w/1', 'b', 8, 60), watched('w/1', 'b', 8, 61)], 'w/1 received version 8 after 8'],
     [
       'with a gap',
       [watched('w/1', 'a', 3, 60), watched('w/1', 'b', 8, 61)],
-      'w/1 was not told version 5, which was acknowledged',
+      'w/1 did not receive version 5, which was acknowledged',
     ],
-    ['with another value', [watched('w/1', 'a', 8, 60)], 'w/1 was told version 8 otherwise than w'],
-    ['with a value of nobody', [watched('w/1', 'c', 9, 60)], 'w/1 was told a value that nobody had written'],
-    ['before it was written', [watched('w/1', 'b', 9, 39)], 'w/1 was told a value that nobody had written'],
+    [
+      'with another value',
+      [watched('w/1', 'a', 8, 60)],
+      'w/1 received version 8 with different content than w',
+    ],
+    ['with a value of nobody', [watched('w/1', 'c', 9, 60)], 'w/1 received a value that was never written'],
+    ['before it was written', [watched('w/1', 'b', 9, 39)], 'w/1 received a value that was never written'],
     [
       'though it was refused',
       [put('w', 'c', [55, 56], { result: 'not_applied' }), watched('w/1', 'c', 9, 60)],
-      'w/1 was told a value whose put was told not_applied',
+      'w/1 received a value whose put was reported not_applied',
     ],
     [
       'before it could be read',
       [watched('w/1', 'b', 8, 60), get('r', 'a', [61, 62], 3)],
-      'r comes to version 3 after w/1 was told version 8',
+      'r reached version 3 after w/1 received version 8',
     ],
   ])('is not told %s', async (_, events, reason) => {
     expect(await reasonOf([...WRITES, ...events])).toBe(reason);

@@ -45,7 +45,7 @@ function findOutOfOrder(changes: readonly WatchedChange[]): Anomaly | null {
     if (before !== undefined && before.version >= version)
       return {
         events: [before.event, event],
-        reason: `${event.client} was told version ${version} after ${before.version}`,
+        reason: `${event.client} received version ${version} after ${before.version}`,
       };
   }
   return null;
@@ -64,7 +64,7 @@ function findSkippedWrite(
   if (missing === undefined) return null;
   return {
     events: [missing.event, first.event, last.event],
-    reason: `${last.event.client} was not told version ${missing.action.version}, which was acknowledged`,
+    reason: `${last.event.client} did not receive version ${missing.action.version}, which was acknowledged`,
   };
 }
 
@@ -94,7 +94,9 @@ function findContradiction(
     else if (other.text !== text)
       return {
         events: [other.event, event],
-        reason: `${event.client} was told version ${version} otherwise than ${other.event.client}`,
+        reason:
+          `${event.client} received version ${version} with different content than ` +
+          `${other.event.client}`,
       };
   }
   return null;
@@ -115,8 +117,8 @@ function findUnwrittenValue(
     const same = puts.get(text) ?? [];
     if (same.some((put) => interpret(put) !== null && put.call <= event.call)) continue;
     const reason = same.some(({ output }) => output?.result === 'not_applied')
-      ? `${event.client} was told a value whose put was told not_applied`
-      : `${event.client} was told a value that nobody had written`;
+      ? `${event.client} received a value whose put was reported not_applied`
+      : `${event.client} received a value that was never written`;
     return { events: [...same, event], reason };
   }
   return null;
@@ -141,7 +143,9 @@ function findVersionRegression(
     if (action.version! > newest.version || (!isWrite && action.version === newest.version)) continue;
     return {
       events: [event, newest.event],
-      reason: `${event.client} comes to version ${action.version} after ${newest.event.client} was told version ${newest.version}`,
+      reason:
+        `${event.client} reached version ${action.version} after ${newest.event.client} received ` +
+        `version ${newest.version}`,
     };
   }
   return null;

@@ -169,7 +169,7 @@ describe('a cluster of others', () => {
     const dead = cluster.nodes.filter(({ running }) => !running).map(({ name }) => name);
     expect(dead).toHaveLength(1);
     expect(recovery.result).toBe('broken');
-    expect(recovery.reason).toContain(`nobody has started ${dead[0]} again`);
+    expect(recovery.reason).toContain(`a fault terminated ${dead[0]}, and no supervisor restart`);
     // Two of three nodes are enough for all else.
     expect(rulings.filter(({ result }) => result === 'broken')).toEqual([recovery]);
     expect(eventsOf(stderr).filter(({ event }) => event === 'left')).toEqual([]);
@@ -208,7 +208,7 @@ describe('a cluster of others', () => {
     const { status, stdout } = await chaos('--list');
     expect(status).toBe(0);
     const lines = stdout.split('\n\n')[0]!.split('\n');
-    const possible = lines.filter((line) => !line.includes('[not here:'));
+    const possible = lines.filter((line) => !line.includes('[unavailable:'));
     expect(possible.map((line) => line.split(/ +/)[1])).toEqual([
       'kill',
       'kill-router',
@@ -218,15 +218,15 @@ describe('a cluster of others', () => {
       'slow-reader',
       'half-open-clients',
     ]);
-    expect(lines.find((line) => line.includes('wipe'))).toContain('[not here: needs a cluster of its own]');
+    expect(lines.find((line) => line.includes('wipe'))).toContain('[unavailable: not supported with --url]');
 
     const refused = await chaos('--faults', 'pause,wipe');
     expect(refused.status).toBe(2);
-    expect(refused.stderr).toContain('not possible: wipe [not here: needs a cluster of its own]');
+    expect(refused.stderr).toContain('cannot inject: wipe [unavailable: not supported with --url]');
     const scenario = await chaos('--scenario', 'splits');
     expect(scenario.status).toBe(2);
     expect(scenario.stderr).toContain(
-      'no fault is possible: split-one [not here: needs a cluster of its own]',
+      'no fault can be injected: split-one [unavailable: not supported with --url]',
     );
     expect((await rowsOf(up)).size).toBe(USERS.length + 1);
 
@@ -240,7 +240,7 @@ describe('a cluster of others', () => {
       });
       const left = await chaos('--faults', 'flood', '--rounds', '1');
       expect(left.status).toBe(2);
-      expect(left.stderr).toContain('the cluster is not whole, and was left alone');
+      expect(left.stderr).toContain('the cluster is not healthy, so no fault was injected');
     } finally {
       process.kill(pid, 'SIGCONT');
     }
@@ -252,7 +252,7 @@ it.each([['--nodes', '3'], ['--partitions', '6'], ['--replication-factor', '3'],
   async (...flag) => {
     const { status, stderr } = await runCommand(['chaos', '--url', 'ringkeep://127.0.0.1:1', ...flag]);
     expect(status).toBe(2);
-    expect(stderr).toContain(`${flag[0]} with --url`);
+    expect(stderr).toContain(`${flag[0]} cannot be used with --url`);
   },
 );
 
@@ -266,5 +266,5 @@ it('takes no cluster that only the environment names', async () => {
   const env = { ...process.env, RINGKEEP_URL: 'ringkeep://127.0.0.1:1' };
   const { status, stdout } = await runCommand(['chaos', '--list'], { env });
   expect(status).toBe(0);
-  expect(stdout).not.toContain('needs a cluster of its own');
+  expect(stdout).not.toContain('not supported with --url');
 });

@@ -77,7 +77,7 @@ it('leaves no etcd behind when it is killed', async () => {
 
 it.each([
   [['--etcd'], 'needs the program etcd on the PATH'],
-  [['--faults', 'zone-cut'], 'zone-cut [not here: needs --etcd]'],
+  [['--faults', 'zone-cut'], 'zone-cut [unavailable: needs --etcd]'],
   [['--etcd', '--nodes', '5'], 'cannot be used with'],
   [['--slack', '2'], 'need --etcd'],
   [['--etcd', '--clients', '2'], 'needs 3 clients or more'],

@@ -47,7 +47,7 @@ faultTest(
       async () => {
         for (const driver of [one!, all!, one!, all!, all!]) {
           const proof = await injectAndRecover(cluster, driver, { holdMs: 200 });
-          expect(proof).toContain('what was not is gone');
+          expect(proof).toContain('unsynced data was lost');
         }
       },
       { acks: ['quorum', 'all'], paceMs: 5 },

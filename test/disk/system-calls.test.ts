@@ -49,7 +49,7 @@ for (const kind of ['fsync-fails', 'write-fails', 'short-write']) {
               expect(await cluster.node(target).kill()).toBe(70);
             },
           });
-          expect(proof).toContain('ended by itself');
+          expect(proof).toContain('exited on its own');
           expect(cluster.node(target).pid).not.toBe(pids.get(target));
         }
       });

@@ -73,6 +73,6 @@ export class CertificateRenewer {
       if (servedExpiry !== null || this.#abort.signal.aborted) polls += 1;
     }
     const served = servedExpiry === null ? 'no certificate' : 'an older certificate';
-    this.#stats.missed.push(`${member.name} shows ${served} after renewal ${this.#stats.renewals}`);
+    this.#stats.missed.push(`${member.name} serves ${served} after renewal ${this.#stats.renewals}`);
   }
 }

@@ -227,7 +227,8 @@ export class ExternalCluster implements ChaosCluster {
     const names = lost.map(({ name }) => name).join(', ');
     throw new RingkeepError(
       'NOT_READY',
-      `nobody has started ${names} again within ${RESTART_TIMEOUT_MS / 1_000} s, which a fault of this run has ended`,
+      `a fault terminated ${names}, and no supervisor restart followed within ` +
+        `${RESTART_TIMEOUT_MS / 1_000} s`,
     );
   }
 
@@ -242,7 +243,7 @@ export class ExternalCluster implements ChaosCluster {
     this.#guard ??= new ResumeWatchdog();
     await this.#guard.watch(process);
     if (!signalIfSame(process, 'SIGSTOP'))
-      throw new RingkeepError('NOT_READY', `${member.name} has ended meanwhile`);
+      throw new RingkeepError('NOT_READY', `${member.name} has already exited`);
     return { process, resume: () => void signalIfSame(process, 'SIGCONT') };
   }
 
@@ -259,7 +260,7 @@ export class ExternalCluster implements ChaosCluster {
   async waitForRestart(member: ExternalMember, formerStartId: string): Promise<void> {
     try {
       await eventually(
-        `${member.name} in another life`,
+        `a restart of ${member.name}`,
         async (missing) => {
           await this.refresh().catch(() => null);
           await delay(POLL_MS);

@@ -42,9 +42,9 @@ describe('a cluster', () => {
   });
 
   it('is not, while voters change or lack', () => {
-    expect(findProblem({ voters: RECORD.voters.slice(1) }, level)).toContain('in change');
-    expect(findProblem({ previousVoters: RECORD.voters }, level)).toContain('in change');
-    expect(findProblem({ learners: [{ id: 'n3.a', node: 'n3' }] }, level)).toContain('in change');
+    expect(findProblem({ voters: RECORD.voters.slice(1) }, level)).toContain('being reconfigured');
+    expect(findProblem({ previousVoters: RECORD.voters }, level)).toContain('being reconfigured');
+    expect(findProblem({ learners: [{ id: 'n3.a', node: 'n3' }] }, level)).toContain('being reconfigured');
   });
 
   it('is not, while a voter is behind, or one of them tells nothing', () => {

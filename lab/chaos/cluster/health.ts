@@ -20,7 +20,7 @@ export function findHealthProblem(
     if (leader === null || !established || boots.get(leader.node) !== leader.boot)
       return `partition ${partition} has no leader`;
     if (voters.length < topology.replicationFactor || previousVoters.length + learners.length > 0)
-      return `partition ${partition} is in change`;
+      return `partition ${partition} is being reconfigured`;
     if (reports === null) continue;
     const committed = reports.get(leader.replica)?.commitIndex ?? Number.POSITIVE_INFINITY;
     const behind = voters.find(

@@ -85,10 +85,10 @@ it.runIf(LINUX)('takes a process for the one that is told only if everything fit
     return 'missing' in found ? found.missing : 'found';
   };
   expect(await missing({ addresses: [`192.0.2.1:${port}`] })).toBe('n1 is on another machine');
-  expect(await missing({ id: 'n2' })).toContain('no `ringkeep node` of that id');
-  expect(await missing({ kind: 'router' })).toContain('no `ringkeep router`');
-  expect(await missing({ pid: process.pid })).toContain('no `ringkeep node`');
-  expect(await missing({ pid: 0 })).toContain('no `ringkeep node`');
+  expect(await missing({ id: 'n2' })).toContain('not a local `ringkeep node` with that id');
+  expect(await missing({ kind: 'router' })).toContain('not a local `ringkeep router`');
+  expect(await missing({ pid: process.pid })).toContain('not a local `ringkeep node`');
+  expect(await missing({ pid: 0 })).toContain('not a local `ringkeep node`');
   // The port of somebody else.
   const other = createServer().listen(0, '127.0.0.1');
   onTestFinished(() => void other.close());
@@ -149,5 +149,5 @@ it.runIf(LINUX)('a guard that has ended lets nothing be stopped any more', async
   const guard = new ResumeWatchdog();
   await guard.watch(found);
   guard.release();
-  await expect(guard.watch(found)).rejects.toThrow('nobody would continue');
+  await expect(guard.watch(found)).rejects.toThrow('no watchdog would resume');
 });

@@ -164,9 +164,9 @@ export async function findProcess({ kind, id, pid, addresses }: ReportedProcess)
   if (ports.length === 0) return { missing: `${id} is on another machine` };
   const found = pid > 1 ? readProcess(pid) : null;
   if (found === null || !isRingkeep(found.commandLine.split('\0'), kind, id))
-    return { missing: `${id} tells pid ${pid}, which is no \`ringkeep ${kind}\` of that id here` };
+    return { missing: `${id} reports pid ${pid}, which is not a local \`ringkeep ${kind}\` with that id` };
   if (!signalIfSame(found, 0)) return { missing: `${id} (${pid}) belongs to another user` };
   if (!ports.some((port) => listensOn(pid, port)))
-    return { missing: `pid ${pid} does not listen where ${id} is reached` };
+    return { missing: `pid ${pid} does not listen on the address of ${id}` };
   return { process: found };
 }

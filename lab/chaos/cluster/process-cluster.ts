@@ -225,7 +225,7 @@ export class ProcessCluster implements ChaosCluster {
             return missing(`${unfinished.length} moves: ${unfinished[0]?.reason}`);
           }
           const { moves } = await this.moves({ order: 'MOVES_PREVIEW' });
-          return moves.length === 0 ? reply : missing(`${moves.length} moves to come`);
+          return moves.length === 0 ? reply : missing(`${moves.length} moves pending`);
         } catch (error) {
           return missing(String(error));
         }

@@ -48,7 +48,10 @@ export async function eventually<T>(
     const value = await probe(missing);
     if (value !== null) return value;
     if (performance.now() > until)
-      throw new RingkeepError('NOT_READY', `not within ${timeoutMs} ms: ${description} (${reason})`);
+      throw new RingkeepError(
+        'NOT_READY',
+        `timeout after ${timeoutMs} ms waiting for ${description} (${reason})`,
+      );
     await delay(POLL_MS);
   }
 }
@@ -146,7 +149,7 @@ export class ClusterProcess {
 
   /** Starts it; resolves at its ready line. Rejects with RingkeepError NOT_READY if it ends before, or has not come to it in time. */
   async start(): Promise<void> {
-    if (this.running) throw new RingkeepError('DIRECTORY_IN_USE', `${this.name} runs already`);
+    if (this.running) throw new RingkeepError('DIRECTORY_IN_USE', `${this.name} is already running`);
     const args = [PROGRAM, ...this.#args, '--json', '--parent-pid', `${process.pid}`];
     let launch: Launch = { file: process.execPath, args, env: process.env };
     for (const wrap of this.#launchWrappers) launch = wrap(launch);
@@ -180,7 +183,7 @@ export class ClusterProcess {
       }, START_TIMEOUT_MS);
       child.on('error', reject);
       child.on('exit', (code, signal) =>
-        reject(new RingkeepError('NOT_READY', `${this.name} ended before it was ready: ${code ?? signal}`)),
+        reject(new RingkeepError('NOT_READY', `${this.name} exited before it was ready: ${code ?? signal}`)),
       );
       child.stdout?.on('data', (chunk: Buffer) => {
         text += chunk.toString();
@@ -224,9 +227,9 @@ export class ClusterProcess {
       const status = await this.kill('SIGTERM');
       if (status === 0) return '';
       if (status === null)
-        return `${this.name} had not ended ${TERMINATE_TIMEOUT_MS} ms after SIGTERM, and was killed`;
-      this.onUnexpectedExit(`with status ${status}, at SIGTERM`);
-      return `${this.name} has ended with status ${status} at SIGTERM`;
+        return `${this.name} did not exit within ${TERMINATE_TIMEOUT_MS} ms of SIGTERM, and was killed`;
+      this.onUnexpectedExit(`with status ${status}, after SIGTERM`);
+      return `${this.name} exited with status ${status} after SIGTERM`;
     } finally {
       clearTimeout(timer);
     }

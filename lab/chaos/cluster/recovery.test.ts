@@ -42,5 +42,5 @@ it('a damaged node may end until it has removed what it had, also after the scru
   expect(looks).toBe(4);
   // It has ended while it was still damaged; from now on it may not.
   n1.onUnexpectedExit('with status 70');
-  expect(recovery.takeUnexplainedExits()).toEqual(['n1 has ended by itself, with status 70']);
+  expect(recovery.takeUnexplainedExits()).toEqual(['n1 exited unexpectedly, with status 70']);
 });

@@ -55,7 +55,7 @@ export class ManagedRecovery implements Recovery {
     const findings = this.#exits.filter(({ name }) => !this.#targeted.has(name) && !this.#damaged.has(name));
     this.#exits = [];
     this.#targeted.clear();
-    return findings.map(({ name, how }) => `${name} has ended by itself, ${how}`);
+    return findings.map(({ name, how }) => `${name} exited unexpectedly, ${how}`);
   }
 
   /**
@@ -94,7 +94,7 @@ export class ManagedRecovery implements Recovery {
   async scrub(): Promise<number> {
     const until = performance.now() + SCRUB_TIMEOUT_MS;
     let bad = 0;
-    let lastProblem = 'no scrub has ended';
+    let lastProblem = 'no scrub has finished';
     while (performance.now() < until) {
       try {
         const { partitions } = await this.#scrubOnce(until);
@@ -107,7 +107,7 @@ export class ManagedRecovery implements Recovery {
             this.#damaged.clear();
             return bad;
           }
-          lastProblem = 'a damaged node has not removed all yet that it had of replicas that were replaced';
+          lastProblem = 'a damaged node has not yet removed the data of its replaced replicas';
           await delay(POLL_MS);
           continue;
         }
@@ -121,7 +121,7 @@ export class ManagedRecovery implements Recovery {
       }
       await this.waitUntilHealthy(Math.max(HEALTH_CHECK_MS, until - performance.now()));
     }
-    throw new RingkeepError('NOT_READY', `the scrub finds no end: ${lastProblem}`);
+    throw new RingkeepError('NOT_READY', `the scrub did not finish: ${lastProblem}`);
   }
 
   /** Whether damaged nodes have removed what they had of replicas that were replaced: they may end where they meet the damage. */

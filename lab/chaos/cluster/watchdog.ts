@@ -113,7 +113,7 @@ export class ResumeWatchdog {
     const until = performance.now() + ECHO_TIMEOUT_MS;
     while (!`\n${this.#echoed}`.includes(`\n${line}`)) {
       if (performance.now() > until || this.#child.exitCode !== null || this.#child.signalCode !== null)
-        throw new RingkeepError('NOT_READY', `nobody would continue ${pid} if this run were killed`);
+        throw new RingkeepError('NOT_READY', `no watchdog would resume ${pid} if this run were killed`);
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
   }

@@ -192,7 +192,7 @@ async function runSlowReader(address: string): Promise<void> {
     if (error) return;
     const requests = Array.from({ length: 64 }, () => requestOf(nextId++, { key, get: LINEARIZABLE_GET }));
     sent += requests.length;
-    if (nextId > 512) reportEffect(`${sent} answers are not read`);
+    if (nextId > 512) reportEffect(`${sent} responses are unread`);
     setTimeout(() => stream.write(frame({ requests }), next), 20);
   };
   stream.write(frame({ hello: makeHello({ role: 'client', clientId: randomBytes(CLIENT_ID_BYTES) }) }), next);
@@ -222,7 +222,7 @@ function openHalfOpenConnections(address: string): void {
       );
       sent += 1;
       connected += 1;
-      if (connected === CONNECTIONS) reportEffect(`${connected} connections say nothing more`);
+      if (connected === CONNECTIONS) reportEffect(`${connected} connections are stalled`);
     });
   }
 }

@@ -68,7 +68,7 @@ async function planRouterKill(context: ZoneFaultContext, router: ClusterProcess)
         from,
         to,
       });
-    return `SIGKILL has ended ${pid}, with ${sessionCount} connections of clients`;
+    return `SIGKILL terminated ${pid}, with ${sessionCount} connections of clients`;
   };
   return { target: router.name, execute };
 }
@@ -89,7 +89,7 @@ async function planControllerAndNodeKill(context: ZoneFaultContext): Promise<Fau
       from,
       to,
     });
-    return `SIGKILL has ended ${pids.join(', then ')}`;
+    return `SIGKILL terminated ${pids.join(', then ')}`;
   };
   return { target: `${controller.name}, then ${node.name}`, execute };
 }
@@ -117,7 +117,7 @@ async function planEtcdLeaderKill(context: ZoneFaultContext): Promise<FaultScrip
     await leader.kill();
     const next = await waitForLeader(others);
     await failOverAfterQuorum(context, next, node);
-    return `SIGKILL has ended ${pid}; ${next.name} leads etcd in its place`;
+    return `SIGKILL terminated ${pid}; ${next.name} leads etcd in its place`;
   };
   return { target: `${leader.name}, then ${node.name}`, execute };
 }
@@ -199,13 +199,16 @@ export const AVAILABILITY_FAULTS: readonly FaultDriver[] = [
     planControllerAndNodeKill,
   ),
   zoneFault(
-    { kind: 'etcd-leader-dies', text: 'SIGKILL to the leader of etcd, and to a node when it has another' },
+    {
+      kind: 'etcd-leader-dies',
+      text: 'SIGKILL to the leader of etcd, and to a node once etcd has a new leader',
+    },
     planEtcdLeaderKill,
   ),
   zoneFault(
     {
       kind: 'etcd-no-quorum',
-      text: 'two members of etcd are dead for a minute; SIGKILL to a node when it is back',
+      text: 'two members of etcd are down for a minute; SIGKILL to a node once etcd is back',
     },
     planEtcdQuorumLoss,
   ),

@@ -15,7 +15,8 @@ const REPORT_TIMEOUT_MS = 20_000;
 /** Resolves with the first line of this event; rejects when the client ends without one, or there is none in time. */
 function waitForEvent<T>(child: ChildProcess, event: string, timeoutMs?: number): Promise<T> {
   return new Promise((resolve, reject) => {
-    const fail = (): void => reject(new RingkeepError('NOT_READY', `the client has said no ${event}`));
+    const fail = (): void =>
+      reject(new RingkeepError('NOT_READY', `the client did not report the event ${event}`));
     const timer = timeoutMs === undefined ? undefined : setTimeout(fail, timeoutMs).unref();
     let text = '';
     child.once('close', fail);
@@ -100,9 +101,9 @@ function clientFault(mode: string, text: string): FaultDriver<ChaosCluster> {
 /** Every fault of clients. */
 export const CLIENT_FAULTS: readonly FaultDriver<ChaosCluster>[] = [
   clientFault('flood', 'a client sends writes to one process and ignores credit and refusals'),
-  clientFault('slow-reader', 'a client asks one process for long values and never reads an answer'),
+  clientFault('slow-reader', 'a client asks one process for long values and never reads a response'),
   clientFault(
     'half-open-clients',
-    'two hundred connections to one process say the beginning of something, and nothing more',
+    'two hundred connections to one process send an incomplete message and then stall',
   ),
 ];

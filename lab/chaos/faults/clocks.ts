@@ -109,7 +109,7 @@ async function injectClockError(
   isWrong: (offsetMs: number) => boolean,
 ): Promise<ActiveFault> {
   const node = await pickNode(context);
-  if (!node.running) throw new RingkeepError('NOT_READY', `${node.name} does not run`);
+  if (!node.running) throw new RingkeepError('NOT_READY', `${node.name} is not running`);
   const clock = new FakeClock(node);
   const undo = async (): Promise<void> => {
     await clock.remove();
@@ -129,7 +129,7 @@ async function injectClockError(
     async (notYet) => {
       const offset = await measureClockOffsetMs(node).catch(() => 0);
       return isWrong(offset)
-        ? `${node.name} tells a time that is off by ${formatOffset(offset)}`
+        ? `${node.name} reports a time that is off by ${formatOffset(offset)}`
         : notYet(formatOffset(offset));
     },
     CONFIRM_MS,
@@ -156,7 +156,7 @@ const skew: FaultDriver = {
   kind: 'clock-skew',
   family: 'clock',
   group: 'surroundings',
-  text: 'one node is started again with a clock that is 5 to 60 s ahead or behind',
+  text: 'one node is restarted with a clock that is 5 to 60 s ahead or behind',
   missing,
   inject: (context) => {
     const ms = (5 + context.random.integer(56)) * 1_000 * (context.random.next() < 0.5 ? 1 : -1);
@@ -173,7 +173,7 @@ const rate: FaultDriver = {
   kind: 'clock-rate',
   family: 'clock',
   group: 'surroundings',
-  text: 'one node is started again with a clock that runs at half or twice the rate',
+  text: 'one node is restarted with a clock that runs at half or twice the rate',
   missing,
   inject: (context) => {
     const factor = context.random.next() < 0.5 ? '0.5' : '2';

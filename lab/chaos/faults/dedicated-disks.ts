@@ -26,7 +26,7 @@ export function fullDiskFault(disks: ReadonlyMap<string, TmpfsDisk>): FaultDrive
       `${node.name} notices`,
       async (missing) =>
         (await node.logged('disk_full')).length > before
-          ? `${bytes} bytes were left; ${node.name} says disk_full`
+          ? `${bytes} bytes were left; ${node.name} reports disk_full`
           : missing('not yet'),
       CONFIRM_MS,
     );
@@ -55,7 +55,7 @@ export function powerCutFaults(disks: ReadonlyMap<string, PowerCutDisk>): FaultD
     await PowerCutDisk.cut(victimDisks);
     await Promise.all(nodes.map((node) => node.kill('SIGKILL')));
     const confirmed = Promise.all(victimDisks.map((disk) => disk.restore())).then(
-      () => `on ${victimDisks.length} disks what was synced is there, and what was not is gone`,
+      () => `on ${victimDisks.length} disks synced data survived and unsynced data was lost`,
     );
     confirmed.catch(() => {});
     const undo = async (): Promise<void> => {
@@ -69,7 +69,7 @@ export function powerCutFaults(disks: ReadonlyMap<string, PowerCutDisk>): FaultD
   const one: FaultDriver = {
     ...common,
     kind: 'power-cut',
-    text: 'the power of one node is cut: what was not synced is gone',
+    text: 'the power of one node is cut: unsynced data is lost',
     inject: async (context) => {
       const node = await pickNode(context);
       return cut([node], node.name);

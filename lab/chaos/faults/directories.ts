@@ -88,7 +88,7 @@ async function modifyWhileStopped(
   const witnesses = [node, ...cluster.routers];
   const before = await countLogEvents(witnesses, events);
   const confirmed = eventually(
-    `a notice of ${description}`,
+    `detection of ${description}`,
     async (missing) => {
       // It ends by itself at some of them; whoever watches over it starts it again.
       await restartUntilRunning(node);
@@ -152,7 +152,7 @@ const flipTable = directoryFault(
     kind: 'flip-table',
     destroys: true,
     damages: true,
-    text: 'one node is ended and a bit of a table of its store flipped',
+    text: 'one node is stopped and a bit of a table of its store flipped',
   },
   async (node, { random }) => {
     const files = await listFilesBySize(join(node.data, 'store'), /\.ldb$/);
@@ -168,7 +168,7 @@ const flipKey = directoryFault(
     kind: 'damage',
     destroys: true,
     damages: true,
-    text: 'one node is ended and a bit of a key in a table flipped, which would hide its row',
+    text: 'one node is stopped and a bit of a key in a table flipped, which would hide its row',
   },
   async (node, { random }) => {
     const files = new StoreFiles(join(node.data, 'store'));
@@ -200,7 +200,7 @@ const flipManifest = directoryFault(
 const tornTail = directoryFault(
   {
     kind: 'torn-tail',
-    text: 'one node is killed, and part of a record added to its log, as a write that a power cut tears leaves it',
+    text: 'one node is killed, and part of a record added to its log, like a torn write after a power cut',
   },
   async ({ data }, { random }) => {
     const files = (await listFilesBySize(join(data, 'wal'), /\.wal$/)).sort((a, b) =>
@@ -219,7 +219,7 @@ const lostFile = directoryFault(
     kind: 'lost-file',
     destroys: true,
     damages: true,
-    text: 'one node is ended, and a file of its store or of its log taken away',
+    text: 'one node is stopped, and a file of its store or of its log deleted',
   },
   async (node, { random }) => {
     const folder = random.next() < 0.5 ? 'store' : 'wal';
@@ -241,7 +241,7 @@ const oldCopy: FaultDriver = {
   family: 'disk',
   group: 'restart',
   destroys: true,
-  text: 'one node is killed, and an older copy of its data directory put back',
+  text: 'one node is killed, and an older copy of its data directory restored',
   missing: missingVoters,
   inject: async (context) => {
     const node = await pickNode(context);

@@ -41,7 +41,7 @@ async function tamper(
   ) => Promise<string | null>,
 ): Promise<ActiveFault> {
   const node = await pickNode(context);
-  if (!node.running) throw new RingkeepError('NOT_READY', `${node.name} does not run`);
+  if (!node.running) throw new RingkeepError('NOT_READY', `${node.name} is not running`);
   const calls = await TamperedCalls.attach(node.pid, tampering);
   const confirmed = eventually(
     `${tampering.how} in ${node.name}`,
@@ -62,14 +62,14 @@ async function confirmExit(
   { example }: TamperedCalls,
   missing: (text: string) => null,
 ): Promise<string | null> {
-  return node.running ? missing('it runs on') : `${example}; ${node.name} has ended by itself`;
+  return node.running ? missing('it is still running') : `${example}; ${node.name} exited on its own`;
 }
 
 const failedSync: FaultDriver = {
   kind: 'fsync-fails',
   family: 'disk',
   group: 'calls',
-  text: 'every fsync of one node fails with EIO: it ends by itself, and is started again',
+  text: 'every fsync of one node fails with EIO: it exits and is restarted',
   missing: missingTracing,
   inject: (context) => tamper(context, { calls: SYNCS, how: 'error=EIO' }, confirmExit),
 };
@@ -78,7 +78,7 @@ const failedWrite: FaultDriver = {
   kind: 'write-fails',
   family: 'disk',
   group: 'calls',
-  text: 'every write to one node’s log fails with EIO: it ends by itself, and is started again',
+  text: 'every write to one node’s log fails with EIO: it exits and is restarted',
   missing: missingTracing,
   inject: (context) => tamper(context, { calls: WRITES, how: 'error=EIO' }, confirmExit),
 };
@@ -112,7 +112,7 @@ const diskFull: FaultDriver = {
     const tampering = { calls: [...WRITES, 'fallocate'], how: 'error=ENOSPC' };
     return tamper(context, tampering, async (node, { example }, missing) =>
       (await node.logged('disk_full')).length > before.get(node)!
-        ? `${example}; ${node.name} says disk_full`
+        ? `${example}; ${node.name} reports disk_full`
         : missing('it has not noticed'),
     );
   },
@@ -141,12 +141,14 @@ const shortWrite: FaultDriver = {
   kind: 'short-write',
   family: 'disk',
   group: 'calls',
-  text: 'one node’s files may grow no further: a write is cut short and the next fails, it ends by itself and is started again',
+  text:
+    'one node’s files may grow no further: a write is cut short and the next fails, so it exits ' +
+    'and is restarted',
   missing: () => missingPrograms('prlimit'),
   inject: async (context) => {
     const node = await pickNode(context);
     const { pid } = node;
-    if (pid === 0) throw new RingkeepError('NOT_READY', `${node.name} does not run`);
+    if (pid === 0) throw new RingkeepError('NOT_READY', `${node.name} is not running`);
     const before = await getLimit(pid, 'fsize');
     const logBytes = (await stat(node.logPath)).size;
     // It is told of its end in a file as well.
@@ -156,13 +158,13 @@ const shortWrite: FaultDriver = {
     );
     await setLimit(pid, 'fsize', `${limitBytes}`);
     const confirmed = eventually(
-      `an end of ${node.name}`,
+      `the exit of ${node.name}`,
       async (missing) => {
-        if (node.pid === pid) return missing('it runs on');
+        if (node.pid === pid) return missing('it is still running');
         // Another fault may have ended it.
         if (!TOO_LARGE.test(await node.logTail(LAST_LINES)))
-          return missing('it has ended, and names no EFBIG');
-        return `${node.name} has ended by itself at ${limitBytes} bytes, by EFBIG`;
+          return missing('it exited without reporting EFBIG');
+        return `${node.name} exited on its own at ${limitBytes} bytes, by EFBIG`;
       },
       CONFIRM_MS,
     );

@@ -16,18 +16,18 @@ export type ExternalDriver = FaultDriver<ExternalCluster, ExternalCluster>;
 /** Why no node can be signalled; null: some can. */
 function missingNodes({ nodes }: ExternalCluster): string | null {
   if (nodes.some(({ running }) => running)) return null;
-  return [...new Set(nodes.map(({ name, missing }) => missing || `${name} has ended`))].join('; ');
+  return [...new Set(nodes.map(({ name, missing }) => missing || `${name} has exited`))].join('; ');
 }
 
 function missingRouter({ router, addresses }: ExternalCluster): string | null {
   if (addresses.length > 1) return 'the URL names several routers';
-  return router.running ? null : router.missing || `${router.name} has ended`;
+  return router.running ? null : router.missing || `${router.name} has exited`;
 }
 
 /** Returns a node of this machine; throws RingkeepError NOT_READY if there is none any more. */
 async function pickLocalNode(context: Parameters<ExternalDriver['inject']>[0]): Promise<ExternalMember> {
   const node = await pickNode(context);
-  if (!node.running) throw new RingkeepError('NOT_READY', `${node.name} does not run here`);
+  if (!node.running) throw new RingkeepError('NOT_READY', `${node.name} is not running on this machine`);
   return node;
 }
 
@@ -38,7 +38,7 @@ function stopProcess(
 ): ActiveFault {
   const { startId } = member;
   const victim = cluster.kill(member, signal);
-  const confirmed = waitForProcessState(victim, '', `${signal} has ended ${victim.pid}`, CONFIRM_MS);
+  const confirmed = waitForProcessState(victim, '', `${signal} terminated ${victim.pid}`, CONFIRM_MS);
   let restarted: Promise<void> | null = null;
   const undo = (): Promise<void> => {
     restarted ??= cluster.waitForRestart(member, startId);
@@ -64,7 +64,7 @@ const kill: ExternalDriver = {
   kind: 'kill',
   family: 'process',
   group: 'restart',
-  text: 'SIGKILL to one node, which somebody else has to start again',
+  text: 'SIGKILL to one node, which a supervisor must restart',
   missing: missingNodes,
   inject: async (context) => stopProcess(context.cluster, await pickLocalNode(context), 'SIGKILL'),
 };
@@ -74,7 +74,7 @@ const terminate: ExternalDriver = {
   family: 'process',
   group: 'restart',
   planned: true,
-  text: 'SIGTERM to one node, which hands its leaderships over and ends, and which somebody else has to start again',
+  text: 'SIGTERM to one node, which hands over leadership and exits; a supervisor must restart it',
   missing: missingNodes,
   inject: async (context) => stopProcess(context.cluster, await pickLocalNode(context), 'SIGTERM'),
 };
@@ -83,7 +83,7 @@ const killRouter: ExternalDriver = {
   kind: 'kill-router',
   family: 'process',
   group: 'restart',
-  text: 'SIGKILL to the router, which somebody else has to start again',
+  text: 'SIGKILL to the router, which a supervisor must restart',
   missing: missingRouter,
   inject: async ({ cluster }) => stopProcess(cluster, cluster.router, 'SIGKILL'),
 };

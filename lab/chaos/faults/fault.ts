@@ -89,7 +89,7 @@ export interface ClusterTraits {
 }
 
 /** What is said of damage until somebody has found it. */
-export const UNDETECTED = 'nobody has met it yet';
+export const UNDETECTED = 'the damage has not been detected yet';
 
 /** A kind of fault. `C`: where it can be made; `S`: what has to be known to say whether it can be made there. */
 export interface FaultDriver<C extends ChaosCluster = ProcessCluster, S = ClusterTraits> {

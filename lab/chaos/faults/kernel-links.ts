@@ -71,7 +71,7 @@ async function flapRules(
   })();
   task.catch(() => {});
   const confirmed = eventually(
-    'packets that meet the rules',
+    'packets that match the rules',
     (missing) => (packets > 0 && times >= 2 ? `${packets} packets, ${times} times` : missing(`${packets}`)),
     CONFIRM_MS,
   );
@@ -93,7 +93,7 @@ export function kernelLinkFaults(network: Namespaces): FaultDriver[] {
   const flap: FaultDriver = {
     kind: 'split-flap',
     family: 'links',
-    text: 'one node is cut off and heard again, several times a second',
+    text: 'one node is disconnected and reconnected, several times a second',
     missing,
     inject: (context) => flapRules(network, context, 'drop', () => 100 + context.random.next() * 500),
   };

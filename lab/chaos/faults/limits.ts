@@ -43,7 +43,7 @@ const descriptors: FaultDriver = {
   inject: async (context): Promise<ActiveFault> => {
     const node = await pickNode(context);
     const { pid } = node;
-    if (pid === 0) throw new RingkeepError('NOT_READY', `${node.name} does not run`);
+    if (pid === 0) throw new RingkeepError('NOT_READY', `${node.name} is not running`);
     const before = await getLimit(pid, 'nofile');
     const open = (await readdir(`/proc/${pid}/fd`)).map(Number);
     const limit = Math.max(...open) + 1 + SPARE_DESCRIPTORS;
@@ -59,9 +59,9 @@ const descriptors: FaultDriver = {
     const confirmed = eventually(
       'a connection that is refused',
       async (missing) => {
-        if (node.pid !== pid) return `${node.name} has ended by itself at ${limit} descriptors`;
+        if (node.pid !== pid) return `${node.name} exited on its own at ${limit} descriptors`;
         const answer = await probeConnection(node.address);
-        if (answer === 'refused') return `${limit} descriptors; a new connection is not taken`;
+        if (answer === 'refused') return `${limit} descriptors; a new connection is refused`;
         // The node has closed a file or a connection since its descriptors were counted.
         if (answer === 'answered') occupy(1);
         return missing(answer);
@@ -90,7 +90,9 @@ const memory: FaultDriver = {
   kind: 'little-memory',
   family: 'limits',
   group: 'surroundings',
-  text: `one node is started again with a heap of ${HEAP_MIB[0]} to ${HEAP_MIB[1]} MiB: it works, or ends and comes back`,
+  text:
+    `one node is restarted with a heap of ${HEAP_MIB[0]} to ${HEAP_MIB[1]} MiB: it works, or ` +
+    'exits and is restarted',
   missing: ALWAYS_SUPPORTED,
   inject: async (context): Promise<ActiveFault> => {
     const node = await pickNode(context);
@@ -117,7 +119,7 @@ const memory: FaultDriver = {
     const confirmed = eventually(
       'a small heap',
       async (missing) => {
-        if (node.pid !== pid) return `${node.name} has ended with ${flag}`;
+        if (node.pid !== pid) return `${node.name} exited with ${flag}`;
         const { command, bytes } = await readHeapInfo(node).catch(() => ({ command: '', bytes: 0 }));
         if (!command.includes(flag) || !(bytes > 0)) return missing(command);
         return `${flag}; ${Math.round(bytes / 1_048_576)} MiB of heap`;

@@ -121,7 +121,7 @@ const replace: FaultDriver = {
   family: 'members',
   group: 'members',
   planned: true,
-  text: 'a node joins, and another one gives all of its replicas away and leaves for good',
+  text: 'a node joins, and another one gives all of its replicas away and leaves permanently',
   missing: ({ isZoned }) => (isZoned === true ? 'it would leave a zone without a node' : null),
   inject: async (context) => {
     const { cluster } = context;
@@ -141,7 +141,9 @@ const lose: FaultDriver = {
   family: 'members',
   group: 'members',
   destroys: true,
-  text: `a node joins, another one is killed, and its replicas are made anew elsewhere after ${LOST_AFTER_S} s; its directory is emptied`,
+  text:
+    'a node joins, another one is killed, and its replicas are recreated elsewhere after ' +
+    `${LOST_AFTER_S} s; its directory is emptied`,
   missing: ALWAYS_SUPPORTED,
   inject: async (context) => {
     const { cluster } = context;
@@ -156,7 +158,7 @@ const lose: FaultDriver = {
     await victim.kill('SIGKILL');
     await victim.wipe();
     const task = waitForVoterCount(cluster, victim, (votes) => votes === 0).then(
-      () => `others have all replicas of ${victim.name}, which is away`,
+      () => `others have all replicas of ${victim.name}, which is down`,
     );
     return toActiveFault(victim.name, task, async () => {
       await setLostAfter(LOST_AFTER_DEFAULT_S);
@@ -268,7 +270,7 @@ async function killAtSteps(
   if (kills.length < STEPS.length)
     throw new RingkeepError(
       'NOT_READY',
-      `not every step of a move was met: killed ${kills.join(', ') || 'nobody'}`,
+      `not every step of a move was reached: killed ${kills.join(', ') || 'nobody'}`,
     );
   return `killed ${kills.join(', ')}`;
 }

@@ -29,7 +29,7 @@ async function stopProcesses(
   const confirmed = ended.then((problems) => {
     const problem = problems.find((text) => text !== '');
     if (problem !== undefined) throw new RingkeepError('NOT_READY', problem);
-    return `${signal} has ended ${pids.join(', ')}`;
+    return `${signal} terminated ${pids.join(', ')}`;
   });
   confirmed.catch(() => {});
   const undo = async (): Promise<void> => {
@@ -43,7 +43,7 @@ const kill: FaultDriver = {
   kind: 'kill',
   family: 'process',
   group: 'restart',
-  text: 'SIGKILL to one node, which is started again',
+  text: 'SIGKILL to one node, which is restarted',
   missing: ALWAYS_SUPPORTED,
   inject: async (context) => {
     const node = await pickNode(context);
@@ -75,7 +75,7 @@ const terminate: FaultDriver = {
   family: 'process',
   group: 'restart',
   planned: true,
-  text: 'SIGTERM to one node, which hands its leaderships over and ends, and is started again',
+  text: 'SIGTERM to one node, which hands over leadership, exits and is restarted',
   missing: ALWAYS_SUPPORTED,
   inject: async (context) => {
     const node = await pickNode(context);
@@ -91,7 +91,7 @@ const pause: FaultDriver = {
   inject: async (context) => {
     const node = await pickNode(context);
     const process = readProcess(node.pid);
-    if (process === null) throw new RingkeepError('NOT_READY', `${node.name} does not run`);
+    if (process === null) throw new RingkeepError('NOT_READY', `${node.name} is not running`);
     node.signal('SIGSTOP');
     const confirmed = waitForProcessState(process, 'T', `${process.pid} is stopped`, CONFIRM_MS);
     const undo = async (): Promise<void> => node.signal('SIGCONT');
@@ -121,7 +121,7 @@ async function confirmStall(node: ClusterProcess, isEnded: () => boolean): Promi
 const stall: FaultDriver = {
   kind: 'stall',
   family: 'process',
-  text: `the event loop of one node stands still for ${STALL_MS} ms again and again; its threads run on`,
+  text: `the event loop of one node stalls repeatedly for ${STALL_MS} ms; its threads keep running`,
   missing: ALWAYS_SUPPORTED,
   inject: async (context) => {
     const node = await pickNode(context);
@@ -148,7 +148,7 @@ const rolling: FaultDriver = {
   family: 'process',
   group: 'restart',
   planned: true,
-  text: 'SIGTERM to the nodes one after the other, each started again before the next is asked',
+  text: 'SIGTERM to the nodes one after the other, each restarted before the next is stopped',
   missing: ALWAYS_SUPPORTED,
   inject: async ({ cluster }) => {
     const done: string[] = [];

@@ -25,7 +25,7 @@ async function degradeLinks(
   const flows = links.flowsAround(name);
   // What another fault makes late would prove this one.
   if (!flows.every((flow) => flow.isHealthy))
-    throw new RingkeepError('NOT_READY', `${name}’s links are bad already`);
+    throw new RingkeepError('NOT_READY', `${name}’s links already have a fault`);
   for (const flow of flows) flow.slowestMs = 0;
   links.setShape(flows, shape);
   const confirmed = eventually('an effect', (missing) => proof(flows, missing), CONFIRM_MS);
@@ -62,7 +62,7 @@ const slow: FaultDriver = {
 const jitter: FaultDriver = {
   kind: 'jitter',
   family: 'links',
-  text: 'everything to and from one node takes between nothing and 400 ms',
+  text: 'everything to and from one node takes 0 to 400 ms',
   missing: ALWAYS_SUPPORTED,
   inject: (context) => degradeLinks(context, { jitterMs: 400 }, { jitterMs: 0 }, proveDelay(150)),
 };
@@ -141,7 +141,7 @@ const reset: FaultDriver = {
 const halfOpen: FaultDriver = {
   kind: 'half-open',
   family: 'links',
-  text: 'one side of each of a node’s connections goes without the other noticing, every 1.5 s',
+  text: 'one side of each of a node’s connections closes without the other side noticing, every 1.5 s',
   missing: ALWAYS_SUPPORTED,
   inject: (context) => repeatOnProxies(context, 1_500, (proxy) => proxy.makeHalfOpen(), 'are half open'),
 };

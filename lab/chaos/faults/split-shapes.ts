@@ -76,7 +76,7 @@ function nodesExcept({ cluster }: SplitContext, names: readonly string[]): strin
 
 const one: SplitShape = {
   kind: 'split-one',
-  text: 'one node hears nobody and is heard by nobody',
+  text: 'one node is isolated from all other processes',
   missing: ALWAYS_SUPPORTED,
   choose: async (context) => {
     const { name } = await pickNode(context);
@@ -118,7 +118,7 @@ function shuffleProcesses({ cluster, random }: SplitContext): string[] {
 
 const ring: SplitShape = {
   kind: 'split-ring',
-  text: 'every process hears two others only, its neighbours in a ring',
+  text: 'every process can reach only its two neighbours in a ring',
   missing: (cluster) => (cluster.nodes.length < 3 ? 'a ring needs three nodes' : null),
   choose: async (context) => {
     const order = shuffleProcesses(context);
@@ -136,20 +136,20 @@ const ring: SplitShape = {
 
 const bridge: SplitShape = {
   kind: 'split-bridge',
-  text: 'two sides that only one process hears both of',
+  text: 'two sides; only one process can reach both',
   missing: (cluster) => (cluster.nodes.length < 2 ? 'a bridge needs two nodes' : null),
   choose: async (context) => {
     const [middle, ...rest] = shuffleProcesses(context) as [string, ...string[]];
     const half = Math.ceil(rest.length / 2);
     const sides = [rest.slice(0, half), rest.slice(half)];
-    const target = `${sides[0]!.join(' ')} | ${sides[1]!.join(' ')}, ${middle} hears both`;
+    const target = `${sides[0]!.join(' ')} | ${sides[1]!.join(' ')}, ${middle} reaches both`;
     return { target, cutOff: [], directions: directionsBetween(context, sides) };
   },
 };
 
 const oneWay: SplitShape = {
   kind: 'split-one-way',
-  text: 'one process is heard by nobody, or hears nobody; the other way all is well',
+  text: 'one process cannot send, or cannot receive; the other direction works',
   missing: ALWAYS_SUPPORTED,
   choose: async (context) => {
     const { name } = await pickNode(context);
@@ -157,7 +157,7 @@ const oneWay: SplitShape = {
     const directions = directionsAround(context, name).filter(({ from, to }) =>
       isOutbound ? from === name : to === name,
     );
-    return { target: `${name} is ${isOutbound ? 'mute' : 'deaf'}`, cutOff: [], directions };
+    return { target: `${name} cannot ${isOutbound ? 'send' : 'receive'}`, cutOff: [], directions };
   },
 };
 

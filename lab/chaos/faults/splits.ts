@@ -57,7 +57,7 @@ const flap: FaultDriver = {
   kind: 'split-flap',
   family: 'links',
   group: 'split',
-  text: 'one node is cut off and heard again, several times a second',
+  text: 'one node is disconnected and reconnected, several times a second',
   missing: ALWAYS_SUPPORTED,
   inject: async (context) => {
     const { cluster, random } = context;

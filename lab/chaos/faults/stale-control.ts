@@ -110,7 +110,7 @@ async function planControllerPause(context: ZoneFaultContext): Promise<FaultScri
   const lastsMs = context.outageMs(PAUSE_MS);
   const node = await context.pickBusiestNode();
   const process = readProcess(controller.pid);
-  confirm(process !== null, `${controller.name} does not run`);
+  confirm(process !== null, `${controller.name} is not running`);
   const execute = async (): Promise<string> => {
     const attached = await countAttachments(context, controller);
     const written = await countStoreWrites(controller);
@@ -239,7 +239,10 @@ async function planEtcdRestore(context: ZoneFaultContext): Promise<FaultScript> 
     const what = 'new leaders once a quorum is heard';
     requirements.push({ of: 'time', what, limitMs: context.scaleLimitMs(RECOVERY_BOUND_MS), from, to });
     await requireAgreement(context);
-    return `etcd has gone back in ${stale.length} partitions; for a while the routers heard ${reachable.name} alone`;
+    return (
+      `etcd has gone back in ${stale.length} partitions; for a while the routers reached ` +
+      `${reachable.name} alone`
+    );
   };
   return { target: `etcd, to before the failover of ${node.name}`, lastsMs: 2 * STEP_TIMEOUT_MS, execute };
 }

@@ -107,7 +107,9 @@ const upgrade: FaultDriver = {
   family: 'process',
   group: 'restart',
   planned: true,
-  text: `SIGTERM to all processes one after the other, each started again with protocol ${EARLIER_PROTOCOLS.join(' or ')}; then again with ${PROTOCOL_MAX}`,
+  text:
+    'SIGTERM to all processes one after the other, each restarted with protocol ' +
+    `${EARLIER_PROTOCOLS.join(' or ')}; then again with ${PROTOCOL_MAX}`,
   missing: ALWAYS_SUPPORTED,
   inject: async ({ cluster, holdMs, random }) => {
     const earlier = pick(random, EARLIER_PROTOCOLS);

@@ -56,14 +56,14 @@ export function confirm(condition: boolean, message: string): asserts condition 
 export async function readMetric(process: ClusterProcess, series: RegExp): Promise<number> {
   const { text } = await process.httpGet('/metrics', STEP_TIMEOUT_MS).catch(() => ({ text: '' }));
   const line = text.split('\n').find((each) => series.test(each));
-  confirm(line !== undefined, `${process.name} does not tell ${series.source}`);
+  confirm(line !== undefined, `${process.name} does not report ${series.source}`);
   return Number(line.split(' ').at(-1));
 }
 
 /** Waits until every node leads its share, and none is handing over: whichever is hit then, there is something to fail over. */
 export async function waitForStableLeaders(cluster: ProcessCluster): Promise<void> {
   let last = { epochs: '', since: 0 };
-  await eventually('leaders that are spread and stay', async (missing) => {
+  await eventually('balanced and stable leaders', async (missing) => {
     await delay(POLL_MS);
     const topology = await cluster.whenHealthy(STEP_TIMEOUT_MS);
     const epochs = topology.records.map(({ epoch }) => epoch).join();

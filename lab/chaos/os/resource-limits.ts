@@ -20,7 +20,7 @@ export async function getLimit(pid: number, resource: Resource): Promise<string>
     'SOFT',
   ]);
   const limit = text.trim();
-  if (limit === '') throw new RingkeepError('NOT_READY', `prlimit told no ${resource} of ${pid}`);
+  if (limit === '') throw new RingkeepError('NOT_READY', `prlimit reported no ${resource} of ${pid}`);
   return limit;
 }
 

@@ -23,7 +23,8 @@ const POLL_MS = 200;
 /** Reads of keys with copies. */
 export class HotKeys implements Workload {
   readonly name = 'hot keys';
-  readonly text = 'what copies of hot keys answer is linearizable, while they are made, dropped and cut off';
+  readonly text =
+    'reads from copies of hot keys are linearizable while the copies are created, dropped and cut off';
   #keys: string[] = [];
 
   start(harness: WorkloadHarness): void {

@@ -22,7 +22,7 @@ const READ_RETRY_MS = 500;
 /** Each key is written once: what was acknowledged is there, what was reported `not_applied` is not. */
 export class Inserts implements Workload {
   readonly name = 'inserts';
-  readonly text = 'what was acknowledged is there at the end, what was not applied is not';
+  readonly text = 'acknowledged writes exist at the end, and writes reported not_applied do not';
   #count = 0;
   /** With the version that was told, 0: none was. */
   readonly #acknowledged = new Map<string, number>();
@@ -67,11 +67,11 @@ export class Inserts implements Workload {
   async verify(harness: WorkloadHarness): Promise<void> {
     await this.#checkValues(harness, [...this.#acknowledged.keys()], (key, value) => {
       if (value === key) return;
-      if (value === undefined) harness.addViolation('G1', key, 'was acknowledged and is gone');
-      else harness.addViolation('G8', key, `holds ${JSON.stringify(value)}, which nobody wrote`);
+      if (value === undefined) harness.addViolation('G1', key, 'was acknowledged but is missing');
+      else harness.addViolation('G8', key, `holds ${JSON.stringify(value)}, which was never written`);
     });
     await this.#checkValues(harness, this.#refused, (key, value) => {
-      if (value !== undefined) harness.addViolation('G5', key, 'was reported not_applied and is there');
+      if (value !== undefined) harness.addViolation('G5', key, 'was reported not_applied but exists');
     });
     await this.#checkAllReplicas(harness);
     harness.markExercised('G1', this.#acknowledged.size);
@@ -106,7 +106,7 @@ export class Inserts implements Workload {
         harness.addViolation(
           'G8',
           key,
-          `${harness.options.nodes[node]} holds ${describeReplicaValue(found)}, which nobody wrote`,
+          `${harness.options.nodes[node]} holds ${describeReplicaValue(found)}, which was never written`,
         );
       }
     }
@@ -118,7 +118,7 @@ const ACCOUNTS = ['{bank}a', '{bank}b', '{bank}c', '{bank}d'];
 /** Amounts are moved between accounts of one hash tag by batches: they always add up to nothing. */
 export class Bank implements Workload {
   readonly name = 'bank';
-  readonly text = 'transfers inside one hash tag are never seen half: the accounts always add up';
+  readonly text = 'transfers inside one hash tag are atomic: the accounts always add up';
 
   start(harness: WorkloadHarness): void {
     for (let worker = 0; worker < 2; worker += 1) harness.startWorker(() => this.#transfer(harness, worker));
@@ -201,7 +201,7 @@ export class LeaderAckWrites implements Workload {
         const value = values[index];
         if (value === undefined) absent.push(key);
         else if (value !== key)
-          harness.addViolation('G8', key, `holds ${JSON.stringify(value)}, which nobody wrote`);
+          harness.addViolation('G8', key, `holds ${JSON.stringify(value)}, which was never written`);
       }
     }
     return absent;

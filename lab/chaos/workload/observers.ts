@@ -16,7 +16,7 @@ interface TrackedKey {
 /** Sessions read their own writes and never go back, also by a token elsewhere; stale reads are as old as they say at most. */
 export class WeakReads implements Workload {
   readonly name = 'observers';
-  readonly text = 'sessions never go back, and stale reads are no older than they say';
+  readonly text = 'sessions never go back, and stale reads are no older than they report';
 
   start(harness: WorkloadHarness): void {
     const keys = harness.keysOf('seen', 1).map((key): TrackedKey => ({ key, acks: [] }));
@@ -81,7 +81,7 @@ const PROBE_READERS = 2;
 /** One write after the other in every partition, and quorum reads that overlap, so that every pause of one shows. */
 export class AvailabilityProbes implements Workload {
   readonly name = 'probes';
-  readonly text = 'writes and quorum reads in every partition all the time: how long it is away';
+  readonly text = 'writes and quorum reads in every partition all the time: measures its outages';
   readonly #paceMs: number;
 
   /** `paceMs`: between two writes to a partition. */

@@ -70,7 +70,8 @@ class Watcher {
     const newest = [...versions.keys()].at(-1) ?? 0;
     // The state, told anew, is no news.
     if (initial && version === newest) return;
-    if (version <= newest) harness.addViolation('ranges', key, `version ${version} was told after ${newest}`);
+    if (version <= newest)
+      harness.addViolation('ranges', key, `version ${version} was delivered after ${newest}`);
     versions.set(version, value ?? type);
   }
 
@@ -83,7 +84,7 @@ class Watcher {
 /** Watchers and scans. */
 export class Watchers implements Workload {
   readonly name = 'followers';
-  readonly text = 'watches tell every change once and in order, scans have every key once';
+  readonly text = 'watches deliver every change once and in order, scans return every key once';
   readonly #written = new Map<string, Map<number, string>>();
   readonly #refused = new Set<string>();
   /** Keys that are deleted now and then: scans may have them or not. */
@@ -126,12 +127,12 @@ export class Watchers implements Workload {
     const expected = new Set([...this.#written.keys()].filter((key) => !this.#deletableKeys.has(key)));
     let last = '';
     for await (const { key } of harness.client(1).scan(PREFIX)) {
-      if (key <= last) harness.addViolation('ranges', key, `a scan has it behind ${last}`);
+      if (key <= last) harness.addViolation('ranges', key, `a scan returned it after ${last}`);
       last = key;
       expected.delete(key);
     }
     for (const key of expected)
-      harness.addViolation('ranges', key, 'was acknowledged, and a scan has left it out');
+      harness.addViolation('ranges', key, 'was acknowledged, but a scan omitted it');
     harness.markExercised('ranges');
   }
 
@@ -163,12 +164,12 @@ export class Watchers implements Workload {
 
   #judge(harness: WorkloadHarness, watcher: Watcher): void {
     for (const write of this.#findUndelivered(watcher))
-      harness.addViolation('ranges', write, 'was acknowledged, and a watch has not told it');
+      harness.addViolation('ranges', write, 'was acknowledged, but a watch did not deliver it');
     for (const [key, versions] of watcher.received) {
       harness.markExercised('ranges', versions.size);
       for (const value of versions.values())
         if (this.#refused.has(value))
-          harness.addViolation('ranges', key, `${value} was told, and reported not_applied`);
+          harness.addViolation('ranges', key, `${value} was delivered to a watch, but reported not_applied`);
     }
   }
 }
