@@ -173,7 +173,7 @@ it('refuses an old node while the gate is raised, and serves without it', {
   const { cluster } = mixed;
   expect(await mixed.gate()).toBe(EXPIRY_PROTOCOL);
   const n3 = cluster.node('n3');
-  await expect(mixed.restart(n3, 'old')).rejects.toThrow('ended before it was ready');
+  await expect(mixed.restart(n3, 'old')).rejects.toThrow('exited before it was ready');
   await n3.wipe();
   await mixed.restart(n3, 'old');
   await eventually('the refusal', async (missing) =>
@@ -196,7 +196,7 @@ it('goes back to the old build by the documented steps, and forward again', {
   await mixed.whenGate(UNGATED_PROTOCOL);
   // The flag alone leaves the entries of protocol 6 in the log.
   await mixed.change(cluster.node('n1'), HELD);
-  await expect(mixed.restart(cluster.node('n1'), 'old')).rejects.toThrow('ended before it was ready');
+  await expect(mixed.restart(cluster.node('n1'), 'old')).rejects.toThrow('exited before it was ready');
   for (const node of cluster.nodes) await mixed.change(node, [...HELD, ...SHORT_LOG]);
   await eventually('format 1 on all nodes', async (missing) => {
     await fill(client);
@@ -224,7 +224,7 @@ it('serves again after the old build was tried on all nodes without the steps', 
   await Promise.all(cluster.processes.map((member) => member.terminate()));
   await mixed.restart(cluster.router, 'old');
   for (const node of cluster.nodes) {
-    await expect(mixed.restart(node, 'old')).rejects.toThrow('ended before it was ready');
+    await expect(mixed.restart(node, 'old')).rejects.toThrow('exited before it was ready');
     expect(await node.logTail()).toContain('data format 2, this build knows up to 1');
   }
   await Promise.all(cluster.processes.map((member) => mixed.restart(member, [])));

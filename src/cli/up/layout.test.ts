@@ -97,7 +97,7 @@ describe('openLayout', () => {
     await form({ secure: true });
     expect(await isSecure()).toBe(false);
     await withLayout({ secure: true }, (layout) => {
-      expect(layout).toMatchObject({ secure: true, isSwitching: true });
+      expect(layout).toMatchObject({ secure: true, isSwitchingToTls: true });
       layout.isSwitchingToTls = false;
       layout.save(layout.addresses, true);
     });
