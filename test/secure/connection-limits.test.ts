@@ -73,7 +73,7 @@ it('takes the stream of a member when users have all slots', async () => {
       onTestFinished(() => stream.close());
     });
   expect(await open(site.connector())).toBe('allowed');
-  expect(await open(site.connector())).toMatch(/^OVERLOADED: .*as many streams/);
+  expect(await open(site.connector())).toMatch(/^OVERLOADED: .*reached its limit of streams/);
   expect(await open(asRouter)).toBe('allowed');
 });
 
@@ -86,7 +86,7 @@ it('takes the call of a member when users have all slots', async () => {
   const ask = (connector: Connector) => outcomeOf(connector.adminStatus(server.address, CLIENT, 30_000));
   const ofUser = ask(site.connector());
   await until(() => server.stats().unary === 1, 'the call of the user');
-  expect(await ask(site.connector())).toMatch(/^OVERLOADED: .*as many calls/);
+  expect(await ask(site.connector())).toMatch(/^OVERLOADED: .*reached its limit of calls/);
   const ofRouter = ask(asRouter);
   await until(() => server.stats().unary === 2, 'the call of the router');
   answer();

@@ -194,7 +194,7 @@ describe('a certificate', () => {
         site.startNodes([], [id], { routers: ['127.0.0.1:1'], security: { certs: site.certs, ...security } }),
       );
     expect(await start({}, 'n9')).toMatch(
-      /node-n9.crt cannot be read: ENOENT; `ringkeep certs node n9` makes/,
+      /node-n9.crt cannot be read: ENOENT; `ringkeep certs node n9` creates/,
     );
     expect(await start({ cert: file('node-n2.crt'), key: file('node-n2.key') })).toMatch(
       /is that of node n2; .*CN=n1/,
@@ -238,7 +238,9 @@ describe('a cluster serves on', () => {
     expect(hashed.length).toBeGreaterThan(0);
     expect(hashed.length).toBeLessThanOrEqual(allowedHashes);
     for (const text of outcomes)
-      expect(text).toMatch(/is wrong$|^RATE_LIMITED: too many wrong passwords|^OVERLOADED: many passwords/);
+      expect(text).toMatch(
+        /is wrong$|^RATE_LIMITED: too many wrong passwords|^OVERLOADED: too many password checks/,
+      );
     expect(await as('bob', 'correct horse')).toBe('allowed');
     expect(site.audit('r1').split('\n').length).toBeLessThan(100);
   });

@@ -20,10 +20,10 @@ it('counts a process that comes to show the new certificate', async () => {
 
 it('names a process that keeps showing the old one, or shows none at the end', async () => {
   expect((await startRenewer(() => OLD).renewals.stop()).missed).toEqual([
-    'n1 shows an older certificate after renewal 1',
+    'n1 serves an older certificate after renewal 1',
   ]);
   expect((await startRenewer(() => null).renewals.stop()).missed).toEqual([
-    'n1 shows no certificate after renewal 1',
+    'n1 serves no certificate after renewal 1',
   ]);
 });
 
