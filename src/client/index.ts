@@ -1,19 +1,21 @@
 /**
- * The client SDK: what `import ... from 'ringkeep'` gives. {@link connect} makes a {@link RingkeepClient}; what it does with keys is told by
- * {@link Keyspace}.
+ * The client SDK, imported from `'ringkeep'`. {@link connect} creates a {@link RingkeepClient}, and
+ * {@link Keyspace} documents the operations on keys.
  *
  * @module ringkeep
  */
-// Exports only; the client is api/, and how an operation runs is engine/. The reference keeps Node's types in the published
-// declarations: they use EventEmitter and AsyncDisposable, which a project that names no types does not know.
+// This file defines only `connect` and the exports. The client is in api/, and engine/ executes operations.
+// The reference below keeps Node's types in the published declarations. They use EventEmitter and
+// AsyncDisposable, which are unknown to a project that does not list Node's types itself.
 /// <reference types="node" preserve="true" />
 import { type ConnectOptions, connectClient, type RingkeepClient } from './api/index.ts';
 
 /**
- * Creates a client of a cluster. Connects when it is first used, so a wrong address shows as UNAVAILABLE of
- * the first operation, or of `ready()`.
+ * Creates a client of a cluster. The client connects on first use, so a wrong address is reported as
+ * UNAVAILABLE by the first operation or by `ready()`.
  *
- * @param target a URL of one or more addresses, `ringkeep://HOST:PORT,HOST:PORT` (with TLS `ringkeeps://`), or options with `endpoints`
+ * @param target a URL of one or more addresses, `ringkeep://HOST:PORT,HOST:PORT` (with TLS `ringkeeps://`),
+ * or options with `endpoints`
  * @throws RingkeepError INVALID_ARGUMENT for a bad address or option
  * @example
  * const db = connect('ringkeep://127.0.0.1:7400');

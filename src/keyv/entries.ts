@@ -1,7 +1,9 @@
 /**
- * Where the entries of one namespace lie. Keyv 5 puts `NAMESPACE:` before its keys and Keyv 6 does not: for that one the store puts it
- * on and takes it off, so that both have the same entries.
- * INVARIANT: an entry without the prefix, as 0.1.0 wrote those of Keyv 6, counts first. Writes and deletes remove it.
+ * Maps the Keyv keys of one namespace to stored keys. Keyv 5 prefixes its keys with `NAMESPACE:` and Keyv 6
+ * does not. For Keyv 6, the store adds and strips the prefix itself, so that both versions share the same
+ * entries.
+ * INVARIANT: an unprefixed entry, as Ringkeep 0.1.0 wrote for Keyv 6, takes precedence on reads. Writes and
+ * deletes remove it.
  */
 import type { Entry, Keyspace, PutOptions } from '../client/index.ts';
 
@@ -9,13 +11,16 @@ export class NamespaceEntries {
   readonly #keyspace: Keyspace;
   readonly #prefix: string;
 
-  /** `prefix`: what is put before keys; empty: they lie as they are given. */
+  /** `prefix` is prepended to every key. If it is empty, keys are stored unchanged. */
   constructor(keyspace: Keyspace, prefix: string) {
     this.#keyspace = keyspace;
     this.#prefix = prefix;
   }
 
-  /** Where it is written, and the bare key unless that is the place of another. */
+  /**
+   * Returns the prefixed key, followed by the legacy unprefixed key unless that is empty or could be the
+   * stored form of another key.
+   */
   #storedKeysOf(key: string): [string, ...string[]] {
     return key === '' || key.startsWith(this.#prefix) ? [this.#prefix + key] : [this.#prefix + key, key];
   }
@@ -29,7 +34,8 @@ export class NamespaceEntries {
 
   async put(key: string, value: unknown, options: PutOptions): Promise<void> {
     const [storedKey, bare] = this.#storedKeysOf(key);
-    // As a rule there is none, and to look costs less than a delete, which goes through the log.
+    // A legacy entry rarely exists, so read it first: a read is cheaper than a delete, which goes through the
+    // log.
     const [legacy] = await Promise.all([
       bare === undefined ? undefined : this.#keyspace.getEntry(bare),
       this.#keyspace.put(storedKey, value, options),
@@ -37,7 +43,7 @@ export class NamespaceEntries {
     if (legacy !== undefined) await this.#keyspace.delete(key);
   }
 
-  /** Resolves with whether it was there. */
+  /** Deletes a key and resolves with whether it existed. */
   async delete(key: string, ack: 'quorum' | 'all'): Promise<boolean> {
     const deletes = this.#storedKeysOf(key).map((storedKey) =>
       this.#keyspace.delete(storedKey, { ifExists: true, ack }),
@@ -49,7 +55,8 @@ export class NamespaceEntries {
   async *list(): AsyncGenerator<[string, unknown], void> {
     const prefix = this.#prefix;
     const bare = new Set<string>();
-    // The prefix ends in a colon, which a semicolon follows.
+    // Scan the unprefixed keys first. The prefix ends in `:` and the next ASCII character is `;`, so these
+    // two ranges cover all keys outside the prefix.
     for (const range of prefix === '' ? [] : [{ lt: prefix }, { gte: `${prefix.slice(0, -1)};` }]) {
       for await (const { key, value } of this.#keyspace.scan('', range)) {
         bare.add(prefix + key);

@@ -1,9 +1,10 @@
 /**
- * What `import ... from 'ringkeep/keyv'` gives: a store for Keyv, the interface that many packages have for
- * their caches. Keyv encodes values and checks their time itself; here they are kept, for that time, by the
- * SDK. It needs nothing of the package `keyv`, and fits the types of its versions 5 and 6.
- * INVARIANT: every namespace is a keyspace of its own: `clear` and `iterator` touch nothing else.
- * INVARIANT: a call that fails tells it once: by an event, or with `throwOnErrors` by its rejection.
+ * The entry point of `'ringkeep/keyv'`: a storage adapter for Keyv, the cache interface that many packages
+ * use. Keyv serializes values and checks their expiry itself; this adapter stores them through the SDK with
+ * the same time to live. It does not depend on the `keyv` package, and it matches the types of Keyv 5 and 6.
+ * INVARIANT: each namespace is a separate keyspace, so `clear` and `iterator` never touch other data.
+ * INVARIANT: a failed call reports its error exactly once: as an event, or as a rejection if `throwOnErrors`
+ * is set.
  */
 import { EventEmitter } from 'node:events';
 import { type Ack, checkAck, checkOptionNames } from '../client/calls/index.ts';
@@ -16,45 +17,55 @@ import { NamespaceEntries } from './entries.ts';
 
 /** Options of a store. */
 export interface KeyvRingkeepOptions {
-  /** Keyspace of what has no namespace, default `keyv`; a namespace has `KEYSPACE:NAMESPACE`. */
+  /**
+   * The keyspace for entries without a namespace. Defaults to `keyv`. A namespace uses the keyspace
+   * `KEYSPACE:NAMESPACE`.
+   */
   readonly keyspace?: string;
   /**
-   * When writes are acknowledged; default: as the client or the cluster says. A delete of a key waits for a
-   * quorum at least, since it tells whether there was something.
+   * The acknowledgement level of writes. Defaults to the level of the client or the cluster. Deleting a key
+   * always waits for at least a quorum, because it reports whether the key existed.
    */
   readonly ack?: Ack;
-  /** Calls that fail reject; default: they emit `error` and tell that nothing was found or done. */
+  /**
+   * If true, failed calls reject. By default, they emit `error` and resolve as if nothing was found or done.
+   */
   readonly throwOnErrors?: boolean;
-  /** Keys of Keyv 6 lie as they are given, as in Ringkeep 0.1.0; default: where Keyv 5 has them. */
+  /**
+   * If true, Keyv 6 keys are stored without a namespace prefix, as in Ringkeep 0.1.0. By default, they are
+   * stored with the prefix that Keyv 5 uses.
+   */
   readonly bareKeys?: boolean;
 }
 
 /** One write of `setMany`. */
 export interface KeyvRingkeepEntry {
-  /** As Keyv gives it. */
+  /** The key, as passed by Keyv. */
   readonly key: string;
-  /** What Keyv has made of the caller's value: text, unless it is told not to serialize. */
+  /** The caller's value as serialized by Keyv: a string, unless serialization is turned off. */
   readonly value: unknown;
   /** Time to live, ms. */
   readonly ttl?: number | undefined;
 }
 
 const OPTION_NAMES: ReadonlySet<string> = new Set(['keyspace', 'ack', 'throwOnErrors', 'bareKeys']);
-/** Deletes of one `clear` that are open at once. */
+/** The maximum number of concurrent deletes in one `clear`. */
 const CLEAR_OPEN_MAX = 256;
 
 /**
- * Keyv takes any number for a time, and keeps the time with the value. What is to live longer than a cluster
- * can say stays until Keyv finds it expired.
+ * Converts a Keyv time to live, which may be any number, into put options. A time above the cluster's maximum
+ * is stored without an expiry. Keyv keeps the expiry inside the value, so it still detects when such an entry
+ * has expired.
  */
 function ttlOptions(ttl: number | undefined): PutOptions {
   return !ttl || ttl > TTL_MS_MAX ? {} : { ttlMs: Math.max(1, Math.ceil(ttl)) };
 }
 
 /**
- * A store for `new Keyv({ store })`, over a client that is there already or one of its own. Each Keyv needs
- * its own store, since it tells the namespace once and not with every call; they may share a client. It emits
- * `error` with every error that no call rejects with; without any listener, calls reject.
+ * A store for `new Keyv({ store })` that uses an existing client or creates its own. Each Keyv instance needs
+ * its own store, because Keyv sets the namespace once rather than on every call; stores may share a client.
+ * The store emits `error` for every error that does not reject a call. If there is no `error` listener, calls
+ * reject instead.
  *
  * @example
  * import { Keyv } from 'keyv';
@@ -68,9 +79,15 @@ function ttlOptions(ttl: number | undefined): PutOptions {
  * await cache.disconnect();
  */
 export class KeyvRingkeep extends EventEmitter {
-  /** Keyv 5 has an `iterator` only over stores of a dialect that it knows, and asks for nothing else here. */
+  /**
+   * Declares a dialect that Keyv 5 knows, because Keyv 5 offers `iterator` only for such stores. Keyv needs
+   * nothing else from this object.
+   */
   readonly opts: Record<string, unknown> = { dialect: 'etcd' };
-  /** Returns the listeners of `event`. Typed as Keyv 6 wants it: the types of Node.js 20 say `Function`. */
+  /**
+   * Returns the listeners of `event`. Redeclared with the type that Keyv 6 expects, because the Node.js 20
+   * types use `Function`.
+   */
   declare listeners: (event: string | symbol) => (() => void)[];
   /** Returns the listeners of `event`, with the wrappers of `once`. */
   declare rawListeners: (event: string | symbol) => (() => void)[];
@@ -82,7 +99,9 @@ export class KeyvRingkeep extends EventEmitter {
   #keyspace: Keyspace;
 
   /**
-   * @param target a client, which its owner closes, or the URL of a cluster
+   * Creates a store.
+   *
+   * @param target an existing client, which the caller remains responsible for closing, or a cluster URL
    * @throws RingkeepError INVALID_ARGUMENT for a bad URL or option
    */
   constructor(target: RingkeepClient | string, options: KeyvRingkeepOptions = {}) {
@@ -96,8 +115,9 @@ export class KeyvRingkeep extends EventEmitter {
   }
 
   /**
-   * Keyv 6 asks for this when it is given a store, and Keyv 5 never does: nothing else tells a store which of them it serves.
-   * With none declared, times come as times to live from both.
+   * Detects the Keyv version: Keyv 6 reads this property when it is given a store and Keyv 5 never does, and
+   * there is no other way to distinguish them. No capabilities are declared, so both versions pass expiry as
+   * a time to live.
    * @internal
    */
   get capabilities(): never {
@@ -105,12 +125,15 @@ export class KeyvRingkeep extends EventEmitter {
     return undefined as never;
   }
 
-  /** What Keyv keeps apart from others; set by Keyv. */
+  /** The namespace that separates this store's entries from others. Keyv sets it. */
   get namespace(): string | undefined {
     return this.#namespace;
   }
 
-  /** Goes on with the entries of another `namespace`. @throws RingkeepError INVALID_ARGUMENT if it makes the name of its keyspace longer than 64 bytes */
+  /**
+   * Switches the store to another `namespace`.
+   * @throws RingkeepError INVALID_ARGUMENT if the resulting keyspace name is longer than 64 bytes
+   */
   set namespace(namespace: string | undefined) {
     this.#keyspace = this.#keyspaceOf(namespace);
     this.#namespace = namespace;
@@ -118,7 +141,8 @@ export class KeyvRingkeep extends EventEmitter {
 
   #keyspaceOf(namespace: string | undefined): Keyspace {
     const { keyspace = 'keyv', ack } = this.#options;
-    // Whatever the client's codec is: Keyv gives text, or objects if it is told not to serialize.
+    // Always use msgpack, regardless of the client's codec: Keyv passes strings, or objects if serialization
+    // is off.
     const options = { codec: 'msgpack', ...(ack === undefined ? {} : { ack }) } as const;
     return this.#db.keyspace(namespace ? `${keyspace}:${namespace}` : keyspace, options);
   }
@@ -146,14 +170,23 @@ export class KeyvRingkeep extends EventEmitter {
     );
   }
 
-  /** Writes `value` to `key`, which goes after `ttl` ms. Resolves with whether it is known to be written. */
+  /**
+   * Writes `value` to `key`, to expire after `ttl` ms. Resolves with true if the write is known to have
+   * succeeded.
+   */
   async set(key: string, value: unknown, ttl?: number): Promise<boolean> {
     return (await this.#put([{ key, value, ttl }]))[0]!;
   }
 
-  /** Writes many `entries`, each by itself. Resolves with whether each is known to be written. */
+  /**
+   * Writes many `entries`, each as a separate write. Resolves with one flag per entry, which is true if the
+   * write is known to have succeeded.
+   */
   setMany(entries: readonly KeyvRingkeepEntry[]): Promise<boolean[]>;
-  /** The same for the types of Keyv 5, which know of no result for `entries`, though it hands that on. */
+  /**
+   * Writes many `entries`. This overload matches the types of Keyv 5, which declare no result, although Keyv
+   * 5 passes the result on.
+   */
   setMany(entries: readonly KeyvRingkeepEntry[]): Promise<void>;
   async setMany(entries: readonly KeyvRingkeepEntry[]): Promise<unknown> {
     return this.#put(entries);
@@ -168,14 +201,16 @@ export class KeyvRingkeep extends EventEmitter {
     return this.#mapItems(writes, put, false);
   }
 
-  /** Deletes `key`. Resolves with whether it was there. */
+  /** Deletes `key`. Resolves with whether the key existed. */
   async delete(key: string): Promise<boolean> {
     return (await this.#remove([key]))[0]!;
   }
 
-  /** Deletes many `keys`, each by itself. Resolves with whether all were there. */
+  /**
+   * Deletes many `keys`, each as a separate delete. With Keyv 5, resolves with whether all of them existed.
+   */
   deleteMany(keys: readonly string[]): Promise<boolean>;
-  /** As the store of a Keyv 6, it resolves with whether each of `keys` was there. */
+  /** Deletes many `keys`. With Keyv 6, resolves with one flag per key that says whether it existed. */
   deleteMany(keys: readonly string[]): Promise<boolean[]>;
   async deleteMany(keys: readonly string[]): Promise<boolean | boolean[]> {
     const existed = await this.#remove(keys);
@@ -198,18 +233,22 @@ export class KeyvRingkeep extends EventEmitter {
     const entries = this.#entries();
     const exists = async (key: string): Promise<boolean> => {
       const entry = await entries.get(key);
-      // A value goes a moment after its time. Keyv checks that of those that it reads; here it sees none.
-      // The clock that Keyv goes by, also where a test has replaced it.
+      // The cluster removes a value slightly after it expires. Keyv checks the expiry of values that it
+      // reads, but `has` returns no value, so check it here. Use the global Date as Keyv does, since a test
+      // may have replaced it.
       return entry !== undefined && (entry.expiresAt === null || entry.expiresAt > globalThis.Date.now());
     };
     return this.#mapItems(keys, exists, false);
   }
 
-  /** Deletes everything of the namespace, and nothing else. What is written meanwhile may go or stay. */
+  /**
+   * Deletes all entries of the namespace and nothing else. Entries written during the call may or may not be
+   * deleted.
+   */
   async clear(): Promise<void> {
     const entries = this.#keyspace;
     const keys = entries.keys();
-    // All take from one scan, which the first failure ends for the others, too.
+    // All workers consume one shared scan, so the first failure ends the scan for all of them.
     const worker = async (): Promise<void> => {
       for await (const { keyBytes } of keys) await entries.delete(keyBytes);
     };
@@ -220,19 +259,25 @@ export class KeyvRingkeep extends EventEmitter {
     }
   }
 
-  /** Yields keys and values of `namespace`, by default that of the store. Always rejects if it fails: half of them would look like all. */
+  /**
+   * Yields the keys and values of `namespace`, which defaults to the store's namespace. Errors are always
+   * thrown, never emitted, because a partial result would look complete.
+   */
   async *iterator<Value>(
     namespace: string | undefined = this.#namespace,
   ): AsyncGenerator<[string, Value], void> {
     for await (const [key, value] of this.#entries(namespace).list()) yield [key, value as Value];
   }
 
-  /** Closes the client if it is the store's own. */
+  /** Closes the client if this store created it. */
   async disconnect(): Promise<void> {
     if (this.#ownsClient) await this.#db.close();
   }
 
-  /** Acts on each item, many at once. Resolves with what came of each: `otherwise` where that failed. */
+  /**
+   * Runs `action` on all items concurrently and resolves with their results. A failed item yields `fallback`,
+   * and the first error is reported.
+   */
   async #mapItems<Item, Result>(
     items: readonly Item[],
     action: (item: Item) => Promise<Result>,
@@ -241,7 +286,8 @@ export class KeyvRingkeep extends EventEmitter {
     const failures: unknown[] = [];
     let isUnavailable = false;
     const results = await mapBounded(items, async (item) => {
-      // Each of the others would wait for its whole time as well.
+      // Once the cluster is unavailable, skip the remaining items, because each would wait for its full
+      // timeout.
       if (isUnavailable) return fallback;
       try {
         return await action(item);
@@ -255,7 +301,7 @@ export class KeyvRingkeep extends EventEmitter {
     return results;
   }
 
-  /** Tells a failure the one way or the other. */
+  /** Throws the error if `throwOnErrors` is set, and otherwise emits it as an `error` event. */
   #reportError(error: unknown): void {
     if (this.#options.throwOnErrors === true) throw error;
     this.emit('error', error);

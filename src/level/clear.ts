@@ -1,7 +1,9 @@
 /**
- * `db.clear()`: removes what a range held when it was called, up to 1,024 keys at a time. Each time is atomic where the keys have one hash tag; all together are
- * not. It needs no read view: what was written since the first page has a later version, and is passed over; so it goes on when nodes stop.
- * What another process writes between the page that has a key and its deletion goes with it, as if it had been written before.
+ * Implements `db.clear()`, which removes the keys that a range held at the time of the call, in steps of up
+ * to 1,024 keys. Each step is atomic if the keys share one hash tag, but the call as a whole is not. No read
+ * view is needed, because rows written after the first page have a later version and are skipped; the call
+ * therefore survives node restarts. If another process writes a key between its page read and its deletion,
+ * that write is deleted too, as if it had happened before the call.
  */
 import type { Keyspace } from '../client/api/index.ts';
 import type { ScanPage, ScanRow } from '../client/calls/index.ts';
@@ -40,7 +42,7 @@ export async function clearCurrent(keyspace: Store, query: PageQuery, gate: Writ
   } while (cursor.length > 0 && limit > 0);
 }
 
-/** Removes what a snapshot shows in a range. */
+/** Deletes the keys that a snapshot contains in a range. */
 export async function clearSnapshot(
   keyspace: Store,
   query: PageQuery,

@@ -1,5 +1,6 @@
 /**
- * Errors as abstract-level's contract names them, where it has a name for what went wrong. All others are the SDK's own, with code and outcome.
+ * Translates SDK errors to abstract-level's error codes where an equivalent code exists. All other errors are
+ * passed on as SDK errors, with their code and outcome.
  */
 import { type ErrorCode, RingkeepError } from '../common/errors.ts';
 
@@ -11,21 +12,24 @@ const CODES: Partial<Record<ErrorCode, string>> = {
   VALUE_TOO_LARGE: 'LEVEL_INVALID_VALUE',
 };
 
-/** An error with a code of abstract-level; `cause` is the SDK's, if it had one. */
+/** An error with an abstract-level error code. Its `cause` is the underlying SDK error, if there is one. */
 export class LevelError extends Error {
-  /** `LEVEL_…`, as abstract-level documents them. */
+  /** The `LEVEL_…` error code, as documented by abstract-level. */
   readonly code: string;
 
-  /** Makes an error with `code` and `message`; `cause`: that of the SDK behind it. */
+  /** Creates an error with a `code` and a `message`. `cause` is the underlying SDK error. */
   constructor(code: string, message: string, cause?: RingkeepError) {
     super(message, cause === undefined ? undefined : { cause });
-    // What the platform calls it when a signal has ended something.
+    // `AbortError` is the standard name for an error caused by an abort signal.
     this.name = code === 'LEVEL_ABORTED' ? 'AbortError' : 'LevelError';
     this.code = code;
   }
 }
 
-/** Returns an error as callers of a level database get it. */
+/**
+ * Converts an SDK error to a LevelError if abstract-level has a matching code. Returns other errors
+ * unchanged.
+ */
 export function levelError(error: unknown): unknown {
   if (!(error instanceof RingkeepError)) return error;
   const code = CODES[error.code];

@@ -1,6 +1,7 @@
 /**
- * What `import ... from 'ringkeep/level'` gives: a database for everything that is written for abstract-level. Exports only. The reference keeps
- * Node's types in the published declarations, as in the SDK.
+ * The entry point of `'ringkeep/level'`: a database for any code written against abstract-level. This file
+ * contains only exports. As in the SDK, the triple-slash reference keeps Node's types in the published
+ * declarations.
  */
 /// <reference types="node" preserve="true" />
 export { LevelError } from './errors.ts';

@@ -1,7 +1,10 @@
 /**
- * Iterators of a level database: abstract-level's methods on pages of rows. With one hash tag an iterator shows the moment at which it was made, whatever
- * is sought; it takes it at once, not when it is first read, and knows by then whether `seek()` or `all()` was called in the same turn.
- * INVARIANT: a failure is told by every read from there on, until `seek()`, and never looks like the end.
+ * Implements abstract-level's iterator methods on top of pages of rows. In a database with one hash tag, an
+ * iterator shows the state at its creation, even after a seek. It opens its view right away rather than on
+ * the first read, but in a microtask, so that it knows whether `seek()` or `all()` was called in the same
+ * turn.
+ * INVARIANT: after a failure, every read throws the error until `seek()` is called. A failure never looks
+ * like the end of the iteration.
  */
 import { AbstractIterator, type AbstractIteratorOptions } from 'abstract-level';
 import type { ScanRow } from '../client/calls/index.ts';
@@ -11,24 +14,26 @@ import { levelError } from './errors.ts';
 import { type Layout, rangeAfterSeek, userKeyOf } from './layout.ts';
 import type { AccessPattern, RowSource } from './row-source.ts';
 
-/** What an iterator is told of what it reads. */
+/** Describes what an iterator reads and how it opens its rows. */
 export interface IteratorPlan {
   readonly layout: Layout;
   readonly query: PageQuery;
   readonly keys: boolean;
   readonly values: boolean;
-  /** Opens the rows, of which it will read as much as `use` says. */
+  /** Opens the row source. `access` says how much of it the iterator may read. */
   readonly open: (query: PageQuery, access: AccessPattern) => Promise<RowSource>;
-  /** Others read the same rows, and go on. */
+  /**
+   * True if the row source belongs to a snapshot that other readers share, so the iterator must not close it.
+   */
   readonly isShared: boolean;
 }
 
-/** An entry as abstract-level decodes it. */
+/** An encoded key and value, which abstract-level then decodes. */
 type EncodedEntry = [Buffer | undefined, Buffer | undefined];
 
 const NO_ROWS: RowSource = { async *pages() {}, close() {} };
 
-/** Iterates over entries; `db.keys()` and `db.values()` are made of it. */
+/** Iterates over entries. `db.keys()` and `db.values()` are also built on this iterator. */
 export class RingkeepIterator<D extends object, K, V> extends AbstractIterator<D, K, V> {
   readonly #plan: IteratorPlan;
   readonly #range: Range;
@@ -49,11 +54,11 @@ export class RingkeepIterator<D extends object, K, V> extends AbstractIterator<D
     this.#source = Promise.resolve().then(() =>
       this.#isClosed ? NO_ROWS : plan.open(this.#query, this.#access),
     );
-    // Told by the first read, if there is one.
+    // If opening the source fails, the first read reports the error.
     this.#source.catch(() => undefined);
   }
 
-  /** Settled when it is certain which moment it shows. */
+  /** Settles once the iterator's point in time is fixed. */
   get opened(): Promise<unknown> {
     return this.#source;
   }
@@ -80,7 +85,8 @@ export class RingkeepIterator<D extends object, K, V> extends AbstractIterator<D
     if (this.#access === 'range') this.#access = 'single-pass';
     const size = this.limit - this.count;
     const entries = await this._nextv(size);
-    // What comes behind the first ones may have failed.
+    // `_nextv` returns a partial result if a later page fails, so read again to get the remaining entries or
+    // the error.
     while (entries.length > 0 && entries.length < size) {
       const more = await this._nextv(size - entries.length);
       if (more.length === 0) break;
@@ -114,7 +120,10 @@ export class RingkeepIterator<D extends object, K, V> extends AbstractIterator<D
     return [keys ? userKeyOf(layout, asBuffer(key)) : undefined, values ? asBuffer(value) : undefined];
   }
 
-  /** Resolves with whether there are further rows at hand; a failure waits for the next read if this one has something to tell. */
+  /**
+   * Loads the next page and resolves with whether more rows are available. If the current read already has
+   * entries to return, an error is deferred to the next read.
+   */
   async #load(hasEntries: boolean): Promise<boolean> {
     if (this.#failure === null) {
       try {

@@ -1,19 +1,26 @@
 /**
- * Where the entries of a level database lie: in a keyspace of its own, and there under which keys. Usually all of them have one hash tag, the
- * name of the database in braces, before their own bytes, whatever these are. Spread over partitions, keys are stored as they are, with the hash tags
- * that they have themselves; only those without any byte but 0, the empty one among them, have a further 0, since Ringkeep has no empty keys.
- * INVARIANT: stored keys have the order of the keys, and different keys are stored under different ones.
+ * Maps the keys of a level database to stored keys in the database's own keyspace. By default, every key is
+ * prefixed with the database's name in braces, so all keys share that hash tag regardless of their content.
+ * In a spread database, keys are stored unchanged and keep their own hash tags. The exception is a key that
+ * is empty or consists only of zero bytes: it gets one more zero byte, because Ringkeep does not allow empty
+ * keys.
+ * INVARIANT: the mapping preserves key order, and different keys map to different stored keys.
  */
 import { invalid } from '../client/calls/index.ts';
 import { isWithin, keyAfter, type Range, rangeOf } from '../client/features/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { KEY_BYTES_MAX } from '../common/limits.ts';
 
-/** Bytes of a database's name, so that its keyspace has a name as well. */
+/**
+ * The maximum length of a database's name in bytes, so that the derived keyspace name stays within its limit.
+ */
 const NAME_BYTES_MAX = 48;
 const ZERO = Buffer.of(0);
 
-/** Bounds of a range, as abstract-level hands them over: encoded, and `gte` and `lte` count where both kinds are there. */
+/**
+ * The encoded bounds of a range, as abstract-level passes them. `gte` and `lte` take precedence over `gt` and
+ * `lt`.
+ */
 export interface Bounds {
   readonly gt?: Buffer;
   readonly gte?: Buffer;
@@ -21,16 +28,16 @@ export interface Bounds {
   readonly lte?: Buffer;
 }
 
-/** Where the entries of a database lie. */
+/** Describes where the entries of a database are stored. */
 export interface Layout {
   readonly isSpread: boolean;
   readonly keyspace: string;
-  /** What stands before each key. */
+  /** The bytes prepended to every key. Empty for a spread database. */
   readonly prefix: Buffer;
 }
 
 /**
- * Returns where the entries of the database of that name lie.
+ * Returns the storage layout of the database with this name.
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function layoutOf(name: unknown, isSpread: boolean): Layout {
@@ -50,7 +57,7 @@ function encodeStoredKey({ isSpread, prefix }: Layout, key: Buffer): Buffer {
 }
 
 /**
- * Returns the key that a key is stored under.
+ * Converts a user's key to its stored key.
  * @throws RingkeepError KEY_TOO_LARGE
  */
 export function storedKey(layout: Layout, key: Buffer): Buffer {
@@ -62,13 +69,16 @@ export function storedKey(layout: Layout, key: Buffer): Buffer {
   throw new RingkeepError('KEY_TOO_LARGE', text);
 }
 
-/** Returns the key that is stored under a key. */
+/** Converts a stored key back to the user's key. */
 export function userKeyOf({ isSpread, prefix }: Layout, bytes: Buffer): Buffer {
   if (!isSpread) return bytes.subarray(prefix.length);
   return bytes.every((byte) => byte === 0) ? bytes.subarray(1) : bytes;
 }
 
-/** Shortens a bound that is longer than any key, which leaves the same keys on each of its sides. */
+/**
+ * Truncates a bound that is longer than any valid key. This does not change which keys fall on either side of
+ * it.
+ */
 function truncateBound(key: Uint8Array): Uint8Array {
   return key.subarray(0, KEY_BYTES_MAX + 1);
 }
@@ -79,25 +89,29 @@ function commonPrefix(one: Uint8Array, other: Uint8Array): Uint8Array {
   return one.subarray(0, length);
 }
 
-/** Returns the stored keys within the bounds. */
+/** Returns the range of stored keys that corresponds to the bounds. */
 export function storedRange(layout: Layout, { gt, gte, lt, lte }: Bounds): Range {
   let { from, to, prefix } = rangeOf(layout.prefix, {});
   if (gte !== undefined) from = truncateBound(encodeStoredKey(layout, gte));
   else if (gt !== undefined) from = truncateBound(keyAfter(encodeStoredKey(layout, gt)));
   if (lte !== undefined) to = truncateBound(keyAfter(encodeStoredKey(layout, lte)));
   else if (lt !== undefined) to = truncateBound(encodeStoredKey(layout, lt));
-  // What lies between keys of one hash tag, as those of a sublevel may be, lies in one partition.
+  // If both bounds share a prefix with a hash tag, as a sublevel's bounds may, only one partition has to be
+  // read.
   if (layout.isSpread) prefix = commonPrefix(from, to);
   return { from, to, prefix };
 }
 
-/** Returns a range without keys, in the same partitions. */
+/** Returns an empty range that maps to the same partitions as `range`. */
 export function emptyRangeOf(range: Range): Range {
-  // Not from the beginning: an end there would be none.
+  // Use a zero byte for both bounds, because an empty `to` would mean that there is no upper bound.
   return { ...range, from: ZERO, to: ZERO };
 }
 
-/** Returns the part of a range that begins at a key, or ends there with `reverse`: nothing if the key is outside of it, as abstract-level has it. */
+/**
+ * Returns the part of a range that starts at `target`, or ends at it with `reverse`. As abstract-level
+ * specifies, the result is empty if `target` is outside the range.
+ */
 export function rangeAfterSeek(layout: Layout, range: Range, target: Buffer, reverse: boolean): Range {
   const key = truncateBound(encodeStoredKey(layout, target));
   if (!isWithin(range, key)) return emptyRangeOf(range);

@@ -1,7 +1,9 @@
 /**
- * A level database on a cluster: abstract-level's private methods, each by what the SDK has for it. Where entries lie is layout.ts, what reads show is
- * row-source.ts, and in which order reads and writes go is write-gate.ts.
- * INVARIANT: a batch takes effect as a whole or not at all; one that cannot is refused, never split.
+ * Implements a level database on a Ringkeep cluster by mapping abstract-level's private methods to SDK calls.
+ * layout.ts maps keys to stored keys, row-source.ts provides the rows for reads, and write-gate.ts orders
+ * reads and writes.
+ * INVARIANT: a batch is applied atomically or not at all. A batch that cannot be atomic is refused, never
+ * split.
  */
 import { isUint8Array } from 'node:util/types';
 import {
@@ -25,7 +27,10 @@ import { checkCodec, liveRows, PointInTimeView, readRow } from './row-source.ts'
 import { RingkeepSnapshot } from './snapshot.ts';
 import { WriteGate } from './write-gate.ts';
 
-/** Bytes of a page of rows, about: a few round trips for a MiB, and little is read in vain where a first page is not enough. */
+/**
+ * The approximate size of a page of rows, in bytes. Reading 1 MiB takes only a few round trips, and little is
+ * wasted when a first page is incomplete and has to be read again.
+ */
 const PAGE_BYTES = 128 * 1024;
 
 /** Options of a level database. */
@@ -34,23 +39,23 @@ export interface RingkeepLevelOptions<K = string, V = string>
   /** Name of the database in the cluster: 1 to 48 bytes without braces. */
   readonly name: string;
   /**
-   * Spreads the database over all partitions. Then batches are for keys with one `{tag}` only, and there are no snapshots. A spread database is
-   * another one than that of the same name which is not.
+   * Spreads the database over all partitions. All keys of a batch must then share one `{tag}`, and snapshots
+   * are not supported. A spread database and a non-spread database of the same name are separate databases.
    */
   readonly spread?: boolean;
 }
 
-/** What abstract-level hands over with a read. */
+/** The options that abstract-level passes to a read. */
 interface ReadOptions {
   readonly snapshot?: AbstractSnapshot | null;
 }
 
 interface RangeReadOptions extends ReadOptions, Bounds {
   readonly reverse: boolean;
-  /** -1: none. */
+  /** The maximum number of entries. -1 means no limit. */
   readonly limit: number;
   readonly signal?: AbortSignal | null;
-  /** Bytes of a page, as classic-level names them. */
+  /** The page size in bytes. The option has the same name as in classic-level. */
   readonly highWaterMarkBytes?: number;
 }
 
@@ -69,7 +74,10 @@ function copyWrite(write: Write): Write {
   return write.type === 'put' ? { ...write, key, value: Buffer.from(write.value) } : { ...write, key };
 }
 
-/** Says what a batch over several partitions can become, where it was refused for them. */
+/**
+ * Rethrows an error. A CROSS_PARTITION error gets a message that explains how to keep a batch in one
+ * partition.
+ */
 function explainCrossPartition(error: unknown): never {
   if (!(error instanceof RingkeepError) || error.code !== 'CROSS_PARTITION') throw error;
   const text =
@@ -79,8 +87,9 @@ function explainCrossPartition(error: unknown): never {
 }
 
 /**
- * An `abstract-level` database in a Ringkeep cluster. It lies in one partition, unless it is spread: then its batches are atomic, and iterators and
- * snapshots show one moment.
+ * An `abstract-level` database in a Ringkeep cluster. By default it is stored in one partition, so its
+ * batches are atomic and its iterators and snapshots show a single point in time. With `spread`, it is
+ * distributed over all partitions instead.
  *
  * @example
  * import { connect } from 'ringkeep';
@@ -101,12 +110,17 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   readonly #layout: Layout;
   readonly #gate = new WriteGate();
   readonly #running = new Set<Promise<unknown>>();
-  /** The client if this database has made it. */
+  /**
+   * The client that this database created from a URL and must close. Null if the caller supplied the client.
+   */
   #ownClient: RingkeepClient | null = null;
   #openKeyspace: Keyspace<Uint8Array> | null = null;
 
   /**
-   * @param target a client, which stays open when the database is closed, or the URL of a cluster, `ringkeep://HOST:PORT,HOST:PORT`
+   * Creates a level database.
+   *
+   * @param target a client, which stays open when the database is closed, or the URL of a cluster,
+   * `ringkeep://HOST:PORT,HOST:PORT`
    * @throws RingkeepError INVALID_ARGUMENT
    */
   constructor(target: RingkeepClient | string, options: RingkeepLevelOptions<K, V>) {
@@ -155,7 +169,9 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     await client?.close();
   }
 
-  /** A query of what the options say, in all of the database if they say nothing. */
+  /**
+   * Builds a page query from abstract-level's range options. Without bounds, it covers the whole database.
+   */
   #query(options: Partial<RangeReadOptions>, values: boolean): PageQuery {
     const { reverse = false, limit = -1, signal, highWaterMarkBytes = PAGE_BYTES } = options;
     return {
@@ -170,7 +186,7 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     };
   }
 
-  /** Runs an operation, which `close` waits for, and rejects as abstract-level says. */
+  /** Tracks an operation so that `close` waits for it, and translates its error for abstract-level. */
   async #run<R>(operation: Promise<R>): Promise<R> {
     this.#running.add(operation);
     try {
@@ -215,14 +231,17 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     return value === undefined ? undefined : asBuffer(value);
   }
 
-  /** What a snapshot shows; null: there is none. */
+  /** Returns the view behind a snapshot option, or null if no snapshot was given. */
   #viewOf(snapshot: ReadOptions['snapshot']): Promise<PointInTimeView> | null {
     if (!snapshot) return null;
     if (snapshot instanceof RingkeepSnapshot && snapshot.database === this) return snapshot.view;
     throw invalid('the snapshot belongs to another database');
   }
 
-  /** Reads the rows of keys as a snapshot shows them, or else as they are now: at one moment where the database has one hash tag. */
+  /**
+   * Reads the rows of several keys from a snapshot, or from the current state if none is given. Unless the
+   * database is spread, all keys are read at the same point in time.
+   */
   async #readRows(
     keys: readonly Buffer[],
     values: boolean,
@@ -233,7 +252,7 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     const stored = keys.map((key) => storedKey(this.#layout, key));
     const snapshotView = this.#viewOf(snapshot);
     if (snapshotView !== null) return mapBounded(stored, async (key) => (await snapshotView).row(key, query));
-    // Before anything is waited for, so that writes called from here on wait for it.
+    // Register the reads before any `await`, so that writes called after this point wait for them.
     if (this.#layout.isSpread || stored.length === 1)
       return mapBounded(stored, (key) => this.#gate.trackRead(readRow(context, key, query), key));
     const view = await this.#gate.trackRead(PointInTimeView.openForKeys(context, stored, query));
@@ -259,9 +278,9 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     await this.#run(this.#write(operations));
   }
 
-  /** Writes all or nothing, behind the reads that were called before. */
+  /** Applies the operations atomically, after the earlier reads that they could affect have finished. */
   async #write(operations: readonly EncodedOperation[]): Promise<void> {
-    // Of a key that stands twice, the last operation counts.
+    // If a key appears more than once, its last operation wins.
     const byKey = new Map<string, Write>();
     for (const { type, key: userKey, value } of operations) {
       const key = storedKey(this.#layout, userKey);
@@ -270,7 +289,7 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     let writes = [...byKey.values()];
     const reads = this.#gate.pendingReads(writes.map(({ key }) => key));
     if (reads !== null) {
-      // The caller may use its buffers for something else by then.
+      // Copy the buffers, because the caller may reuse them while this write waits.
       writes = writes.map(copyWrite);
       await reads;
     }

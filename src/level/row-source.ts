@@ -1,6 +1,7 @@
 /**
- * Rows of a level database as its reads take them, page by page. A database with one hash tag is read as of one moment: what one page tells is one by
- * itself, and a read view keeps it where that page is not all that may be read. Spread over partitions, rows are shown as they are when they are reached.
+ * Provides the rows of a level database to its reads, page by page. A database with one hash tag is read at a
+ * single point in time. One page is consistent by itself, and a read view preserves that state if the reader
+ * may need more than the first page. A spread database returns each row as it is when the scan reaches it.
  */
 
 import { CODEC_TAGS, invalid, type ScanPage, type ScanRow } from '../client/calls/index.ts';
@@ -20,31 +21,34 @@ import { NO_BYTES, toLatin1 } from '../common/bytes.ts';
 import { assert } from '../common/errors.ts';
 import { hashTag, partitionOf } from '../common/hash.ts';
 
-/** Rows that an iterator reads. */
+/** The source of the rows that an iterator reads. */
 export interface RowSource {
   /** Yields the rows of a query in order. */
   pages(query: PageQuery): AsyncGenerator<readonly ScanRow[], void, undefined>;
-  /** Gives up what is kept for it. */
+  /** Releases the resources held for this source, such as its read view. */
   close(): void;
 }
 
-/** What is read of a moment: the rows of its first query up to the limit, any within the query's range, or any at all. */
+/**
+ * How much of a point-in-time view may be read. `single-pass`: the rows of the first query, up to its limit.
+ * `range`: any rows within that query's range. `random`: any rows at all.
+ */
 export type AccessPattern = 'single-pass' | 'range' | 'random';
 
-/** Refuses values that no level database has written. */
+/** Throws if a row's value was not written by a level database, and otherwise returns the rows. */
 function checkRows(rows: readonly ScanRow[]): readonly ScanRow[] {
   for (const { codec } of rows) checkCodec(codec === 0 || codec === CODEC_TAGS.bytes);
   return rows;
 }
 
-/** Refuses a value of the database's keyspace unless it was written as bytes. */
+/** Throws INVALID_ARGUMENT unless a value in the database's keyspace was written as raw bytes. */
 export function checkCodec(isBytes: boolean): void {
   if (isBytes) return;
   const text = 'a value in the keyspace of this database was not written by a level database';
   throw invalid(text);
 }
 
-/** Reads the row of a stored key; `view`: as that read view shows it. */
+/** Reads the row of a stored key, from the read view with the id `view` if one is given. */
 export async function readRow(
   context: KeyspaceContext,
   key: Uint8Array,
@@ -57,14 +61,14 @@ export async function readRow(
   return checkRows(rows)[0];
 }
 
-/** A database with one hash tag as it was at one moment. */
+/** A consistent view, at one point in time, of a database whose keys share one hash tag. */
 export class PointInTimeView implements RowSource {
   readonly #context: KeyspaceContext;
   readonly #partition: number;
-  /** What was asked for first, and answered by `#page`. */
+  /** The initial query, whose first page is `#page`. */
   readonly #query: PageQuery;
   readonly #page: ScanPage;
-  /** Null: nothing is read but what the first page has told. */
+  /** The read view on the node. Null if the first page contains everything that will be read. */
   readonly #view: ReadView | null;
   #byKey: Map<string, ScanRow> | null = null;
 
@@ -82,7 +86,7 @@ export class PointInTimeView implements RowSource {
     this.#view = view;
   }
 
-  /** Takes the present moment, which it is sure of when it resolves. */
+  /** Opens a view of the current state. Its point in time is fixed once the promise resolves. */
   static async open(
     context: KeyspaceContext,
     query: PageQuery,
@@ -93,7 +97,8 @@ export class PointInTimeView implements RowSource {
     assert(partition !== undefined, 'a range of one hash tag lies in a partition');
     const isComplete = ({ cursor, rows }: ScanPage): boolean =>
       (access !== 'random' && cursor.length === 0) || (access === 'single-pass' && rows.length >= limit);
-    // A limit is usually reached before the end of the range.
+    // First try a plain page, which avoids opening a read view. Skip this for range access with a limit,
+    // because the limit usually ends the page before the end of the range.
     if (access === 'single-pass' || (access === 'range' && limit === Number.POSITIVE_INFINITY)) {
       const page = await readPage(context, partition, query, NO_BYTES, limit);
       if (isComplete(page)) return new PointInTimeView(context, partition, query, page, null);
@@ -105,7 +110,10 @@ export class PointInTimeView implements RowSource {
     return new PointInTimeView(context, partition, query, page, null);
   }
 
-  /** Takes the present moment of some keys, two at least. Those that lie together come with its first page. */
+  /**
+   * Opens a view of the current state for reading two or more keys. Keys that are close together arrive with
+   * the first page.
+   */
   static openForKeys(
     context: KeyspaceContext,
     keys: readonly Uint8Array[],
@@ -133,7 +141,7 @@ export class PointInTimeView implements RowSource {
       yield checkRows(page);
   }
 
-  /** Reads the row of a stored key as it was. */
+  /** Reads the row of a stored key as of the view's point in time. */
   async row(key: Uint8Array, query: PageQuery): Promise<ScanRow | undefined> {
     const { rows, cursor, view } = this.#page;
     const { from, to } = this.#query.range;
@@ -152,7 +160,10 @@ export class PointInTimeView implements RowSource {
   }
 }
 
-/** The rows of a database that is spread over partitions, as they are when they are reached. */
+/**
+ * Returns the row source of a spread database. It is not a snapshot: each row is returned as it is when the
+ * scan reaches it.
+ */
 export function liveRows(context: KeyspaceContext): RowSource {
   return {
     async *pages(query) {

@@ -1,15 +1,18 @@
-/** Explicit snapshots: a moment that several reads share, until it is closed. */
+/** Implements explicit snapshots: a point-in-time view that several reads share until it is closed. */
 import { AbstractSnapshot } from 'abstract-level';
 import type { PointInTimeView } from './row-source.ts';
 
-/** The package's types do not tell what its constructor takes. */
+/** The cast is needed because abstract-level's types do not declare the constructor's parameters. */
 const Base = AbstractSnapshot as unknown as new (options: object) => AbstractSnapshot;
 
-/** What `db.snapshot()` returns. */
+/** The snapshot object that `db.snapshot()` returns. */
 export class RingkeepSnapshot extends Base {
-  /** @internal The database that it shows. */
+  /** @internal The database that this snapshot belongs to. */
   readonly database: object;
-  /** @internal Rejects if it could not be taken; reads from it tell that. */
+  /**
+   * @internal The underlying view. It rejects if the snapshot could not be taken, and reads from the snapshot
+   * then report that error.
+   */
   readonly view: Promise<PointInTimeView>;
 
   /** @internal Use `db.snapshot()`. */

@@ -1,18 +1,22 @@
 /**
- * The order of a database's reads and writes. abstract-level's reads show the database as it was when they were called, while here their requests may
- * still be on their way when a later write is called. So a write waits for the reads before it that it could change: until a get has its
- * answer, or an iterator or a snapshot the moment that it shows.
- * INVARIANT: reads wait for nothing, so that nothing waits for ever.
+ * Orders the reads and writes of a level database. In abstract-level, a read shows the database as it was
+ * when the read was called, but here its request may still be in flight when a later write is called. A write
+ * therefore waits for the earlier reads that it could affect: until a get has its reply, or until an iterator
+ * or snapshot has fixed its point in time.
+ * INVARIANT: reads never wait at the gate, so there can be no deadlock.
  */
 import { toLatin1 } from '../common/bytes.ts';
 
-/** Holds the writes of one database back until the reads before them are certain of what they show. */
+/** Delays the writes of one database until they can no longer affect the results of earlier reads. */
 export class WriteGate {
-  /** Reads of more than single keys. */
+  /** Pending reads that may cover any key, such as those of iterators and snapshots. */
   readonly #reads = new Set<Promise<unknown>>();
   readonly #readsByKey = new Map<string, Set<Promise<unknown>>>();
 
-  /** Notes a read, of one stored key or of any, which is certain of what it shows when `read` is settled. Returns `read`. */
+  /**
+   * Registers a pending read of one stored key, or of any key if `key` is omitted. Conflicting writes wait
+   * until `read` settles. Returns `read`.
+   */
   trackRead<R>(read: Promise<R>, key?: Uint8Array): Promise<R> {
     const name = key === undefined ? null : toLatin1(key);
     const reads = name === null ? this.#reads : (this.#readsByKey.get(name) ?? new Set());
@@ -26,7 +30,10 @@ export class WriteGate {
     return read;
   }
 
-  /** Returns what a write of these stored keys, or of any, has to wait for; null: nothing. */
+  /**
+   * Returns a promise for the pending reads that a write of these stored keys must wait for, or null if there
+   * are none. If `keys` is omitted, it covers all pending reads.
+   */
   pendingReads(keys?: readonly Uint8Array[]): Promise<unknown> | null {
     const reads = [...this.#reads];
     if (this.#readsByKey.size > 0) {

@@ -1,103 +1,153 @@
-/** What a test sees of its cluster. Types only, and none of the servers': they are published. */
+/**
+ * Declares the public types of the test cluster. These declarations are published, so this file contains only
+ * types and must not refer to the servers' internal types.
+ */
 import type { Ack, ConnectOptions, Key, RingkeepClient } from '../client/index.ts';
 
-/** What a cluster is made of. */
+/** The options of `startCluster`. */
 export interface ClusterOptions {
-  /** Storage nodes, 1 to 16; default 1. */
+  /** The number of storage nodes, from 1 to 16. Default: 1. */
   readonly nodes?: number | undefined;
-  /** Nodes that hold each partition; default 3, or as many as there are. */
+  /** The number of nodes that hold a replica of each partition. Default: 3, or `nodes` if that is smaller. */
   readonly replicationFactor?: number | undefined;
-  /** Default: 3, or one for each node if they are more. */
+  /** The number of partitions. Default: 3, or `nodes` if that is larger. */
   readonly partitions?: number | undefined;
-  /** `memory`, the default, touches no file; `disk` is LevelDB and fsync in a temporary folder that `close` removes. */
+  /**
+   * Where the cluster keeps its data. `memory`, the default, uses no files. `disk` uses LevelDB and fsync in
+   * a temporary directory, which `close` removes.
+   */
   readonly storage?: 'memory' | 'disk' | undefined;
-  /** Of the random choices of router and nodes. The order of events still depends on real time. */
+  /**
+   * The seed for the random choices of the router and the nodes. The order of events still depends on real
+   * time, so a seed does not make a test deterministic.
+   */
   readonly seed?: number | undefined;
-  /** When writes are acknowledged that name no level; default `quorum`. */
+  /** The acknowledgement level of writes that do not specify one. Default: `quorum`. */
   readonly ack?: Ack | undefined;
-  /** Of `url`; default: a free one. */
+  /** The port of the router, which appears in the cluster's `url`. Default: any free port. */
   readonly port?: number | undefined;
-  /** What router and nodes write to standard output; default `silent`. */
+  /**
+   * The minimum level of the log lines that the router and the nodes write to standard output. Default:
+   * `silent`.
+   */
   readonly logLevel?: 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'fatal' | 'silent' | undefined;
-  /** Router and nodes serve `/metrics` and `/healthz` at their `httpAddress`; default false. */
+  /**
+   * If true, the router and the nodes serve `/metrics` and `/healthz` at their `httpAddress`. Default: false.
+   */
   readonly metrics?: boolean | undefined;
 }
 
-/** Which reply is lost, and how. */
+/** The options of `loseNextReply`: which write loses its reply, and whether the client's retry succeeds. */
 export interface LossOptions {
-  /** Only a write of this key counts, by itself or in a batch; default: any, taking a lock too. */
+  /**
+   * Drops only the reply to a write of this key, sent alone or in a batch. By default any write matches,
+   * including the acquisition of a lock.
+   */
   readonly key?: Key;
-  /** The client's own second attempt is answered, so its call succeeds; default false. */
+  /**
+   * If true, the client retries the write automatically and the retry is answered, so the call succeeds.
+   * Default: false.
+   */
   readonly retried?: boolean;
 }
 
-/** A storage node. What breaks it resolves as soon as it is broken, before any failover; what mends it, when the cluster has settled. */
+/**
+ * A storage node of a test cluster. Methods that inject a fault resolve as soon as the fault is active,
+ * before any failover. Methods that end a fault resolve when the cluster has settled.
+ */
 export interface TestNode {
-  /** `n1`, `n2` and so on. */
+  /** The node's id: `n1`, `n2` and so on. */
   readonly id: string;
-  /** HOST:PORT. */
+  /** The address on which the node listens, as HOST:PORT. */
   readonly address: string;
-  /** HOST:PORT with the option `metrics`, else null. */
+  /** The address of the node's HTTP server, as HOST:PORT. Null unless the option `metrics` is set. */
   readonly httpAddress: string | null;
-  /** Its data directory; null in memory. */
+  /** The node's data directory. Null if the cluster uses `memory` storage. */
   readonly directory: string | null;
-  /** Ends it without a word, as SIGKILL does. Its data stays. */
+  /** Stops the node abruptly, as SIGKILL does. The node's data is kept. */
   kill(): Promise<void>;
-  /** Starts it on its data; one that runs is killed first. */
+  /** Starts the node again with its existing data. If the node is running, it is killed first. */
   restart(): Promise<void>;
-  /** It hears and says nothing, to clients neither, while its connections stay open. */
+  /**
+   * Stops the node from receiving and sending messages, including those of clients. Its connections stay
+   * open.
+   */
   pause(): Promise<void>;
-  /** Ends a pause: what was sent meanwhile arrives. */
+  /** Ends a pause. Messages that were sent during the pause are then delivered. */
   resume(): Promise<void>;
-  /** It finds no free space, and takes no writes; reads go on. */
+  /** Simulates a full disk: the node accepts no writes, but still serves reads. */
   fillDisk(): Promise<void>;
-  /** It finds space again. */
+  /** Ends the simulated full disk, so that the node accepts writes again. */
   freeDisk(): Promise<void>;
 }
 
-/** A router and its nodes in this process. After `close`, what would use them fails with RingkeepError CLOSED. */
+/**
+ * A router and its nodes, running in this process. After `close`, calls that need the router or the nodes
+ * fail with RingkeepError CLOSED.
+ */
 export interface TestCluster extends AsyncDisposable {
-  /** `ringkeep://127.0.0.1:PORT`, for `connect`, the command line and other processes. */
+  /**
+   * The cluster's URL, `ringkeep://127.0.0.1:PORT`. It works with `connect`, with the command line and from
+   * other processes.
+   */
   readonly url: string;
-  /** Of the router: HOST:PORT with the option `metrics`, else null. */
+  /** The address of the router's HTTP server, as HOST:PORT. Null unless the option `metrics` is set. */
   readonly httpAddress: string | null;
-  /** As it was given, or chosen. */
+  /** The value of the option `seed`, or the seed that was chosen at random if the option was omitted. */
   readonly seed: number;
-  /** All of them, killed ones too. */
+  /** All nodes of the cluster, including killed ones. */
   readonly nodes: readonly TestNode[];
-  /** Returns a client that ends with the cluster. */
+  /** Returns a new client of this cluster. Closing the cluster also closes the client. */
   connect(options?: Partial<Omit<ConnectOptions, 'endpoints'>>): RingkeepClient;
   /** Returns the node with this `id`. */
   node(id: string): TestNode;
-  /** Returns the node that was last made the leader of a key, in any keyspace. */
+  /**
+   * Returns the node that was most recently made the leader of the key's partition. The result is the same
+   * for all keyspaces.
+   */
   leaderOf(key: Key): TestNode;
-  /** Starts one more node. Replicas begin to move to it by themselves. */
+  /** Starts an additional node. The cluster then begins to move replicas to it automatically. */
   addNode(): Promise<TestNode>;
   /**
-   * Nothing passes between `groups` of nodes, or their ids, until `heal` or another split. The router is with the first of the largest
-   * groups, unless one names `'router'`. Clients, and nodes that are in no group, reach everybody.
+   * Splits the network: no message passes between different `groups` until `heal` or the next `split`. Each
+   * group lists nodes or node ids. The router joins the largest group (the first, in a tie), unless a group
+   * contains `'router'`. Clients, and nodes that are in no group, can still reach every server.
    */
   split(...groups: readonly (readonly (TestNode | string)[])[]): Promise<void>;
-  /** Every message to and from a node takes `ms` longer, until `heal`. */
+  /** Delays every message to and from the node by `ms` milliseconds, until `heal` is called. */
   slow(node: TestNode | string, ms: number): Promise<void>;
-  /** Ends a split and all slowness, and lets the cluster settle. */
+  /** Ends the network split and removes all delays, then waits for the cluster to settle. */
   heal(): Promise<void>;
   /**
-   * The next write that takes effect is not acknowledged: its call rejects at once with DEADLINE_EXCEEDED and the outcome `unknown`.
-   * Renewals of leases do not count.
+   * Drops the acknowledgement of the next write that takes effect. The client's call rejects immediately with
+   * DEADLINE_EXCEEDED and the outcome `unknown`. Lease renewals are not affected.
    */
   loseNextReply(options?: LossOptions): Promise<void>;
-  /** Resolves when the router knows who is there, and every partition that can have a leader has one. */
+  /**
+   * Waits until the router has detected which nodes are up and which are down, and every partition that can
+   * have a leader has one.
+   */
   settle(): Promise<void>;
-  /** Returns the time of the cluster in ms since 1970, which `expiresAt` of entries is in. */
+  /**
+   * Returns the cluster's current time in milliseconds since the Unix epoch. The `expiresAt` of entries
+   * refers to this clock.
+   */
   now(): number;
   /**
-   * Lets `ms` pass at once, for the nodes and for their clients in this process, as if all had slept: a lease with less time left is lost.
-   * Resolves when what has run out is gone, wherever writes are possible. No request times out by it, and no failover comes of it.
+   * Moves the clock forward by `ms` milliseconds instantly, for the nodes and for their clients in this
+   * process. The effect is as if all of them had been suspended: a lease with less than `ms` left is lost.
+   * Resolves when expired keys have been removed from every partition that accepts writes. The jump causes no
+   * request timeouts and no failovers.
    */
   advance(ms: number): Promise<void>;
-  /** Ends all faults, then removes all keys of all keyspaces, locks and idempotency keys too. Clients stay connected. */
+  /**
+   * Ends all faults, then deletes all keys of all keyspaces, including locks and idempotency keys. Clients
+   * stay connected.
+   */
   clear(): Promise<void>;
-  /** Ends everything, and removes its files. Can be called again. Rejects if a node or the router had failed by itself. */
+  /**
+   * Stops the router, the nodes and the clients from `connect`, and removes the cluster's files. It is safe
+   * to call more than once. Rejects if a node or the router failed unexpectedly while the cluster ran.
+   */
   close(): Promise<void>;
 }

@@ -1,11 +1,14 @@
-/** What the router has recorded, held against what is really so: who leads, and what the cluster has yet to come to by itself. */
+/**
+ * Compares the topology that the router has recorded with the actual state of the nodes and the network, to
+ * find each partition's leader and to decide whether the cluster has settled.
+ */
 import { type NodeRecord, type PartitionRecord, quorumSize, type Topology } from '../common/topology.ts';
 import type { Leader, Salting } from '../node/core/index.ts';
 import type { CoreRunner } from '../node/shell/index.ts';
 import { type Network, ROUTER } from './network.ts';
 import type { LocalNode } from './node.ts';
 
-/** A partition that takes writes. */
+/** The leader-side internals of a partition that currently accepts writes. */
 export interface ServingPartition {
   readonly runner: CoreRunner;
   readonly leadership: Leader;
@@ -13,7 +16,7 @@ export interface ServingPartition {
 }
 
 export class ClusterMonitor {
-  /** The node that was named last, by partition. */
+  /** The id of the most recently recorded leader of each partition, indexed by partition number. */
   readonly leaders: string[] = [];
   readonly #records = new Map<number, PartitionRecord>();
   readonly #nodeRecords = new Map<string, NodeRecord>();
@@ -33,12 +36,14 @@ export class ClusterMonitor {
     }
   }
 
-  /** The partitions whose leaders can commit. */
+  /** Returns the partitions whose leaders can currently commit writes. */
   servingPartitions(): ServingPartition[] {
     return [...this.#records.values()].flatMap((record) => this.#servingPartitionOf(record) ?? []);
   }
 
-  /** What is still to come, in words; null: nothing. */
+  /**
+   * Describes a change that the cluster still has to complete, or returns null if the cluster has settled.
+   */
   unsettledReason(): string | null {
     if (this.#records.size === 0) return 'the cluster is not formed';
     for (const [id, { runner }] of this.#nodes) {
@@ -75,7 +80,10 @@ export class ClusterMonitor {
     return this.#canWriteTo(id, id) && this.#hasQuorum(id, record);
   }
 
-  /** Not for certain where the router still hears of a leader that cannot commit. */
+  /**
+   * Returns true if the partition is certain to get a working leader. That is not certain while the router
+   * can still reach a leader that is unable to commit.
+   */
   #willGetLeader(record: PartitionRecord): boolean {
     const id = record.leader?.node ?? '';
     return this.#hasQuorum(ROUTER, record) && (!this.#reaches(ROUTER, id) || this.#canCommit(id, record));

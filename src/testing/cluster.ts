@@ -1,6 +1,8 @@
 /**
- * A cluster inside a test: puts a router, its nodes, their network and their clock together. What each call means is in api.ts.
- * INVARIANT: orders are carried out one after the other, so nothing is started behind `close`, and no node ends while it is looked into.
+ * Implements `TestCluster` by combining a router, its nodes, a simulated network and a test clock. The public
+ * methods are documented in api.ts.
+ * INVARIANT: The test's commands (kill, restart, clear and so on) run one at a time. So no server starts
+ * after `close`, and no node stops while another command inspects its state.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -27,15 +29,23 @@ import { checkDurationMs, NODES_MAX, type Settings, throwInvalid } from './optio
 import { hasExpiredValues, PartitionEraser } from './partition-eraser.ts';
 import { TestClock } from './test-clock.ts';
 
-/** Nodes that join together do so at once here. */
+/**
+ * Controller settings. The wait for further nodes to join is short, because a test starts its nodes together.
+ */
 const CONTROLLER = { settleMs: 200 };
-/** What is waited for is looked at in every turn of the event loop at first, then with pauses, and given up in the end. */
+/**
+ * `#waitUntil` checks its condition in every turn of the event loop for the first `BUSY_POLL_MS`, then every
+ * `POLL_MS`, and fails after `WAIT_TIMEOUT_MS`.
+ */
 const BUSY_POLL_MS = 20;
 const POLL_MS = 2;
 const WAIT_TIMEOUT_MS = 30_000;
-/** Writes of clients that take longer are held up by a fault, or never end. */
+/**
+ * How long `advance` and `clear` wait for clients' pending writes. Writes that take longer are assumed to be
+ * blocked by a fault, or to be part of an endless stream.
+ */
 const WRITES_TIMEOUT_MS = 2_000;
-/** Sockets that were told to close have done so after so many turns of the event loop. */
+/** The number of event loop turns that `close` waits, so that closing sockets finish closing. */
 const CLOSING_TURNS = 8;
 const LOSS_NAMES = new Set(['key', 'retried']);
 
@@ -60,7 +70,10 @@ export class LocalCluster implements TestCluster {
   #closing: Promise<void> | undefined;
   #failure: RingkeepError | undefined;
 
-  /** `origin` tells who has started it. */
+  /**
+   * Creates the cluster without starting it. `origin` holds the stack trace of the `startCluster` call, for
+   * the warning about an unclosed cluster.
+   */
   constructor(settings: Settings, origin: { readonly stack?: string }) {
     const { seed, storage, logLevel: level, metrics } = settings;
     this.seed = seed;
@@ -264,11 +277,15 @@ export class LocalCluster implements TestCluster {
       return step();
     });
     this.#commandQueue = done.catch(() => {});
-    // Another promise, so that an error of an order that is not awaited is not swallowed.
+    // Return a derived promise: `done` already has a rejection handler, which would hide the error of a
+    // command that the test does not await.
     return done.then((result) => result);
   }
 
-  /** Waits until nothing is `missing`. */
+  /**
+   * Polls `pending` until it returns null. Any other result describes what is still awaited, and appears in
+   * the NOT_READY error on timeout.
+   */
   async #waitUntil(pending: () => string | null | Promise<string | null>): Promise<void> {
     for (const startedAt = performance.now(); ; ) {
       this.#assertUsable();
@@ -296,7 +313,10 @@ export class LocalCluster implements TestCluster {
     await db.close();
   }
 
-  /** A new leader begins anew. */
+  /**
+   * Deletes the keys of all partitions. If a partition's leader changes, its deletion restarts on the new
+   * leader.
+   */
   #emptyAll(): Promise<void> {
     const remaining = new Set(this.#monitor.leaders.keys());
     const erasures = new Map<Leader, ReturnType<PartitionEraser['empty']>>();

@@ -1,5 +1,6 @@
 /**
- * A real cluster inside a test, with faults and time to order: {@link startCluster}. Recipes are in docs/TESTING.md.
+ * Runs a real cluster inside a test, with fault injection and a controllable clock. Start one with
+ * {@link startCluster}. Recipes are in docs/TESTING.md.
  *
  * @module ringkeep/testing
  */
@@ -9,8 +10,8 @@ import { LocalCluster } from './cluster.ts';
 import { checkOptions } from './options.ts';
 
 /**
- * Starts a router and its nodes in this process, on free ports of the loopback; resolves when every partition takes writes.
- * Rejects with RingkeepError INVALID_ARGUMENT for a bad option.
+ * Starts a router and its nodes in this process, on free loopback ports. Resolves when every partition
+ * accepts writes. Rejects with RingkeepError INVALID_ARGUMENT if an option is invalid.
  *
  * @example
  * import { startCluster } from 'ringkeep/testing';

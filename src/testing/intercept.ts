@@ -1,6 +1,7 @@
 /**
- * Leads all that a server hears and says through the network. Every connection of a cluster ends at one of its servers, so this is
- * all of its traffic, that of clients in other processes too. Handshakes and pings are below it, and pass.
+ * Routes all messages that a server receives and sends through the simulated network. Every connection of a
+ * cluster ends at one of its servers, so this covers all traffic, including that of clients in other
+ * processes. Handshakes and pings happen at a lower layer and are not intercepted.
  */
 import { RingkeepError } from '../common/errors.ts';
 import type { AdminHandler, Peer, Services, StreamHandle } from '../wire/protocol/index.ts';
@@ -10,7 +11,10 @@ type Send = (deliver: () => void) => void;
 type LinksOf = (peer: Peer) => { readonly inbound: Send; readonly outbound: Send };
 type Methods = Record<string, (...values: unknown[]) => unknown>;
 
-/** Stands in for a receiver of messages: each call of a method takes its way first. One that has to wait counts as taken. */
+/**
+ * Returns a proxy for a message receiver that passes each method call through `send`. A call that the network
+ * delays returns true, as if the receiver had accepted the message.
+ */
 function proxyThrough<T extends object>(send: Send, target: () => T | undefined): T {
   return new Proxy({} as T, {
     get: (_, name: string) => {
@@ -57,7 +61,10 @@ function interceptAdmin(linksOf: LinksOf, admin: AdminHandler): AdminHandler {
   return Object.fromEntries(handlers);
 }
 
-/** Returns the services of `own` as others reach them. `onClient` is told whenever a client says something. */
+/**
+ * Wraps the services of the server `serverId` so that their traffic passes through `network`. `onClient` is
+ * called for every message from a client.
+ */
 export function intercept(
   network: Network,
   serverId: string,

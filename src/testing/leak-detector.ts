@@ -1,13 +1,14 @@
 /**
- * Tells of a cluster that was not closed. Runners end in three ways: they exit, they are ended by a signal, or they wait for ever for
- * the cluster's ports, which shows only in that nobody uses it.
+ * Warns about a test cluster that was not closed. A test runner with an open cluster either exits, is
+ * terminated by a signal, or hangs because the cluster's ports are still open. The hang can be detected only
+ * by noticing that the cluster is no longer used.
  */
 import { writeSync } from 'node:fs';
 import { runInThisContext } from 'node:vm';
 
 const UNUSED_MS = 5_000;
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
-/** Jest gives tests a copy, which hears nothing. */
+/** The real `process` object. Jest gives tests a copy that receives no signals or `exit` events. */
 const realProcess: NodeJS.Process = runInThisContext('process');
 const open = new Set<LeakDetector>();
 
@@ -16,7 +17,8 @@ function abandonAll(): void {
 }
 
 function onSignal(signal: NodeJS.Signals): void {
-  // Whoever else listens decides whether the process ends. Under Jest, each file of tests has a copy of this module.
+  // If other code also listens for the signal, let it decide whether the process exits. Ringkeep's listeners
+  // are recognized by a marker property, because Jest loads a copy of this module per test file.
   if (realProcess.listeners(signal).some((listener) => !('ofRingkeep' in listener))) return;
   abandonAll();
   realProcess.kill(realProcess.pid, signal);
@@ -38,7 +40,7 @@ export class LeakDetector {
     this.#describe = describe;
     this.#removeFiles = removeFiles;
     this.#timer = setTimeout(() => {
-      // The test waits for a program of its own.
+      // The test is probably waiting for a child process that it started, so the cluster counts as in use.
       if (realProcess.getActiveResourcesInfo().includes('ProcessWrap')) return this.markUsed();
       clearTimeout(this.#timer);
       this.#warn(`is still open, and was not used for ${UNUSED_MS / 1_000} s`);
@@ -55,7 +57,9 @@ export class LeakDetector {
     if (open.delete(this) && open.size === 0) setListeners('off');
   }
 
-  /** The process ends. */
+  /**
+   * Removes the files of the unclosed cluster and prints a warning. Called when the process is about to exit.
+   */
   abandon(): void {
     this.markClosed();
     this.#removeFiles();
@@ -69,7 +73,7 @@ export class LeakDetector {
         `ringkeep/testing: a cluster ${problem}; is \`await cluster.close()\` missing?\n${this.#describe()}\n`,
       );
     } catch {
-      // Nobody reads it any more.
+      // Ignore the error: standard error no longer has a reader.
     }
   }
 }

@@ -1,10 +1,16 @@
-/** Takes the receipts of writes away on their last hop. The client is told at once what it would conclude when its time is over. */
+/**
+ * Implements `loseNextReply` by dropping a write's receipt on its last hop to the client. Instead of making
+ * the client wait for its deadline, the server immediately sends the error that the timeout would produce.
+ */
 import { bytesEqual } from '../common/bytes.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { REQUEST_TIMEOUT_MS_MAX } from '../common/limits.ts';
 import { type KeyValueHandler, type Reply, type Request, toFailure } from '../wire/protocol/index.ts';
 
-/** Not what a lease sends by itself, at any time: a touch of a version. */
+/**
+ * Returns true for write requests, except lease renewals (a `touch` conditional on a version), which a lease
+ * can send in the background at any time.
+ */
 function isWrite({ sequence, operation, condition }: Request): boolean {
   return sequence > 0 && !(operation === 'touch' && (condition?.version ?? 0) > 0);
 }
@@ -15,15 +21,18 @@ function rejectCoalesced({ id }: Request): Reply {
 }
 
 export class LostReplies {
-  /** The losses to come. */
+  /** The `loseNextReply` calls that have not yet matched a write. A null `key` matches any write. */
   pendingLosses: { readonly key: Uint8Array | null; readonly retried: boolean }[] = [];
 
-  /** Returns the sessions of a server, with losses for those of clients. */
+  /**
+   * Wraps a server's key-value handler so that replies to clients can be dropped. Streams from routers are
+   * left unchanged.
+   */
   wrap(handler: KeyValueHandler): KeyValueHandler {
     return {
       onStream: (peer, connection) => {
         if (peer.hello.role === 'router') return handler.onStream(peer, connection);
-        /** The writes that have come after an order, by id. */
+        /** The unanswered writes that arrived while a reply loss was pending, by request id. */
         const writes = new Map<number, Request>();
         const sink = handler.onStream(peer, {
           get bufferedBytes() {
@@ -38,7 +47,8 @@ export class LostReplies {
         return {
           onRequests: (requests) => {
             if (this.pendingLosses.length === 0) return sink.onRequests(requests);
-            // One call is to lose its reply: refused runs come again as single writes.
+            // Only one call should lose its reply, so reject coalesced requests. The client then resends
+            // their calls as individual writes.
             connection.reply(requests.filter(({ batch }) => batch?.run).map(rejectCoalesced));
             const others = requests.filter(({ batch }) => !batch?.run);
             for (const write of others.filter(isWrite)) writes.set(write.id, write);

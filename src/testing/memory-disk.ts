@@ -1,8 +1,8 @@
-/** A node's disk without files. It keeps the contract of `Disk`; it never fails or loses power, so a sync has nothing to do. */
+/** Implements a node's `Disk` in memory. This disk never fails or loses power, so syncs are no-ops. */
 import { posix } from 'node:path';
 import { type Disk, DiskError, type DiskFile } from '../common/disk/disk.ts';
 
-/** The bytes behind its size are zero. */
+/** A growable file in memory. The bytes of its buffer beyond the file size are always zero. */
 class MemoryFile {
   #bytes = new Uint8Array(0);
   #size = 0;
@@ -21,7 +21,10 @@ class MemoryFile {
     return this.#bytes.slice(offset, Math.min(offset + length, this.#size));
   }
 
-  /** A closed handle changes nothing, and calls nobody back: the file may be a restarted node's by then. */
+  /**
+   * Opens a handle to the file. Once closed, the handle changes nothing and invokes no callbacks, because a
+   * restarted node may be using the file by then.
+   */
   open(): DiskFile {
     let isOpen = true;
     return {
@@ -58,10 +61,10 @@ class MemoryFile {
   }
 }
 
-/** Its contents outlive the node that has written them. */
+/** An in-memory disk. Its contents survive a restart of the node that wrote them. */
 export class MemoryDisk implements Disk {
   readonly #files = new Map<string, MemoryFile>();
-  /** Without the root. */
+  /** The paths of all directories except the root. */
   readonly #directories = new Set<string>();
 
   openSync(path: string, create: boolean): DiskFile {

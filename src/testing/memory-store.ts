@@ -1,4 +1,7 @@
-/** A node's store without files. It keeps the contract of `Store`; what was not synced is gone when it is opened again, as in LevelDB's. */
+/**
+ * Implements a node's `Store` in memory. As with the LevelDB store, writes that were not synced are lost when
+ * the store is reopened.
+ */
 import { createRequire } from 'node:module';
 import { toLatin1 } from '../common/bytes.ts';
 import type { Callback } from '../common/disk/disk.ts';
@@ -17,12 +20,14 @@ import {
   type StoreWrite,
 } from '../node/store/index.ts';
 
-// Loaders do not agree on what its default export is.
+// Load sorted-btree with `require`, because module loaders disagree about its default export.
 const { default: BTree, simpleComparator }: typeof import('sorted-btree') = createRequire(import.meta.url)(
   'sorted-btree',
 );
 
-/** By key, as latin1. A clone shares what is unchanged. */
+/**
+ * Rows sorted by key, with keys as latin1 strings. Clones are cheap because they share unchanged tree nodes.
+ */
 type Rows = InstanceType<typeof BTree<string, StoreRow>>;
 
 function pageOf(all: Rows, range: PageRange): Page {
@@ -43,13 +48,16 @@ export class MemoryStore implements NodeStore {
   readonly checked = { tables: 0, ms: 0, mended: [], lost: [], repair: null };
   readonly #clearing = new Set<RowRange>();
   readonly #sorted: Rows;
-  /** Put in order only when that is needed, which at a follower is seldom. */
+  /**
+   * Writes that are not yet merged into `#sorted`. They are merged only when sorted order is needed, which is
+   * rare on a follower.
+   */
   readonly #recent = new Map<string, StoreWrite>();
   #synced: Rows;
   readonly #batches = new BatchTimes();
   #isOpen = true;
 
-  /** Empty, or with what an earlier one has synced. */
+  /** Creates an empty store or, if `previous` is given, a store with the rows that `previous` had synced. */
   constructor(previous?: MemoryStore) {
     this.#synced =
       previous === undefined ? new BTree<string, StoreRow>(undefined, simpleComparator) : previous.#synced;
@@ -114,7 +122,7 @@ export class MemoryStore implements NodeStore {
     });
   }
 
-  /** Without a sync: the next start replays the WAL. */
+  /** Closes the store without syncing it. The node's next start recovers the unsynced writes from the WAL. */
   close(done: Callback): void {
     this.#complete(done, () => {
       this.#isOpen = false;
@@ -133,7 +141,7 @@ export class MemoryStore implements NodeStore {
     return bytes;
   }
 
-  /** Nothing is ever lost. */
+  /** Does nothing, because an in-memory store never loses key ranges to damage. */
   async forgetLost(): Promise<void> {}
 
   stats(): LevelStoreStats {

@@ -1,11 +1,11 @@
 /**
- * What stands between the members of a cluster and their clients: splits, pauses and delays, for whole messages. Like TCP, it loses
- * nothing: what cannot pass waits.
- * INVARIANT: what one party sends to another keeps its order.
+ * Simulates the network between a test cluster's servers and clients. It applies splits, pauses and delays to
+ * whole messages. Like TCP, it loses no messages: those that cannot be delivered yet are queued.
+ * INVARIANT: Messages from one party to another are delivered in the order in which they were sent.
  */
 
 export const ROUTER = 'router';
-/** All clients are one party. */
+/** The party name shared by all clients. The simulated network does not distinguish between them. */
 export const CLIENT = 'client';
 
 interface Route {
@@ -16,7 +16,7 @@ interface Route {
 }
 
 export class Network {
-  /** Those on which something waits. */
+  /** The routes that have queued messages, keyed by sender and receiver. */
   readonly #routes = new Map<string, Route>();
   readonly #paused = new Set<string>();
   readonly #delays = new Map<string, number>();
@@ -31,7 +31,10 @@ export class Network {
     return !this.isPaused(one) && !this.isPaused(other) && (a === undefined || b === undefined || a === b);
   }
 
-  /** Delivers within the call while nothing is in the way. */
+  /**
+   * Sends a message by calling `deliver`. The call is synchronous unless a fault or an earlier queued message
+   * holds the message back.
+   */
   send(from: string, to: string, deliver: () => void): void {
     const name = `${from} ${to}`;
     const existing = this.#routes.get(name);
@@ -49,7 +52,9 @@ export class Network {
     this.#pumpAll();
   }
 
-  /** `groups`: the number of each party's. */
+  /**
+   * Splits the network. `groups` maps each party to its group number; unlisted parties can reach every group.
+   */
   split(groups: ReadonlyMap<string, number>): void {
     this.#groups = groups;
     this.#pumpAll();
@@ -60,7 +65,7 @@ export class Network {
     this.#pumpAll();
   }
 
-  /** Pauses go on. */
+  /** Removes all delays and ends the split. Paused parties stay paused. */
   heal(): void {
     this.#delays.clear();
     this.split(new Map());

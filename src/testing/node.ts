@@ -1,4 +1,7 @@
-/** One node of a cluster inside a test, through all its lives. */
+/**
+ * Implements `TestNode`: one node of a test cluster, which keeps its id and its data across kills and
+ * restarts.
+ */
 import { join } from 'node:path';
 import { RingkeepError } from '../common/errors.ts';
 import type { Log } from '../common/log.ts';
@@ -15,7 +18,10 @@ import type { TestClock } from './test-clock.ts';
 export const ANY_PORT = '127.0.0.1:0';
 
 const MIB = 1024 * 1024;
-/** No reserve is written for a full disk, which would take longer than all the rest of a start; and the log is short. */
+/**
+ * Storage sizes for test nodes. The WAL is kept small. It has no reserve for a full disk, because writing the
+ * reserve would take longer than the rest of the node's startup.
+ */
 const SIZES = {
   walReserveBytes: 0,
   diskReserveBytes: 16 * MIB,
@@ -24,16 +30,16 @@ const SIZES = {
   walRetentionBytes: 32 * MIB,
 };
 
-/** What a node has from its cluster. */
+/** The settings and services that a test cluster provides to each of its nodes. */
 export interface NodeContext {
   readonly router: string;
-  /** Null: in memory. */
+  /** The cluster's temporary directory. Null if the cluster uses `memory` storage. */
   readonly directory: string | null;
   readonly common: { readonly log: Log; readonly httpListen?: string };
   readonly clock: TestClock;
   readonly network: Network;
   intercept(id: string, services: Services): Services;
-  /** Carries out an order of the test, behind the earlier ones. */
+  /** Runs a command of the test after all previously queued commands have finished. */
   enqueue(step: () => unknown): Promise<void>;
   settle(): Promise<void>;
   failed(id: string, error: Error): void;
@@ -80,7 +86,7 @@ export class LocalNode implements TestNode {
     };
   }
 
-  /** While it runs. */
+  /** The node's core runner. Undefined while the node is stopped. */
   get runner(): NodeInternals['runner'] | undefined {
     return this.#internals?.runner;
   }
@@ -109,7 +115,7 @@ export class LocalNode implements TestNode {
     return this.#recover(() => this.#setDiskFull(false));
   }
 
-  /** At the address that it had, unless somebody has taken that since. */
+  /** Starts the node on its previous address, or on any free port if that address is now in use. */
   async start(): Promise<void> {
     const { id } = this;
     const { common, router, clock, failed } = this.#context;

@@ -1,4 +1,4 @@
-/** Checks what a test asks for, and fills in the defaults. */
+/** Validates the options and arguments that a test passes to its cluster, and fills in the defaults. */
 import { randomInt } from 'node:crypto';
 import { inspect } from 'node:util';
 import { checkOptionNames } from '../client/calls/index.ts';
@@ -9,9 +9,15 @@ import type { ClusterOptions } from './api.ts';
 
 export type Settings = { readonly [Name in keyof ClusterOptions]-?: NonNullable<ClusterOptions[Name]> };
 
-/** Each has a connection to each other one, and all share one thread. */
+/**
+ * The maximum number of nodes. It is low because every node connects to every other node, and all share one
+ * thread.
+ */
 export const NODES_MAX = 16;
-/** Enough for keys to be spread; each costs every start and every `clear`. */
+/**
+ * The smallest default partition count. It is enough to spread keys, and low because every partition slows
+ * down the cluster's start and every `clear`.
+ */
 const PARTITIONS_MIN = 3;
 const NAMES = new Set<keyof Settings>([
   'nodes',
@@ -30,13 +36,13 @@ export function throwInvalid(text: string): never {
   throw new RingkeepError('INVALID_ARGUMENT', text);
 }
 
-/** Returns a whole number within bounds, or refuses it. */
+/** Returns `value` if it is an integer from `min` to `max`. Otherwise throws INVALID_ARGUMENT. */
 export function checkInteger(name: string, value: number, min: number, max: number): number {
   if (Number.isInteger(value) && value >= min && value <= max) return value;
   return throwInvalid(`${name} must be a whole number from ${min} to ${max}, not ${inspect(value)}`);
 }
 
-/** Returns a span of time, or refuses it. */
+/** Returns `ms` rounded up if it is a number from 0 to `max`. Otherwise throws INVALID_ARGUMENT. */
 export function checkDurationMs(call: string, ms: number, max: number): number {
   if (typeof ms === 'number' && ms >= 0 && ms <= max) return Math.ceil(ms);
   return throwInvalid(`${call} takes milliseconds from 0 to ${max}, not ${inspect(ms)}`);
@@ -48,7 +54,11 @@ function checkOneOf<const T>(name: string, value: T, allowed: readonly T[]): T {
     : throwInvalid(`${name} must be one of ${allowed.join(', ')}, not ${inspect(value)}`);
 }
 
-/** @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Validates the options of `startCluster` and returns them with the defaults filled in.
+ *
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export function checkOptions(options: ClusterOptions): Settings {
   checkOptionNames('startCluster', options, NAMES);
   const nodes = checkInteger('nodes', options.nodes ?? 1, 1, NODES_MAX);

@@ -1,6 +1,7 @@
 /**
- * Looks into a partition at its leader, and empties it there: by deletions in its log, which followers, watches and later leaders
- * take like any other. Everything is asked again and again until it is done, since a leadership may end at any time.
+ * Inspects and empties a partition directly on its leader. Keys are deleted through ordinary log entries, so
+ * followers, watches and later leaders process the deletions like any others. Progress is polled instead of
+ * awaited, because the leader can lose its leadership at any time.
  */
 import { randomBytes } from 'node:crypto';
 import { keyAfter, NO_BYTES } from '../common/bytes.ts';
@@ -20,7 +21,7 @@ import type { ServingPartition } from './cluster-monitor.ts';
 
 const PAGE = { rowsMax: BATCH_OPERATIONS_MAX, bytesMax: 4 * MESSAGE_BYTES_TARGET };
 
-/** Reads a page of the decided state. */
+/** Reads a page of rows from the decided state of the partition's leader. */
 function readPage({ runner, leadership }: ServingPartition, range: PageRange): Promise<Page> {
   return new Promise((resolve, reject) => {
     runner.run(() =>
@@ -40,7 +41,7 @@ function isDecided({ leadership: { replica } }: ServingPartition, index: number)
   return replica.machine.decidedIndex >= index;
 }
 
-/** Whether values are left whose time had come at `time`. */
+/** Returns true if the partition still stores values that expire at or before `time`. */
 export async function hasExpiredValues(serving: ServingPartition, time: number): Promise<boolean> {
   const { partition, generation } = serving.leadership.replica.machine;
   const bound = (at: number) => storeKey(partition, generation, TABLE_EXPIRIES, expiryRow(at, NO_BYTES));
@@ -51,14 +52,19 @@ export class PartitionEraser {
   readonly #client = randomBytes(CLIENT_ID_BYTES).toString('latin1');
   #sequence = 0;
 
-  /** Empties a partition that has no salted keys. Yields what it waits for; it must not go on once the leadership has ended. */
+  /**
+   * Deletes all keys of a partition, which must have no salted keys. Whenever it has to wait, the generator
+   * yields the reason. The caller must not resume it after the leadership has ended.
+   */
   async *empty(serving: ServingPartition): AsyncGenerator<string, void> {
     const { log, machine, partition } = serving.leadership.replica;
-    // Writes at `leader` are acknowledged before they are decided.
+    // Wait for the whole log first: writes at the ack level `leader` are acknowledged before they are
+    // decided.
     let last = log.lastIndex;
     while (!isDecided(serving, last)) yield 'earlier writes are not committed';
     const range = storeRange(partition, machine.generation, TABLE_VALUES);
-    // Sub-counters come last, and stay: closed ones keep late orders out.
+    // Stop before the sub-counters, which sort last. They are kept because a closed sub-counter rejects
+    // delayed requests.
     const to = storeKey(partition, machine.generation, TABLE_VALUES, SUB_COUNTER_PREFIX);
     for (let from: Uint8Array | null = range.from; from !== null; ) {
       const { rows, more }: Page = await readPage(serving, { ...PAGE, from, to });
@@ -70,7 +76,8 @@ export class PartitionEraser {
       from = more ? keyAfter(rows.at(-1)!.key) : null;
     }
     while (serving.leadership.minVoterMatch() < last) yield 'a follower is behind';
-    // Followers answer stale reads, and hear of a commit with the next entry.
+    // Followers serve stale reads and learn of a commit only with the next entry, so append one more entry to
+    // make the deletions visible there.
     this.#append(serving, { kind: 'tick' });
   }
 

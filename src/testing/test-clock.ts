@@ -1,4 +1,7 @@
-/** The time of one cluster and of its clients' leases: real time, plus what a test has let pass. */
+/**
+ * Provides the clock of one test cluster and of its clients' leases: real time plus the offset that the test
+ * has added with `advance`.
+ */
 import { type LeaseClock, processLeaseClock, testClocks } from '../client/features/index.ts';
 
 interface Timer {
@@ -8,13 +11,13 @@ interface Timer {
 
 export class TestClock implements LeaseClock {
   leaps = 0;
-  /** What timers have begun and not ended: renewals. */
+  /** The number of timer callbacks, such as lease renewals, that have started but not finished. */
   runningCallbacks = 0;
   #offsetMs = 0;
-  /** With what cancels the real timer of each. */
+  /** The pending timers, each mapped to the function that cancels its underlying real timer. */
   readonly #timers = new Map<Timer, () => void>();
 
-  /** Ms since 1970. */
+  /** Returns the cluster's wall-clock time in milliseconds since the Unix epoch. */
   readonly wall = (): number => Date.now() + this.#offsetMs;
 
   now(): number {
@@ -27,19 +30,19 @@ export class TestClock implements LeaseClock {
     return () => this.#cancel(timer);
   }
 
-  /** Clients of this address go by it from now on. */
+  /** Makes clients in this process that connect to `address` use this clock for their leases. */
   register(address: string): void {
     testClocks().set(address, this).set(address.replace('127.0.0.1', 'localhost'), this);
   }
 
-  /** Moves on, and runs what is due then. */
+  /** Moves the clock forward by `ms` and runs the timers that are then due. */
   advance(ms: number): void {
     this.#offsetMs += ms;
     this.leaps++;
     this.#runUntil(this.now());
   }
 
-  /** Leases that are still held are lost. */
+  /** Fires all pending timers, so that clients lose every lease that they still hold. */
   endLeases(): void {
     this.#runUntil(Number.POSITIVE_INFINITY);
   }
@@ -49,7 +52,10 @@ export class TestClock implements LeaseClock {
     this.endLeases();
   }
 
-  /** The latest first: a lease that has ended is not renewed. */
+  /**
+   * Runs the timers that are due at `time` and reschedules the rest. The latest timer runs first, so that a
+   * lease's expiry fires before its renewal and an expired lease is not renewed.
+   */
   #runUntil(time: number): void {
     for (const timer of [...this.#timers.keys()].sort((a, b) => b.at - a.at)) {
       if (!this.#cancel(timer)) continue;

@@ -1,4 +1,4 @@
-/** Questions about the cluster itself, beside its data, and the copies of hot keys. */
+/** Implements `db.admin`, which reports hot-key statistics and salts or unsalts hot keys and counters. */
 
 import { RingkeepError } from '../../common/errors.ts';
 import { CONNECT_TIMEOUT_MS, HOT_REPORTED_MAX, SALT_COPIES_MAX } from '../../common/limits.ts';
@@ -28,16 +28,19 @@ import {
 } from '../calls/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
 
-/** Limits the optional lookup of node names, ms. It opens a connection of its own, and gets as long as any other. */
+/**
+ * The timeout of the optional lookup of leader node names, in ms. The lookup opens its own connection, so it
+ * gets the usual connect timeout.
+ */
 const LEADER_LOOKUP_TIMEOUT_MS = CONNECT_TIMEOUT_MS;
 const UNSALT_NAMES: ReadonlySet<string> = new Set(['keyspace', 'timeoutMs']);
 const SALT_NAMES: ReadonlySet<string> = new Set([...UNSALT_NAMES, 'copies']);
 const SALT_COUNTER_NAMES: ReadonlySet<string> = new Set([...SALT_NAMES, 'delta']);
 
-/** The part of the wire that it needs. */
+/** The connector methods that `ClientAdmin` needs. */
 export type AdminTransport = Pick<Connector, 'hot' | 'adminStatus'>;
 
-/** What `ClientAdmin` has from its client. */
+/** The dependencies that the client passes to `ClientAdmin`. */
 export interface AdminContext {
   readonly transport: AdminTransport;
   readonly runner: Pick<OperationRunner, 'submit'>;
@@ -45,46 +48,53 @@ export interface AdminContext {
   readonly requestTimeoutMs: number;
 }
 
-/** How much to tell. */
+/** Options of `admin.hot`. */
 export interface HotOptions {
-  /** Keys and partitions, 1 to 1000; default: 10. */
+  /** The maximum number of keys, and of partitions, to report: 1 to 1000. Defaults to 10. */
   readonly limit?: number;
-  /** Time for each endpoint that is asked, in ms; default: `requestTimeoutMs` of the client. */
+  /** The timeout for each endpoint that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number;
 }
 
-/** Which key is not hot any more. */
+/** Options of `admin.unsalt`. */
 export interface UnsaltOptions {
-  /** Default: the default keyspace. */
+  /** The keyspace that contains the key. If omitted, the default keyspace is used. */
   readonly keyspace?: string;
-  /** Time of this call with all its retries, in ms; default: `requestTimeoutMs` of the client. */
+  /** The timeout of this call, including all retries, in ms. Defaults to the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number;
 }
 
-/** Which key gets how many copies. */
+/** Options of `admin.salt`. */
 export interface SaltOptions extends UnsaltOptions {
-  /** 1 to 8; there is one per node at most, beside the node that leads the key's own partition. */
+  /**
+   * The number of key copies or sub-counters, from 1 to 8. Each node gets at most one, and the node that
+   * leads the key's home partition gets none.
+   */
   readonly copies: number;
 }
 
-/** Which counter gets how many sub-counters. */
+/** Options of `admin.saltCounter`. */
 export interface SaltCounterOptions extends SaltOptions {
-  /** What each increment adds, not 0; default: 1. `mixed`: anything; then no read of the counter at `linearizable` or `quorum` is answered. */
+  /**
+   * The amount that every increment adds. Must not be 0; defaults to 1. `mixed` allows any amount, but the
+   * counter then cannot be read at level `linearizable` or `quorum`.
+   */
   readonly delta?: number | bigint | 'mixed';
 }
 
-/** Where a key can be read, or incremented. */
+/** The partitions and nodes at which a salted key can be read, or a salted counter incremented. */
 export interface SaltedKey {
-  /** The key's own, its home. */
+  /** The key's home partition. */
   readonly partition: number;
   /**
-   * Fewer than asked for, where there are no more nodes. `partition`: whose leader has the copy, or the sub-counter; `node`: that
-   * leader; null: it is not known just now.
+   * The key copies or sub-counters. There are fewer than requested if the cluster has too few nodes.
+   * `partition` is the partition whose leader holds the copy or sub-counter. `node` is that leader, or null
+   * if it is currently unknown.
    */
   readonly copies: readonly { readonly partition: number; readonly node: string | null }[];
 }
 
-/** Administration of a cluster; a client has one as `admin`. */
+/** Administrative operations on a cluster, available as the client's `admin` property. */
 export class ClientAdmin {
   readonly #context: AdminContext;
 
@@ -94,11 +104,13 @@ export class ClientAdmin {
   }
 
   /**
-   * Resolves with the keys, partitions and nodes that are asked for most, in operations per second of about the last half minute. Counting is
-   * always on and bounded: keys are counted at each node that carries their operations out, and the 1,024 with the most are kept. Asks the
-   * endpoints in their order until a router answers, for all nodes; where all are nodes, for these alone.
+   * Resolves with the busiest keys, partitions and nodes, in operations per second over about the last 30
+   * seconds. Counting is always on and uses bounded memory: each node counts the keys whose operations it
+   * executes and keeps the 1,024 busiest. The endpoints are queried in order until a router replies, which
+   * reports for all nodes. If all endpoints are nodes, the result covers only those nodes.
    *
-   * Rejects with RingkeepError: UNAVAILABLE, DEADLINE_EXCEEDED, INVALID_ARGUMENT, VERSION_MISMATCH for a cluster of an earlier version.
+   * Rejects with RingkeepError: UNAVAILABLE, DEADLINE_EXCEEDED, INVALID_ARGUMENT, or VERSION_MISMATCH if the
+   * cluster's version is too old.
    *
    * @example
    * const { keys } = await db.admin.hot({ limit: 3 });
@@ -131,12 +143,15 @@ export class ClientAdmin {
   }
 
   /**
-   * Spreads the reads of a hot key over copies in the memory of other nodes, until `unsalt`; linearizable gets stay linearizable, and a write
-   * waits until each copy is gone for its time (docs/HOT-KEYS.md). Resolves once the copies are decided on; they answer a moment later. May be
-   * repeated, with another number too. Goes to the key's home like a write, with its retries.
+   * Spreads the reads of a hot key over in-memory copies on other nodes, until `unsalt` is called.
+   * Linearizable gets remain linearizable, because a write waits until every copy has been invalidated
+   * (docs/HOT-KEYS.md). Resolves once the placement of the copies is decided; they start serving reads
+   * shortly afterwards. The call can be repeated, also with a different number of copies. It is sent to the
+   * key's home partition and retried like a write.
    *
-   * Rejects with RingkeepError: INVALID_ARGUMENT, also from a cluster of an earlier version; UNAVAILABLE, also while no other node could have a
-   * copy, or for too many salted keys in a partition; CANCELLED for one whose copies are ordered otherwise meanwhile; DEADLINE_EXCEEDED.
+   * Rejects with RingkeepError: INVALID_ARGUMENT, also if the cluster's version is too old; UNAVAILABLE, also
+   * if no other node can hold a copy or the partition has too many salted keys; CANCELLED if a concurrent
+   * request changes the key's copies; or DEADLINE_EXCEEDED.
    *
    * @example
    * const { copies } = await db.admin.salt('front-page', { copies: 2 });
@@ -150,9 +165,13 @@ export class ClientAdmin {
   }
 
   /**
-   * Spreads the increments of a counter over sub-counters in other partitions, until `unsalt`; it begins at 0 if there is none. `db.add` then
-   * goes to any of them, `db.get` tells the sum, and everything else is refused with COUNTER_SALTED. If all increments add the same, `delta`,
-   * reads stay linearizable. Otherwise as `salt`; rejects also with NOT_A_COUNTER, and INVALID_ARGUMENT for a counter with a time to live.
+   * Spreads the increments of a counter over sub-counters in other partitions, until `unsalt` is called. A
+   * missing counter is created with the value 0. `db.add` then writes to any of the sub-counters, `db.get`
+   * returns their sum, and all other operations are refused with COUNTER_SALTED. Reads remain linearizable if
+   * every increment adds the same `delta`.
+   *
+   * Otherwise behaves like `salt`. Also rejects with NOT_A_COUNTER, and with INVALID_ARGUMENT for a counter
+   * that has a time to live.
    *
    * @example
    * await db.admin.saltCounter('visits', { copies: 2 });
@@ -169,7 +188,8 @@ export class ClientAdmin {
   }
 
   /**
-   * Makes a key one like any other again. Resolves once none of its copies can answer any more; for a key that has none, too. Rejects as `salt`.
+   * Turns a salted key back into an ordinary key. Resolves once none of its copies can serve requests any
+   * more, and also succeeds for a key that is not salted. Rejects with the same errors as `salt`.
    *
    * @example
    * await db.admin.unsalt('front-page');
@@ -197,7 +217,10 @@ export class ClientAdmin {
     };
   }
 
-  /** Who leads which partition, as the first endpoint that answers says; null: none does. */
+  /**
+   * Fetches the leader node of each partition from the first endpoint that responds. Resolves with null if no
+   * endpoint responds.
+   */
   async #fetchLeaders(timeoutMs: number): Promise<ReadonlyMap<number, string> | null> {
     for (const endpoint of this.#context.endpoints) {
       try {
@@ -215,7 +238,9 @@ export class ClientAdmin {
   }
 }
 
-/** Reads where a hot key is, and where it has copies. */
+/**
+ * Parses the reply to a salt request into the key's home partition and the partitions that hold its copies.
+ */
 function asSalts(
   reply: Reply,
   operation: AnsweredOperation,

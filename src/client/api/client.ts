@@ -1,6 +1,6 @@
 /**
- * The client that `connect` returns: the default keyspace, named keyspaces, events and the ways to end. It
- * puts the runner and the features together and holds no protocol of its own.
+ * Defines the client that `connect` returns, with its default keyspace, named keyspaces, events and shutdown
+ * methods. The client wires the operation runner to the features and contains no protocol logic itself.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -30,11 +30,12 @@ import { type ConnectOptions, checkCodec, type ResolvedOptions, resolveOptions }
 import { DefaultKeyspace } from './default-keyspace.ts';
 import { type CachedContext, Keyspace, type KeyspaceOptions } from './keyspace.ts';
 
-/** Names of the options of a keyspace. */
+/** The option names that `keyspace()` accepts. */
 const KEYSPACE_NAMES: ReadonlySet<string> = new Set(['codec', 'ack', 'cache']);
 
 /**
- * A client of one cluster, with all calls of a {@link Keyspace} for the default one. Safe to share by everything in a process; it connects when it is first used.
+ * A client of one cluster. It offers all methods of a {@link Keyspace} for the default keyspace. One client
+ * can safely be shared by a whole process. It connects on first use.
  *
  * @example
  * const db = connect('ringkeep://127.0.0.1:7400');
@@ -49,9 +50,9 @@ export class RingkeepClient extends DefaultKeyspace {
   readonly #reporter: ClientReporter;
   readonly #closeController: AbortController;
   readonly #caches = new Map<string, NearCache>();
-  /** Questions about the cluster itself. */
+  /** Administrative operations: hot-key statistics and salting. */
   readonly admin: ClientAdmin;
-  /** What all calls that name no session have seen. */
+  /** The session used by all calls that do not pass a `session` option. */
   readonly defaultSession: Session;
 
   /** @internal Use `connect`. */
@@ -95,7 +96,8 @@ export class RingkeepClient extends DefaultKeyspace {
   }
 
   /**
-   * Returns a named keyspace; its `name` has 1 to 64 bytes of UTF-8. Cheap; needs no declaration.
+   * Returns a named keyspace. The `name` must be 1 to 64 bytes of UTF-8. The call is cheap, and keyspaces do
+   * not need to be created in advance.
    *
    * @throws RingkeepError INVALID_ARGUMENT for a bad name or option
    * @example
@@ -108,7 +110,8 @@ export class RingkeepClient extends DefaultKeyspace {
     const context = { ...this.context, name, codec, ack: checkAck(options.ack, this.context.ack) };
     if (options.cache === undefined) return new Keyspace<T>(context);
     const settings = resolveCacheOptions(options.cache);
-    // Whoever asks for the same keyspace in each call shares what is kept of it.
+    // Keyspace objects with the same name and cache settings share one cache, so caching also works for
+    // callers that call `keyspace()` for every operation.
     const key = JSON.stringify([name, settings]);
     const cache = this.#caches.get(key) ?? new NearCache(context, settings);
     this.#caches.set(key, cache);
@@ -116,14 +119,15 @@ export class RingkeepClient extends DefaultKeyspace {
   }
 
   /**
-   * Returns a session of its own, that has seen nothing yet, or what the `token` of another one says, perhaps of another
-   * process. With `session` among the options of its calls, reads at `session` show all that it has written and read.
+   * Creates a separate session. It starts empty, or continues from the `token` of another session, which may
+   * come from another process. Pass it in the `session` option of calls: reads at level `session` then
+   * reflect everything that the session has written and read.
    *
-   * @throws RingkeepError INVALID_ARGUMENT for what is no token
+   * @throws RingkeepError INVALID_ARGUMENT for an invalid token
    * @example
    * const session = db.session();
    * await db.put('cart:1', ['tea'], { session });
-   * // Where the token is passed on to, what was written is seen.
+   * // Any process that receives the token sees the write.
    * const elsewhere = db.session(session.token);
    * const cart = await db.get('cart:1', { read: 'session', session: elsewhere });
    */
@@ -132,7 +136,8 @@ export class RingkeepClient extends DefaultKeyspace {
   }
 
   /**
-   * Reads the pages of one partition in key order, each linearizable, all of them together no snapshot.
+   * Reads the pages of one partition in key order. Each page is linearizable, but together they do not form a
+   * snapshot.
    *
    * @internal For `ringkeep export`.
    */
@@ -150,15 +155,16 @@ export class RingkeepClient extends DefaultKeyspace {
     return this.#runner.cluster.partitions;
   }
 
-  /** @internal Whether a write has not ended yet. */
+  /** @internal True while at least one write is pending. */
   get isWriting(): boolean {
     return this.#runner.open.some(({ isWrite }) => isWrite);
   }
 
   /**
-   * Resolves once the cluster is connected. Not needed before other calls. Rejects with RingkeepError
-   * UNAVAILABLE, VERSION_MISMATCH, WRONG_CLUSTER, TLS_FAILED or UNAUTHENTICATED, at the latest after `timeoutMs` of its `options`, by default `requestTimeoutMs`
-   * of the client.
+   * Resolves once the client is connected to the cluster. Other calls connect automatically, so this call is
+   * optional. Rejects with RingkeepError UNAVAILABLE, VERSION_MISMATCH, WRONG_CLUSTER, TLS_FAILED or
+   * UNAUTHENTICATED. Waits at most for `timeoutMs` in `options`, which defaults to the client's
+   * `requestTimeoutMs`.
    *
    * @example
    * await db.ready({ timeoutMs: 2_000 });
@@ -168,7 +174,7 @@ export class RingkeepClient extends DefaultKeyspace {
   }
 
   /**
-   * Calls the `listener` at every such `event`; {@link ClientEvents} has them with their arguments.
+   * Registers a `listener` for an `event`. {@link ClientEvents} lists the events and their arguments.
    *
    * @example
    * db.on('disconnect', ({ address, error }) => console.warn(address, error.code));
@@ -179,35 +185,41 @@ export class RingkeepClient extends DefaultKeyspace {
     return this;
   }
 
-  /** Takes a `listener` of an `event` away that `on` has added. */
+  /** Removes a `listener` that `on` registered for an `event`. */
   off<E extends keyof ClientEvents>(event: E, listener: (...values: ClientEvents[E]) => void): this {
     const { emitter } = this.#reporter;
     emitter.off<keyof ClientEvents>(event, listener as (...values: ClientEvents[keyof ClientEvents]) => void);
     return this;
   }
 
-  /** Takes no new operations, ends watches, waits for the open operations to end, then ends all connections. Never rejects. */
+  /**
+   * Closes the client gracefully: refuses new operations, ends watches, waits for pending operations to
+   * finish, then closes all connections. Never rejects.
+   */
   close(): Promise<void> {
     this.#closeController.abort();
     return this.#runner.close();
   }
 
   /**
-   * Ends everything at once; open operations reject with CLOSED, writes that were sent with outcome
-   * `unknown`.
+   * Closes the client immediately. Pending operations reject with CLOSED; the outcome is `unknown` for writes
+   * that were already sent.
    */
   destroy(): void {
     this.#closeController.abort();
     this.#runner.destroy();
   }
 
-  /** As `close`, for `await using`. */
+  /** Calls `close`, to support `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 }
 
-/** Creates a client over the network. @throws RingkeepError INVALID_ARGUMENT for bad options */
+/**
+ * Creates a client that connects over gRPC.
+ * @throws RingkeepError INVALID_ARGUMENT for bad options
+ */
 export function connectClient(
   target: string | ConnectOptions,
   options?: Partial<ConnectOptions>,
@@ -218,7 +230,8 @@ export function connectClient(
 }
 
 /**
- * Creates a client over a given transport; what it asks about the cluster itself goes another way.
+ * Creates a client that sends its operations over the given transport. Administrative requests use the
+ * separate `admin` transport.
  *
  * @throws RingkeepError INVALID_ARGUMENT for bad options
  */

@@ -1,4 +1,7 @@
-/** The options of `connect`, checked and with their defaults. Unknown names are refused, so that a misspelt one is no silent default. */
+/**
+ * Validates the options of `connect` and fills in their defaults. Unknown option names are rejected, so that
+ * a misspelled option does not silently fall back to its default.
+ */
 
 import type { HistoryEvent } from '../../common/history.ts';
 import {
@@ -24,48 +27,70 @@ import { type AccessOptions, credentialsOf } from './credentials.ts';
 
 /** Options of `connect`. */
 export interface ConnectOptions extends AccessOptions {
-  /** HOST:PORT of routers, or with mode `direct` of routers or nodes; at least one. */
+  /** One or more HOST:PORT addresses of routers. In mode `direct`, node addresses are also allowed. */
   readonly endpoints: readonly string[];
-  /** `routed` (default): through a router. `direct`: one hop to each partition's leader. */
+  /**
+   * How requests reach the nodes. `routed` (the default) sends them through a router. `direct` sends them
+   * straight to each partition's leader.
+   */
   readonly mode?: 'routed' | 'direct';
-  /** The zone that this process runs in, as `--zone` of routers and nodes names it. Routers there are preferred; with mode `direct`, replicas there. */
+  /**
+   * The zone that this process runs in, matching the `--zone` flag of routers and nodes. The client prefers
+   * routers in this zone or, in mode `direct`, replicas in this zone.
+   */
   readonly zone?: string;
-  /** Whether to use the routers that the cluster tells of, beside the endpoints; default true. */
+  /**
+   * Whether to use routers discovered from the cluster in addition to the configured endpoints. Defaults to
+   * true.
+   */
   readonly discover?: boolean;
-  /** Time of an operation with all its retries, in ms; default 10,000. A wait for its turn does not count while those before it are answered. */
+  /**
+   * The timeout of an operation, including all retries, in ms. Defaults to 10,000. Time spent queued in the
+   * client does not count as long as earlier operations keep getting replies.
+   */
   readonly requestTimeoutMs?: number;
-  /** Time to open one connection, in ms. */
+  /** The timeout for opening one connection, in ms. */
   readonly connectTimeoutMs?: number;
   /** Codec of the default keyspace; default `msgpack`. */
   readonly codec?: CodecName;
-  /** Acknowledgement of writes that do not say; default: what the cluster has for their keyspace, `quorum` unless it was set. */
+  /**
+   * The acknowledgement level of writes that do not specify one. Defaults to the cluster's setting for the
+   * keyspace, which is `quorum` unless configured otherwise.
+   */
   readonly ack?: Ack;
-  /** Numbers of the retry loop. */
+  /** Backoff, retry budget and attempt timeout settings. */
   readonly retry?: Partial<RetryOptions>;
   /**
-   * Bytes of the calls that wait for their turn in a burst: keys, values and 1 KiB for each; default 256 MiB. What is beyond is refused with
-   * OVERLOADED. Not with `operationsMax` or `operationBytesMax`.
+   * The maximum size of the calls that are queued in the client during a burst, in bytes. Each call counts as
+   * its keys and values plus 1 KiB. Defaults to 256 MiB. Calls beyond the limit are rejected with OVERLOADED.
+   * Cannot be combined with `operationsMax` or `operationBytesMax`.
    */
   readonly waitingBytesMax?: number;
-  /** Operations that may be open at once. With this or `operationBytesMax` (then 32,768) nothing waits: what is beyond is refused with OVERLOADED. */
+  /**
+   * The maximum number of pending operations; 32,768 if only `operationBytesMax` is set. Setting either
+   * option disables queueing: calls beyond the limit are rejected with OVERLOADED.
+   */
   readonly operationsMax?: number;
-  /** Their keys and values in bytes; 64 MiB where only `operationsMax` is set. */
+  /**
+   * The maximum total size of the keys and values of pending operations, in bytes; 64 MiB if only
+   * `operationsMax` is set.
+   */
   readonly operationBytesMax?: number;
-  /** Receives connection events; a pino logger fits. */
+  /** A logger for connection events. A pino logger is compatible. */
   readonly logger?: ClientLogger;
-  /** Receives every operation with its answer, for tests. */
+  /** A callback that receives every operation and its result. Intended for tests. */
   readonly recorder?: (event: HistoryEvent) => void;
 }
 
 /** Connection options with every default filled in. */
 export interface ResolvedOptions
   extends Required<Omit<ConnectOptions, 'ack' | 'logger' | 'recorder' | keyof AccessOptions>> {
-  /** Null: plain text. */
+  /** The TLS context and login. Null for plain-text connections. */
   readonly credentials: Credentials | null;
-  /** Null: the cluster's default. */
+  /** The default acknowledgement level of writes. Null means that the cluster's default applies. */
   readonly ack: Ack | null;
   readonly retry: RetryOptions;
-  /** 0: nothing waits. */
+  /** The maximum size of queued calls, in bytes. 0 disables queueing. */
   readonly waitingBytesMax: number;
   readonly logger: ClientLogger | undefined;
   readonly recorder: ((event: HistoryEvent) => void) | undefined;
@@ -140,8 +165,8 @@ function resolveEndpoints(endpoints: unknown): string[] {
 }
 
 /**
- * Checks the arguments of `connect` and fills in the defaults.
- * @throws RingkeepError INVALID_ARGUMENT with the name of what is wrong
+ * Validates the arguments of `connect` and fills in the defaults.
+ * @throws RingkeepError INVALID_ARGUMENT, with a message that names the invalid option
  */
 export function resolveOptions(
   target: string | ConnectOptions,

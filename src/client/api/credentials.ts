@@ -1,6 +1,7 @@
 /**
- * How a client signs in and whom it trusts: from its options, else from its URL, else from the environment.
- * INVARIANT: without TLS nothing of it is sent, and the environment is not looked at.
+ * Resolves a client's login credentials and trusted CA. Options take precedence over the URL, and the URL
+ * over environment variables.
+ * INVARIANT: without TLS, no credentials are sent and the environment variables are not read.
  */
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { readPem } from '../../common/disk/certificate-files.ts';
@@ -8,29 +9,38 @@ import { RingkeepError } from '../../common/errors.ts';
 import { type Credentials, parseUrlAccess, protocolOptions } from '../../wire/dial/index.ts';
 import { checkOptionNames, invalid } from '../calls/index.ts';
 
-/** Whom a client trusts, and what it shows. Certificates and keys are the contents of files in PEM. */
+/**
+ * The TLS settings of a client: the CA that it trusts and the certificate that it presents. Certificates and
+ * keys are given as PEM contents, not as file paths.
+ */
 export interface TlsOptions {
-  /** The cluster's authority, its `ca.crt`. Default: the file in `RINGKEEP_CA`, else the authorities of Node.js. */
+  /**
+   * The cluster's CA certificate (`ca.crt`). Defaults to the file named by `RINGKEEP_CA`, or else to the CAs
+   * that Node.js trusts.
+   */
   readonly ca?: string | Uint8Array;
-  /** A user's certificate, to sign in with. Default: the file in `RINGKEEP_CERT`. */
+  /** A user's client certificate, used to authenticate. Defaults to the file named by `RINGKEEP_CERT`. */
   readonly cert?: string | Uint8Array;
-  /** Its key. Default: the file in `RINGKEEP_KEY`. */
+  /** The private key of `cert`. Defaults to the file named by `RINGKEEP_KEY`. */
   readonly key?: string | Uint8Array;
-  /** The host that the certificates of all servers name; default: the one that is dialed. */
+  /** The host name to verify in every server's certificate. Defaults to the host being connected to. */
   readonly servername?: string;
-  /** The earliest version of TLS; default: `TLSv1.3`. */
+  /** The minimum TLS version. Defaults to `TLSv1.3`. */
   readonly minVersion?: 'TLSv1.2' | 'TLSv1.3';
 }
 
 /** The options of `connect` for a secure cluster. */
 export interface AccessOptions {
-  /** A token of the cluster or of an identity provider, or a function that is asked for one at each new connection. Default: `RINGKEEP_TOKEN`. */
+  /**
+   * A token issued by the cluster or by an identity provider, or a function that is called to get a token for
+   * each new connection. Defaults to `RINGKEEP_TOKEN`.
+   */
   readonly token?: string | (() => string | Promise<string>);
-  /** Who signs in with `password`. Default: `RINGKEEP_USERNAME`. */
+  /** The user to authenticate as, together with `password`. Defaults to `RINGKEEP_USERNAME`. */
   readonly username?: string;
-  /** That of `username`. Default: `RINGKEEP_PASSWORD`. */
+  /** The password of `username`. Defaults to `RINGKEEP_PASSWORD`. */
   readonly password?: string;
-  /** Speaks TLS, as a `ringkeeps://` URL does too. */
+  /** Enables TLS, optionally with custom settings. A `ringkeeps://` URL also enables TLS. */
   readonly tls?: boolean | TlsOptions;
 }
 
@@ -45,7 +55,7 @@ const hasLogin = ({ token, username, password }: LoginOptions): boolean =>
   (token ?? username ?? password) !== undefined;
 
 function bearerHeader(token: unknown): string {
-  // As it was read from a file, with the end of its line.
+  // A token that was read from a file may end with a newline.
   const text = typeof token === 'string' ? token.trim() : '';
   if (!/^[!-~]+$/.test(text)) throw invalid('token must be printable ASCII without spaces');
   return `Bearer ${text}`;
@@ -59,7 +69,7 @@ function authorizationOf({ token, username, password }: LoginOptions): Credentia
       try {
         return bearerHeader(await token());
       } catch (cause) {
-        // A provider that is away for a moment is asked again.
+        // UNAVAILABLE is retried, so a brief outage of the token provider is tolerated.
         throw new RingkeepError('UNAVAILABLE', `the token function failed: ${String(cause)}`, 'not_applied', {
           cause,
         });
@@ -90,7 +100,10 @@ function resolvePem(
   throw invalid(`tls.${name} takes the contents of a file in PEM, not its path`);
 }
 
-/** Returns what gives the context; one of the environment's files is made anew for each connection, so that renewed ones are taken up. */
+/**
+ * Returns a function that provides the TLS context. Files named by environment variables are read again for
+ * each connection, so that renewed certificates are picked up.
+ */
 function createContextProvider(tls: TlsOptions, hasOtherLogin: boolean): () => SecureContext {
   const { minVersion } = tls;
   if (minVersion !== undefined && minVersion !== 'TLSv1.2' && minVersion !== 'TLSv1.3')
@@ -119,14 +132,14 @@ function createContextProvider(tls: TlsOptions, hasOtherLogin: boolean): () => S
     try {
       return load();
     } catch {
-      // The files are being replaced.
+      // The certificate files are probably being replaced, so keep using the last valid context.
       return cached!.context;
     }
   };
 }
 
 /**
- * Returns what connections to a cluster are opened with; null: plain text.
+ * Returns the credentials for connections to a cluster, or null for plain-text connections.
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function credentialsOf(url: string | undefined, options: AccessOptions): Credentials | null {

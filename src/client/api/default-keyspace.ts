@@ -34,7 +34,8 @@ import type {
 import { type CachedContext, Keyspace } from './keyspace.ts';
 
 /**
- * The same calls as a client has them. They go to a keyspace of its own, so that an application which wraps `db.put` does not change `db.putMany`.
+ * The base class that gives the client the methods of a keyspace. The methods delegate to a private keyspace
+ * object, so an application that wraps `db.put` does not change the behaviour of `db.putMany`.
  *
  * @hidden
  */
@@ -71,7 +72,7 @@ export class DefaultKeyspace {
     return this.#default.delete(key, options);
   }
 
-  /** Changes a value of the default keyspace that depends on what is there; see {@link Keyspace.update}. */
+  /** Performs an atomic read-modify-write in the default keyspace; see {@link Keyspace.update}. */
   update<T = unknown>(
     key: Key,
     compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
@@ -80,12 +81,12 @@ export class DefaultKeyspace {
     return (this.#default as Keyspace<T>).update(key, compute, options);
   }
 
-  /** Lets a value of the default keyspace go after a time; see {@link Keyspace.expire}. */
+  /** Sets the time to live of a key in the default keyspace; see {@link Keyspace.expire}. */
   expire(key: Key, ttlMs: number, options?: TouchOptions): Promise<Receipt> {
     return this.#default.expire(key, ttlMs, options);
   }
 
-  /** Lets a value of the default keyspace stay; see {@link Keyspace.persist}. */
+  /** Removes the time to live of a key in the default keyspace; see {@link Keyspace.persist}. */
   persist(key: Key, options?: TouchOptions): Promise<Receipt> {
     return this.#default.persist(key, options);
   }
@@ -110,7 +111,7 @@ export class DefaultKeyspace {
     return this.#default.clear(prefix, options);
   }
 
-  /** Writes several keys of the default keyspace at once; see {@link Keyspace.batch}. */
+  /** Writes several keys of the default keyspace atomically; see {@link Keyspace.batch}. */
   batch(operations: Iterable<BatchOperation>, options?: FencedOptions): Promise<BatchReceipt> {
     return this.#default.batch(operations, options);
   }
@@ -120,7 +121,7 @@ export class DefaultKeyspace {
     return this.#default.increment(key, delta, options);
   }
 
-  /** Adds to a counter of the default keyspace without asking for its value; see {@link Keyspace.add}. */
+  /** Adds to a counter of the default keyspace without returning its value; see {@link Keyspace.add}. */
   add(key: Key, delta?: number | bigint, options?: AddOptions): Promise<Receipt> {
     return this.#default.add(key, delta, options);
   }
@@ -150,23 +151,27 @@ export class DefaultKeyspace {
     return (this.#default as Keyspace<T>).watch(prefix, options);
   }
 
-  /** Puts `value` in the default keyspace, which stays as long as it is renewed; see {@link Keyspace.lease}. */
+  /**
+   * Writes a `value` to the default keyspace that exists only as long as this process renews it; see
+   * {@link Keyspace.lease}.
+   */
   lease(key: Key, value: unknown, options?: LeaseOptions): Promise<Lease> {
     return this.#default.lease(key, value, options);
   }
 
-  /** Takes a lock of the default keyspace; see {@link Keyspace.lock}. */
+  /** Acquires a lock in the default keyspace; see {@link Keyspace.lock}. */
   lock(name: Key, options?: LeaseOptions): Promise<Lock> {
     return this.#default.lock(name, options);
   }
 
-  /** Takes a lock of the default keyspace unless somebody has it; see {@link Keyspace.tryLock}. */
+  /** Acquires a lock in the default keyspace unless it is already held; see {@link Keyspace.tryLock}. */
   tryLock(name: Key, options?: LeaseOptions): Promise<Lock | null> {
     return this.#default.tryLock(name, options);
   }
 
   /**
-   * Writes bytes under the tag of their codec into the default keyspace; see {@link Keyspace.putEncoded}.
+   * Writes an already encoded value with its codec tag to the default keyspace; see
+   * {@link Keyspace.putEncoded}.
    *
    * @internal For `ringkeep put` and `ringkeep import`.
    */

@@ -1,4 +1,7 @@
-/** The objects that a program holds: the client, its keyspaces, its administration. A put begins in keyspace.ts. */
+/**
+ * Exports the objects that applications use: the client, its keyspaces and its admin interface. To trace a
+ * put through the code, start in keyspace.ts.
+ */
 export {
   ClientAdmin,
   type HotOptions,

@@ -1,6 +1,7 @@
 /**
- * The calls on one keyspace, and what each of them promises. A call on one key becomes a spec (calls/specs.ts), which the runner sees to its end
- * (engine/runner.ts); the others are features. default-keyspace.ts offers the same calls on the client.
+ * Defines the methods of a keyspace and documents their guarantees. A single-key call is turned into an
+ * operation spec (calls/specs.ts), which the runner executes (engine/runner.ts). The other calls are
+ * implemented in features/. default-keyspace.ts exposes the same methods on the client.
  */
 
 import { assert, RingkeepError } from '../../common/errors.ts';
@@ -76,24 +77,33 @@ import {
 
 /** Options of a keyspace. */
 export interface KeyspaceOptions {
-  /** How values are encoded; default: the client's. They are read by the codec they were stored with. */
+  /**
+   * The codec that encodes written values. Defaults to the client's codec. Reads always use the codec that
+   * the value was stored with.
+   */
   readonly codec?: CodecName;
-  /** Acknowledgement of writes that do not say; default: the client's. */
+  /** The acknowledgement level of writes that do not specify one. Defaults to the client's level. */
   readonly ack?: Ack;
-  /** Keeps what gets have read in the memory of this process (docs/SCANS-AND-WATCHES.md); default: nothing is kept. */
+  /**
+   * Caches the results of gets in the memory of this process (docs/SCANS-AND-WATCHES.md). By default, nothing
+   * is cached.
+   */
   readonly cache?: CacheOptions;
 }
 
-/** The context of a keyspace, with the values that are kept in memory; null: none are. */
+/** A keyspace's context together with its near cache. `cache` is null if caching is off. */
 export type CachedContext = KeyspaceContext & { readonly cache: NearCache | null };
 
-/** Turns what a check threw into a rejection, so that callers have one way to hear of errors. */
+/**
+ * Converts an argument validation error into a rejected promise, so that callers receive all errors in the
+ * same way.
+ */
 function rejectInvalid(error: unknown): Promise<never> {
   assert(error instanceof RingkeepError, `checking arguments threw ${String(error)}`);
   return Promise.reject(error);
 }
 
-/** Sends a get, or answers it from the near cache, unless it asks for a level. */
+/** Sends a get, or passes it to the near cache. A get with an explicit read level bypasses the cache. */
 function read<R>(context: CachedContext, resultOf: ResultOf<R>, key: Key, options: ReadOptions): Promise<R> {
   const { runner, cache } = context;
   try {
@@ -104,7 +114,7 @@ function read<R>(context: CachedContext, resultOf: ResultOf<R>, key: Key, option
   }
 }
 
-/** Sends the write that `specOf` makes, through the near cache. */
+/** Sends the write that `buildSpec` creates, through the near cache if the keyspace has one. */
 function write<R extends Receipt>(
   context: CachedContext,
   buildSpec: (defaults: CallDefaults) => OperationSpec<R>,
@@ -119,8 +129,8 @@ function write<R extends Receipt>(
 }
 
 /**
- * A named part of the key space with its own codec. Keys of different keyspaces never meet: key `1` of
- * keyspace `sessions` is another one than key `s1` of keyspace `session`.
+ * A named group of keys with its own codec. Keys of different keyspaces never collide: key `1` of keyspace
+ * `sessions` is different from key `s1` of keyspace `session`.
  *
  * @example
  * const sessions = db.keyspace<Session>('sessions', { codec: 'json' });
@@ -139,28 +149,32 @@ export class Keyspace<T = unknown> {
     return this.#context.name;
   }
 
-  /** What the near cache of this object has done; null: it has none. */
+  /** Statistics of this keyspace object's near cache. Null if it has no cache. */
   get cacheFigures(): CacheFigures | null {
     return this.#context.cache?.stats ?? null;
   }
 
-  /** @internal What its calls have in common; also for `ringkeep/level` and the command line, which read pages of their own. */
+  /**
+   * @internal The state shared by this keyspace's calls. `ringkeep/level` and the command line also use it to
+   * read scan pages directly.
+   */
   get context(): CachedContext {
     return this.#context;
   }
 
   /**
-   * Writes a `value` and resolves with a receipt once it is acknowledged at the wanted level. Takes effect at
-   * most once, whatever had to be retried.
+   * Writes a `value` and resolves with a receipt once the write is acknowledged at the requested level. The
+   * write takes effect at most once, even if it is retried.
    *
-   * With `ifAbsent`, `ifExists` or `ifVersion` it is written only if that holds. If it does not, the receipt says
-   * `applied: false` with the version of the value that was there, 0 for none: no error. Not with `ack: 'leader'`, since
-   * that is known at commit only (CONDITION_UNSUPPORTED). With `ttlMs` the value goes after that time; without, it stays,
-   * whatever the value before it had.
+   * With `ifAbsent`, `ifExists` or `ifVersion`, the value is written only if the condition holds. A failed
+   * condition is not an error: the receipt has `applied: false` and the version of the existing value, or 0
+   * if the key is absent. Conditions cannot be combined with `ack: 'leader'` (CONDITION_UNSUPPORTED), because
+   * their result is only known at commit. With `ttlMs`, the value expires after that time. Without it, the
+   * value never expires, even if the previous value had a time to live.
    *
-   * Rejects with RingkeepError. `error.outcome` tells whether the write is in effect: `not_applied`,
-   * `unknown` (it may be), or `applied` (ACK_NOT_REACHED: it is, but fewer voters than asked for had it in
-   * time).
+   * Rejects with RingkeepError. `error.outcome` reports whether the write took effect: `not_applied`,
+   * `unknown` (it may have), or `applied` (ACK_NOT_REACHED: it did, but fewer voters than requested stored it
+   * in time).
    *
    * @example
    * const receipt = await db.put('user:1', { name: 'Ada' }, { ack: 'all' });
@@ -174,8 +188,9 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Reads a value, linearizably: at or above every write that was acknowledged before the call. Resolves with
-   * `undefined` for an absent key. The value is decoded by the codec it was stored with.
+   * Reads a value. By default the read is linearizable: it reflects every write that was acknowledged before
+   * the call. Resolves with `undefined` for an absent key. The value is decoded by the codec it was stored
+   * with.
    *
    * @example
    * const user = await db.get('user:1');
@@ -196,7 +211,8 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Deletes a key and resolves with a receipt, also if it was absent. Conditions and errors as with `put`.
+   * Deletes a key and resolves with a receipt, even if the key was absent. Conditions and errors are the same
+   * as for `put`.
    *
    * @example
    * await db.delete('user:1');
@@ -206,8 +222,9 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Lets what a key holds go after `ttlMs` from now, whatever time it had. It gets a new version. If the key is absent or has expired, or a
-   * condition does not hold, the receipt says `applied: false`. Not with `ack: 'leader'` (CONDITION_UNSUPPORTED).
+   * Sets a key to expire `ttlMs` milliseconds from now, replacing any previous time to live. The key gets a
+   * new version. If the key is absent or has expired, or a condition does not hold, the receipt has
+   * `applied: false`. Cannot be used with `ack: 'leader'` (CONDITION_UNSUPPORTED).
    *
    * @example
    * await db.expire('session:1', 30 * 60_000);
@@ -219,7 +236,7 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Lets what a key holds stay, whatever time it had. Otherwise as `expire`.
+   * Removes a key's time to live, so that the key never expires. Otherwise behaves like `expire`.
    *
    * @example
    * await db.persist('session:1');
@@ -229,12 +246,14 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Changes a value that depends on what is there: calls `compute` with the `current` value (`undefined` if absent), and writes
-   * what it returns (with `ttlMs`, if that is given), unless another write has come between; then it is called again with the
-   * newer value. So it must have no effects of its own. If it returns `undefined`, nothing is written.
+   * Performs an atomic read-modify-write. Calls `compute` with the `current` value (`undefined` if the key is
+   * absent) and writes the result, with `ttlMs` if given. If another write changed the key in between,
+   * `compute` is called again with the newer value, so it must be free of side effects. If `compute` returns
+   * `undefined`, nothing is written.
    *
-   * Rejects with what `compute` throws, or with RingkeepError: as `put`, and DEADLINE_EXCEEDED (`not_applied`) when
-   * others were faster each time. After an `unknown` outcome it is not tried again.
+   * Rejects with the error that `compute` throws, or with RingkeepError: the same errors as `put`, and
+   * DEADLINE_EXCEEDED (`not_applied`) if every attempt conflicted with another write. A write with an
+   * `unknown` outcome is not retried.
    *
    * @example
    * const { value } = await db.update('user:1', (user) => ({ ...user, visits: (user?.visits ?? 0) + 1 }));
@@ -248,8 +267,8 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Reads many keys; resolves with their values in the order of the keys. Every read is linearizable, all of
-   * them together are no snapshot. Rejects with the first error.
+   * Reads many keys and resolves with their values in the order of the keys. Each read is linearizable by
+   * default, but together they do not form a snapshot. Rejects with the first error.
    *
    * @example
    * const [ada, alan] = await db.getMany(['user:1', 'user:2']);
@@ -259,9 +278,9 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Writes many entries and resolves with one result per entry, in their order. A failed entry is a result,
-   * never a rejection; each entry is a write of its own, there is no transaction around them. Of a key that
-   * is given twice, either value may win.
+   * Writes many entries and resolves with one result per entry, in input order. A failed entry is reported in
+   * its result and does not reject the call. Each entry is a separate write, so the call is not atomic. If a
+   * key appears twice, either value may win.
    *
    * @example
    * const results = await db.putMany([['user:1', ada], ['user:2', alan]]);
@@ -272,8 +291,9 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Deletes many keys and resolves with one result per key, in their order, also for those that were absent. As with `putMany`, a failed
-   * one is a result, never a rejection, and there is no transaction around them.
+   * Deletes many keys and resolves with one result per key, in input order, including keys that were absent.
+   * As with `putMany`, a failed delete is reported in its result and does not reject the call, and the call
+   * is not atomic.
    *
    * @example
    * const results = await db.deleteMany(['user:1', 'user:2']);
@@ -284,10 +304,12 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Deletes the keys that begin with `prefix`, each by itself, and resolves with how many. `''` is all of the keyspace; `undefined` is refused.
-   * What is written meanwhile may go or stay. `timeoutMs` is the time of each page and each delete.
+   * Deletes the keys that begin with `prefix`, one delete per key, and resolves with the number deleted. The
+   * prefix `''` clears the whole keyspace; `undefined` is rejected. Keys written during the call may or may
+   * not be deleted. `timeoutMs` applies separately to each scan page and each delete.
    *
-   * Rejects with the first error, as `delete` does; its outcome is `unknown` if a part may be gone. It can be called again.
+   * Rejects with the first error, as `delete` does. The error's outcome is `unknown` if some keys may already
+   * have been deleted. It is safe to repeat the call.
    *
    * @example
    * const deleted = await db.clear('draft:');
@@ -297,12 +319,14 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Adds `delta`, which may be negative, to a counter of 64 bits, which starts at 0, and resolves with its value after.
-   * Takes effect at most once, whatever had to be retried. `get` reads a counter as a number, or beyond the exact ones as a
-   * bigint; `delete` ends it. With `ttlMs` a counter that this call makes goes after that time.
+   * Adds `delta`, which may be negative, to a 64-bit counter and resolves with the new value. A counter
+   * starts at 0. The increment takes effect at most once, even if it is retried. `get` returns a counter as a
+   * number, or as a bigint outside the safe integer range, and `delete` removes it. If this call creates the
+   * counter, `ttlMs` sets its time to live.
    *
-   * Rejects with NOT_A_COUNTER if the key holds a value that was put, COUNTER_OVERFLOW if the sum does not fit (both
-   * `not_applied`), or as `put`. Not with `ack: 'leader'` (CONDITION_UNSUPPORTED).
+   * Rejects with NOT_A_COUNTER if the key holds a value written by `put`, with COUNTER_OVERFLOW if the sum
+   * does not fit in 64 bits (both `not_applied`), or with the same errors as `put`. Cannot be used with
+   * `ack: 'leader'` (CONDITION_UNSUPPORTED).
    *
    * @example
    * const { value } = await db.increment('visits');
@@ -320,10 +344,13 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Adds `delta` to a counter as `increment` does, and resolves without its value. So any part of a counter that was salted
-   * (docs/HOT-KEYS.md) may take it: `partition` of the receipt says which one has, and `version` is 0 where that was a sub-counter, which
-   * writes no version of the key. While a counter is salted it takes nothing else (COUNTER_SALTED, `not_applied`), and where it was salted
-   * for one delta, only that.
+   * Adds `delta` to a counter like `increment`, but does not return the new value. This allows any
+   * sub-counter of a salted counter (docs/HOT-KEYS.md) to accept the write. The receipt's `partition`
+   * identifies the partition that accepted it. Its `version` is 0 if a sub-counter did, because a sub-counter
+   * writes no version of the key.
+   *
+   * While a counter is salted, it rejects all other writes (COUNTER_SALTED, `not_applied`). If it was salted
+   * for a fixed delta, it accepts only that delta.
    *
    * @example
    * await db.add('visits');
@@ -336,14 +363,16 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Writes several keys at once: all of it takes effect, under one version, or nothing. Each operation may have a condition, a
-   * `check` is nothing else; all of them are judged by what was there before the batch. If one does not hold, the receipt says
-   * `applied: false`, and `results` which, with the version that was there.
+   * Writes several keys atomically: either all operations take effect, under one version, or none does. Each
+   * operation may have a condition, and a `check` consists only of a condition. All conditions are evaluated
+   * against the state before the batch. If one fails, the receipt has `applied: false`, and `results` shows
+   * which one failed and the version that its key had.
    *
-   * All keys have the same hash tag (`{...}` in the key), so that they lie in one partition, and none stands twice; else
-   * CROSS_PARTITION or INVALID_ARGUMENT. At most 1,024 operations, 128 of them increments or with conditions, and 8 MiB of keys
-   * and values (BATCH_TOO_LARGE). Otherwise
-   * rejects as `put` and `increment`. With `ack: 'leader'` only if nothing depends on what is there.
+   * All keys must have the same hash tag (`{...}` in the key), which puts them in one partition (otherwise
+   * CROSS_PARTITION), and no key may appear twice (INVALID_ARGUMENT). A batch is limited to 1,024 operations,
+   * of which 128 may be increments or have conditions, and to 8 MiB of keys and values (BATCH_TOO_LARGE).
+   * Other errors are the same as for `put` and `increment`. `ack: 'leader'` is allowed only if no operation
+   * depends on the current values.
    *
    * @example
    * const { applied } = await db.batch([
@@ -356,14 +385,17 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Yields the entries whose keys begin with `prefix`, in the order of their bytes (for text, of its UTF-8), or against it with `reverse`. `gt`, `gte`, `lt` and
-   * `lte` bound them further. Only a few pages are held, however long it takes; `break` ends it.
+   * Yields the entries whose keys begin with `prefix`, in ascending byte order (UTF-8 for string keys), or in
+   * descending order with `reverse`. `gt`, `gte`, `lt` and `lte` narrow the range further. Only a few pages
+   * are buffered, however long the scan takes. Use `break` to stop early.
    *
-   * Each page is a linearizable read of one partition, all together no snapshot: a key that is there all the time comes once, with the value of some
-   * moment during the scan; one that comes or goes meanwhile may be told or not. `view` shows one moment. It goes on across failovers and moves. Keys with
-   * one hash tag lie in one partition: a prefix that has a whole `{tag}` asks that one alone.
+   * Each page is a linearizable read of one partition, but the scan as a whole is not a snapshot. A key that
+   * exists throughout the scan is returned exactly once, with a value that it had at some point during the
+   * scan. A key that is created or deleted during the scan may or may not be returned. Use `view` for a
+   * snapshot. The scan continues across failovers and moves. Keys with the same hash tag are in one
+   * partition, so a prefix that contains a complete `{tag}` reads only that partition.
    *
-   * Throws RingkeepError as `get` does.
+   * Throws the same RingkeepError codes as `get`.
    *
    * @example
    * for await (const { key, value } of db.scan('user:', { limit: 100 })) console.log(key, value);
@@ -374,7 +406,7 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Yields the keys that `scan` would, without their values, which are not sent.
+   * Yields the same keys as `scan`, without transferring their values.
    *
    * @example
    * for await (const { key, version } of db.keys('user:')) console.log(key, version);
@@ -385,8 +417,8 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Resolves with how many keys begin with `prefix` and are within the bounds. The nodes read them all, and tell numbers only. Promises what
-   * `scan` does.
+   * Counts the keys that begin with `prefix` and are within the bounds. The nodes read all of these keys but
+   * return only the counts. The consistency guarantees are those of `scan`.
    *
    * @example
    * const users = await db.count('user:');
@@ -396,9 +428,10 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Opens a read view: all keys with the hash tag of `key` as they are now, linearizably, for as long as it is read. Close it: its node keeps what it
-   * shows, and a bounded number of views (OVERLOADED). It outlives a change of the leader. Reads reject with VIEW_GONE after its node has stopped, or
-   * has ended the view because open views retained too much old data.
+   * Opens a read view: a linearizable snapshot of all keys that have the hash tag of `key`. Always close the
+   * view, because its node retains the snapshot's data and allows only a limited number of open views
+   * (OVERLOADED). A view survives a leader change. Its reads reject with VIEW_GONE after its node has
+   * stopped, or has ended the view because open views retained too much old data.
    *
    * @example
    * const view = await db.view('{cart:7}');
@@ -413,9 +446,13 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Watches keys that begin with `prefix`: every committed change from now on, once, and of each key in order. With `from` it goes on behind the `token` of
-   * an earlier watch; with `snapshot` it tells what is there first. It ends with `break`, `close()`, its `signal`, or the client. While nobody takes
-   * its changes nothing is held for it; who comes back when the log does not reach back any more gets TOO_OLD.
+   * Watches keys that begin with `prefix`. Delivers every change committed from now on exactly once, in order
+   * for each key. With `from`, the watch resumes after the `token` of an earlier watch. With `snapshot`, it
+   * first delivers the existing entries. The watch ends on `break`, on `close()`, when its `signal` aborts,
+   * or when the client closes.
+   *
+   * Changes do not accumulate in memory while the consumer is not reading. A consumer that falls behind the
+   * retained log gets TOO_OLD.
    *
    * @example
    * const changes = db.watch('user:', { snapshot: true });
@@ -427,11 +464,13 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Puts `value`, which stays only as long as this process renews it, as for a service that registers itself. Waits while the key has a value, so
-   * that who restarts has it once the time of its former self is over. Other writes of the key end the lease.
+   * Writes a `value` that exists only as long as this process keeps renewing it, for example to register a
+   * service. Waits while the key has a value, so a restarted process acquires the key once its previous lease
+   * has expired. Any other write to the key ends the lease.
    *
-   * Rejects with RingkeepError: DEADLINE_EXCEEDED (`not_applied`) if the key had a value for all of `timeoutMs`, or as `put`.
-   * After `unknown` it may be there until its time is over. `signal` ends the wait, not the lease.
+   * Rejects with RingkeepError: DEADLINE_EXCEEDED (`not_applied`) if the key had a value for all of
+   * `timeoutMs`, or the same errors as `put`. After an `unknown` outcome, the value may exist until its time
+   * to live expires. `signal` cancels only the wait, not an acquired lease.
    *
    * @example
    * const lease = await db.lease('service:web:2', { address: '10.0.0.8:80' }, { ttlMs: 3_000 });
@@ -442,13 +481,16 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Takes a lock, which one holder has at a time, and renews it until it is released; waits while somebody else has it, in no order. A
-   * lock by itself keeps nobody from writing: a process may be paused, and go on when its lock is another's. So write with
-   * `ifFence: lock.fence`, and the store refuses whoever does not hold it any more (docs/LOCKS.md). Keys with the hash tag of its name can
-   * be guarded so: the lock `report` guards the key `report` and all with `{report}` in them.
+   * Acquires an exclusive lock and renews it until it is released. Waits while another holder has the lock;
+   * waiters are served in no particular order.
    *
-   * Rejects with RingkeepError: DEADLINE_EXCEEDED (`not_applied`) if somebody had it for all of `timeoutMs`, or as `batch`. `signal` ends the
-   * wait, not the lock.
+   * A lock alone does not prevent writes: a process may be paused and then continue after its lock has passed
+   * to another holder. Therefore write with `ifFence: lock.fence`, so that the store refuses writes from a
+   * former holder (docs/LOCKS.md). A lock can guard the keys that have the hash tag of its name: the lock
+   * `report` guards the key `report` and all keys that contain `{report}`.
+   *
+   * Rejects with RingkeepError: DEADLINE_EXCEEDED (`not_applied`) if the lock was held for all of
+   * `timeoutMs`, or the same errors as `batch`. `signal` cancels only the wait, not an acquired lock.
    *
    * @example
    * const lock = await db.lock('report', { ttlMs: 10_000, timeoutMs: 60_000 });
@@ -463,7 +505,7 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Takes a lock as `lock` does, but resolves with null if somebody has it.
+   * Acquires a lock like `lock`, but resolves with null instead of waiting if the lock is already held.
    *
    * @example
    * const lock = await db.tryLock('clean-up');
@@ -474,7 +516,7 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Writes bytes under the tag of their codec, as a page read has delivered them.
+   * Writes an already encoded value with its codec tag, in the form in which a scan page returns it.
    *
    * @internal For `ringkeep import`.
    */

@@ -1,6 +1,7 @@
 /**
- * Batches as callers write them: checked, encoded, and their receipts. All operations take effect or none; all keys have one hash
- * tag, so that they lie in one partition however many of these there are.
+ * Validates and encodes batches and parses their receipts. A batch is atomic: all of its operations take
+ * effect or none does. All of its keys share one hash tag, which puts them in one partition regardless of the
+ * partition count.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
@@ -42,13 +43,14 @@ import {
   refuseLeaderAck,
 } from './specs.ts';
 
-/** What one operation of a batch depends on; one condition at most. */
+/** The conditions of one batch operation. At most one may be set. */
 export type BatchConditions = Pick<ConditionalOptions, 'ifAbsent' | 'ifExists' | 'ifVersion'>;
 
 /**
- * One operation of a batch, by its `type`. A `check` writes nothing: the batch depends on its condition. Each `key` is in one operation
- * only, and has the hash tag of all others. A put has a `value` for the codec of the keyspace, an increment a `delta`, 1 unless given.
- * `ttlMs`: the value, or a counter that the increment makes, goes after that time, in ms.
+ * One operation of a batch, distinguished by its `type`. A `check` writes nothing and only makes the batch
+ * depend on its condition. Each `key` may appear in only one operation, and all keys must have the same hash
+ * tag. A put's `value` is encoded with the keyspace's codec. An increment's `delta` defaults to 1. `ttlMs` is
+ * the time to live, in ms, of the value or of a counter that the increment creates.
  */
 export type BatchOperation<T = unknown> =
   | ({
@@ -66,21 +68,27 @@ export type BatchOperation<T = unknown> =
     }
   | ({ readonly type: 'check'; readonly key: Key } & BatchConditions);
 
-/** What became of one operation of a batch. */
+/** The result of one operation of a batch. */
 export interface BatchItemResult {
-  /** Its condition did not hold, so nothing of the batch was written. */
+  /** True if this operation's condition did not hold, in which case the whole batch wrote nothing. */
   readonly failed: boolean;
-  /** Of what the key holds now, 0 for nothing; if `failed`, of what it held; 0 if only others have failed. */
+  /**
+   * The key's version after the batch, or 0 if the key is absent. If `failed` is true, the version that the
+   * key had. 0 if only other operations failed.
+   */
   readonly version: number;
-  /** Of increments: the counter after, rounded if it is beyond 2^53; else, and if nothing was written, null. */
+  /**
+   * For an increment, the counter's new value, rounded if it is beyond 2^53. Null for other operations, and
+   * if the batch wrote nothing.
+   */
   readonly value: number | null;
-  /** The same in all of its 64 bits. */
+  /** The counter's new value with full 64-bit precision. Null whenever `value` is null. */
   readonly exact: bigint | null;
 }
 
-/** What a batch returns that ended well. */
+/** The result of a batch that completed without an error. */
 export interface BatchReceipt extends Receipt {
-  /** One per operation, in their order. */
+  /** One result per operation, in the order of the operations. */
   readonly results: readonly BatchItemResult[];
 }
 
@@ -93,7 +101,7 @@ const FIELD_NAMES: Readonly<Record<BatchItem['operation'], ReadonlySet<string>>>
 
 /**
  * Returns the spec of a batch.
- * @throws RingkeepError CROSS_PARTITION, BATCH_TOO_LARGE, or as for the write of one key
+ * @throws RingkeepError CROSS_PARTITION, BATCH_TOO_LARGE, or the same errors as a single-key write
  */
 export function batchSpec(
   defaults: CallDefaults,
@@ -112,7 +120,10 @@ export function batchSpec(
   return Object.assign(spec, { ack: ackName(ack), batch, idempotencyKey });
 }
 
-/** Returns the spec of a run of plain puts: different keys of one partition, whatever their tags. The leader checks them. */
+/**
+ * Returns the spec of a coalesced request of unconditional puts. The keys must be distinct and in one
+ * partition, but may have different hash tags. The leader validates them.
+ */
 export function coalescedSpec(
   defaults: CallDefaults,
   batch: readonly BatchItem[],
@@ -184,7 +195,7 @@ function checkKeys(items: readonly BatchItem[], first: Uint8Array): void {
   if (names.size < items.length) throw invalid('a key appears more than once in the batch');
 }
 
-/** Reads the answer to a batch. */
+/** Parses the reply to a batch into a receipt with per-operation results. */
 export function asBatchReceipt(reply: Reply, operation: AnsweredOperation): BatchReceipt {
   const items = operation.spec.batch!;
   const receipt = reply.receipt;
@@ -198,7 +209,10 @@ function asFencedReceipt(reply: Reply, operation: AnsweredOperation): BatchRecei
   return { ...receipt, fenced: isFencedOff(reply, operation), results: results.slice(0, -FENCE_CHECKS) };
 }
 
-/** Returns one result per operation; a batch that depends on nothing has none in its receipt. */
+/**
+ * Returns one result per operation. The wire receipt of a batch without conditions or increments has no
+ * items, so its results are derived from the batch's version.
+ */
 function batchResults(items: readonly BatchItem[], receipt: WireReceipt): BatchItemResult[] {
   return items.map(({ operation }, index) => {
     const item = receipt.items[index];

@@ -1,18 +1,20 @@
 /**
- * Keys and values to bytes and back. The servers keep a value as opaque bytes plus the tag of the codec that made
- * them; a value is read by its stored tag, whatever codec the reader prefers. Tags are part of the wire
- * contract:
+ * Encodes and decodes keys and values. The servers store a value as opaque bytes plus the tag of the codec
+ * that encoded it. A value is always decoded according to its stored tag, regardless of the reader's codec.
+ * The tags are part of the wire contract:
  *
  *   tag 0  untagged (clients in other languages): read as bytes
  *   tag 1  bytes     the bytes themselves
  *   tag 2  string    UTF-8
  *   tag 3  json      UTF-8 of JSON.stringify
- *   tag 5  counter   decimal digits of a 64-bit integer, made by the servers: a number, or beyond its exact ones a bigint
- *   tag 4  msgpack   MessagePack without extensions private to a library; a property named `__proto__` comes
+ *   tag 4  msgpack   MessagePack without library-specific extensions; a property named `__proto__` is read
  *                    back as `__proto_`, so that stored bytes cannot replace a prototype
+ *   tag 5  counter   decimal digits of a 64-bit integer, written by the servers; read as a number, or as a
+ *                    bigint outside the safe integer range
  *
- * INVARIANT: what msgpack has taken reads back equal, or as the neighbour that docs/CLIENT.md names (a Uint8Array as a Buffer,
- * a small bigint as a number): what would silently become something else is refused before it is packed.
+ * INVARIANT: a value accepted by the msgpack codec reads back equal, or as the equivalent type listed in
+ * docs/CLIENT.md (a Uint8Array as a Buffer, a small bigint as a number). A value that would silently change
+ * is rejected before it is packed.
  * INVARIANT: encoded bytes share no memory with the caller's value or with an encoder's buffer.
  */
 
@@ -24,7 +26,7 @@ import { CODEC_COUNTER, narrowBigInt, parseCounter } from '../../common/text.ts'
 import { invalid } from './invalid.ts';
 import { copyBytes, isBytesOrDate, isForeign, isPlain, toOwnRealm } from './realms.ts';
 
-/** A key as its caller writes it; text is UTF-8. */
+/** A key, given as a string or as bytes. Strings are encoded as UTF-8. */
 export type Key = string | Uint8Array;
 
 /** Codecs by name. `msgpack` is the default. */
@@ -35,23 +37,27 @@ export const CODEC_TAGS: Readonly<Record<CodecName, number>> = { bytes: 1, strin
 
 const UNTAGGED = 0;
 
-// Without these options msgpackr writes a private record extension, decoded binaries alias their input, and a property
-// `toJSON` is called. Typed as `object`, since the package's types do not know `auto`: numbers while they are exact,
-// else bigint.
+// Without these options, msgpackr writes a private record extension, returns binary values that alias the
+// input, and calls `toJSON` properties. The type is `object` because msgpackr's types do not include
+// `int64AsType: 'auto'`, which decodes safe integers as numbers and larger ones as bigints.
 const PACKR_OPTIONS: object = {
   useRecords: false,
   copyBuffers: true,
   int64AsType: 'auto',
   moreTypes: false,
   useToJSON: false,
-  // With references a few bytes stand for a value that holds itself, or for gigabytes.
+  // With references enabled, a few stored bytes could decode to a cyclic value or expand to gigabytes.
   structuredClone: false,
 };
 const packr = new Packr(PACKR_OPTIONS);
-// Fatal, so that broken text is an error and not a value nobody stored; a leading U+FEFF belongs to the text.
+// `fatal` makes invalid UTF-8 an error instead of a value that was never stored. `ignoreBOM` keeps a leading
+// U+FEFF as part of the text.
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Valid JSON that the codec `json` stores as it is. For the command line; the package does not export it. */
+/**
+ * Wraps valid JSON text that the `json` codec stores verbatim. Used by the command line and not exported from
+ * the package.
+ */
 export class JsonText {
   readonly text: string;
 
@@ -60,7 +66,10 @@ export class JsonText {
   }
 }
 
-/** Returns a copy of bytes that are a view of something larger, such as a message, which would be kept with them. */
+/**
+ * Copies bytes that are a view into a larger buffer, such as a message, so that they do not keep the whole
+ * buffer alive.
+ */
 export function detachBytes(bytes: Uint8Array): Uint8Array {
   return Uint8Array.prototype.slice.call(bytes);
 }
@@ -78,7 +87,7 @@ function encodeError(codec: CodecName, reason: string, cause?: unknown): Ringkee
 export function encodeKey(key: Key): Uint8Array {
   let bytes: Uint8Array;
   if (typeof key === 'string') {
-    // UTF-8 has no form for these: different keys would become the same one.
+    // UTF-8 cannot represent lone surrogates, so different keys would encode to the same bytes.
     if (!isWellFormed(key)) throw invalid('the key is not well-formed text');
     bytes = Buffer.from(key, 'utf8');
   } else if (isUint8Array(key)) bytes = copyBytes(key);
@@ -91,11 +100,11 @@ export function encodeKey(key: Key): Uint8Array {
 }
 
 /**
- * Encodes a `value`, as a put in a keyspace with this codec does.
+ * Encodes a `value` in the same way as a put in a keyspace with this codec.
  *
- * @throws RingkeepError INVALID_ARGUMENT (not_applied) if the codec cannot carry the value; for `msgpack` the
- * message has the path of the part that it cannot. `undefined` is refused by every codec, since it would read
- * like an absent key; inside a value msgpack keeps it.
+ * @throws RingkeepError INVALID_ARGUMENT (not_applied) if the codec cannot represent the value. For
+ * `msgpack`, the message contains the path of the offending part. Every codec rejects `undefined`, because it
+ * would be indistinguishable from an absent key; msgpack preserves an `undefined` nested inside a value.
  */
 export function encodeValue(codec: CodecName, value: unknown): Uint8Array {
   if (value === undefined) throw encodeError(codec, 'undefined cannot be stored; delete the key instead');
@@ -113,18 +122,25 @@ export function encodeValue(codec: CodecName, value: unknown): Uint8Array {
   }
 }
 
-/** A value inside a value that msgpack would change, and the way to it from the outermost one. */
+/** Describes a nested value that msgpack would not preserve, with its path from the top-level value. */
 interface Violation {
   readonly description: string;
   readonly path: string;
 }
 
-/** Whether UTF-8 has a form for `text`. Known to Node 20, not yet to the language version that is compiled for; far cheaper than a pattern. */
+/**
+ * Returns whether `text` can be encoded as UTF-8, that is, has no lone surrogates. The built-in method is
+ * much faster than a regular expression. It needs a cast because it is in Node 20 but not in the compile
+ * target.
+ */
 export function isWellFormed(text: string): boolean {
   return (text as string & { isWellFormed(): boolean }).isWellFormed();
 }
 
-/** What else a search for offences has met. */
+/**
+ * Additional findings of `findViolation`: whether the value contains bytes or dates from another JavaScript
+ * realm.
+ */
 interface WalkState {
   anotherRealm: boolean;
 }
@@ -208,10 +224,11 @@ function decodeCounter(bytes: Uint8Array): number | bigint {
 }
 
 /**
- * Decodes `bytes` of a stored value by the `tag` of their codec, as pages of `scan` have them.
+ * Decodes the `bytes` of a stored value according to its codec `tag`, as found in the pages of `scan`.
  *
- * @throws RingkeepError INVALID_ARGUMENT (not_applied) for a tag that this version does not know, or bytes
- * that are not what the tag says; the server has verified their checksum, so they are what was stored.
+ * @throws RingkeepError INVALID_ARGUMENT (not_applied) if this version does not know the tag, or if the bytes
+ * are not valid for that codec. The server has verified their checksum, so the bytes are exactly what was
+ * stored.
  */
 export function decodeValue(tag: number, bytes: Uint8Array): unknown {
   try {
@@ -234,7 +251,10 @@ export function decodeValue(tag: number, bytes: Uint8Array): unknown {
   throw invalid(`the value was stored with codec ${tag}, which this client does not support`);
 }
 
-/** As `decodeValue`, but returns the bytes of what it cannot decode: a watch or a history must not end at such a value. */
+/**
+ * Decodes a value like `decodeValue`, but returns the raw bytes if decoding fails, because an undecodable
+ * value must not end a watch or a history recording.
+ */
 export function decodeOrBytes(tag: number, bytes: Uint8Array): unknown {
   try {
     return decodeValue(tag, bytes);
@@ -244,7 +264,10 @@ export function decodeOrBytes(tag: number, bytes: Uint8Array): unknown {
   }
 }
 
-/** Returns the parts of a token of a session or a watch, which is base64url of a msgpack array; none if it is no such thing. */
+/**
+ * Decodes a session or watch token, which is a base64url-encoded msgpack array. Returns an empty array if the
+ * token is malformed.
+ */
 export function decodeToken(token: string): unknown[] {
   try {
     const parts = decodeValue(CODEC_TAGS.msgpack, Buffer.from(token, 'base64url'));

@@ -1,9 +1,11 @@
 /**
- * Fences: how a write is made to depend on a lock. A lock is two rows of its keyspace that have the hash tag of its name: one that stays
- * only as long as it is renewed, and one that is written together with it and then left alone, so that its version is the fencing token.
- * A fenced write is a batch that also checks both rows; so it is the store that decides, where the write stands in the log, whether the
- * lock is still held. Who takes, renews and releases locks is lock.ts.
- * INVARIANT: the last two items of a fenced batch are the checks, and callers are told nothing of them but `fenced`.
+ * Implements fenced writes, which take effect only while a lock is held. A lock consists of two rows in its
+ * keyspace, both with the hash tag of the lock's name. The lease row exists only as long as it is renewed.
+ * The fence row is written once, together with the lease row, so its version serves as the fencing token. A
+ * fenced write is a batch that also checks both rows. The store therefore decides whether the lock is still
+ * held, at the write's position in the log. features/lock.ts acquires, renews and releases locks.
+ * INVARIANT: the last two items of a fenced batch are the fence checks, and callers see their result only as
+ * the `fenced` flag.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
@@ -20,32 +22,36 @@ import {
 } from './operation-spec.ts';
 import type { CounterReceipt, Receipt } from './results.ts';
 
-/** What writes are made to depend on, as `ifFence`. Plain data: it can be handed to other processes. */
+/**
+ * Identifies one acquisition of a lock. Pass it as `ifFence` to make a write depend on that lock. It is plain
+ * data and can be sent to other processes.
+ */
 export interface Fence {
-  /** Keyspace of the lock; empty: the default one. */
+  /** The lock's keyspace. Empty for the default keyspace. */
   readonly keyspace: string;
   /** Name of the lock. */
   readonly lock: Key;
   /**
-   * The fencing token: greater for each holder of the lock than for all before. Systems outside of the store can refuse whoever comes with
-   * a smaller one than they have seen.
+   * The fencing token, which is greater for each holder of the lock than for all earlier holders. External
+   * systems can reject requests whose token is smaller than one that they have already seen.
    */
   readonly token: number;
 }
 
-/** Items that a fence adds to a batch. */
+/** The number of check items that a fence adds to a batch. */
 export const FENCE_CHECKS = 2;
 
 /** Keys of the rows of a lock. */
 export interface LockKeys {
-  /** Is there while the lock is held. */
+  /** The key of the row that exists while the lock is held. */
   readonly lease: Uint8Array;
-  /** Has the fencing token as its version. */
+  /** The key of the row whose version is the fencing token. */
   readonly fence: Uint8Array;
 }
 
 /**
- * Returns the keys of a lock's rows: `@lock:` and `@fence:` before its name, which is put into braces if it has no hash tag, so that it is one.
+ * Returns the keys of a lock's rows: the lock's name prefixed with `@lock:` and `@fence:`. A name without a
+ * hash tag is wrapped in braces, so that the whole name becomes the tag.
  * @throws RingkeepError INVALID_ARGUMENT or KEY_TOO_LARGE
  */
 export function lockKeys(name: Key): LockKeys {
@@ -60,8 +66,8 @@ export function lockKeys(name: Key): LockKeys {
 }
 
 /**
- * Returns the checks that make a write of `key` depend on a fence.
- * @throws RingkeepError INVALID_ARGUMENT, or CROSS_PARTITION if the lock has another hash tag than the key
+ * Returns the batch checks that make a write of `key` depend on a fence.
+ * @throws RingkeepError INVALID_ARGUMENT, or CROSS_PARTITION if the lock and the key have different hash tags
  */
 export function fenceChecks(fence: Fence, keyspace: string, key: Uint8Array): BatchItem[] {
   const token = fence?.token;
@@ -87,8 +93,9 @@ function checkItem(key: Uint8Array, kind: Condition['kind'], version: number): B
 }
 
 /**
- * Makes the write of one key depend on a fence. `receiptOf` reads the answer to the batch that it becomes.
- * @throws RingkeepError as `fenceChecks`
+ * Converts a single-key write into a batch that also checks a fence. `receiptOf` parses the reply to that
+ * batch.
+ * @throws RingkeepError the same errors as `fenceChecks`
  */
 export function toFencedBatch(
   spec: OperationSpec,
@@ -117,7 +124,7 @@ export function toFencedBatch(
   return { ...spec, kind: 'batch', resultOf, condition: null, put: null, delta: 0, ttlMs: 0, batch };
 }
 
-/** Reads from the answer to a fenced batch whether the lock was not held any more. */
+/** Returns whether the reply to a fenced batch reports that the lock was no longer held. */
 export function isFencedOff(reply: Reply, operation: AnsweredOperation): boolean {
   const items = reply.receipt?.items ?? [];
   if (items.length !== operation.spec.batch?.length) throwUnexpectedReply(reply, operation);

@@ -1,4 +1,7 @@
-/** What callers give and get: options, keys, values, sessions and results, and the spec of an operation that is made of them. Sends nothing. */
+/**
+ * Defines the inputs and outputs of client calls (options, keys, values, sessions and results) and builds
+ * operation specs from them. This module sends no requests.
+ */
 export {
   type BatchConditions,
   type BatchItemResult,

@@ -1,4 +1,7 @@
-/** How a bad argument is refused. A file of its own, since every other one of the client may need it. */
+/**
+ * Creates the error for invalid arguments. This is a separate file because any other client file may need to
+ * import it.
+ */
 import { RingkeepError } from '../../common/errors.ts';
 
 /** Returns the error for a bad argument. */
@@ -6,7 +9,7 @@ export function invalid(text: string, cause?: unknown): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', text, 'not_applied', { cause });
 }
 
-/** Whether `value` is a whole number in `[min, max]`. */
+/** Returns whether `value` is an integer in `[min, max]`. */
 export function isIntegerIn(value: number, min: number, max = Number.MAX_SAFE_INTEGER): boolean {
   return Number.isInteger(value) && value >= min && value <= max;
 }

@@ -1,4 +1,7 @@
-/** What the engine is given: what to ask, until when, and how the answer is read. Made by `createSpec`, and left alone once it is submitted. */
+/**
+ * Defines the input of the client engine: the request to send, its deadline, and how to parse the reply. A
+ * spec is created by `createSpec` and must not be modified after it is submitted.
+ */
 
 import { RingkeepError } from '../../common/errors.ts';
 import type {
@@ -17,8 +20,8 @@ import type { ScanRow } from './results.ts';
 import type { Session } from './session.ts';
 
 /**
- * What the caller asked for. All fields are always there, so that every operation has one shape for the
- * engine.
+ * Describes the operation that the caller requested. All fields are always present, so that every spec has
+ * the same object shape in the engine.
  */
 export interface OperationSpec<R = unknown> {
   kind: Request['operation'];
@@ -27,53 +30,60 @@ export interface OperationSpec<R = unknown> {
   key: Uint8Array;
   /** Monotonic time in ms at which the caller gets an error. */
   deadline: number;
-  /** Of a call without a time of its own: the ms that it has once its turn has come (backlog.ts). 0: `deadline` stands. */
+  /**
+   * For a call without an explicit `timeoutMs`, the timeout in ms that starts when the call leaves the queue
+   * (engine/backlog.ts). 0 means that `deadline` is fixed.
+   */
   slidingMs: number;
   ack: AckName;
-  /** Of puts and deletes; null: none. */
+  /** The condition of a single-key write. Null if the write is unconditional. */
   condition: Condition | null;
   put: PutOperation | null;
-  /** Of increments, else 0. */
+  /** The amount that an increment adds. 0 for other operations. */
   delta: number | bigint;
-  /** Of increments and touches; 0: none. */
+  /** The time to live of an increment or a touch, in ms. 0 means no expiry. */
   ttlMs: number;
-  /** Of increments: the counter is not asked for. */
+  /** True for an increment that does not need the counter's new value (`add`). */
   unread: boolean;
   scan: ScanOperation | null;
   watch: WatchOperation | null;
-  /** Of batches. */
+  /** The items of a batch. Null for other operations. */
   batch: readonly BatchItem[] | null;
-  /** Of a batch: it is sent as a run. */
+  /** True if the batch is sent as a coalesced request of independent operations. */
   isCoalesced: boolean;
-  /** Empty: none. */
+  /** The caller's idempotency key. Empty if there is none. */
   idempotencyKey: Uint8Array;
   salt: SaltOperation | null;
-  /** Of gets. */
+  /** The read level of a get. */
   level: ReadLevelName;
-  /** Of stale gets; 0: any. */
+  /** The staleness limit of a stale get, in ms. 0 means no limit. */
   maxStalenessMs: number;
-  /** What takes note of the answer, and what a session get goes by; null: nothing. */
+  /**
+   * The session that records the reply and that supplies the required log position for a get at level
+   * `session`. Null if the operation has no session.
+   */
   session: Session | null;
   signal: AbortSignal | null;
 }
 
-/** What is known of an operation when its last reply has come. */
+/** The state of an operation that is available to its reply parser once the final reply has arrived. */
 export interface AnsweredOperation {
   readonly spec: OperationSpec;
   readonly isWrite: boolean;
-  /** Of a scan: those of all its replies. */
+  /** For a scan, the rows collected from all of its replies. */
   readonly rows: ScanRow[] | null;
-  /** Above 0: a sub-counter has answered, not the key's home. */
+  /** Greater than 0 if the reply came from a sub-counter rather than from the key's home partition. */
   readonly saltSet: number;
 }
 
 /**
- * Returns what the caller gets for a last reply without a failure.
- * @throws RingkeepError INTERNAL if the reply does not fit the request, INVALID_ARGUMENT if the value cannot be decoded
+ * Converts the final successful reply of an operation into the caller's result.
+ * @throws RingkeepError INTERNAL if the reply does not match the request, or INVALID_ARGUMENT if the value
+ * cannot be decoded
  */
 export type ResultOf<R> = (reply: Reply, operation: AnsweredOperation) => R;
 
-/** Refuses a reply that does not fit its request. */
+/** Throws INTERNAL for a reply that does not match its request. */
 export function throwUnexpectedReply(reply: Reply, { spec: { kind }, isWrite }: AnsweredOperation): never {
   const outcome = isWrite ? 'unknown' : 'not_applied';
   throw new RingkeepError('INTERNAL', `unexpected ${reply.result} reply to a ${kind} request`, outcome);

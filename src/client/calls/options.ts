@@ -1,45 +1,59 @@
-/** The options that each call takes: as types for the compiler, and as names for the check at run time (specs.ts). */
+/**
+ * Defines the options of each call, both as types for the compiler and as name lists for the run-time check
+ * in specs.ts.
+ */
 
 import type { AckLevel } from '../../common/topology.ts';
 import type { ReadLevelName } from '../../wire/protocol/index.ts';
 import type { Fence } from './fence.ts';
 import type { Session } from './session.ts';
 
-/** When a write is acknowledged: on the leader's disk, on a quorum's, or on every voter's. */
+/**
+ * The acknowledgement level of a write: it is acknowledged once it is on the disk of the leader, of a quorum,
+ * or of every voter.
+ */
 export type Ack = 'leader' | 'quorum' | 'all';
 
-/** How a read is answered. */
+/** The consistency level of a read. */
 export type ReadLevel = 'linearizable' | 'quorum' | 'session' | 'stale';
 
 /** Options of every operation. */
 export interface CallOptions {
-  /** Time of this call with all its retries and any wait for its turn, in ms. */
+  /** The timeout of this call in ms, including all retries and any time spent queued in the client. */
   readonly timeoutMs?: number;
-  /** Ends the wait with CANCELLED. */
+  /** Aborting this signal stops waiting for the result and rejects the call with CANCELLED. */
   readonly signal?: AbortSignal;
-  /** The session that this call belongs to, from `db.session()`; default: one that all other calls of the client share. */
+  /**
+   * The session that this call belongs to, from `db.session()`. Defaults to the client's shared default
+   * session.
+   */
   readonly session?: Session;
 }
 
 /** Options of a read. */
 export interface ReadOptions extends CallOptions {
-  /** How fresh the answer has to be (docs/CONSISTENCY.md); default: `linearizable`. */
+  /** The consistency level of the read (docs/CONSISTENCY.md). Defaults to `linearizable`. */
   readonly read?: ReadLevel;
-  /** Only with `read: 'stale'`: how old the state may be that is shown, ms. */
+  /** The maximum staleness of the returned value, in ms. Allowed only with `read: 'stale'`. */
   readonly maxStalenessMs?: number;
 }
 
 /** Options of a write. */
 export interface WriteOptions extends CallOptions {
-  /** When this write is acknowledged; default: as the keyspace or the client says, else the cluster. */
+  /**
+   * The acknowledgement level of this write. Defaults to the level of the keyspace or the client, or else to
+   * the cluster's default.
+   */
   readonly ack?: Ack;
 }
 
-/** Options of a write that a caller may repeat by a call of its own. */
+/** Options of a write that the application can safely repeat in a later call. */
 export interface IdempotentOptions extends WriteOptions {
   /**
-   * 1 to 64 bytes (text: as UTF-8) that name this write, among those of keys with the same hash tag: for 24 hours the same call with
-   * it resolves with what the first one came to, another one rejects with IDEMPOTENCY_CONFLICT. Not with `ack: 'leader'`.
+   * A key of 1 to 64 bytes (UTF-8 for a string) that identifies this write among the writes to keys with the
+   * same hash tag. For 24 hours, repeating the same call with this key resolves with the result of the first
+   * call, and a different call with this key rejects with IDEMPOTENCY_CONFLICT. Cannot be used with
+   * `ack: 'leader'`.
    */
   readonly idempotencyKey?: string | Uint8Array;
 }
@@ -47,49 +61,55 @@ export interface IdempotentOptions extends WriteOptions {
 /** Options of a write that may depend on a lock. */
 export interface FencedOptions extends IdempotentOptions {
   /**
-   * Write only while the lock of this fence is held as it was when the fence was given, whatever its holder believes (docs/LOCKS.md). The
-   * lock is of the same keyspace, and its name has the same hash tag as the key. Not with `ack: 'leader'`.
+   * Write only if the lock acquisition that issued this fence is still valid. The store decides this,
+   * regardless of what the holder believes (docs/LOCKS.md). The lock must be in the same keyspace, and its
+   * name must have the same hash tag as the key. Cannot be used with `ack: 'leader'`.
    */
   readonly ifFence?: Fence;
 }
 
-/** Options of a write that may depend on what the key holds; one condition at most. */
+/** Options of a write that may depend on the key's current state. At most one condition may be set. */
 export interface ConditionalOptions extends FencedOptions {
   /** Write only if the key is absent. */
   readonly ifAbsent?: boolean;
   /** Write only if the key has a value. */
   readonly ifExists?: boolean;
-  /** Write only if the key holds the value of this version, as `getEntry` or a receipt has told it. */
+  /** Write only if the key's value has this version, as returned by `getEntry` or in a receipt. */
   readonly ifVersion?: number;
 }
 
 /** Options of a put. */
 export interface PutOptions extends ConditionalOptions {
-  /** The value goes after that time, in ms: at least 1, at most ten years. Default: it stays. */
+  /** The value's time to live in ms, from 1 ms to ten years. By default, the value never expires. */
   readonly ttlMs?: number;
 }
 
 /** Options of `putMany` and `update`. */
 export interface LivingOptions extends WriteOptions {
-  /** The value goes after that time, in ms: at least 1, at most ten years. Default: it stays. */
+  /** The value's time to live in ms, from 1 ms to ten years. By default, the value never expires. */
   readonly ttlMs?: number;
 }
 
 /** Options of an increment. */
 export interface IncrementOptions extends FencedOptions {
-  /** Time to live of the counter, in ms, if this call makes it; one that is there keeps its own. */
+  /**
+   * The counter's time to live in ms, if this call creates the counter. An existing counter keeps its expiry.
+   */
   readonly ttlMs?: number;
 }
 
-/** Options of an increment without a result. */
+/** Options of `add`, an increment that does not return the counter's value. */
 export type AddOptions = Omit<IncrementOptions, 'ifFence'>;
 
-/** Options of a change of the time to live. */
+/** Options of `expire` and `persist`, which change a key's time to live. */
 export type TouchOptions = Omit<ConditionalOptions, 'ifAbsent' | 'ifFence'>;
 
 /** Options of `lease`, `lock` and `tryLock`. */
 export interface LeaseOptions extends CallOptions {
-  /** How long it stays when it is not renewed any more, in ms: from 1,000 to 300,000; default 5,000. */
+  /**
+   * The time after which the lease or lock expires if it is not renewed, in ms, from 1,000 to 300,000.
+   * Defaults to 5,000.
+   */
   readonly ttlMs?: number;
 }
 
@@ -108,7 +128,9 @@ export const ACKS: Readonly<Record<Ack, AckLevel>> = {
   all: 'ACK_ALL',
 };
 
-/** Returns the level, of `READS` or `ACKS`, that has a wire name; undefined: none has. */
+/**
+ * Looks up the level in `READS` or `ACKS` that has the given wire name. Returns undefined if there is none.
+ */
 export function levelFromWireName<L extends string>(
   levels: Readonly<Record<L, string>>,
   name: string,
@@ -124,7 +146,10 @@ const FENCED = [...WRITE, 'idempotencyKey', 'ifFence'];
 /** Names of the conditions of a write. */
 export const CONDITION_NAMES = ['ifAbsent', 'ifExists', 'ifVersion'];
 
-/** Names of the options, by kind of call. Others are refused, so that a misspelt one is no silent default. */
+/**
+ * The allowed option names for each kind of call. Other names are rejected, so that a misspelled option does
+ * not silently fall back to its default.
+ */
 export const OPTION_NAMES = {
   get: new Set([...CALL, 'read', 'maxStalenessMs']),
   put: new Set([...FENCED, ...CONDITION_NAMES, 'ttlMs']),
@@ -137,5 +162,5 @@ export const OPTION_NAMES = {
   lease: new Set([...CALL, 'ttlMs']),
 };
 
-/** What a call has that names no options. */
+/** The shared empty options object, used when a call passes no options. */
 export const NO_OPTIONS: WriteOptions = {};

@@ -1,36 +1,43 @@
 /**
- * Bytes, dates and plain objects of any realm. Those of a vm context or a test runner have classes of their own: `instanceof` does not know
- * them, neither here nor in msgpackr, which would write them as objects.
+ * Recognizes byte arrays, dates and plain objects from any JavaScript realm. A vm context or a test runner
+ * has its own copies of these classes, so `instanceof` fails for their instances, both here and in msgpackr,
+ * which would encode them as generic objects.
  */
 import { isDate, isUint8Array } from 'node:util/types';
 
-/** As msgpackr has taken it when it was loaded; fake timers replace the global one. */
+/** The Date class that msgpackr captured when it was loaded. Fake timers may replace the global one later. */
 const OwnDate = globalThis.Date;
 
-/** Returns a copy of bytes, in this realm. */
+/** Copies bytes into a Uint8Array of the current JavaScript realm. */
 export function copyBytes(bytes: Uint8Array): Uint8Array {
   return bytes instanceof Uint8Array ? Uint8Array.prototype.slice.call(bytes) : new Uint8Array(bytes);
 }
 
-/** Returns whether objects with this prototype are written with braces. */
+/** Returns whether this is the prototype of a plain object, such as an object literal, in any realm. */
 export function isPlain(prototype: object | null): boolean {
   if (prototype === Object.prototype || prototype === null) return true;
   return Object.getPrototypeOf(prototype) === null && Object.hasOwn(prototype, 'isPrototypeOf');
 }
 
-/** Returns whether an object is bytes, or a date of no subclass but that of fake timers. */
+/**
+ * Returns whether an object is a Uint8Array or a Date. Subclasses of Date are excluded, except the one that
+ * fake timers install.
+ */
 export function isBytesOrDate(value: object): boolean {
   if (!isDate(value)) return isUint8Array(value);
   const prototype = Object.getPrototypeOf(value);
   return prototype === globalThis.Date.prototype || isPlain(Object.getPrototypeOf(prototype));
 }
 
-/** Returns whether bytes or a date are of another realm. */
+/** Returns whether a Uint8Array or a Date comes from another JavaScript realm. */
 export function isForeign(value: object): boolean {
   return !(value instanceof Uint8Array || value instanceof OwnDate);
 }
 
-/** Returns an equal value whose bytes and dates are of this realm. Other objects in it are plain ones or arrays. */
+/**
+ * Returns an equal value whose byte arrays and dates belong to the current realm. All other objects in
+ * `value` must be plain objects or arrays.
+ */
 export function toOwnRealm(value: unknown): unknown {
   if (value === null || typeof value !== 'object') return value;
   if (isDate(value)) return new OwnDate(value.getTime());

@@ -1,86 +1,127 @@
-/** What operations resolve with, as callers see it. The `resultOf` of their specs makes it of an answer. */
+/**
+ * Defines the result types that operations resolve with. The `resultOf` function of an operation's spec
+ * builds the result from the reply.
+ */
 import type { Value as WireValue } from '../../wire/protocol/index.ts';
 
-/** What a write returns that ended well. */
+/** The result of a write that completed without an error. */
 export interface Receipt {
-  /** False: its condition did not hold, and nothing was written. Always true without a condition. */
+  /** False if the write's condition did not hold and nothing was written. Always true without a condition. */
   readonly applied: boolean;
-  /** Where the key lies, from 0; of an `add` that a sub-counter has taken, where that lies. */
+  /**
+   * The key's partition, numbered from 0. For an `add` accepted by a sub-counter, the sub-counter's
+   * partition.
+   */
   readonly partition: number;
-  /** Epoch of the write; 0 if it was applied by an earlier attempt so far back that its leader has forgotten it. */
+  /**
+   * The epoch of the write. 0 if an earlier attempt applied the write so long ago that the leader no longer
+   * knows its epoch.
+   */
   readonly epoch: number;
   /**
-   * Index of the write in its partition's log; grows with every write of the key, and concurrent writes of other keys may share it. If it was not applied, the version
-   * of the value that was there, 0 for none. 0 also of an `add` that a sub-counter of a salted counter has taken: it wrote no version of
-   * its key, that a condition could name.
+   * The index of the write in its partition's log. It increases with every write of the key, and concurrent
+   * writes of other keys may share it. If the write was not applied, this is the version of the existing
+   * value, or 0 if the key is absent. It is also 0 for an `add` accepted by a sub-counter of a salted
+   * counter, because that creates no version of the key that a condition could refer to.
    */
   readonly version: number;
-  /** What held the write when it was acknowledged. */
+  /** Which replicas had stored the write when it was acknowledged. */
   readonly durability: 'leader' | 'quorum' | 'all';
-  /** An earlier attempt of this very call had been applied; its effect was kept, not repeated. */
+  /**
+   * True if an earlier attempt of this same call had already been applied. The write was not applied twice.
+   */
   readonly duplicate: boolean;
-  /** An earlier call with the same idempotency key was decided; this is what it came to. */
+  /**
+   * True if an earlier call with the same idempotency key had already been decided. This receipt is then the
+   * result of that call.
+   */
   readonly repeated: boolean;
   /**
-   * Only there if the call had `ifFence`. True: the lock is not held any more as it was for that fence, so nothing was written; then `version`
-   * tells of the value that was there only if the write's own condition did not hold either.
+   * Present only if the call had `ifFence`. True if the lock was no longer held under that fence, so nothing
+   * was written. In that case, `version` is the existing value's version only if the write's own condition
+   * also failed.
    */
   readonly fenced?: boolean;
 }
 
-/** A value with what is known of it. */
+/** A value with its metadata. */
 export interface Entry<T = unknown> {
-  /** Decoded by the codec that it was stored with. */
+  /** The value, decoded by the codec that it was stored with. */
   readonly value: T;
-  /** Version of the write that produced the value; 0 for a salted counter, which is of no single write. */
+  /**
+   * The version of the write that produced the value. 0 for a salted counter, whose value does not come from
+   * a single write.
+   */
   readonly version: number;
-  /** Epoch of that write; 0 for a salted counter. */
+  /** The epoch of the write that produced the value. 0 for a salted counter. */
   readonly epoch: number;
-  /** Where the key lies, from 0. */
+  /** The key's partition, numbered from 0. */
   readonly partition: number;
-  /** When it goes, in ms since 1970 by the clock of the partition's leader; null: it stays. */
+  /**
+   * The expiry time, in ms since 1970 on the clock of the partition's leader. Null if the value never
+   * expires.
+   */
   readonly expiresAt: number | null;
-  /** Of reads at `stale`: the value has every write that was acknowledged longer before the call than this, ms; else null. */
+  /**
+   * For a read at level `stale`, an upper bound on the staleness in ms: the value reflects every write that
+   * was acknowledged more than this long before the call. Null for other levels.
+   */
   readonly stalenessMs: number | null;
 }
 
-/** A value as it is stored, or that there is none. */
+/**
+ * The undecoded result of a get: the stored bytes and their metadata, or `found: false` for an absent key.
+ */
 export type StoredEntry = Omit<WireValue, 'salts'>;
 
-/** What an increment returns: its receipt and the counter after it. */
+/** The result of an increment: its receipt and the counter's new value. */
 export interface CounterReceipt extends Receipt {
-  /** Rounded if it is beyond 2^53. NaN if it was not applied, which only `ifFence` can bring about: nobody has told it then. */
+  /**
+   * The counter's new value, rounded if it is beyond 2^53. NaN if the increment was not applied, which can
+   * happen only with `ifFence`; the reply then contains no value.
+   */
   readonly value: number;
-  /** The same in all of its 64 bits; 0 if it was not applied. */
+  /** The counter's new value with full 64-bit precision. 0 if the increment was not applied. */
   readonly exact: bigint;
 }
 
 /** One stored row as bytes, with the tag of its codec. */
 export interface ScanRow {
-  /** Empty: the default keyspace. */
+  /** The row's keyspace. Empty for the default keyspace. */
   readonly keyspace: string;
-  /** Of text as UTF-8. */
+  /** The key's bytes. String keys are encoded as UTF-8. */
   readonly key: Uint8Array;
-  /** As it was encoded; {@link decodeValue} reads it. */
+  /** The encoded value. Use {@link decodeValue} to decode it. */
   readonly value: Uint8Array;
-  /** One of {@link CODEC_TAGS}, or of a later version; 0: none was given, as by clients in other languages. */
+  /**
+   * The codec tag: one of {@link CODEC_TAGS}, or a tag added by a later version. 0 if the writer set none, as
+   * with clients in other languages.
+   */
   readonly codec: number;
   /** Version of the write that produced the value; 0 for a salted counter. */
   readonly version: number;
-  /** When it goes, in ms since 1970 by the clock of the partition's leader; 0: it stays. */
+  /** The expiry time, in ms since 1970 on the clock of the partition's leader. 0 if the row never expires. */
   readonly expiresAt: number;
 }
 
-/** Rows in key order and where the next page starts; an empty cursor is the end. */
+/**
+ * One page of a scan: rows in key order and the cursor of the next page. An empty cursor marks the last page.
+ */
 export interface ScanPage {
-  /** May be empty before the end, where others than those asked for were on the way. */
+  /**
+   * The rows of this page. May be empty before the last page, if the node read only rows that do not match
+   * the scan.
+   */
   readonly rows: ScanRow[];
-  /** For {@link PageOptions.cursor}, also when another node leads the partition. */
+  /**
+   * The position of the next page, to pass as {@link PageOptions.cursor}. It remains valid after a leader
+   * change.
+   */
   readonly cursor: Uint8Array;
-  /** Entry of the partition's log that the page is as of. */
+  /** The index in the partition's log at which the page was read. */
   readonly index: number;
-  /** Of pages that only count: how many rows there are. */
+  /** The number of rows, for count-only pages. */
   readonly count: number;
-  /** Of the page that has opened a read view: its id. */
+  /** The id of the read view, if this page's request opened one. */
   readonly view: string;
 }

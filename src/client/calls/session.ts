@@ -1,7 +1,10 @@
 /**
- * What a session has seen of each partition: the other half of reads at `session` (src/node/core/reads/local-reads.ts). A session reads its
- * own writes and never goes back: a replica answers when it has decided what the session has seen there.
- * INVARIANT: `index` and the marks only grow, until a loss was told; a mark goes only when a state that holds it was seen.
+ * Tracks the log position that a session has observed in each partition. This is the client side of reads at
+ * level `session`; the node side is src/node/core/reads/local-reads.ts. A session reads its own writes and
+ * its reads are monotonic, because a replica replies only after it has decided everything that the session
+ * has observed.
+ * INVARIANT: `index` and the marks of early-acknowledged writes only grow, unless a loss has been reported to
+ * the caller. A mark is removed only after a state that contains its write has been observed.
  */
 import { pack } from 'msgpackr';
 import { isCount } from '../../common/json-shape.ts';
@@ -10,13 +13,16 @@ import type { GetOperation, Receipt, SessionMark, Value } from '../../wire/proto
 import { decodeToken } from './codec.ts';
 import { invalid } from './invalid.ts';
 
-/** Of one partition. */
+/** A session's progress in one partition. */
 interface PartitionProgress {
-  /** Everything up to this entry was seen, and is committed. */
+  /** The highest log index that the session has observed. All entries up to it are committed. */
   index: number;
-  /** Writes that were acknowledged before they were committed: of each epoch the newest one. */
+  /**
+   * Marks of writes that were acknowledged before they were committed. Only the newest write of each epoch is
+   * kept.
+   */
   early: SessionMark[];
-  /** There were more of them than can be told: some may be lost without a trace. */
+  /** True if there were more marks than SESSION_MARKS_MAX, so the loss of some writes could go undetected. */
   overflowed: boolean;
 }
 
@@ -29,13 +35,16 @@ type TokenRow = [
   overflowed: boolean,
 ];
 
-/** What a session has seen; `db.session()` makes one. Its token says the same to another process. */
+/**
+ * Tracks what a sequence of calls has written and read. Create one with `db.session()`. Its token carries the
+ * session to another process.
+ */
 export class Session {
   readonly #seen = new Map<number, PartitionProgress>();
 
   /**
-   * Returns the session that a `token` speaks of.
-   * @throws RingkeepError INVALID_ARGUMENT for what is no token
+   * Restores a session from its `token`.
+   * @throws RingkeepError INVALID_ARGUMENT for an invalid token
    */
   static from(token: string): Session {
     const session = new Session();
@@ -49,7 +58,10 @@ export class Session {
     return session;
   }
 
-  /** All that was seen, as text of letters, digits, `-` and `_`; some 10 characters for each partition that it has used. */
+  /**
+   * The session's state as a string of letters, digits, `-` and `_`. It takes about 10 characters for each
+   * partition that the session has used.
+   */
   get token(): string {
     const rows = [...this.#seen].map(([partition, { index, early, overflowed }]): TokenRow => {
       return [partition, index, early.map((mark) => [mark.index, mark.epoch]), overflowed];
@@ -57,18 +69,19 @@ export class Session {
     return Buffer.from(pack([TOKEN_VERSION, rows])).toString('base64url');
   }
 
-  /** @internal Takes note of a write's receipt. */
+  /** @internal Records the receipt of a write in the session. */
   wrote({ partition, index, epoch, durability, conditionFailed }: Receipt): void {
     if (index === 0) return;
     const seen = this.#progressOf(partition);
     if (durability === 'leader') return this.#addMark(seen, { index, epoch });
     seen.index = Math.max(seen.index, index);
-    // An entry that is committed has all before it of its epoch committed. A refusal's epoch is not that of its entry.
+    // A committed entry implies that all earlier entries of its epoch are committed, so their marks can be
+    // dropped. This excludes failed conditions, whose receipt does not carry the epoch of the entry.
     if (!conditionFailed)
       seen.early = seen.early.filter((mark) => mark.epoch !== epoch || mark.index > index);
   }
 
-  /** @internal Takes note of a write that is committed, though not acknowledged as it was asked for. */
+  /** @internal Records a write that was committed but did not reach the requested acknowledgement level. */
   applied(partition: number, index: number): void {
     const seen = this.#progressOf(partition);
     seen.index = Math.max(seen.index, index);
@@ -81,7 +94,10 @@ export class Session {
     else seen.overflowed = true;
   }
 
-  /** @internal Takes note of what a read has shown. `asked`: what it had to hold, if it was at `session`. */
+  /**
+   * @internal Records the log position that a read observed. For a read at level `session`, `request` is the
+   * get that was sent; otherwise it is null.
+   */
   read({ partition, seenIndex }: Value, request: GetOperation | null): void {
     const seen = this.#progressOf(partition);
     // This needs only an upper bound of the state that was read, which nodes of every version report.
@@ -92,19 +108,24 @@ export class Session {
     seen.early = seen.early.filter((mark) => !isCovered(mark));
   }
 
-  /** @internal Whether writes were acknowledged to it early that it cannot ask for any more. */
+  /**
+   * @internal Returns whether the session had to drop marks of writes to this partition that were
+   * acknowledged before commit, so that reads can no longer verify those writes.
+   */
   hasForgotten(partition: number): boolean {
     return this.#progressOf(partition).overflowed;
   }
 
   /**
-   * The caller has been told that a write of `epoch` among those that were `asked` for is lost: it is not asked for again. Without
-   * `asked`, that some of too many may be: then none of them is.
+   * Records that a lost write was reported to the caller, so that later reads no longer require it. The lost
+   * write is the one of `epoch` among the marks in `request`. If `request` is null, the report was about a
+   * mark overflow, and all marks of the partition are cleared.
    * @internal
    */
   lost(partition: number, epoch: number, request: GetOperation | null): void {
     const seen = this.#progressOf(partition);
-    // Not a write that was told early: what it has seen as committed is not there any more.
+    // Epoch 0 means that the loss concerns state that the session observed as committed, not a write that was
+    // acknowledged early. The session's index is therefore reset.
     if (request !== null && epoch === 0) seen.index = 0;
     const lostIndex = request?.early.find((mark) => mark.epoch === epoch)?.index ?? 0;
     if (request === null) {
@@ -113,7 +134,10 @@ export class Session {
     } else seen.early = seen.early.filter((mark) => mark.epoch !== epoch || mark.index > lostIndex);
   }
 
-  /** @internal Returns the get that asks for a state with all that was seen. */
+  /**
+   * @internal Builds a get that requires a state containing everything that the session has observed in the
+   * partition.
+   */
   get(partition: number): GetOperation {
     const { index, early } = this.#progressOf(partition);
     const marks = early.map((mark) => ({ ...mark }));

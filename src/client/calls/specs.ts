@@ -1,7 +1,8 @@
 /**
- * Turns a call on one key into the spec of its operation: arguments checked, key and value encoded, and the function that reads its answer.
- * Batches, scans and the other calls build theirs with the same checks. A new option or condition of a write begins here and in options.ts.
- * INVARIANT: nothing is sent from here, so a check throws RingkeepError with outcome `not_applied`.
+ * Turns a single-key call into an operation spec: it validates the arguments, encodes the key and value, and
+ * selects the function that parses the reply. Batches, scans and other calls reuse the same checks for their
+ * specs. To add an option or a condition to a write, start here and in options.ts.
+ * INVARIANT: this file sends nothing, so a failed check throws RingkeepError with outcome `not_applied`.
  */
 import { setMaxListeners } from 'node:events';
 import { isUint8Array } from 'node:util/types';
@@ -40,20 +41,23 @@ import { copyBytes } from './realms.ts';
 import type { CounterReceipt, Entry, Receipt, StoredEntry } from './results.ts';
 import { Session } from './session.ts';
 
-/** What the calls on one keyspace go by unless they say otherwise. */
+/** The settings that calls on one keyspace use unless their options override them. */
 export interface CallDefaults {
-  /** Of the keyspace; empty: the default one. */
+  /** The keyspace's name. Empty for the default keyspace. */
   readonly name: string;
   readonly codec: CodecName;
-  /** Null: the cluster's default. */
+  /** The default acknowledgement level of writes. Null means that the cluster's default applies. */
   readonly ack: Ack | null;
   readonly requestTimeoutMs: number;
-  /** What takes note of every answer. */
+  /** The default session, which records the replies to calls that specify no session. */
   readonly session: Session;
   readonly cluster: { readonly valueBytesMax: number };
 }
 
-/** Returns a spec that asks for nothing else yet. Its maker assigns the rest: a spread costs ten times as much. */
+/**
+ * Creates a spec with default values in all optional fields. Callers assign the remaining fields directly,
+ * because an object spread is ten times slower.
+ */
 export function createSpec<R>(
   kind: OperationSpec['kind'],
   resultOf: ResultOf<R>,
@@ -87,7 +91,7 @@ export function createSpec<R>(
   };
 }
 
-/** Returns a spec with the options that every call has. */
+/** Creates a spec with the options common to all calls: timeout, session and signal. */
 export function callSpec<R>(
   defaults: CallDefaults,
   kind: OperationSpec['kind'],
@@ -124,7 +128,7 @@ export function getSpec<R>(
   return spec;
 }
 
-/** Returns the spec of a put of bytes under the tag of their codec. */
+/** Returns the spec of a put, given the encoded value and its codec tag. */
 export function putSpec(
   defaults: CallDefaults,
   key: Key,
@@ -136,7 +140,10 @@ export function putSpec(
   return writeSpec(defaults, 'put', key, options, { put });
 }
 
-/** Returns the spec of a write of one key. The receipt of an increment has the counter, unless that is `unread`. */
+/**
+ * Returns the spec of a single-key write. The receipt of an increment includes the counter's value unless
+ * `unread` is set.
+ */
 export function writeSpec(
   defaults: CallDefaults,
   kind: 'put' | 'delete' | 'increment' | 'touch',
@@ -164,9 +171,9 @@ export function writeSpec(
   return ifFence === undefined ? spec : toFencedBatch(spec, ifFence, asReceipt);
 }
 
-// ------------------------------------------------------------ their answers
+// ------------------------------------------------------------ reply parsers
 
-/** Reads the answer to a write. */
+/** Parses the reply to a write into a receipt. */
 export function asReceipt(reply: Reply, operation: AnsweredOperation): Receipt {
   const receipt = reply.receipt ?? throwUnexpectedReply(reply, operation);
   const { partition, epoch, durability, duplicate, repeated } = receipt;
@@ -179,24 +186,24 @@ function asCounter(reply: Reply, operation: AnsweredOperation): CounterReceipt {
   return { ...asReceipt(reply, operation), value: Number(counter), exact: BigInt(counter) };
 }
 
-/** Reads the answer to a get: the decoded value. */
+/** Parses the reply to a get into the decoded value. */
 export function asValue<T>(reply: Reply, operation: AnsweredOperation): T | undefined {
   const { found, codec, value } = reply.value ?? throwUnexpectedReply(reply, operation);
   return found ? (decodeValue(codec, value) as T) : undefined;
 }
 
-/** Reads the answer to a get: the decoded value with its version. */
+/** Parses the reply to a get into the decoded value with its version. */
 export function asEntry<T>(reply: Reply, operation: AnsweredOperation): Entry<T> | undefined {
   return decodeEntry(reply.value ?? throwUnexpectedReply(reply, operation), operation.spec.level);
 }
 
-/** Reads the answer to a get: the bytes as they are stored. */
+/** Parses the reply to a get into the stored entry, without decoding the value. */
 export function asStored(reply: Reply, operation: AnsweredOperation): StoredEntry {
   const stored = reply.value ?? throwUnexpectedReply(reply, operation);
   return { ...stored, value: detachBytes(stored.value) };
 }
 
-/** Returns what a get at `level` shows of a stored entry. */
+/** Decodes a stored entry into the result of a get at `level`. Returns undefined if the key is absent. */
 export function decodeEntry<T>(stored: StoredEntry, level: ReadLevelName): Entry<T> | undefined {
   const { found, version, epoch, partition, expiresAt } = stored;
   if (!found) return undefined;
@@ -205,9 +212,9 @@ export function decodeEntry<T>(stored: StoredEntry, level: ReadLevelName): Entry
   return { value, version, epoch, partition, expiresAt: expiresAt || null, stalenessMs };
 }
 
-// ------------------------------------------------------------ their arguments
+// ------------------------------------------------------------ argument validation
 
-/** Refuses options that are no object or have other names than `names`. */
+/** Throws INVALID_ARGUMENT if `options` is not an object or has a property that is not in `names`. */
 export function checkOptionNames(callName: string, options: unknown, names: ReadonlySet<string>): void {
   if (options === null || typeof options !== 'object')
     throw invalid(`${callName}: the options must be an object`);
@@ -231,7 +238,7 @@ export function checkNumber(
   return value;
 }
 
-/** Returns the time of a call, ms. */
+/** Returns the validated timeout of a call, in ms. */
 export function timeoutOf(defaults: Pick<CallDefaults, 'requestTimeoutMs'>, options: CallOptions): number {
   return checkNumber('timeoutMs', options.timeoutMs, defaults.requestTimeoutMs, 1, REQUEST_TIMEOUT_MS_MAX);
 }
@@ -259,7 +266,7 @@ export function ackName(ack: Ack | null): AckName {
   return ack === null ? 'ACK_DEFAULT' : ACKS[ack];
 }
 
-/** Returns the level that a read asks for. */
+/** Validates the options of a read and returns the wire name of its read level. */
 function checkRead({ read, maxStalenessMs }: ReadOptions): ReadLevelName {
   if (read !== undefined && (typeof read !== 'string' || !Object.hasOwn(READS, read)))
     throw invalid('read must be linearizable, quorum, session or stale');
@@ -275,7 +282,7 @@ function checkSession(session: Session | undefined, fallback: Session): Session 
   throw invalid('session must be an object returned by db.session()');
 }
 
-/** Returns the bytes of an idempotency key, none if there is none. */
+/** Validates an idempotency key and returns its bytes, or an empty array if no key is given. */
 export function checkIdempotencyKey(key: string | Uint8Array | undefined): Uint8Array {
   if (key === undefined) return NO_BYTES;
   const isText = typeof key === 'string' && isWellFormed(key);
@@ -289,12 +296,12 @@ export function checkIdempotencyKey(key: string | Uint8Array | undefined): Uint8
 export function checkSignal(signal: AbortSignal | undefined): AbortSignal | null {
   if (signal === undefined) return null;
   if (!(signal instanceof AbortSignal)) throw invalid('signal must be an AbortSignal');
-  // One signal may end many operations at once: Node.js takes more than ten listeners for a leak, and warns.
+  // One signal may be shared by many operations, and Node.js warns of a leak above ten listeners.
   setMaxListeners(0, signal);
   return signal;
 }
 
-/** Returns what is added to a counter. */
+/** Checks that a counter's delta is a signed 64-bit integer, and returns it. */
 export function checkDelta(delta: number | bigint): number | bigint {
   if (typeof delta === 'bigint' ? isInt64(delta) : Number.isSafeInteger(delta)) return delta;
   throw invalid('delta must be a signed 64-bit integer');
@@ -329,7 +336,7 @@ export function checkCondition(options: ConditionalOptions): Condition | null {
   return { kind: 'CONDITION_VERSION', version: ifVersion! };
 }
 
-/** Returns the bytes of a value unless they are too many. */
+/** Returns the encoded value, or throws VALUE_TOO_LARGE if it exceeds the cluster's size limit. */
 export function checkSize({ cluster: { valueBytesMax } }: CallDefaults, value: Uint8Array): Uint8Array {
   if (value.length <= valueBytesMax) return value;
   throw new RingkeepError(
@@ -338,7 +345,10 @@ export function checkSize({ cluster: { valueBytesMax } }: CallDefaults, value: U
   );
 }
 
-/** Refuses an acknowledgement by the leader alone: the result of a write that is not blind is known when it is committed. */
+/**
+ * Throws CONDITION_UNSUPPORTED for `ack: 'leader'`. Called for writes whose result depends on the current
+ * value, because that result is only known at commit.
+ */
 export function refuseLeaderAck(ack: Ack | null): void {
   if (ack !== 'leader') return;
   const text = 'a write whose result depends on the current value requires ack: quorum or ack: all';

@@ -1,7 +1,10 @@
-/** Which operations a signal ends. A signal gets one listener for all of them: adding another takes as long as it has listeners. */
+/**
+ * Maps abort signals to the operations that they cancel. Each signal gets a single listener for all of its
+ * operations, because the cost of adding a listener grows with the number of existing listeners.
+ */
 import type { Operation } from './operation.ts';
 
-/** The signals of the open operations of one client. */
+/** Tracks the abort signals of one client's pending operations. */
 export class AbortListeners {
   readonly #bySignal = new Map<AbortSignal, Set<Operation>>();
   readonly #onAbort: (event: Event) => void;

@@ -1,8 +1,10 @@
 /**
- * What follows a failed attempt: the rules of outcomes (G5), sessions (G4) and retries in one place. Decides,
- * and notes on the operation what the decision rests on; moves nothing, sends nothing and reads no clock.
- * INVARIANT: an operation ends as not_applied only if every attempt was answered not_applied or never left.
- * INVARIANT: a fresh sequence is taken only while no attempt under the old one can have taken effect.
+ * Decides what happens after a failed attempt, combining the rules for outcomes (G5), deduplication sessions
+ * (G4) and retries. It records the facts behind each decision on the operation, but it does not dispatch or
+ * send anything and reads no clock.
+ * INVARIANT: an operation ends as not_applied only if every attempt was answered with not_applied or was
+ * never sent.
+ * INVARIANT: a write takes a new sequence number only if no attempt under the old one can have taken effect.
  */
 import { type ErrorCode, type ErrorDetails, RingkeepError } from '../../common/errors.ts';
 import { REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
@@ -17,10 +19,13 @@ import {
   retryClass,
 } from './retry-policy.ts';
 
-/** Fresh sequences that one write may take: its leader's log time jumped past the window that many times. */
+/**
+ * The maximum number of times that a write takes a new sequence number because its leader's log time jumped
+ * past the deduplication window.
+ */
 const RENEWALS_MAX = 3;
 
-/** Codes that say why the time ran out. */
+/** Error codes that explain a timeout, and are therefore reported instead of DEADLINE_EXCEEDED. */
 const TIMEOUT_CAUSES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'UNAVAILABLE',
   'NO_QUORUM',
@@ -33,11 +38,11 @@ const TIMEOUT_CAUSES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'DAMAGED',
 ]);
 
-/** What the rules need besides the operation and its failure. */
+/** The inputs of a retry decision, besides the operation and its error. */
 export interface AttemptContext {
   readonly retry: RetryOptions;
   readonly budget: RetryBudget;
-  /** In [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
   readonly now: number;
   /** The error named a leader that is worth trying at once. */
@@ -48,7 +53,7 @@ export interface AttemptContext {
 export type RetryDecision =
   | { readonly kind: 'fail'; readonly error: RingkeepError }
   | { readonly kind: 'resend' }
-  /** As `resend`, after taking a fresh sequence. */
+  /** Resend immediately, like `resend`, but under a new sequence number. */
   | { readonly kind: 'renew' }
   | { readonly kind: 'backoff'; readonly delayMs: number; readonly wakeable: boolean };
 
@@ -56,8 +61,8 @@ const RESEND: RetryDecision = { kind: 'resend' };
 const RENEW: RetryDecision = { kind: 'renew' };
 
 /**
- * Decides what follows an answer that was a failure, or the loss of an attempt (then `error.outcome` says
- * whether it may have left: unknown, or not).
+ * Decides how to proceed after an error reply or a lost attempt. For a lost attempt, `error.outcome` is
+ * `unknown` if the write may have been sent.
  */
 export function decideRetry(
   operation: Operation,
@@ -71,9 +76,10 @@ export function decideRetry(
     } else if (error.code === 'SESSION_EXPIRED') {
       return handleSessionExpired(operation, error);
     } else if (error.outcome === 'applied') {
-      // Asked again under the same id, the leader of the time answers it as a duplicate, once the level is reached.
+      // A retry under the same id is safe: the current leader answers it as a duplicate once the
+      // acknowledgement level is reached.
       operation.maybeApplied = true;
-      // Of an inquiry it may be the check that is in effect.
+      // For a probe, `applied` may refer to the probe's check rather than to the coalesced write.
       if (!operation.isProbe) operation.appliedError = error;
     } else if (error.outcome === 'unknown') {
       operation.maybeApplied = true;
@@ -81,7 +87,7 @@ export function decideRetry(
   }
   if (operation.lastError === null || TIMEOUT_CAUSES.has(error.code)) operation.lastError = error;
   const kind = retryClass(error.code);
-  // No call has the time to wait that long, and its caller should not either.
+  // Fail immediately if the server asks for a longer wait than the maximum timeout of any call.
   const isFutile = (error.retryAfterMs ?? 0) > REQUEST_TIMEOUT_MS_MAX;
   if (kind === 'never' || isFutile || isPermanentDataLoss(error)) {
     return {
@@ -102,8 +108,8 @@ function scheduleRetry(operation: Operation, error: RingkeepError, context: Atte
   const { retry, budget, now } = context;
   const backoff = backoffDelayMs(retry, operation.failures, context.random(), error.retryAfterMs ?? 0);
   const delayMs = Math.max(backoff, budget.withdraw(now));
-  // A change of leader or connection may end the wait; for everything else, waiting past the deadline is
-  // pointless.
+  // A new leader or connection may end the backoff early. If the error cannot be cured that way, waiting past
+  // the deadline is pointless.
   const wakeable = isCuredByRouting(error.code);
   if (!wakeable && now + delayMs >= operation.deadline) {
     return { kind: 'fail', error: deadlineError(operation, null) };
@@ -112,7 +118,9 @@ function scheduleRetry(operation: Operation, error: RingkeepError, context: Atte
 }
 
 /**
- * The leader tells its log time before it opens a session: not a failure. Null: it has no business to say so.
+ * Handles SESSION_TIME, with which a leader reports its log time before it opens a deduplication session.
+ * This is not a failure, so the write is resent at once. Returns null if the error is unexpected, because the
+ * write already had a session time or the error has no log time.
  */
 function handleSessionTime(operation: Operation, error: RingkeepError): RetryDecision | null {
   operation.sequences?.observe(error.logTime ?? 0);
@@ -121,7 +129,7 @@ function handleSessionTime(operation: Operation, error: RingkeepError): RetryDec
 }
 
 function handleSessionExpired(operation: Operation, error: RingkeepError): RetryDecision {
-  // The leader may know that the write was applied once, and no longer how it ended.
+  // The leader may know that the write was applied but no longer have its result.
   if (error.outcome !== 'not_applied') operation.maybeApplied = true;
   if (operation.maybeApplied || operation.renewals >= RENEWALS_MAX) {
     return { kind: 'fail', error: finalError(operation, error.code, messageWithoutCode(error), error) };
@@ -132,7 +140,8 @@ function handleSessionExpired(operation: Operation, error: RingkeepError): Retry
 }
 
 /**
- * The error of a write whose session can no longer be proven the one that an earlier attempt may have used.
+ * Returns the error for a write that cannot be retried safely, because the deduplication session that an
+ * earlier attempt may have used is gone.
  */
 export function dedupLostError(operation: Operation): RingkeepError {
   const text = 'the deduplication session ended while an earlier attempt was unanswered';
@@ -140,9 +149,10 @@ export function dedupLostError(operation: Operation): RingkeepError {
 }
 
 /**
- * The error of an operation whose time has run out, nothing of it being in flight any more: the last code
- * that says why, else DEADLINE_EXCEEDED. `trouble` is what keeps the client from reaching the cluster at all,
- * if anything; `obstacle` what is known to keep this operation from a leader, and counts more than earlier answers.
+ * Returns the error for an operation that has timed out and has no attempt in flight. Its code is the last
+ * one that explains the timeout, or else DEADLINE_EXCEEDED. `connectionError` is the reason why the client
+ * cannot reach the cluster at all, if any. `routingError` is the known reason why this operation cannot reach
+ * a leader, and takes precedence over earlier replies.
  */
 export function deadlineError(
   operation: Operation,
@@ -158,32 +168,35 @@ export function deadlineError(
       `timeout after ${attempts} without a response`,
       null,
     );
-  // Nodes that name each other, or nobody, as the leader: for the caller, the partition cannot be reached.
+  // Repeated NOT_LEADER replies mean that no leader could be found, so report the partition as unavailable.
   const code = last.code === 'NOT_LEADER' ? 'UNAVAILABLE' : last.code;
   const reason = TIMEOUT_CAUSES.has(code) ? code : 'DEADLINE_EXCEEDED';
   return finalError(operation, reason, `timeout after ${attempts}; last error: ${last.message}`, last);
 }
 
-/** The error of an operation that its caller gave up, nothing of it being in flight any more. */
+/** Returns the error for an operation that its caller aborted and that has no attempt in flight. */
 export function cancelledError(operation: Operation): RingkeepError {
   return operationError(operation, 'CANCELLED', 'aborted by the caller', operation.spec.signal?.reason);
 }
 
-/** As `restate`; but whatever ends the retries of a write that is in effect, its caller is told ACK_NOT_REACHED. */
+/**
+ * Creates an error like `operationError`, but always uses the code ACK_NOT_REACHED for a write that is known
+ * to be applied, whatever ended its retries.
+ */
 function finalError(operation: Operation, code: ErrorCode, text: string, cause: unknown): RingkeepError {
   return operationError(operation, operation.appliedError === null ? code : 'ACK_NOT_REACHED', text, cause);
 }
 
-/** What is known of a write that is in effect. */
+/** Returns the error details of a write that is known to be applied: its version, epoch and voter counts. */
 function appliedDetails({ appliedError: reached, saltSet }: Operation): ErrorDetails {
   if (reached?.version === undefined) return {};
   const { epoch = 0, reached: holders, voters } = reached;
-  // That of a sub-counter is none of its key.
+  // A sub-counter's version is not a version of the key, so report 0.
   const version = saltSet > 0 ? 0 : reached.version;
   return { version, epoch, ...(voters === undefined ? {} : { reached: holders ?? 0, voters }) };
 }
 
-/** An error with the outcome over all attempts. */
+/** Creates an error whose outcome, by default, accounts for all attempts of the operation. */
 export function operationError(
   operation: Operation,
   code: ErrorCode,
@@ -203,7 +216,10 @@ export function operationError(
   });
 }
 
-/** The error of a run for one of its calls: callers add to what they catch. */
+/**
+ * Copies the error of a coalesced request for one of its calls, because callers may modify the errors that
+ * they catch.
+ */
 export function copyError(error: RingkeepError): RingkeepError {
   return new RingkeepError(error.code, messageWithoutCode(error), error.outcome, error);
 }

@@ -1,52 +1,71 @@
 /**
- * Operations that wait in the client for their turn, because many are under way. They stand in queues, by partition and kind, so that a
- * partition without a leader holds up no other, and a burst of writes neither a get nor the renewal of a lease. A queue has more under way while
- * answers come quickly, and less when they do not: a slow cluster is sent what it can answer in time. It sends nothing and reads no clock.
- * INVARIANT: operations of a queue begin in the order of their calls.
- * INVARIANT: only an answer in its queue gives more time to what has been waiting: without any, all of it ends within one request's time.
+ * Queues operations in the client while too many are in flight. There are separate queues by partition and
+ * kind, so a partition without a leader does not block the others, and a burst of writes does not delay gets
+ * or lease renewals. A queue's in-flight capacity grows while replies are fast and shrinks while they are
+ * slow, so a slow cluster receives only as much as it can answer in time. This file sends nothing and reads
+ * no clock.
+ * INVARIANT: the operations of one queue start in call order.
+ * INVARIANT: only a reply to an operation of the same queue extends the deadlines of waiting operations.
+ * Without replies, they all end within one request timeout.
  */
 
 import { partitionOf } from '../../common/hash.ts';
 import { CLIENT_CALL_BYTES } from '../../common/limits.ts';
 import type { Operation } from './operation.ts';
 
-/** What a queue has under way, by `weightOf`: some 32 to 2,048 small operations, and one of any size. */
+/**
+ * The bounds of a queue's in-flight capacity, measured by `weightOf`: about 32 to 2,048 small operations. One
+ * operation of any size always fits.
+ */
 const CAPACITY_BYTES_MIN = 32 * CLIENT_CALL_BYTES;
 const CAPACITY_BYTES_MAX = 2_048 * CLIENT_CALL_BYTES;
-/** More partitions than these share the least room of so many. */
+/**
+ * With more partitions than this, the minimum capacity of this many queues is divided among all partitions.
+ */
 const QUEUES_TYPICAL = 16;
-/** An answer is quick within this part of the operation's time, well before an attempt is given up. */
+/**
+ * A reply counts as fast if it arrives within this fraction of the operation's remaining time, well before an
+ * attempt would time out.
+ */
 const FAST_REPLY_FRACTION = 1 / 10;
-/** ... and within this, ms: what passes the queues, as a renewal does, waits as long in the cluster. */
+/**
+ * A fast reply must also arrive within this many ms, because operations that skip the long queues, such as
+ * lease renewals, see the same latency in the cluster.
+ */
 const FAST_REPLY_MS_MAX = 1_000;
 
-/** What a backlog needs of its runner. */
+/** The runner callbacks that the backlog needs. */
 export interface BacklogHost {
-  /** 0: not known yet. */
+  /** Returns the cluster's partition count, or 0 if it is not known yet. */
   partitions(): number;
   /** Whether a write waits for every voter. */
   waitsForAll(operation: Operation): boolean;
-  /** Its turn has come. */
+  /** Starts an operation that has left its queue. */
   begin(operation: Operation, now: number): void;
-  /** Its time is over. */
+  /** Fails an operation whose deadline passed while it was queued. */
   expire(operation: Operation): void;
 }
 
-/** Returns the memory that an operation holds, about, bytes. */
+/** Returns the estimated memory that an operation holds, in bytes. */
 export function weightOf({ bytes }: Operation): number {
   return CLIENT_CALL_BYTES + bytes;
 }
 
-/** Operations that take turns with each other. */
+/** A FIFO queue of operations that share one in-flight capacity. */
 class Queue {
   readonly name: string;
   readonly waiting = new Set<Operation>();
-  /** Kept, since a new iterator would step over every place that was given up. Never asked while none waits. */
+  /**
+   * A persistent iterator over `waiting`, because a new iterator would have to skip every deleted slot. It
+   * must not be advanced while the set is empty, which would end it.
+   */
   readonly cursor: Iterator<Operation> = this.waiting.values();
   inFlightBytes = 0;
+  /** The weight in flight, in bytes, at which this queue stops starting operations. */
   capacityBytes: number;
+  /** The time of the latest reply to an operation of this queue, in monotonic ms. */
   answeredAt = Number.NEGATIVE_INFINITY;
-  /** The time of none that waits is over before. */
+  /** A lower bound on the deadlines of the waiting operations. */
   earliestDeadline = Number.POSITIVE_INFINITY;
 
   constructor(name: string, capacityBytes: number) {
@@ -54,7 +73,7 @@ class Queue {
     this.capacityBytes = capacityBytes;
   }
 
-  /** When the time of one that waits is over, unless another answer comes. */
+  /** Returns the deadline of a waiting operation. Each reply in this queue extends a sliding deadline. */
   deadlineOf({ deadline, spec: { slidingMs } }: Operation): number {
     return slidingMs ? Math.max(deadline, this.answeredAt + slidingMs) : deadline;
   }
@@ -62,15 +81,18 @@ class Queue {
 
 /** The queues of one client. */
 export class Backlog {
-  /** Operations that wait. */
+  /** The number of waiting operations. */
   size = 0;
-  /** Weight of those, and of those that have had their turn and not ended. */
+  /**
+   * The total weight of the waiting operations and of those that have left a queue but not yet ended, in
+   * bytes.
+   */
   bytes = 0;
   readonly #host: BacklogHost;
-  /** One goes only in a sweep, when none of its operations is left. */
+  /** The queues by name. A queue is removed only during a sweep, when none of its operations is left. */
   readonly #queues = new Map<string, Queue>();
   #partitions = 0;
-  /** Came since the last sweep. */
+  /** The operations added since the last sweep. */
   #addedSinceSweep: Operation[] = [];
   #sweptAt = Number.NEGATIVE_INFINITY;
 
@@ -82,12 +104,12 @@ export class Backlog {
     return (CAPACITY_BYTES_MIN * QUEUES_TYPICAL) / Math.max(QUEUES_TYPICAL, this.#partitions);
   }
 
-  /** Returns what waits. */
+  /** Returns all waiting operations. */
   waiting(): Operation[] {
     return [...this.#queues.values()].flatMap(({ waiting }) => [...waiting]);
   }
 
-  /** Takes an operation, whose turn may be at once. */
+  /** Queues an operation. It starts immediately if its queue has capacity. */
   add(operation: Operation, now: number): void {
     this.#addedSinceSweep.push(operation);
     this.#repartition();
@@ -96,7 +118,10 @@ export class Backlog {
     this.#advance(this.#enqueue(operation), now);
   }
 
-  /** An operation has ended. Unless the cluster has `answered` it, the next sweep gives its room away: what ends it may end others, too. */
+  /**
+   * Removes an operation that has ended. Unless `recordReply` follows, the freed capacity is not reused until
+   * the next sweep, because whatever ended this operation may end others too.
+   */
   remove(operation: Operation, name: string): void {
     const queue = this.#queues.get(name)!;
     this.bytes -= weightOf(operation);
@@ -104,7 +129,10 @@ export class Backlog {
     else queue.inFlightBytes -= weightOf(operation);
   }
 
-  /** An operation was ended by an answer of the cluster. */
+  /**
+   * Records that a reply from the cluster ended an operation. Adjusts the queue's capacity to the latency and
+   * starts the next operations.
+   */
   recordReply(operation: Operation, name: string, now: number): void {
     const queue = this.#queues.get(name)!;
     const { admittedAt: turnAt, deadline } = operation;
@@ -117,10 +145,11 @@ export class Backlog {
     this.#advance(queue, now);
   }
 
-  /** Ends what has waited too long, and begins what there is room for. */
+  /** Expires the operations that have waited too long, and starts as many others as capacity allows. */
   sweep(now: number, inFlight: Iterable<Operation>): void {
     if (this.#addedSinceSweep.length > 0) {
-      // Nothing is sent while the caller's loop makes a burst, which may take seconds: the time of its calls begins behind it.
+      // Nothing is sent while the caller's synchronous loop submits a burst, which may take seconds. The
+      // sliding timeouts of these calls therefore start now.
       for (const operation of [...inFlight, ...this.#addedSinceSweep]) {
         const { deadline, slidingMs } = operation.spec;
         if (slidingMs && deadline >= this.#sweptAt + slidingMs) operation.deadline = now + slidingMs;
@@ -161,7 +190,10 @@ export class Backlog {
     }
   }
 
-  /** What was called before the first connection goes to the queues of its partitions. */
+  /**
+   * Moves the operations submitted before the first connection into the queues of their partitions, once the
+   * partition count is known.
+   */
   #repartition(): void {
     if (this.#partitions === this.#host.partitions()) return;
     this.#partitions = this.#host.partitions();
@@ -185,7 +217,8 @@ export class Backlog {
     const partitions = this.#partitions;
     const partition = partitions === 0 ? -1 : (range?.partition ?? partitionOf(spec.key, partitions));
     const consistency = isWrite ? this.#host.waitsForAll(operation) : spec.level;
-    // Calls with a time of their own do not stand behind those that can wait, and renewals behind neither.
+    // Calls with an explicit timeout are queued separately from those with a sliding deadline, and lease
+    // renewals separately from both.
     return `${partition} ${consistency} ${spec.slidingMs ? '' : spec.kind === 'touch'}`;
   }
 }

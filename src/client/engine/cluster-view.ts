@@ -1,9 +1,11 @@
 /**
- * What a client knows of its cluster. Every client: its id, its number of partitions and its longest value, from the first welcome or topology.
- * A direct one also who leads each partition and where the nodes are, from pushes and from the hints of nodes that refused. Pure.
- * INVARIANT: id and number of partitions never change once known: keys would be looked for in the wrong partition.
- * INVARIANT: per partition, a record is replaced only by one of a higher epoch, or of the same epoch and a
- * higher revision; a hint counts only while its epoch is not below the record's.
+ * Holds a client's knowledge of its cluster, as pure code. Every client learns the cluster id, the partition
+ * count and the maximum value size from the first welcome or topology. A client in direct mode also tracks
+ * partition leaders and node addresses, from pushed topologies and from the leader hints in refusals.
+ * INVARIANT: the cluster id and the partition count never change once known. Otherwise keys would be looked
+ * up in the wrong partition.
+ * INVARIANT: a partition's record is replaced only by one with a higher epoch, or with the same epoch and a
+ * higher revision. A leader hint is used only while its epoch is not below the record's.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
@@ -16,18 +18,22 @@ import {
   type Topology,
 } from '../../common/topology.ts';
 
-/** Facts of one cluster; only `meet` writes them. */
+/** The basic properties of one cluster. Only `observe` modifies them. */
 export class ClusterInfo {
-  /** Empty before it was met. */
+  /** The cluster's id. Empty before the first contact. */
   clusterId = '';
-  /** 0 before it was met. */
+  /** The number of partitions. 0 before the first contact. */
   partitions = 0;
-  /** Longest value in bytes that it takes, as far as is known. */
+  /**
+   * The largest value that the cluster accepts, in bytes. Until a server reports it, this is the protocol's
+   * ceiling.
+   */
   valueBytesMax = VALUE_BYTES_CEILING;
 
   /**
-   * Takes what somebody says of the cluster; `valueBytesMax` 0 says nothing. Returns null, or why it is not
-   * usable: NOT_READY if it has no partitions yet, WRONG_CLUSTER if it is another than before.
+   * Records the cluster properties that a server reported; a `valueBytesMax` of 0 means not reported. Returns
+   * null on success, NOT_READY if the cluster has no partitions yet, or WRONG_CLUSTER if it differs from the
+   * cluster seen before.
    */
   observe(clusterId: string, partitions: number, valueBytesMax: number): RingkeepError | null {
     if (partitions === 0) return new RingkeepError('NOT_READY', 'the cluster has not been formed yet');
@@ -64,17 +70,17 @@ export class TopologyView {
   readonly #records = new Map<number, PartitionRecord>();
   readonly #hints = new Map<number, LeaderHint>();
 
-  /** Client addresses of the routers, as they were told last. */
+  /** The client addresses of the routers, from the latest topology that listed any. */
   routers: readonly string[] = [];
 
-  /** Client addresses of all nodes, those alive first. */
+  /** Returns the client addresses of all nodes, with live nodes first. */
   addresses(): string[] {
     const nodes = [...this.#nodes.values()].filter((node) => node.clientAddress !== '');
     const alive = nodes.filter((node) => node.alive);
     return [...alive, ...nodes.filter((node) => !node.alive)].map((node) => node.clientAddress);
   }
 
-  /** Takes a pushed topology; returns the partitions whose leader may have changed. */
+  /** Applies a pushed topology and returns the partitions whose leader may have changed. */
   apply(topology: Topology): number[] {
     if (topology.full) this.#nodes.clear();
     for (const node of topology.nodes) applyNodeRecord(this.#nodes, node);
@@ -94,7 +100,10 @@ export class TopologyView {
     return changed;
   }
 
-  /** Takes a refusing node's word for the leader of `epoch`, unless something newer is known. */
+  /**
+   * Records the leader of `epoch` as hinted by a node that refused a request, unless newer information is
+   * known.
+   */
   addHint(partition: number, node: string, epoch: number): void {
     if (!this.#nodes.has(node)) return;
     const record = this.#records.get(partition);
@@ -105,13 +114,13 @@ export class TopologyView {
     this.#hints.set(partition, { node, epoch });
   }
 
-  /** Returns where the leader of a partition is, or null while none is known. */
+  /** Returns the id and address of a partition's leader, or null if none is known. */
   leaderOf(partition: number): Target | null {
     const node = this.#hints.get(partition)?.node ?? this.#records.get(partition)?.leader?.node;
     return node === undefined ? null : this.targetOf(node);
   }
 
-  /** Returns where a node is, or null if that is not known. */
+  /** Returns a node's id and address, or null if its address is unknown. */
   targetOf(node: string): Target | null {
     const record = this.#nodes.get(node);
     return record === undefined || record.clientAddress === ''
@@ -124,13 +133,16 @@ export class TopologyView {
     return [...this.#nodes.values()].filter((node) => node.zone === zone).map((node) => node.clientAddress);
   }
 
-  /** Returns where the voters of a partition are, those alive. */
+  /** Returns the ids and addresses of a partition's live voters. */
   votersOf(partition: number): Target[] {
     const voters = this.#records.get(partition)?.voters ?? [];
     return voters.flatMap(({ node }) => (this.#nodes.get(node)?.alive ? (this.targetOf(node) ?? []) : []));
   }
 
-  /** Says which voters of a partition without a leader are missing for a quorum; empty when none are, or it is led. */
+  /**
+   * Returns a message that lists the dead voters of a leaderless partition without a quorum. Returns an empty
+   * string if the partition has a leader or enough live voters.
+   */
   describeMissingQuorum(partition: number): string {
     const record = this.#records.get(partition);
     if (record === undefined || record.leader !== null) return '';

@@ -1,9 +1,11 @@
 /**
- * A coalesced request after coalescer.ts has formed it: what its attempts ask for, how its reply or error
- * reaches its calls, and when it is split. Its state is `Operation.coalescing`; runner.ts retries it.
- * No call fails because of another: a run that is refused falls apart, and its calls go alone.
- * INVARIANT: a run of writes falls apart only when no attempt of it can take effect any more. Where that is unknown, an *inquiry* settles
- * it: a check under the run's sequence, which every protocol version knows. Deduplication decides only the first of the two.
+ * Handles a coalesced request after coalescer.ts has formed it: builds its attempts, distributes its reply or
+ * error to its calls, and decides when to split it. Its state is `Operation.coalescing`, and runner.ts
+ * retries it. No call fails because of another call: a refused request is split, and its calls are sent
+ * individually.
+ * INVARIANT: a coalesced write is split only when none of its attempts can still take effect. If that is
+ * unknown, a *probe* settles it. A probe is a check, which every protocol version supports, sent under the
+ * request's sequence number. Deduplication ensures that only the first of the probe and the write is decided.
  */
 import type { Clock } from '../../common/clock.ts';
 import type { ErrorCode, RingkeepError } from '../../common/errors.ts';
@@ -16,7 +18,10 @@ import { isPermanentDataLoss, retryClass } from './retry-policy.ts';
 /** The steps of the retry loop (runner.ts) that coalesced requests need. */
 export interface CoalescingHost {
   dispatch(operation: Operation, now: number): void;
-  /** Takes over a call that has left its request: sends it, or retries it after `transientError`. */
+  /**
+   * Takes over a call that was split from its coalesced request. Sends it at once, or applies the retry rules
+   * if there is a `transientError`.
+   */
   resume(call: Operation, transientError: RingkeepError | null): void;
   recordReply(operation: Operation, reply: Reply, now: number): void;
   resolve(call: Operation, reply: Reply): void;
@@ -57,7 +62,10 @@ export class CoalescedRequests {
     for (const call of this.#end(coalesced)) this.#host.fail(call, copyError(error));
   }
 
-  /** Splits a request after a failed attempt, or sends the probe that allows it; false: it is kept. */
+  /**
+   * Handles a failed attempt by splitting the request, or by sending a probe that must precede the split.
+   * Returns false if the request stays intact and the normal retry rules apply.
+   */
   trySplit(coalesced: Operation, error: RingkeepError): boolean {
     const decision = decideSplit(coalesced, error);
     if (error.code === 'VERSION_MISMATCH') this.#coalescer.disableFor(coalesced.partition, this.#clock.now());
@@ -75,7 +83,7 @@ export class CoalescedRequests {
   /** Sends a call whose request had no effect: at once, or after the backoff for a transient error. */
   #sendAlone(call: Operation, transientError: RingkeepError | null): void {
     call.attempt = transientError === null ? 0 : call.coalescedInto!.attempt;
-    // A burst extends the deadline of the coalesced request, not those of its calls.
+    // The backlog extends only the coalesced request's deadline during a burst, so the call inherits it here.
     call.deadline = call.coalescedInto!.deadline;
     call.coalescedInto = null;
     this.#host.resume(call, transientError);
@@ -85,7 +93,8 @@ export class CoalescedRequests {
   #end(coalesced: Operation): readonly Operation[] {
     const state = coalesced.coalescing!;
     const calls = state.members;
-    // Discarded tables of sets and maps keep an ended request alive for long; its calls should die young.
+    // Release the calls now. Discarded hash tables of Sets and Maps can keep an ended request alive for a
+    // long time, and its calls should be garbage-collected early.
     state.members = [];
     this.#host.end(coalesced);
     return calls;
@@ -98,7 +107,7 @@ function itemOf({ spec: { key, put } }: Operation): BatchItem {
   return put === null ? { key, operation: 'delete', delete: {} } : { key, operation: 'put', put };
 }
 
-/** Puts what a run asks for into the request of its attempt. */
+/** Fills the wire request with the keys or writes of a coalesced request, or with its probe. */
 export function fillCoalescedRequest(request: Request, { coalescing, isWrite }: Operation): Request {
   const { members, probeCount } = coalescing!;
   if (!isWrite) request.gets = { keys: members.map(({ spec }) => spec.key) };
@@ -113,15 +122,19 @@ export function fillCoalescedRequest(request: Request, { coalescing, isWrite }: 
   return request;
 }
 
-/** Returns what the answer to a run says to its call at a place; null: nothing, that call has to go alone. */
+/**
+ * Extracts the reply for the member call at `index` from a coalesced reply. Returns null if there is none, in
+ * which case the call must be sent individually.
+ */
 function replyForMember(reply: Reply, index: number): Reply | null {
-  // Only the check of an inquiry has an item: it has taken the sequence, so the run never takes effect.
+  // Only a probe's receipt has items. The probe has then used up the sequence number, so the coalesced write
+  // can never take effect.
   if (!reply.values) return reply.receipt?.items.length ? null : reply;
   const value = reply.values.values[index];
   return value === undefined ? null : { id: reply.id, end: true, result: 'value', value };
 }
 
-/** Refusals that no single call of a run can be the reason of. */
+/** Errors that concern the whole coalesced request and cannot be caused by a single call in it. */
 const REQUEST_WIDE_ERRORS: ReadonlySet<ErrorCode> = new Set([
   'NOT_LEADER',
   'NO_QUORUM',
@@ -138,7 +151,7 @@ function decideSplit(coalesced: Operation, error: RingkeepError): 'split' | 'pro
   const { code, outcome } = error;
   if (coalesced.isProbe) {
     const { members, probeCount } = coalesced.coalescing!;
-    // That key cannot be checked; the next one may.
+    // After an error specific to the probed key, probe again with the next member's key.
     const isKeyError = code === 'COUNTER_SALTED' || isPermanentDataLoss(error);
     return isKeyError && probeCount < members.length ? 'probe' : 'keep';
   }

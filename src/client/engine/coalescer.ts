@@ -1,8 +1,10 @@
 /**
- * Runs: plain calls for one partition that go as one request. A run of puts and deletes is one batch under one sequence, so it is one log
- * entry, and is retried and deduplicated like any write. A run of gets shares a round of confirmations.
- * This file groups the calls; coalesced-requests.ts handles the replies and failures of the requests.
- * INVARIANT: no key comes twice in a run, and gathered writes of one partition and keyspace leave in the order of their calls.
+ * Groups simple calls for the same partition into coalesced requests. Coalesced puts and deletes form one
+ * batch under one sequence number, so they become one log entry and are retried and deduplicated like any
+ * write. Coalesced gets share one round of leadership confirmation. coalesced-requests.ts handles the replies
+ * and failures of these requests.
+ * INVARIANT: no key appears twice in a coalesced request, and the writes of one partition and keyspace leave
+ * the coalescer in call order.
  */
 import { hashOfKey } from '../../common/bytes.ts';
 import type { Clock } from '../../common/clock.ts';
@@ -10,31 +12,42 @@ import { COALESCED_BYTES_TARGET, COALESCED_OPERATIONS_MAX } from '../../common/l
 import { createSpec, throwUnexpectedReply } from '../calls/index.ts';
 import { Operation } from './operation.ts';
 
-/** The deadlines of a run's calls lie within this, ms; it has the last of them. */
+/**
+ * The maximum difference between the deadlines of calls in one coalesced request, in ms. The request uses the
+ * latest deadline.
+ */
 const DEADLINE_SPREAD_MS = 10;
-/** Longer values gain nothing by company. */
+/** Values larger than this many bytes are not coalesced, because they would gain nothing. */
 const VALUE_BYTES_SMALL = 4 * 1024;
-/** The length of the next value is guessed from the last sixteen or so. */
+/** The weight of the moving average that predicts a get's value size from about the last sixteen replies. */
 const VALUE_SIZE_EWMA_WEIGHT = 1 / 16;
-/** With fewer calls than this under way on a lane, nothing waits for their answers; with more, at most so long, ms. */
+/**
+ * Calls linger for more coalescing only if their pipeline has at least LINGER_LOAD_MIN calls in flight, and
+ * for at most LINGER_MS_MAX ms.
+ */
 const LINGER_LOAD_MIN = 8;
 const LINGER_MS_MAX = 3;
-/** A partition whose leader knows no runs is sent none for so long, ms. */
+/** How long coalescing stays disabled for a partition whose leader does not support it, in ms. */
 const DISABLED_MS = 5_000;
 
-/** What gathering knows of a lane. */
+/** The part of a pipeline that the coalescer uses. */
 interface PipelineLoad {
   readonly load: number;
 }
 
-/** Calls that will be one request. */
+/** A group of calls that will be sent as one request. */
 class Group {
   readonly calls: Operation[] = [];
-  /** Hashes: two keys with the same one only go apart. */
+  /**
+   * The hashes of the group's keys. A hash collision is harmless: the two calls just go in separate requests.
+   */
   readonly #keys = new Set<number>();
   #bytes = 0;
 
-  /** Takes a plain call of its partition, keyspace and kind, unless that has to go apart. */
+  /**
+   * Adds a call of the group's partition, keyspace and kind. Returns false if its options differ, its key is
+   * already present, or the group is full.
+   */
   tryAdd(call: Operation): boolean {
     const { spec, deadline } = this.calls[0] ?? call;
     const { ack, session, signal, slidingMs, key } = call.spec;
@@ -49,37 +62,43 @@ class Group {
   }
 }
 
-/** What waits for one lane. */
+/** The calls waiting to be flushed to one pipeline. */
 interface PendingFlush {
   calls: number;
-  /** In the order in which they will leave. */
+  /** The calls of each future request, in sending order. */
   readonly requests: Operation[][];
-  /** Those that take more, by keyspace, and by twice the partition, plus 1 for writes. */
+  /** The groups that still accept calls, keyed by keyspace and then by `2 * partition`, plus 1 for writes. */
   readonly open: Map<string, Map<number, Group>>;
   stopTimer: (() => void) | null;
 }
 
 /**
- * Gathers calls until the end of the turn, and beyond it while their lane has more under way than waits: else what each answer sets free
- * would be spread over all partitions at once, and runs would get ever shorter. Each lane has its own gate, so a dead node holds up no other.
+ * Collects calls until the end of the event loop turn, and longer while their pipeline has more calls in
+ * flight than waiting. Otherwise, the calls triggered by each reply would be spread over all partitions at
+ * once, and coalesced requests would keep shrinking. Each pipeline is flushed independently, so a dead node
+ * does not delay the others.
  */
 export class Coalescer {
-  /** Nothing waits. */
+  /** True if no calls are waiting to be flushed. */
   isEmpty = true;
   readonly #clock: Clock;
   readonly #send: (operation: Operation) => void;
   readonly #pending = new Map<PipelineLoad, PendingFlush>();
   readonly #disabledUntil = new Map<number, number>();
+  /** The moving average of the value size in replies to gets, in bytes. */
   #valueBytes = 0;
   #isFlushScheduled = false;
 
-  /** `send` is given each run, and each call that goes alone. */
+  /** `send` is called with each coalesced request and with each call that is sent individually. */
   constructor(clock: Clock, send: (operation: Operation) => void) {
     this.#clock = clock;
     this.#send = send;
   }
 
-  /** Takes a write or a get that was never sent, for the lane to its leader. */
+  /**
+   * Queues a write or get that has never been sent. `pipeline` is the pipeline that leads to its partition's
+   * leader.
+   */
   add(call: Operation, pipeline: PipelineLoad, now: number): void {
     let pending = this.#pending.get(pipeline);
     if (pending === undefined) {
@@ -116,17 +135,20 @@ export class Coalescer {
     return [...this.#pending.values()].flatMap(({ requests }) => requests.flat().filter(isCoalescing));
   }
 
-  /** A get was answered with so many bytes. */
+  /** Records the value size of a get's reply in the moving average. */
   recordValueSize(bytes: number): void {
     this.#valueBytes += (bytes - this.#valueBytes) * VALUE_SIZE_EWMA_WEIGHT;
   }
 
-  /** The leader of a partition speaks an earlier protocol. */
+  /** Temporarily disables coalescing for a partition whose leader uses an older protocol version. */
   disableFor(partition: number, now: number): void {
     this.#disabledUntil.set(partition, now + DISABLED_MS);
   }
 
-  /** A gate may have opened: sees to it at the end of the turn. */
+  /**
+   * Schedules a check, at the end of the event loop turn, that flushes each pipeline whose calls need not
+   * linger.
+   */
   scheduleFlush(): void {
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
@@ -151,7 +173,7 @@ export class Coalescer {
   }
 }
 
-/** False once its caller has given it up. */
+/** Returns whether a call is still waiting in the coalescer. False once it has been cancelled. */
 function isCoalescing({ state }: Operation): boolean {
   return state === 'coalescing';
 }

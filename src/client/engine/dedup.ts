@@ -1,15 +1,18 @@
 /**
- * Deduplication on the client's side, one `PartitionSequences` per client and partition: which sequence
- * numbers are unfinished, and which log time proves to the leader that the session may be opened. Pure.
- * Writes wait here while their partition's window is full.
- * Writes that wait for every voter have a session of their own, under another client id: one of them can wait as
- * long as a voter is away, and would hold back the low water, and with it everything behind, of the others. Of a write at
- * the default level, only its answer tells which one that is, so it goes by the last answer in its keyspace.
- * INVARIANT: a sequence belongs to one write for ever, which holds it from its admission to its end; all attempts carry it.
- * INVARIANT: every sequence below `lowWater` has ended for its caller; `next - lowWater <=
- * SESSION_SEQUENCES_MAX`, so that the server's set of seen sequences is bounded.
- * INVARIANT: the session time of a write that may have been applied is never newer than the moment at which
- * its session can first have existed. So if that session has expired, the retry is refused, and is never
+ * Implements the client side of write deduplication, as pure code. A client has a `PartitionSequences` for
+ * each partition. It tracks which sequence numbers are unfinished, and the log time that proves to the leader
+ * that the deduplication session may be opened. Writes wait here while their partition's sequence window is
+ * full.
+ * Writes that wait for every voter use a separate session under another client id. Such a write can be
+ * pending for as long as a voter is down, and would otherwise hold back the low-water mark and block all
+ * later writes. For a write at the default level, only the reply reveals the actual level, so the client
+ * assumes the level of the latest reply in the same keyspace.
+ * INVARIANT: a sequence number belongs to one write forever. The write holds it from admission until it ends,
+ * and all of its attempts carry it.
+ * INVARIANT: every write with a sequence number below `lowWater` has ended for its caller, and
+ * `next - lowWater <= SESSION_SEQUENCES_MAX`, so the server's set of seen sequence numbers is bounded.
+ * INVARIANT: the session time of a write that may have been applied is never later than the earliest time at
+ * which its session can have existed. If that session has expired, a retry is therefore refused and never
  * applied again (G4).
  * Source: docs/internals/protocol.md, "Deduplication".
  */
@@ -18,11 +21,11 @@ import { assert } from '../../common/errors.ts';
 import { SESSION_SEQUENCES_MAX } from '../../common/limits.ts';
 import type { AckName, Receipt } from '../../wire/protocol/index.ts';
 
-/** What a write remembers of its deduplication session between attempts. */
+/** The deduplication state that a write keeps between attempts. */
 export interface DedupPin {
-  /** Sequence, or 0 while it has none. */
+  /** The write's sequence number, or 0 if none is assigned. */
   sequence: number;
-  /** Log time in ms that all attempts carry, or 0 while no leader has told one. */
+  /** The log time in ms that all attempts carry, or 0 until a leader has reported one. */
   sessionTime: number;
   /** Generation of the partition's log time when the first attempt was made. */
   sessionGeneration: number;
@@ -32,34 +35,38 @@ export interface DedupPin {
 
 /** Sequences and log time of one partition. */
 export class PartitionSequences {
-  /** The session's client id, where it is not that of the connection; else empty. */
+  /** The deduplication session's client id. Empty if the session uses the connection's client id. */
   readonly clientId: Uint8Array;
   #next = 1;
   #lowWater = 1;
   #unfinished = 0;
-  /** Ended ones above the low-water mark. */
+  /** The sequence numbers above the low-water mark whose writes have ended. */
   readonly #ended = new Set<number>();
-  /** Newest log time told, or 0. */
+  /** The newest log time that a leader has reported, or 0 if none is known. */
   #logTime = 0;
-  /** First log time told since it was last unknown: no session of this generation is older. */
+  /** The first log time reported in the current generation. No session of this generation is older. */
   #floor = 0;
+  /** Incremented each time the log time is forgotten because a leader refused it as too old. */
   #generation = 1;
 
   constructor(clientId: Uint8Array = NO_BYTES) {
     this.clientId = clientId;
   }
 
-  /** Smallest sequence that has not ended. */
+  /** The smallest sequence number whose write has not ended. */
   get lowWater(): number {
     return this.#lowWater;
   }
 
-  /** Sequences given out and not ended, at most half of SESSION_SEQUENCES_MAX. */
+  /**
+   * The number of assigned sequence numbers whose writes have not ended. At most half of
+   * SESSION_SEQUENCES_MAX.
+   */
   get unfinished(): number {
     return this.#unfinished;
   }
 
-  /** Newest log time that a leader of this partition has told, in ms; 0 if none is known. */
+  /** The newest log time that a leader of this partition has reported, in ms. 0 if none is known. */
   get logTime(): number {
     return this.#logTime;
   }
@@ -71,8 +78,8 @@ export class PartitionSequences {
   }
 
   /**
-   * Gives out the next sequence, or 0 if the window is full: then the write waits until another one has
-   * ended.
+   * Assigns the next sequence number. Returns 0 if the window is full, in which case the write must wait
+   * until another one ends.
    */
   acquire(): number {
     if (!this.available) return 0;
@@ -81,7 +88,7 @@ export class PartitionSequences {
     return this.#next - 1;
   }
 
-  /** Marks a sequence as ended: its caller has its answer and nobody will send it again. */
+  /** Marks a sequence number as ended: its caller has the result, and it will not be sent again. */
   end(sequence: number): void {
     assert(
       sequence >= this.#lowWater && sequence < this.#next,
@@ -93,7 +100,7 @@ export class PartitionSequences {
     while (this.#ended.delete(this.#lowWater)) this.#lowWater += 1;
   }
 
-  /** Notes a log time that a leader told, in ms; the newest is kept. */
+  /** Records a log time reported by a leader, in ms. Only the newest is kept. */
   observe(logTime: number): void {
     if (logTime <= 0) return;
     if (this.#logTime === 0) this.#floor = logTime;
@@ -111,8 +118,9 @@ export class PartitionSequences {
   }
 
   /**
-   * Sets the session time of a write before an attempt. Returns false if no time is safe any more: the write
-   * may have been applied in a session that has expired since, so that it ends as unknown.
+   * Sets a write's session time before an attempt. Returns false if no session time is safe, because the
+   * write may have been applied in a session that has since expired. The write must then fail with an unknown
+   * outcome.
    */
   pin(write: DedupPin): boolean {
     if (write.sessionTime !== 0) return true;
@@ -121,8 +129,9 @@ export class PartitionSequences {
       write.sessionGeneration = this.#generation;
       return true;
     }
-    // An earlier attempt without a time may have been applied, but only in a session opened with a time of
-    // its own generation, hence not before the floor.
+    // An earlier attempt without a session time may have been applied, but only in a session that was opened
+    // with a log time of the same generation. That session is no older than the floor, so the floor is safe
+    // to use.
     if (write.sessionGeneration !== this.#generation) return false;
     write.sessionTime = this.#floor;
     return true;
@@ -130,8 +139,13 @@ export class PartitionSequences {
 }
 
 /**
- * Where an operation is: `parked` waits for its turn, a route or for `wakeAt`, `coalescing` for others to go with, `coalesced` for the end of its run, `awaitingSequence` for a sequence, `queued` for
- * credit on a lane, `sent` for its answer.
+ * The state of an operation, named after what it is waiting for:
+ * - `parked`: its turn in the backlog, a route, or the time `wakeAt`
+ * - `coalescing`: other calls to share a request with
+ * - `coalesced`: the end of the coalesced request that carries it
+ * - `awaitingSequence`: a deduplication sequence number
+ * - `queued`: flow-control credit on a pipeline
+ * - `sent`: its reply
  */
 export type OperationState =
   | 'parked'
@@ -142,7 +156,7 @@ export type OperationState =
   | 'sent'
   | 'ended';
 
-/** What the windows know of a write. */
+/** The fields of a write that `SequenceWindows` uses. */
 export interface SequencedWrite extends DedupPin {
   readonly spec: { readonly ack: AckName; readonly keyspace: string };
   readonly partition: number;
@@ -154,21 +168,27 @@ export interface SequencedWrite extends DedupPin {
 
 interface Window<W> {
   readonly sequences: PartitionSequences;
-  /** Of those in `waiting` from `head` on, how many have ended. */
+  /** The number of writes in `waiting`, from `head` onward, that have already ended. */
   ended: number;
-  /** Writes without a sequence, oldest first, from `head` on; those that ended meanwhile are skipped. */
+  /**
+   * The writes waiting for a sequence number, oldest first, starting at `head`. Writes that have ended
+   * meanwhile are skipped.
+   */
   waiting: W[];
   head: number;
 }
 
-/** Ended places of a queue that are kept before it is copied. */
+/** The number of dead slots that a waiting queue may hold before it is compacted. */
 const COMPACT_AT = 1_024;
 
-/** Sequences per partition, and per session where there are two. */
+/**
+ * Holds the sequence windows of one client: one per partition, plus a second for writes that wait for every
+ * voter.
+ */
 export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
   readonly #windows = new Map<number, Window<W>>();
   readonly #ackAllClientId: Uint8Array;
-  /** Keyspaces whose default was `all` when last heard of. */
+  /** The keyspaces whose default acknowledgement level was `all` in the latest reply. */
   readonly #ackAllKeyspaces = new Set<string>();
 
   /** `ackAllClientId`: 16 random bytes, the client id of writes that wait for every voter. */
@@ -176,7 +196,7 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
     this.#ackAllClientId = ackAllClientId;
   }
 
-  /** Places that writes without a sequence take, over all partitions. */
+  /** The number of queue slots used by writes waiting for a sequence number, over all partitions. */
   get waiting(): number {
     let count = 0;
     for (const { waiting, head } of this.#windows.values()) count += waiting.length - head;
@@ -184,7 +204,8 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
   }
 
   /**
-   * Sees to it that a write has a sequence. Returns false if it has to wait; `next` hands it out in its turn.
+   * Assigns a sequence number to a write that has none. Returns false if the window is full; the write is
+   * then queued, and `next` returns it when its turn comes.
    */
   admit(operation: W): boolean {
     if (operation.sequence !== 0) return true;
@@ -198,7 +219,7 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
     return false;
   }
 
-  /** Takes the sequence of an ended write back; returns whether others wait for one. */
+  /** Releases the sequence number of an ended write. Returns whether other writes are waiting for one. */
   release(operation: W): boolean {
     if (operation.sequences === null) return false;
     const window = this.#windowOf(operation);
@@ -218,8 +239,8 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
   }
 
   /**
-   * Returns the next write that waits for what this one has had, to be admitted now, or null while none waits or the
-   * window is full.
+   * Returns the next write to admit from the same window as `ended`. Returns null if no write is waiting or
+   * the window is still full.
    */
   next(ended: W): W | null {
     const window = this.#windowOf(ended);
@@ -237,8 +258,8 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
   }
 
   /**
-   * Takes a write's sequence and session time away, for fresh ones: its leader has refused the session as too
-   * old.
+   * Clears a write's sequence number and session time so that it gets new ones, after the leader has refused
+   * its session as too old.
    */
   renew(operation: W): void {
     operation.sequences!.end(operation.sequence);
@@ -248,14 +269,17 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
     operation.attempt = 0;
   }
 
-  /** Takes note of the level that an answer tells: what later writes at the default level will most likely wait for. */
+  /**
+   * Records the durability in the reply to a default-level write, to predict whether later default-level
+   * writes in that keyspace will wait for every voter.
+   */
   recordDurability({ spec }: W, durability: Receipt['durability']): void {
     if (spec.ack !== 'ACK_DEFAULT') return;
     if (durability === 'all') this.#ackAllKeyspaces.add(spec.keyspace);
     else this.#ackAllKeyspaces.delete(spec.keyspace);
   }
 
-  /** Whether a write will most likely wait for every voter. */
+  /** Returns whether a write is expected to wait for every voter. */
   waitsForAll({ spec }: W): boolean {
     return spec.ack === 'ACK_ALL' || (spec.ack === 'ACK_DEFAULT' && this.#ackAllKeyspaces.has(spec.keyspace));
   }

@@ -1,4 +1,7 @@
-/** Opens the streams of one client, with its hello, and ends its lanes when it is closed. Where to and when is for its routes to say. */
+/**
+ * Opens a client's streams with its hello message, and closes its pipelines when the client is closed. The
+ * routes decide which address to connect to and when.
+ */
 
 import type { RingkeepError } from '../../common/errors.ts';
 import {
@@ -11,17 +14,17 @@ import {
 import type { ClusterInfo } from './cluster-view.ts';
 import { type PipelineOwner, type PipelineSink, RequestPipeline } from './request-pipeline.ts';
 
-/** The part of the wire that a client needs. */
+/** The connector methods that a client needs. */
 export type Transport = Pick<Connector, 'openStream' | 'watchTopology'>;
 
-/** What streams are opened with. */
+/** The settings for opening streams. */
 export interface DialOptions {
   readonly transport: Transport;
   readonly clientId: Uint8Array;
   readonly connectTimeoutMs: number;
 }
 
-/** The lanes of one client. */
+/** Opens and tracks the request pipelines of one client. */
 export class Dialer {
   readonly #options: DialOptions;
   readonly #cluster: ClusterInfo;
@@ -36,7 +39,7 @@ export class Dialer {
     this.#sink = sink;
   }
 
-  /** Opens a lane; `expectedNode` is empty for any. */
+  /** Opens a pipeline to `address`. An empty `expectedNode` accepts any peer. */
   openPipeline(address: string, expectedNode: string, owner: PipelineOwner): RequestPipeline {
     const { transport, clientId, connectTimeoutMs } = this.#options;
     const hello = makeHello({ role: 'client', clusterId: this.#cluster.clusterId, clientId, expectedNode });
@@ -52,21 +55,21 @@ export class Dialer {
     return pipeline;
   }
 
-  /** Watches the topology, until its caller ends that. */
+  /** Opens a topology watch, which the caller is responsible for closing. */
   watchTopology(address: string, handlers: WatchHandlers): Subscription {
     const { transport, clientId, connectTimeoutMs } = this.#options;
     const hello = makeHello({ role: 'client', clusterId: this.#cluster.clusterId, clientId });
     return transport.watchTopology(address, hello, handlers, { connectTimeoutMs });
   }
 
-  /** Ends all lanes. */
+  /** Closes all pipelines. */
   close(): void {
     this.#isClosed = true;
     for (const pipeline of this.#pipelines) pipeline.close();
     this.#finishClose();
   }
 
-  /** Resolves once it was closed and the last lane has ended. */
+  /** Resolves once `close` has been called and the last pipeline has ended. */
   whenClosed(): Promise<void> {
     return new Promise((resolve) => {
       this.#closeWaiters.push(resolve);

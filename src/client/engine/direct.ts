@@ -1,7 +1,8 @@
 /**
- * Direct mode: a watched topology and one stream per node, so that an operation takes one hop to its leader.
- * The watch may hang on any router or node; nodes and routers learnt from it are watched too, so the client goes on when
- * all routers are gone (G10), or all the nodes that it knew.
+ * Implements direct mode, in which the client watches the topology and keeps one stream per node, so that an
+ * operation reaches its leader in one hop. Any router or node can serve the topology watch, including those
+ * discovered from the topology. The client therefore keeps working when all routers are gone (G10), or all
+ * the nodes that it first knew.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
@@ -15,7 +16,7 @@ import type { RequestPipeline } from './request-pipeline.ts';
 import { Rotation } from './rotation.ts';
 import { FatalErrorDetector, isFatal, type Routes, type RoutesHost, type RoutesOptions } from './routes.ts';
 
-/** One node's stream, or the pause until the next try. */
+/** The connection to one node: its stream, or the backoff until the next connection attempt. */
 interface NodeConnection {
   readonly target: Target;
   readonly rotation: Rotation;
@@ -23,7 +24,10 @@ interface NodeConnection {
   refusal: RingkeepError | null;
 }
 
-/** Another process is watched at most this often because leaders do not answer, ms. */
+/**
+ * The minimum interval between moves of the topology watch to another server because of unresponsive leaders,
+ * in ms.
+ */
 const WATCH_SWITCH_INTERVAL_MS = 1_000;
 
 /** The topology watch and the streams with nodes. */
@@ -33,10 +37,13 @@ export class DirectRoutes implements Routes {
   readonly #host: RoutesHost;
   readonly #endpoints: readonly string[];
   readonly #zone: string;
-  /** Addresses of the nodes there. */
+  /** The addresses of the nodes in the client's zone. */
   #sameZoneAddresses: ReadonlySet<string> = new Set();
   readonly #usesDiscovery: boolean;
-  /** Routers that were told of and have not answered: from here, their addresses may lead nowhere. */
+  /**
+   * Discovered routers that were dialed and have not responded. Their addresses may be unreachable from this
+   * client.
+   */
   readonly #unreachableRouters = new Set<string>();
   readonly #view = new TopologyView();
   readonly #nodes = new Map<string, NodeConnection>();
@@ -45,9 +52,12 @@ export class DirectRoutes implements Routes {
   #watch: Subscription | null = null;
   #watchAddress = '';
   #watchOpenedAt = 0;
-  /** Watches in a row that have told nothing yet, the present one included. */
+  /**
+   * The number of consecutive topology watches, including the current one, that have not delivered a
+   * topology.
+   */
   #silentWatches = 0;
-  /** The watch was ended by the own side, for another one. */
+  /** True if the client closed the topology watch itself in order to move it to another server. */
   #isSwitchingWatch = false;
   #watchRefusal: RingkeepError | null = null;
   #hasTopology = false;
@@ -77,18 +87,22 @@ export class DirectRoutes implements Routes {
     const target = viewNode === '' ? this.#view.leaderOf(partition) : this.#view.targetOf(viewNode);
     if (target === null) return null;
     const pipeline = this.#pipelineTo(target, now);
-    // The node will be upgraded, or another one leads; until then nobody there would understand it.
+    // If the node is too old for this scan or watch, wait until it is upgraded or another node becomes the
+    // leader.
     return operation.range === null || pipeline?.supports(operation) ? pipeline : null;
   }
 
-  /** The stream with a node while it takes operations; it is being connected otherwise. */
+  /** Returns the open pipeline to a node. If there is none, starts connecting and returns null. */
   #pipelineTo(target: Target, now: number): RequestPipeline | null {
     const node = this.#connectionTo(target);
     if (node.pipeline === null) this.#connect(node, now);
     return node.pipeline !== null && node.pipeline.state === 'open' ? node.pipeline : null;
   }
 
-  /** The home of a salted key or one of its copies, whoever takes it now. A hedge goes elsewhere than the attempt beside it. */
+  /**
+   * Chooses an available pipeline to a salted key's home partition or to one of its copies. A hedge never
+   * uses the same pipeline as the original attempt.
+   */
   #saltedPipeline(operation: Operation, now: number): RequestPipeline | null {
     const salting = operation.salting!;
     salting.saltIn = 0;
@@ -115,20 +129,23 @@ export class DirectRoutes implements Routes {
     return choice.link;
   }
 
-  /** A connected voter; the others are being connected. A hedge goes elsewhere than the attempt beside it. */
+  /**
+   * Chooses a pipeline to a connected voter, and starts connecting to the other voters. A hedge never uses
+   * the same pipeline as the original attempt.
+   */
   #voterPipeline(operation: Operation, now: number): RequestPipeline | null {
     const pipelines: RequestPipeline[] = [];
     for (const target of this.#view.votersOf(operation.partition)) {
       const pipeline = this.#pipelineTo(target, now);
       if (pipeline !== null && pipeline !== operation.hedgeOf?.pipeline) pipelines.push(pipeline);
     }
-    // What has failed once may have failed at the nearest.
+    // Prefer the local zone only on the first attempt, because the nearby voter may be the one that failed.
     const isNear = (pipeline: RequestPipeline): boolean =>
       operation.attempt === 0 && this.#isNear(pipeline, now);
     return nearest(pipelines, isNear, (pipeline) => pipeline.unanswered, this.#host.random) ?? null;
   }
 
-  /** Whether a node is in the zone of this client, and keeps up. */
+  /** Returns whether a node is in the client's zone and is neither saturated nor recently slow. */
   #isNear(pipeline: RequestPipeline, now: number): boolean {
     return (
       this.#sameZoneAddresses.has(pipeline.address) &&
@@ -163,8 +180,8 @@ export class DirectRoutes implements Routes {
   }
 
   /**
-   * Who is watched may be cut off from the routers, and then hears of no change: another one is watched. Not often, since that
-   * one sends its whole topology.
+   * Moves the topology watch to another server, because the current one may be cut off from the routers and
+   * miss topology changes. Moves are rate-limited, because each new watch transfers the full topology.
    */
   suspectStaleTopology(now: number): void {
     if (this.#watch === null || now - this.#watchOpenedAt < WATCH_SWITCH_INTERVAL_MS) return;
@@ -182,8 +199,9 @@ export class DirectRoutes implements Routes {
   }
 
   /**
-   * Whether the watch has been dialing for too long: it may have gone to the very leader that is cut off, and calls without a stream
-   * raise no doubt. Each one in a row gets more time, so that a slow link is not given up for ever.
+   * Returns whether the topology watch has delivered nothing for too long. It may be connecting to the same
+   * leader that is cut off, and calls that have no stream never become overdue, so nothing else would detect
+   * this. Each consecutive silent watch gets more time, so that a slow link eventually succeeds.
    */
   #isWatchSilent(now: number): boolean {
     return (
@@ -229,7 +247,10 @@ export class DirectRoutes implements Routes {
     this.#host.leadersMoved(this.#leadersOf(changed));
   }
 
-  /** The routers that are worth a try. One that was not reached is so again once it is listed anew. */
+  /**
+   * Returns the discovered routers that are worth trying. An unreachable router becomes eligible again after
+   * it has left the router list and rejoined it.
+   */
   #usableRouters(): string[] {
     const { routers } = this.#view;
     for (const address of this.#unreachableRouters)
@@ -237,7 +258,7 @@ export class DirectRoutes implements Routes {
     return this.#usesDiscovery ? routers.filter((address) => !this.#unreachableRouters.has(address)) : [];
   }
 
-  /** Addresses of the leaders that are known. */
+  /** Returns the leader address of each given partition whose leader is known. */
   #leadersOf(partitions: readonly number[]): Map<number, string> {
     const leaders = new Map<number, string>();
     for (const partition of partitions) {
@@ -247,7 +268,10 @@ export class DirectRoutes implements Routes {
     return leaders;
   }
 
-  /** Whether it is a router's address that was not given: what is met there speaks against nothing. */
+  /**
+   * Returns whether an address belongs to a discovered router rather than a configured endpoint. Errors at
+   * such an address are not reported and never fail operations.
+   */
   #isDiscovered(address: string): boolean {
     return this.#view.routers.includes(address) && !this.#endpoints.includes(address);
   }
@@ -261,7 +285,7 @@ export class DirectRoutes implements Routes {
       this.#openWatch(this.#host.now());
       return;
     }
-    // It has ended by itself: that was no silence.
+    // The watch ended by itself rather than being abandoned as silent, so reset the count.
     this.#silentWatches = 0;
     const cause = this.#watchRefusal ?? error;
     this.#watchRefusal = null;
@@ -274,7 +298,8 @@ export class DirectRoutes implements Routes {
   }
 
   /**
-   * The stream for a node at its present address: a node that has moved gets a new one, the old one drains.
+   * Returns the connection state for a node at its current address. If the address has changed, closes the
+   * old stream and creates a new state.
    */
   #connectionTo(target: Target): NodeConnection {
     const known = this.#nodes.get(target.node);
@@ -294,7 +319,8 @@ export class DirectRoutes implements Routes {
       onOpen: (pipeline, welcome) => this.#onOpen(node, pipeline, welcome),
       onDraining: (pipeline) => {
         if (node.pipeline === pipeline) node.pipeline = null;
-        // It comes back under the same address, or somebody else leads: until then, no hammering.
+        // Back off before reconnecting, until the draining node has restarted or another node has become the
+        // leader.
         node.rotation.failed(this.#host.now(), this.#host.random());
         this.#host.wake();
       },

@@ -1,6 +1,7 @@
 /**
- * What a client tells besides its results: typed events, those of connections also on channels for all clients (docs/TRACING.md), and a logger.
- * An `error` event without a listener never throws, as trouble with one connection is not a reason to end a process.
+ * Reports a client's connection and topology events through a typed event emitter and a logger. Connection
+ * events are also published on diagnostics channels shared by all clients (docs/TRACING.md). An `error` event
+ * without a listener never throws, because a problem with one connection should not terminate the process.
  */
 import { AsyncResource } from 'node:async_hooks';
 import { type Channel, channel } from 'node:diagnostics_channel';
@@ -9,11 +10,14 @@ import type { RingkeepError } from '../../common/errors.ts';
 
 /** Events of a client and their arguments. */
 export interface ClientEvents {
-  /** A session is open: with a `role`, at `address` (HOST:PORT), whose id is `nodeId`. */
+  /**
+   * A connection was established to the router or node (`role`) with the id `nodeId` at `address`
+   * (HOST:PORT).
+   */
   connect: [{ readonly address: string; readonly role: 'router' | 'node'; readonly nodeId: string }];
-  /** A session with `address` that was open is over; `error` says why. */
+  /** An established connection to `address` has ended. `error` gives the reason. */
   disconnect: [{ readonly address: string; readonly error: RingkeepError }];
-  /** A topology was taken (direct mode): the one with this `revision`, which only grows. */
+  /** The client received a topology with this `revision` (direct mode only). Revisions only increase. */
   topology: [{ readonly revision: number }];
   /**
    * A connection could not be opened, or the cluster is not the one expected. Operations report their own
@@ -22,13 +26,16 @@ export interface ClientEvents {
   error: [RingkeepError];
 }
 
-/** The part of a pino logger that is used. Each call is one event: `fields` with its details, and a `message` that is always the same. */
+/**
+ * The subset of a pino logger that the client uses. Each call logs one event: `fields` holds its details, and
+ * `message` is constant for each kind of event.
+ */
 export interface ClientLogger {
-  /** Takes topologies; see {@link ClientLogger} for `fields` and `message`. */
+  /** Logs topology updates; see {@link ClientLogger} for `fields` and `message`. */
   debug(fields: object, message: string): void;
-  /** Takes connections that are made, and lost; see {@link ClientLogger} for `fields` and `message`. */
+  /** Logs established and lost connections; see {@link ClientLogger} for `fields` and `message`. */
   info(fields: object, message: string): void;
-  /** Takes connections that fail; see {@link ClientLogger} for `fields` and `message`. */
+  /** Logs failed connection attempts; see {@link ClientLogger} for `fields` and `message`. */
   warn(fields: object, message: string): void;
 }
 
@@ -40,7 +47,10 @@ const errors = channel('ringkeep:error');
 export class ClientReporter {
   readonly emitter = new EventEmitter<ClientEvents>();
   readonly #logger: ClientLogger | undefined;
-  /** A connection serves all callers: its events are not those of the one that was the first to need it. */
+  /**
+   * The async context for connection events. A connection serves all callers, so its events must not be
+   * attributed to the caller that happened to open it.
+   */
   readonly #asyncResource = new AsyncResource('RingkeepClient');
 
   constructor(logger: ClientLogger | undefined) {

@@ -1,37 +1,47 @@
 /**
- * When a read that any voter may answer, or a copy of its hot key, is asked a second time, elsewhere ("The tail at scale", Dean and Barroso, 2013): after
- * several times what answers usually take, and for a small part of the reads only, so that hedges cannot double the load of a
- * cluster that is slow as a whole. Pure.
- * INVARIANT: over n reads, at most `HEDGE_BURST + n * HEDGE_RATIO` hedges.
+ * Decides when to hedge a read, that is, to send it to a second voter or key copy ("The tail at scale", Dean
+ * and Barroso, 2013). A read is hedged after several times the typical latency. Only a small fraction of
+ * reads may be hedged, so that hedges cannot double the load on a cluster that is slow overall. The code is
+ * pure.
+ * INVARIANT: n reads cause at most `HEDGE_BURST + n * HEDGE_RATIO` hedges.
  */
 import type { Operation } from './operation.ts';
 
-/** A leader that has not answered for this long may have been replaced without this client having heard, ms. */
+/** If a leader has not replied for this many ms, it may have been replaced without the client's knowledge. */
 const OVERDUE_MS = 600;
-/** Hedges that may be due at once: what is in flight to a node when it stops. */
+/** The maximum burst of hedges, sized to cover the reads that are in flight to a node when it stops. */
 const HEDGE_BURST = 512;
 const HEDGE_RATIO = 0.1;
-/** So many times the usual time of an answer; never sooner or later than the bounds, ms. */
+/** The hedge delay is this multiple of the median latency, clamped to the bounds below (in ms). */
 const DELAY_FACTOR = 4;
 const DELAY_MS_MIN = 10;
 const DELAY_MS_MAX = 60;
-/** Where answers usually take longer than that, no sooner than after so many times the usual: most are still to come. */
+/**
+ * The hedge delay is at least this multiple of the median latency, even above DELAY_MS_MAX, because most
+ * replies would otherwise still be on their way.
+ */
 const DELAY_FACTOR_MIN = 1.5;
-/** The usual time is near the median, which a part of the reads that waits for a leader does not move: each answer shifts it by this part. */
+/**
+ * The fraction by which each reply moves the median latency estimate. A median is used because it is not
+ * skewed by a minority of reads that wait for a leader.
+ */
 const MEDIAN_STEP = 1 / 32;
 const MEDIAN_MS_MIN = 0.1;
 
-/** The hedges of one client. */
+/** The hedging budget and latency estimate of one client. */
 export class Hedging {
   #tokens = HEDGE_BURST;
   #medianMs = DELAY_MS_MIN / DELAY_FACTOR;
 
-  /** A read was started. */
+  /** Adds one read's share to the hedging budget. */
   deposit(): void {
     this.#tokens = Math.min(HEDGE_BURST, this.#tokens + HEDGE_RATIO);
   }
 
-  /** A first attempt was answered, or overtaken by its hedge, after `ms`. */
+  /**
+   * Updates the median estimate with the latency of a first attempt, measured until its own reply or its
+   * hedge's reply arrived.
+   */
   recordLatency(ms: number): void {
     this.#medianMs =
       ms > this.#medianMs
@@ -45,7 +55,7 @@ export class Hedging {
     return Math.min(maxMs, Math.max(DELAY_MS_MIN, this.#medianMs * DELAY_FACTOR));
   }
 
-  /** Takes one hedge of the budget; false if it is spent. */
+  /** Takes one hedge from the budget. Returns false if the budget is exhausted. */
   tryWithdraw(): boolean {
     if (this.#tokens < 1) return false;
     this.#tokens -= 1;
@@ -53,7 +63,10 @@ export class Hedging {
   }
 }
 
-/** One of several that may answer has been asked, and takes longer than usual; nobody else has been asked yet. */
+/**
+ * Returns whether a read should be hedged: it is hedgeable, has had no reply for `delayMs`, and has not been
+ * hedged yet.
+ */
 export function isSlow(
   { state, isHedgeable, isHedged, sentAt }: Operation,
   now: number,
@@ -62,7 +75,9 @@ export function isSlow(
   return isHedgeable && state === 'sent' && !isHedged && now - sentAt >= delayMs;
 }
 
-/** A leader has been asked, and takes so long that it may be none any more. */
+/**
+ * Returns whether a request to a leader has had no reply for so long that the leader may have been replaced.
+ */
 export function isOverdue(
   { state, isReplicaRead, waitsForAll, sentAt, spec }: Operation,
   now: number,

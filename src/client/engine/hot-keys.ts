@@ -1,14 +1,17 @@
 /**
- * Salting in the client: what it knows of hot keys, and where their operations go (`Operation.salting`).
- * Only an operation that `isSpreadable` comes here, which a put never is.
+ * Implements the client side of salting: it caches hints about hot keys and chooses where their operations go
+ * (`Operation.salting`). Only operations with `isSpreadable` are handled here, which excludes puts.
  *
- * A linearizable get may go to a copy of its key, the first time that it is sent. Whoever has failed once goes home, where the answer certainly is.
+ * The first attempt of a linearizable get may go to a copy of its key. Retries go to the home partition,
+ * which can always answer.
  *
- * An increment whose caller does not want the counter may go to a sub-counter, at its first attempt. There it stays: a retry goes where the
- * first attempt may have counted. A sub-counter that is closed takes no increments, but for ever says which ones it has taken: what it has
- * not, starts over at home. So does what cannot be sent to its sub-counter the first time.
- * INVARIANT: an operation starts over only before its first attempt, or after the sub-counter has said that it has not counted there and never
- * will.
+ * The first attempt of an increment that does not need the counter's value may go to a sub-counter. The
+ * increment is then pinned there, because a retry must go where the first attempt may have been counted. A
+ * closed sub-counter accepts no new increments but always reports which ones it has already counted. An
+ * increment that it has not counted restarts at the home partition, as does one whose first attempt cannot be
+ * sent to its sub-counter.
+ * INVARIANT: an increment restarts only before its first attempt, or after the sub-counter has confirmed that
+ * it has not counted the increment and never will.
  */
 
 import { toLatin1 } from '../../common/bytes.ts';
@@ -37,9 +40,9 @@ export interface HotKeysHost {
 interface SubCounters {
   readonly partitions: readonly number[];
   readonly set: number;
-  /** What each increment adds; 0: anything. */
+  /** The amount that every increment must add. 0 means that any amount is allowed. */
   readonly delta: bigint;
-  /** The set was in effect at this entry of its home. */
+  /** The log index of the home partition at which the sub-counter set was in effect. */
   readonly index: number;
   readonly expiresAt: number;
 }
@@ -49,9 +52,12 @@ const NO_PARTITIONS: readonly number[] = [];
 /** The salted keys and counters of one client. Times are monotonic ms. */
 export class HotKeys {
   readonly #copies = new SaltHints();
-  /** By name of the key, the one that was confirmed longest ago first. */
+  /** The sub-counter hints by keyspace and key, ordered from least to most recently confirmed. */
   readonly #counters = new Map<string, SubCounters>();
-  /** Sets that are known to be closed, and until when an answer of their home may still name them; the oldest first. */
+  /**
+   * Maps each sub-counter set that is known to be closed to the time until which replies from its home
+   * partition may still name it. The oldest entry comes first.
+   */
   readonly #closed = new Map<number, number>();
   readonly #clock: Clock;
   readonly #hedging: Hedging;
@@ -76,7 +82,10 @@ export class HotKeys {
     return operation.attempt > 0 ? NO_PARTITIONS : this.#copies.get(hintKeyOf(operation), now);
   }
 
-  /** Takes note of a failed attempt; returns whether it was a get at a copy, which goes home at once. */
+  /**
+   * Handles a failed attempt. If it was a get at a key copy that should be retried at the home partition
+   * immediately, forgets that copy and returns true.
+   */
   fallsBackToHome(attempt: Operation, error: RingkeepError): boolean {
     const saltIn = attempt.salting?.saltIn ?? 0;
     if (saltIn === 0 || attempt.isWrite || !shouldRetryAtHome(error.code)) return false;
@@ -84,7 +93,10 @@ export class HotKeys {
     return true;
   }
 
-  /** Chooses for an increment that was never sent among its home and the sub-counters; `operation.partition` is its home. */
+  /**
+   * Randomly chooses the home partition or one of the sub-counters for an increment that has never been sent.
+   * On entry, `operation.partition` must be the home partition.
+   */
   chooseSubCounter(operation: Operation, now: number): void {
     if (this.#counters.size === 0 || !operation.isWrite) return;
     const name = hintKeyOf(operation);
@@ -126,7 +138,7 @@ export class HotKeys {
     return true;
   }
 
-  /** Takes note of what a key's home, or a router, has answered. */
+  /** Updates the salting hints from a reply of the key's home partition or of a router. */
   recordReply(attempt: Operation, { receipt, value }: Reply, now: number): void {
     if (attempt.salting !== null && attempt.salting.saltIn > 0) return;
     if (attempt.isWrite) {
@@ -144,7 +156,10 @@ export class HotKeys {
     dropOldest(this.#counters);
   }
 
-  /** Whether the answer is that of a sub-counter which is closed, and has not taken the increment before. */
+  /**
+   * Returns whether the receipt comes from a closed sub-counter that has not counted this increment. If so,
+   * also records the set as closed.
+   */
   #isSubCounterClosed(operation: Operation, receipt: Receipt | null | undefined, now: number): boolean {
     const { saltSet } = operation;
     if (saltSet === 0 || receipt?.conditionFailed !== true) return false;

@@ -1,4 +1,7 @@
-/** Takes an operation to the cluster and sees it to its end: routes, deduplication, retries, deadlines. Begin with runner.ts. */
+/**
+ * The client engine sends operations to the cluster and drives them to completion. It handles routing,
+ * deduplication, retries and deadlines. Start reading at runner.ts.
+ */
 export { ClusterInfo } from './cluster-view.ts';
 export type { Transport } from './dialer.ts';
 export { type ClientEvents, type ClientLogger, ClientReporter } from './events.ts';

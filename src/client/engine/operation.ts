@@ -1,8 +1,9 @@
 /**
- * The state of one operation from its call to its end: where it is, and what its attempts have come to. Who moves it along is runner.ts.
- * Kept free of per-operation timers and closures: this is the hot path.
- * INVARIANT: `maybeApplied` never goes back to false, unless the write starts over elsewhere; a write ends as not_applied only while it is
- * false (G5).
+ * Holds the state of one operation from submission to completion, including the results of its attempts.
+ * runner.ts drives the state changes. This is the hot path, so operations have no timers or closures of their
+ * own.
+ * INVARIANT: `maybeApplied` never returns to false, unless the write restarts at its home partition. A write
+ * ends as not_applied only while `maybeApplied` is false (G5).
  */
 
 import type { Outcome, RingkeepError } from '../../common/errors.ts';
@@ -53,75 +54,102 @@ export interface SaltingState {
 export class Operation implements SequencedWrite, AnsweredOperation {
   readonly spec: OperationSpec;
   readonly isWrite: boolean;
-  /** Takes effect at most once, under a sequence; what can be repeated needs none. */
+  /**
+   * True if the operation needs a sequence number to take effect at most once. Operations that are safe to
+   * repeat need none.
+   */
   readonly isDeduplicated: boolean;
-  /** Any voter may answer it. */
+  /** True for a read that any voter may serve. */
   readonly isReplicaRead: boolean;
-  /** If its key is hot, a copy or a sub-counter may answer it (hot-keys.ts). */
+  /** True if a key copy or a sub-counter may serve the operation when its key is salted (hot-keys.ts). */
   readonly isSpreadable: boolean;
-  /** Bytes that it holds while it is open. */
+  /** The size of the keys and values that the operation holds while it is pending, in bytes. */
   readonly bytes: number;
-  /** Of a scan or a watch, what names its partition. */
+  /** The request of a scan or watch, which specifies its partition. Null for other operations. */
   readonly range: ScanOperation | WatchOperation | null;
-  /** The node that keeps the read view which is read; empty: none is. */
+  /** The node that holds the read view being read. Empty if the operation uses no read view. */
   readonly viewNode: string;
+  /** The partition that the operation is addressed to. -1 until it has been computed. */
   partition = -1;
-  /** That of its spec, or later after a wait for its turn. */
+  /**
+   * The deadline in monotonic ms. It starts as the spec's deadline and may be extended by time spent in the
+   * backlog.
+   */
   deadline: number;
-  /** Name of the backlog's queue where it waits for its turn, or did until `turnAt`; null: it began at once. */
+  /**
+   * The name of the backlog queue in which the operation is waiting, or waited until `admittedAt`. Null if it
+   * started immediately.
+   */
   backlogQueue: string | null = null;
+  /** The time at which the operation left its backlog queue, in monotonic ms. */
   admittedAt = 0;
-  /** Of a call: it counts among those under way. */
+  /** True once a call has started and counts towards the runner's active calls. */
   hasBegun = false;
 
-  /** Of writes: may wait for every voter; set once a sequence is first asked for. */
+  /** True for a write that may wait for every voter. Set when the write first requests a sequence number. */
   waitsForAll = false;
   sequence = 0;
   sessionTime = 0;
   sessionGeneration = 0;
   maybeApplied = false;
-  /** The last answer that has said: in effect, but not acknowledged at the level asked for; null: none has. */
+  /**
+   * The latest error which reported that the write was applied but did not reach the requested
+   * acknowledgement level. Null if there was none.
+   */
   appliedError: RingkeepError | null = null;
   sequences: PartitionSequences | null = null;
 
   state: OperationState = 'parked';
+  /** The time at which a parked operation is dispatched again, in monotonic ms. */
   wakeAt = 0;
-  /** A new leader or connection ends the wait before `wakeAt`. */
+  /** True if a new leader or connection may end the wait before `wakeAt`. */
   wakeable = true;
-  /** Where it is queued or was sent. */
+  /** The pipeline on which the operation is queued or was sent. Null if there is none. */
   pipeline: { readonly address: string; slowAt: number; abandon(operation: Operation): void } | null = null;
+  /** The id of the current attempt's request on its pipeline. */
   requestId = 0;
+  /** The time at which the current attempt is abandoned, in monotonic ms. */
   attemptDeadline = 0;
   sentAt = 0;
-  /** The get as it was sent. */
+  /** The get request as it was last sent. Null for other operations. */
   get: GetOperation | null = null;
   /** Null unless the operation may go to a copy of its key, or is pinned to a sub-counter. */
   salting: SaltingState | null = null;
-  /** The second attempt beside this one; and of such an attempt, the first one. */
+  /**
+   * The hedged attempt running in parallel with this one, or null. The hedge points back through `hedgeOf`.
+   */
   hedge: Operation | null = null;
-  /** This attempt has had its second one. */
+  /** True if the current attempt has already been hedged. */
   isHedged = false;
+  /** For a hedge, the original operation. Null otherwise. */
   hedgeOf: Operation | null = null;
   /** Null unless this is a coalesced request. */
   coalescing: CoalescingState | null = null;
-  /** Of a call that is carried. */
+  /** The coalesced request that carries this call. Null if the call is sent individually. */
   coalescedInto: Operation | null = null;
-  /** Attempts sent under the current sequence. */
+  /** The number of attempts sent under the current sequence number. */
   attempt = 0;
-  /** Failed attempts that count for the backoff. */
+  /** The number of failed attempts that count towards the backoff. */
   failures = 0;
-  /** Times a fresh sequence was taken after SESSION_EXPIRED. */
+  /** The number of times that the write took a new sequence number after SESSION_EXPIRED. */
   renewals = 0;
-  /** The last attempt was already sent on to a named leader without a pause. */
+  /**
+   * True if the last attempt was already an immediate redirect to a hinted leader, so the next failure must
+   * back off.
+   */
   redirected = false;
+  /** The error of an earlier attempt that best explains a timeout. Null if no attempt has failed. */
   lastError: RingkeepError | null = null;
   rows: ScanRow[] | null = null;
 
   resolve: (result: unknown) => void = throwNotSubmitted;
   reject: (error: RingkeepError) => void = throwNotSubmitted;
-  /** Microseconds of the system's monotonic clock, when a history is recorded. */
+  /**
+   * The time of the call, in microseconds on the system's monotonic clock. Set only when a history is
+   * recorded.
+   */
   calledAt = 0;
-  /** Null: nobody wants to know of it. */
+  /** The operation's trace. Null if no tracing channel has a subscriber. */
   trace: Trace | null = null;
 
   constructor(spec: OperationSpec) {
@@ -141,7 +169,10 @@ export class Operation implements SequencedWrite, AnsweredOperation {
     for (const { key, put } of spec.batch) this.bytes += key.length + (put?.value.length ?? 0);
   }
 
-  /** The calls that it keeps a server busy with; a watch only waits. */
+  /**
+   * The number of calls that this operation adds to a server's load. A watch counts as 0, because it only
+   * waits.
+   */
   get load(): number {
     return this.coalescing?.members.length ?? (this.spec.kind === 'watch' ? 0 : 1);
   }
@@ -160,23 +191,26 @@ export class Operation implements SequencedWrite, AnsweredOperation {
     return this.salting?.subCounter?.set ?? 0;
   }
 
-  /** A second one may be asked when the first one takes long. */
+  /** True if a slow attempt may be hedged by sending the read to a second node. */
   get isHedgeable(): boolean {
     return this.isReplicaRead || this.isSalted;
   }
 
-  /** The partition whose leader is asked: its own, or the one with a copy of its key. */
+  /**
+   * The partition whose leader receives the attempt: the operation's own, or one that holds a copy of its
+   * key.
+   */
   get targetPartition(): number {
     const saltIn = this.salting?.saltIn ?? 0;
     return saltIn > 0 ? saltIn - 1 : this.partition;
   }
 
-  /** It holds no sequence, and no attempt can have had an effect. */
+  /** True if the operation has no sequence number and no attempt can have taken effect. */
   get isUntried(): boolean {
     return this.attempt === 0 && this.sequence === 0 && !this.maybeApplied;
   }
 
-  /** Returns a second attempt beside this one. */
+  /** Creates a hedge: a second attempt that runs in parallel with this one. */
   createHedge(): Operation {
     const hedge = new Operation(this.spec);
     hedge.partition = this.partition;
@@ -187,23 +221,29 @@ export class Operation implements SequencedWrite, AnsweredOperation {
     return hedge;
   }
 
-  /** Of a second attempt: it was answered, or is lost. Its lane knows it no more. */
+  /** Ends this hedge after it was answered or lost. Its pipeline must no longer refer to it. */
   endHedge(): void {
     this.hedgeOf!.hedge = null;
     this.state = 'ended';
     this.pipeline = null;
   }
 
-  /** Notes in the session that a write is committed, at `version` where it went. */
+  /**
+   * Records in the session that the write was committed at `version` in the partition that it was sent to.
+   */
   recordCommit(version: number): void {
     const { session } = this.spec;
     const subCounter = this.salting?.subCounter;
-    // What a sub-counter has taken is seen by whoever sees the home since it has that.
+    // For a sub-counter, record the home partition's index at which the sub-counter set was in effect. Any
+    // read of the home from that index onward includes the increment.
     if (subCounter) session?.applied(subCounter.home, subCounter.homeIndex);
     else session?.applied(this.partition, version);
   }
 
-  /** Starts over at home, with a sequence of that: where it went, it certainly has no effect and never will have. */
+  /**
+   * Resets a sub-counter increment so that it restarts at its home partition with a new sequence number. Call
+   * this only if it is certain that the increment has not taken effect at the sub-counter and never will.
+   */
   restartAtHome(): void {
     this.partition = this.salting!.subCounter!.home;
     this.salting = null;
@@ -218,20 +258,25 @@ export class Operation implements SequencedWrite, AnsweredOperation {
     this.pipeline = null;
   }
 
-  /** Takes it back from its lane. What was sent may have reached a server, and will not be heard of. */
+  /**
+   * Removes the operation from its pipeline. A write that was already sent is marked as possibly applied,
+   * because its reply will be ignored.
+   */
   withdraw(): void {
     if (this.state === 'sent' && this.isWrite) this.maybeApplied = true;
     this.pipeline?.abandon(this);
   }
 
-  /** Withdraws the second attempt, if there is one: its answer is not wanted any more. */
+  /** Cancels the operation's hedge, if it has one. */
   dropHedge(): void {
     const { hedge } = this;
     hedge?.withdraw();
     hedge?.endHedge();
   }
 
-  /** Keeps the rows of one reply; their bytes are views of the message and are copied. */
+  /**
+   * Appends the rows of one scan reply. Keys and values are copied, because they are views into the message.
+   */
   collectRows({ rows }: Rows): void {
     this.rows ??= [];
     for (const row of rows) {
@@ -240,7 +285,7 @@ export class Operation implements SequencedWrite, AnsweredOperation {
     }
   }
 
-  /** What is known of the effect if it ends now, with nothing in flight. */
+  /** The outcome to report if the operation ends now, assuming that no attempt is in flight. */
   get outcome(): Outcome {
     if (this.appliedError !== null) return 'applied';
     return this.maybeApplied ? 'unknown' : 'not_applied';
@@ -252,9 +297,9 @@ function throwNotSubmitted(): never {
 }
 
 /**
- * Returns how long one attempt may wait for its answer, in ms: a quarter of what is left, at least
- * `attemptMsMin`, never more than what is left. An attempt that waits for `all` voters, or reads a page, gets
- * all of it.
+ * Returns the timeout of one attempt, in ms: a quarter of the remaining time, but at least `attemptMsMin` and
+ * never more than the remaining time. An attempt that waits for `all` voters or reads a page gets all of the
+ * remaining time.
  */
 export function attemptTimeMs(options: RetryOptions, remainingMs: number, usesAllTime: boolean): number {
   if (usesAllTime) return remainingMs;

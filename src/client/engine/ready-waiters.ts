@@ -1,6 +1,6 @@
 /**
- * Those who wait for the cluster to be reachable (`db.ready()`), without a timer each: the runner's sweep
- * serves them.
+ * Tracks the callers of `db.ready()` that are waiting for a connection to the cluster. They have no timers of
+ * their own; the runner's sweep enforces their deadlines.
  */
 import { RingkeepError } from '../../common/errors.ts';
 
@@ -10,7 +10,7 @@ interface Waiter {
   readonly reject: (error: RingkeepError) => void;
 }
 
-/** Callers of `ready` that have no answer yet. */
+/** The pending calls of `ready`. */
 export class ReadyWaiters {
   #waiters: Waiter[] = [];
 
@@ -18,7 +18,10 @@ export class ReadyWaiters {
     return this.#waiters.length;
   }
 
-  /** Resolves with `resolveAll`; rejects with `rejectAll`, or UNAVAILABLE at `deadline` (monotonic ms). */
+  /**
+   * Returns a promise that `resolveAll` resolves and `rejectAll` rejects. It rejects with UNAVAILABLE at
+   * `deadline` (monotonic ms).
+   */
   wait(deadline: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#waiters.push({ deadline, resolve, reject });
@@ -33,7 +36,9 @@ export class ReadyWaiters {
     for (const waiter of this.#waiters.splice(0)) waiter.reject(error);
   }
 
-  /** Rejects those whose time is over, with what keeps the cluster from being reached, if that is known. */
+  /**
+   * Rejects the waiters whose deadline has passed, with the connection error as the cause if one is known.
+   */
   expire(now: number, connectionError: RingkeepError | null): void {
     const due = this.#waiters.filter((waiter) => now >= waiter.deadline);
     if (due.length === 0) return;

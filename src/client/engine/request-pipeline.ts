@@ -1,11 +1,14 @@
 /**
- * One stream to one router or node: credit, the queue in front of it, and which answer belongs to which
- * operation. build-request.ts builds the request of each attempt. The pipeline takes no decision about
- * retries: answers and losses go to its sink, its own state changes to its owner.
- * INVARIANT: never more requests without an end mark than the welcome allows, abandoned ones included.
- * INVARIANT: an increment of a sub-counter goes only to those who know of these. Others pass over its set, and count it at
- * home, under a sequence that is not of the home.
- * INVARIANT: what was handed to an open stream counts as sent; what waits here has not left this process.
+ * Manages one request stream to a router or node: its flow-control credit, its send queue, and the matching
+ * of replies to operations. build-request.ts builds the request of each attempt. The pipeline makes no retry
+ * decisions: it reports replies and lost requests to its sink, and its own state changes to its owner.
+ * INVARIANT: the number of requests without a final reply, including abandoned ones, never exceeds the limit
+ * in the server's welcome.
+ * INVARIANT: a sub-counter increment is sent only to servers that support sub-counters. An older server would
+ * ignore the sub-counter set and apply the increment to the home partition, under a sequence number of
+ * another partition.
+ * INVARIANT: a request handed to an open stream counts as sent. A request in the queue has not left this
+ * process.
  */
 
 import { assert, RingkeepError } from '../../common/errors.ts';
@@ -21,54 +24,71 @@ import {
 import { buildRequest } from './build-request.ts';
 import type { Operation } from './operation.ts';
 
-/** Who opened the lane. `ended` is called once, last, also after `close`. */
+/**
+ * The callbacks of the component that opened the pipeline. `onEnd` is called exactly once and last, even
+ * after `close`.
+ */
 export interface PipelineOwner {
   onOpen(pipeline: RequestPipeline, welcome: Welcome): void;
-  /** A router tells which routers there are. */
+  /** Called when a router sends the list of the cluster's routers. */
   onRouters?(routers: readonly RouterRecord[]): void;
-  /** It takes no new requests; open ones go on. */
+  /** Called when the pipeline stops accepting new requests. Requests in flight continue. */
   onDraining(pipeline: RequestPipeline): void;
   onEnd(pipeline: RequestPipeline, error: RingkeepError): void;
 }
 
-/** Where answers go. */
+/** Receives the replies and failures of a pipeline's operations. */
 export interface PipelineSink {
-  /** About to be sent: sets the times of the attempt; returns the ms that the server may take. */
+  /**
+   * Called just before an attempt is sent. Sets the attempt's timestamps and returns the server's time limit,
+   * in ms.
+   */
   onSend(operation: Operation): number;
   onReply(operation: Operation, reply: Reply): void;
-  /** The stream ended, or could not take the request; `error.outcome` says whether it may have left. */
+  /**
+   * Called if the stream ended or could not accept the request. `error.outcome` says whether the request may
+   * have taken effect.
+   */
   onFailure(operation: Operation, error: RingkeepError): void;
-  /** Was queued here and has to go elsewhere; nothing was sent. */
+  /** Called for a queued operation that was never sent and must be routed elsewhere. */
   onReturned(operation: Operation): void;
 }
 
 type PipelineState = 'connecting' | 'open' | 'draining' | 'ended';
 
-/** Stale places in the queue that are tolerated before it is rebuilt. */
+/** The number of stale queue slots that are tolerated before the queue is compacted. */
 const STALE_MAX = 1_024;
 
-/** A stream and its queue. */
+/** A request stream to one router or node, with its send queue. */
 export class RequestPipeline {
   readonly address: string;
-  /** When the other side was last slow to answer a read that others may answer, or refused one. */
+  /**
+   * The last time that the peer was slow to answer, or refused, a read that other replicas could also serve.
+   */
   slowAt = Number.NEGATIVE_INFINITY;
   readonly #owner: PipelineOwner;
   readonly #sink: PipelineSink;
   readonly #stream: RequestStream;
   #state: PipelineState = 'connecting';
+  /** The maximum number of requests in flight, from the server's welcome. 0 before the welcome. */
   #credit = 0;
-  /** The version that both sides speak; 0 before the welcome. */
+  /** The negotiated protocol version. 0 until the welcome arrives. */
   #protocol = 0;
   #wasOpened = false;
   #load = 0;
   #nextId = 1;
-  /** Null: abandoned, its end mark is still due. */
+  /**
+   * The operations awaiting a final reply, by request id. Null marks an abandoned request whose final reply
+   * is still due.
+   */
   readonly #unanswered = new Map<number, Operation | null>();
   #queue: Operation[] = [];
+  /** The index of the next operation to send in `#queue`. */
   #head = 0;
+  /** The number of operations that were abandoned while queued, which decides when to compact the queue. */
   #stale = 0;
 
-  /** `open` opens the stream, which tells the handlers what becomes of it. */
+  /** `open` must open the stream and connect its events to the given handlers. */
   constructor(
     address: string,
     open: (handlers: RequestStreamHandlers) => RequestStream,
@@ -91,12 +111,15 @@ export class RequestPipeline {
     return this.#state;
   }
 
-  /** Whether it was ever welcomed. */
+  /** True if the stream has ever received a welcome. */
   get wasOpened(): boolean {
     return this.#wasOpened;
   }
 
-  /** Whether the other side knows what this asks for: an earlier version would pass over a part of it. */
+  /**
+   * Returns whether the peer's protocol version supports the operation. An older peer would silently ignore
+   * part of the request.
+   */
   supports(operation: Operation): boolean {
     const { scan, watch, isCoalesced } = operation.spec;
     if (operation.coalescing !== null || isCoalesced) return operation.isProbe || this.supportsCoalescing;
@@ -109,22 +132,25 @@ export class RequestPipeline {
     return this.#protocol >= COALESCING_PROTOCOL;
   }
 
-  /** Calls whose answers are waited for. */
+  /** The number of calls awaiting a reply. Each member of a coalesced request counts, and watches do not. */
   get load(): number {
     return this.#load;
   }
 
-  /** Requests whose end mark is due. */
+  /** The number of requests that have not received their final reply. */
   get unanswered(): number {
     return this.#unanswered.size;
   }
 
-  /** Whether it has as much as it may have: what is enqueued now has to wait. */
+  /** True if the flow-control credit is used up, so that newly enqueued operations have to wait. */
   get isFull(): boolean {
     return this.#unanswered.size >= this.#credit;
   }
 
-  /** Sends the operation when there is credit, after those that wait already. Only while open. */
+  /**
+   * Queues the operation and sends it, in order, once there is credit. Call this only while the pipeline is
+   * open.
+   */
   enqueue(operation: Operation): void {
     assert(this.supports(operation), 'an operation goes only to those who know what it asks for');
     operation.pipeline = this;
@@ -133,7 +159,10 @@ export class RequestPipeline {
     this.pump();
   }
 
-  /** Takes the operation away: if it was sent, its answer is no longer wanted. */
+  /**
+   * Removes the operation from the pipeline. If it was already sent, the request is cancelled and its reply
+   * is ignored.
+   */
   abandon(operation: Operation): void {
     if (operation.state === 'sent') {
       this.#unanswered.set(operation.requestId, null);
@@ -153,7 +182,7 @@ export class RequestPipeline {
     operation.pipeline = null;
   }
 
-  /** Sends what waits while there is credit. */
+  /** Sends queued operations while there is credit. */
   pump(): void {
     while (
       this.#state === 'open' &&
@@ -161,7 +190,8 @@ export class RequestPipeline {
       this.#unanswered.size < this.#credit
     ) {
       const operation = this.#queue[this.#head]!;
-      // Before it is sent: who hears of that may enqueue others, which sends what waits, too.
+      // Advance before sending, because a callback of the send may enqueue other operations and re-enter
+      // `pump`.
       this.#head += 1;
       if (this.#isQueued(operation) && !this.#send(operation)) {
         this.#head -= 1;
@@ -178,7 +208,10 @@ export class RequestPipeline {
     }
   }
 
-  /** Takes nothing more, gives back what waits, and ends the stream once all that was sent is answered. */
+  /**
+   * Stops accepting requests, returns the queued operations to the sink, and closes the stream once all sent
+   * requests have replies.
+   */
   drain(): void {
     if (this.#state !== 'open') return;
     this.#state = 'draining';
@@ -187,7 +220,7 @@ export class RequestPipeline {
     this.#closeIfDrained();
   }
 
-  /** Ends the stream. What was sent and not answered is lost. */
+  /** Closes the stream. Requests that are still awaiting a reply fail. */
   close(): void {
     this.#stream.close();
   }
@@ -196,7 +229,7 @@ export class RequestPipeline {
     return operation.pipeline === this && operation.state === 'queued';
   }
 
-  /** Returns false if the stream takes nothing more for now. */
+  /** Sends one attempt. Returns false if the stream cannot accept more requests for now. */
   #send(operation: Operation): boolean {
     const id = this.#nextId;
     operation.attempt += 1;
@@ -248,7 +281,7 @@ export class RequestPipeline {
 
   #onEnd(error: RingkeepError): void {
     this.#state = 'ended';
-    // The owner first, so that what is sent again does not come back here.
+    // Notify the owner first, so that retries are not routed back to this pipeline.
     this.#owner.onEnd(this, error);
     const lost = [...this.#unanswered.values()];
     this.#unanswered.clear();
@@ -274,8 +307,8 @@ export class RequestPipeline {
 }
 
 /**
- * What an unanswered operation learns of its stream's end. Only an end before the welcome proves that
- * nothing left.
+ * Returns the error for an operation that had no reply when its stream ended. A write's outcome is unknown,
+ * because only a stream that ends before the welcome proves that nothing was sent.
  */
 function connectionLostError(error: RingkeepError, isWrite: boolean): RingkeepError {
   const outcome = isWrite ? 'unknown' : 'not_applied';

@@ -1,31 +1,34 @@
 /**
- * When and how soon a failed attempt is repeated: the pure half of the only retry loop there is (runner.ts and
- * attempts.ts are the other). It classifies codes, computes delays and keeps the retry budget; it knows nothing of operations, sessions or
- * time, which are passed in.
+ * Decides whether and when a failed attempt is retried. This is the pure policy of the client's only retry
+ * loop; runner.ts and attempts.ts implement the rest. It classifies error codes, computes delays and
+ * maintains the retry budget. It does not know about operations or sessions, and the time is passed in.
  * INVARIANT: a delay is never shorter than the server's `retryAfterMs`.
- * INVARIANT: over any stretch of t seconds with n first attempts, at most `budgetBurst + t * budgetPerSecond
- * + n * budgetRatio` retries are due, so retries cannot multiply an overload.
+ * INVARIANT: in any period of t seconds with n first attempts, at most `budgetBurst + t * budgetPerSecond + n
+ * * budgetRatio` retries become due, so retries cannot amplify an overload.
  * Source: exponential backoff with full jitter (Brooker, AWS, 2015); retry budgets (SRE book, chapter 21).
  */
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 
-/** Numbers of the retry loop. Times in ms. */
+/** The settings of the retry loop. All times are in ms. */
 export interface RetryOptions {
   /** Upper bound of the first delay; it doubles with every further failure. */
   readonly backoffMs: number;
   /** Upper bound of every delay before `retryAfterMs` is added. */
   readonly backoffMsMax: number;
-  /** Retries that may be due at once. */
+  /** The maximum number of retries in a burst, which is the capacity of the retry budget. */
   readonly budgetBurst: number;
-  /** Retries per second that are always allowed. */
+  /** The number of retries per second that are always allowed. */
   readonly budgetPerSecond: number;
-  /** Further retries for each first attempt. */
+  /** The number of additional retries that each first attempt earns. */
   readonly budgetRatio: number;
   /** Shortest time, in ms, after which an unanswered attempt is repeated with the same request id. */
   readonly attemptMsMin: number;
 }
 
-/** Defaults: a failover (about 1 s) with a full window in flight fits into the burst. */
+/**
+ * The default retry settings. The burst is large enough to retry a full window of requests after a failover
+ * (about 1 s).
+ */
 export const RETRY_DEFAULTS: RetryOptions = {
   backoffMs: 20,
   backoffMsMax: 1_000,
@@ -35,7 +38,10 @@ export const RETRY_DEFAULTS: RetryOptions = {
   attemptMsMin: 500,
 };
 
-/** What follows a failed attempt. `redirect`: once at once to the leader that is named, then as `backoff`. */
+/**
+ * How a failed attempt is retried. `redirect` retries once immediately at the leader named in the error, and
+ * then behaves like `backoff`.
+ */
 export type RetryClass = 'redirect' | 'backoff' | 'never';
 
 const RETRIED: ReadonlyMap<ErrorCode, RetryClass> = new Map<ErrorCode, RetryClass>([
@@ -51,9 +57,11 @@ const RETRIED: ReadonlyMap<ErrorCode, RetryClass> = new Map<ErrorCode, RetryClas
   ['DEADLINE_EXCEEDED', 'backoff'],
   ['CANCELLED', 'backoff'],
   ['WRONG_NODE', 'backoff'],
-  // The leader that waited for the last voters is gone, or gave up; another one may still hear of them.
+  // The leader that waited for the remaining voters is gone or gave up, but a retry may still get their
+  // acknowledgements.
   ['ACK_NOT_REACHED', 'backoff'],
-  // Normally answered by the session rules before this table is asked; here only if a server repeats it.
+  // attempts.ts normally handles this code before consulting this table. It gets here only if a server
+  // repeats it.
   ['SESSION_TIME', 'backoff'],
 ]);
 
@@ -62,7 +70,10 @@ export function retryClass(code: ErrorCode): RetryClass {
   return RETRIED.get(code) ?? 'never';
 }
 
-/** Returns whether `error`, or the one that it restates, tells of keys that a partition's only replica has lost: no retry helps. */
+/**
+ * Returns whether `error`, or an error that it wraps, reports data that a partition's only replica has lost.
+ * No retry can fix that.
+ */
 export function isPermanentDataLoss({ code, voters, cause }: RingkeepError): boolean {
   return (
     code === 'DAMAGED' && (voters === 1 || (cause instanceof RingkeepError && isPermanentDataLoss(cause)))
@@ -89,11 +100,12 @@ export function backoffDelayMs(
 }
 
 /**
- * The retry budget: a token bucket that may go into debt. A retry beyond the budget is not refused but put
- * off until its token exists, so a long failover slows retries down instead of failing the operations.
+ * The retry budget: a token bucket that may go into debt. A retry beyond the budget is not refused but
+ * delayed until its token is available, so a long failover slows retries down instead of failing the
+ * operations.
  */
 export class RetryBudget {
-  /** Tokens are missing: only then do first attempts earn any. */
+  /** True if the bucket may be below capacity. The runner calls `deposit` only in that case. */
   needsRefill = false;
   readonly #options: RetryOptions;
   #tokens: number;
@@ -104,15 +116,15 @@ export class RetryBudget {
     this.#tokens = options.budgetBurst;
   }
 
-  /** Notes a first attempt, which earns a part of a retry. */
+  /** Records a first attempt, which earns a fraction of a retry token. */
   deposit(): void {
     this.#tokens = Math.min(this.#options.budgetBurst, this.#tokens + this.#options.budgetRatio);
     this.needsRefill = this.#tokens < this.#options.budgetBurst;
   }
 
   /**
-   * Takes one token at time `now` (ms, never decreasing) and returns in how many ms it may be used; 0: at
-   * once.
+   * Takes one token at time `now` (ms, never decreasing). Returns the delay in ms until the retry may be
+   * sent, or 0 if it may be sent immediately.
    */
   withdraw(now: number): number {
     const elapsedMs = Math.max(0, now - this.#filledAt);

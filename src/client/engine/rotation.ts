@@ -1,20 +1,23 @@
 /**
- * Which address to try next, and when: goes round a list, pauses with growing, random delays once every
- * address has failed in a row. Pure; time and randomness are passed in. It knows nothing of what is done with
- * an address.
+ * Chooses which address to try next, and when. It cycles through a list and applies randomized exponential
+ * backoff once every address has failed in a row. The code is pure: time and randomness are passed in, and it
+ * does not know what the addresses are used for.
  */
 
-/** Bounds of the pause after a whole round has failed, ms: short, since a router restarts within a second or two. */
+/**
+ * The backoff bounds after every address has failed, in ms. They are short because a router restarts within a
+ * second or two.
+ */
 export const ROTATION_DEFAULTS = { backoffMs: 50, backoffMsMax: 1_000 };
 
-/** A list of addresses that is gone round. */
+/** A round-robin list of addresses with backoff. */
 export class Rotation {
   #addresses: readonly string[];
   #index: number;
   #failures = 0;
   #notBefore = 0;
 
-  /** Starts at the address numbered `start`, taken modulo their number, which is at least 1. */
+  /** Starts at index `start`, modulo the number of addresses. The list must not be empty. */
   constructor(addresses: readonly string[], start = 0) {
     this.#addresses = addresses;
     this.#index = start % addresses.length;
@@ -26,8 +29,8 @@ export class Rotation {
   }
 
   /**
-   * Notes that the current address failed at `now`: the next one is up, after a pause if all have failed in a
-   * row.
+   * Records that the current address failed at `now` and moves to the next one. Starts a backoff pause if all
+   * addresses have failed in a row.
    */
   failed(now: number, random: number): void {
     this.#failures += 1;
@@ -36,17 +39,18 @@ export class Rotation {
     const rounds = this.#failures / this.#addresses.length;
     const { backoffMs, backoffMsMax } = ROTATION_DEFAULTS;
     const bound = Math.min(backoffMsMax, backoffMs * 2 ** Math.min(30, rounds - 1));
-    // Half fixed, half random: never a busy loop, never all clients at once.
+    // Half of the pause is fixed, to prevent a busy loop, and half is random, so that clients do not all
+    // retry at once.
     this.#notBefore = now + bound / 2 + (random * bound) / 2;
   }
 
-  /** Notes that the current address works. */
+  /** Records that the current address works, which resets the backoff. */
   succeeded(): void {
     this.#failures = 0;
     this.#notBefore = 0;
   }
 
-  /** Moves on to the next address without blaming this one. */
+  /** Moves to the next address without counting a failure. */
   advance(): void {
     this.#index = (this.#index + 1) % this.#addresses.length;
   }

@@ -1,8 +1,11 @@
 /**
- * Routed mode: one stream with one router; another one when it ends or says goaway, or when a router is told of that this client likes better
- * (router-directory.ts). Which partition lives where is the routers' affair.
- * INVARIANT: a router that serves is left only for one that has welcomed the client and lists itself; a try that fails is told to nobody.
- * INVARIANT: what is met at an address that was only told ends no operation: from here it may lead anywhere.
+ * Implements routed mode, in which the client keeps one stream to one router. It switches routers when the
+ * stream ends, when the router sends a goaway, or when it discovers a router that it prefers
+ * (router-directory.ts). The routers are responsible for locating partitions.
+ * INVARIANT: the client leaves a working router only for one that has welcomed it and appears in its own
+ * router list. A failed attempt to switch is not reported.
+ * INVARIANT: an error at a discovered address never fails an operation, because from the client's network
+ * that address may lead to an unrelated server.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
@@ -12,33 +15,40 @@ import type { RequestPipeline } from './request-pipeline.ts';
 import { type CurrentRouter, type Dial, RouterDirectory } from './router-directory.ts';
 import { FatalErrorDetector, type Routes, type RoutesHost, type RoutesOptions } from './routes.ts';
 
-/** A client looks for a better router only so long after its first welcome, ms: a short-lived one opens one stream. */
+/**
+ * The delay after the first welcome before a client looks for a better router, in ms. A short-lived client
+ * therefore opens only one stream.
+ */
 export const SETTLE_MS = 1_000;
-/** A better router that has welcomed the client lists itself within this, ms, or is given up. */
+/**
+ * The time within which a preferred router must connect and send a router list that includes itself, in ms.
+ * After that, the client abandons the switch.
+ */
 const LISTING_TIMEOUT_MS = 5_000;
 
 /** One stream with a router. */
 interface Link extends Dial, CurrentRouter {
   readonly pipeline: RequestPipeline;
-  /** Empty before the welcome. */
+  /** The router's id. Empty until the welcome arrives. */
   router: string;
-  /** Why it was closed after its welcome. */
+  /** The reason why the client rejected the router's welcome and closed the stream. Null if it did not. */
   refusal: RingkeepError | null;
 }
 
-/** Streams with routers, one at a time for new operations. */
+/** Manages the streams to routers. New operations use one stream at a time. */
 export class RoutedRoutes implements Routes {
   defaultPipeline: RequestPipeline | null = null;
   readonly #host: RoutesHost;
   readonly #directory: RouterDirectory;
   readonly #fatalErrors: FatalErrorDetector;
   readonly #usesDiscovery: boolean;
-  /** What new operations use. */
+  /** The link that new operations use. Null while the client has no router. */
   #current: Link | null = null;
-  /** Those that may become it. */
+  /** The links being opened as candidates for the current link. */
   #dials: Link[] = [];
-  /** Those that were it, and have not ended. */
+  /** Former current links whose streams have not ended yet. */
   readonly #drainingLinks = new Set<Link>();
+  /** The time from which the client may switch to a preferred router. Infinity before the first welcome. */
   #settledAt = Number.POSITIVE_INFINITY;
   #lastError: RingkeepError | null = null;
   #closed = false;
@@ -72,12 +82,12 @@ export class RoutedRoutes implements Routes {
     return this.#lastError;
   }
 
-  /** Routers answer that themselves. */
+  /** Always returns null, because routers report routing problems in their replies. */
   routingError(): null {
     return null;
   }
 
-  /** Routers know who leads, and say so. */
+  /** Does nothing, because the routers track the leaders in routed mode. */
   suspectStaleTopology(): void {}
 
   pump(): void {
@@ -92,7 +102,10 @@ export class RoutedRoutes implements Routes {
     this.#closed = true;
   }
 
-  /** Opens the stream that is due, if one is; to the address of `shunned` only if no other is. */
+  /**
+   * Opens a stream to the next address, if one is due. The address of `avoided` is used only if no other is
+   * available.
+   */
   #dial(now: number, avoided?: Dial): void {
     if (this.#closed) return;
     const other =
@@ -137,7 +150,8 @@ export class RoutedRoutes implements Routes {
     if (!this.#usesDiscovery || current === null) return;
     if (link !== current) {
       if (!this.#dials.includes(link)) return;
-      // Behind a load balancer it may be another one than was dialed.
+      // Check the router's id again, because behind a load balancer it may differ from the router that was
+      // dialed.
       const isBetter = this.#directory.rankOf(link.router) < this.#directory.rankOf(current.router);
       if (!isBetter || !routers.some(({ id }) => id === link.router)) return link.pipeline.close();
       this.#switchRouter(current, link);
@@ -149,7 +163,8 @@ export class RoutedRoutes implements Routes {
   #switchRouter(from: Link, to: Link): void {
     this.#drainingLinks.add(from);
     this.#activate(to);
-    // One that does not list itself is cut off from the nodes: what it holds is better asked again at once.
+    // A router that is missing from its own list is cut off from the nodes. Close its stream instead of
+    // draining it, so that its pending requests are retried at once.
     if (this.#directory.isUnlisted(from.router)) from.pipeline.close();
     else from.pipeline.drain();
   }
@@ -163,7 +178,7 @@ export class RoutedRoutes implements Routes {
     this.#host.wake();
   }
 
-  /** What was being dialed was meant for the state before. */
+  /** Sets the current link and closes all pending dials, because they were started for the previous state. */
   #setCurrent(link: Link | null): void {
     this.#current = link;
     this.defaultPipeline = link?.pipeline ?? null;

@@ -1,21 +1,27 @@
 /**
- * The routers that a client knows, given or told: which it likes best, and which address to dial when. Pure; it opens nothing.
- * It likes those of its own zone best, and among equals goes by rendezvous hashing of its id (Thaler and Ravishankar, 1998): clients spread
- * evenly, and a router that comes or goes moves only its own. Dials overlap as in RFC 8305, so a silent address delays the next by a moment only.
- * INVARIANT: the given addresses always stay, and one that was given or has worked never waits for one that was only told.
+ * Tracks the configured and discovered routers of a client, ranks them, and decides which address to dial
+ * when. The code is pure and opens no connections.
+ * Routers in the client's zone are preferred. Ties are broken by rendezvous hashing of the client id (Thaler
+ * and Ravishankar, 1998), so clients spread evenly and adding or removing a router moves only that router's
+ * clients. Dials overlap as in RFC 8305, so an unresponsive address delays the next one only briefly.
+ * INVARIANT: configured addresses are never removed, and dialing an address that is configured or has worked
+ * never waits for a dial to an address that was only discovered.
  */
 import { xxh64 } from '../../common/hash.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import { Rotation } from './rotation.ts';
 
-/** Times in ms. */
+/** The timing of connection attempts to routers, in ms. */
 export const DIAL_TIMES = {
-  /** A dial has this long to itself. */
+  /** How long a dial runs alone before the next address is dialed in parallel. */
   headStartMs: 250,
-  /** First and longest pause before a client that is served dials a better router again, after a setback there. */
+  /**
+   * The initial and maximum backoff before a connected client dials a preferred router again after a failure
+   * there.
+   */
   pauseMs: 1_000,
   pauseMsMax: 30_000,
-  /** The longest while its own router is not listed. */
+  /** The maximum backoff while the client's current router is missing from the router list. */
   urgentPauseMsMax: 2_000,
 };
 
@@ -25,26 +31,29 @@ export interface Dial {
   readonly since: number;
 }
 
-/** Where a client is served. */
+/** The router that currently serves the client. */
 export interface CurrentRouter {
   readonly address: string;
   readonly router: string;
 }
 
-/** What is known of one address. */
+/** The client's state for one router address. */
 class AddressEntry {
   readonly address: string;
   readonly isSeed: boolean;
-  /** Has the pauses of a client that nobody serves. */
+  /** The backoff for this address, which applies while the client has no router. */
   readonly retries: Rotation;
-  /** It was given, or has welcomed this client. */
+  /** True if the address was configured or has welcomed this client. */
   isTrusted: boolean;
-  /** Of the router that is told to be there; 0 is the best. */
+  /**
+   * The preference rank of the router listed at this address. 0 is the best, and Infinity means that none is
+   * listed.
+   */
   rank = Number.POSITIVE_INFINITY;
-  /** Streams in a row that failed, or ended soon. */
+  /** The number of consecutive streams that failed or ended soon after opening. */
   failures = 0;
   failedAt = 0;
-  /** In [0.5, 1): not all clients at once. */
+  /** A random factor in [0.5, 1) for the backoff, so that clients do not all redial at once. */
   jitter = 1;
 
   constructor(address: string, isSeed: boolean) {
@@ -60,14 +69,14 @@ class AddressEntry {
     return now >= this.failedAt + pauseMs * this.jitter;
   }
 
-  /** Whether a client that nobody serves tries it before the other one. */
+  /** Returns whether a client without a router should try this address before `other`. */
   precedes(other: AddressEntry): boolean {
     if (this.isTrusted !== other.isTrusted) return this.isTrusted;
     return this.failures === other.failures ? this.rank < other.rank : this.failures < other.failures;
   }
 }
 
-/** Returns the routers as a client likes them, the best first. */
+/** Returns the routers in the client's order of preference, best first. */
 export function sortByPreference<Router extends Pick<RouterRecord, 'id' | 'zone'>>(
   routers: readonly Router[],
   clientId: Uint8Array,
@@ -81,15 +90,15 @@ export function sortByPreference<Router extends Pick<RouterRecord, 'id' | 'zone'
   return scored.sort((a, b) => Number(b.score - a.score)).map(({ router }) => router);
 }
 
-/** See the head of this file. */
+/** Ranks the routers that a client knows and chooses the next address to dial. */
 export class RouterDirectory {
   readonly #clientId: Uint8Array;
   readonly #zone: string;
   readonly #entries = new Map<string, AddressEntry>();
-  /** Ids of the routers that were told last, the best first. */
+  /** The router ids from the latest router list, best first. */
   #ranked: readonly string[] = [];
 
-  /** Of `endpoints`, the one numbered `start` is tried first. `zone` is empty for none. */
+  /** The endpoint at index `start` is tried first. `zone` is empty if the client has no zone. */
   constructor(endpoints: readonly string[], start: number, clientId: Uint8Array, zone: string) {
     this.#clientId = clientId;
     this.#zone = zone;
@@ -97,7 +106,10 @@ export class RouterDirectory {
       this.#entries.set(address, new AddressEntry(address, true));
   }
 
-  /** Takes all routers, as the one at `teller` tells them; that address stays even if it is not among them. */
+  /**
+   * Replaces the router list with the one received from `sourceAddress`. That address is kept even if it is
+   * not in the list.
+   */
   update(routers: readonly RouterRecord[], sourceAddress: string): void {
     const ranked = sortByPreference(routers, this.#clientId, this.#zone);
     this.#ranked = ranked.map(({ id }) => id);
@@ -106,20 +118,20 @@ export class RouterDirectory {
         this.#entries.set(address, new AddressEntry(address, false));
     for (const [address, entry] of this.#entries) {
       const rank = ranked.findIndex(({ clientAddress }) => clientAddress === address);
-      // A router that is listed anew has been started anew, or is reached again.
+      // A router that reappears in the list has restarted or is reachable again, so reset its backoff.
       if (rank >= 0 && entry.rank === Number.POSITIVE_INFINITY) entry.failures = 0;
       entry.rank = rank < 0 ? Number.POSITIVE_INFINITY : rank;
       if (rank < 0 && !entry.isSeed && address !== sourceAddress) this.#entries.delete(address);
     }
   }
 
-  /** Returns the place of a router among those that were told: 0 for the best, infinity if it is not listed. */
+  /** Returns a router's preference rank: 0 for the best, or Infinity if it is not listed. */
   rankOf(router: string): number {
     const rank = this.#ranked.indexOf(router);
     return rank < 0 ? Number.POSITIVE_INFINITY : rank;
   }
 
-  /** Whether routers were told, and this one is not among them. */
+  /** Returns whether a router list has been received and does not include this router. */
   isUnlisted(router: string): boolean {
     return this.#ranked.length > 0 && !this.#ranked.includes(router);
   }
@@ -128,12 +140,15 @@ export class RouterDirectory {
     return this.#entries.get(address)?.isSeed === true;
   }
 
-  /** Whether an address was given, or has worked. */
+  /** Returns whether an address was configured or has worked before. */
   isTrusted(address: string): boolean {
     return this.#entries.get(address)?.isTrusted === true;
   }
 
-  /** Returns the address that a client which nobody serves dials now, beside `dials`; null: none. */
+  /**
+   * Returns the address that a client without a router should dial now, in addition to the pending `dials`.
+   * Returns null if none is due.
+   */
   nextAddress(now: number, dials: readonly Dial[]): string | null {
     let best: AddressEntry | null = null;
     for (const entry of this.#entries.values()) {
@@ -145,7 +160,10 @@ export class RouterDirectory {
     return hasHeadStart(ahead, now) ? null : best.address;
   }
 
-  /** Returns the address of a better router than the one that serves, to be dialed now beside `dials`; null: none. */
+  /**
+   * Returns the address of a router that is preferred over the current one and should be dialed now, in
+   * addition to the pending `dials`. Returns null if none is due.
+   */
   betterAddress(now: number, dials: readonly Dial[], current: CurrentRouter): string | null {
     if (hasHeadStart(dials, now)) return null;
     const pauseMsMax = this.isUnlisted(current.router) ? DIAL_TIMES.urgentPauseMsMax : DIAL_TIMES.pauseMsMax;
@@ -157,21 +175,27 @@ export class RouterDirectory {
     return best.address;
   }
 
-  /** Notes that a router of this cluster has answered at an address. */
+  /** Records that a router of this cluster has sent a welcome from an address. */
   recordWelcome(address: string): void {
     const entry = this.#entries.get(address);
     if (entry !== undefined) entry.isTrusted = true;
-    // Pauses are for a client that finds nobody.
+    // Reset the backoff of all addresses, because it applies only while the client cannot reach any router.
     for (const { retries } of this.#entries.values()) retries.succeeded();
   }
 
-  /** Notes that a stream has failed or ended. One that was welcomed counts too: else a router that dies of every stream is hammered. */
+  /**
+   * Records that a stream has failed or ended. Streams that were welcomed count too; otherwise the client
+   * would reconnect in a tight loop to a router that crashes on every stream.
+   */
   recordFailure(dial: Dial, now: number, random: number): void {
     this.#entries.get(dial.address)?.retries.failed(now, random);
     this.recordDisconnect(dial, now, random);
   }
 
-  /** Notes that a router has sent the client away: it is not moved to for a while, but may be dialed for want of another. */
+  /**
+   * Records that a router has disconnected the client. The client does not switch back to it for a while, but
+   * may dial it if no other router is available.
+   */
   recordDisconnect({ address, since }: Dial, now: number, random: number): void {
     const entry = this.#entries.get(address);
     if (entry === undefined) return;

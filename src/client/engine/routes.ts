@@ -1,6 +1,6 @@
 /**
- * The seam between the runner, which moves operations along, and the two ways to reach a cluster: through
- * routers (routed.ts) or straight to the leaders (direct.ts).
+ * Defines the interface between the operation runner and the two ways of reaching a cluster: through routers
+ * (routed.ts) or directly to the leaders (direct.ts).
  */
 
 import type { RingkeepError } from '../../common/errors.ts';
@@ -11,65 +11,78 @@ import type { ClientReporter } from './events.ts';
 import type { Operation } from './operation.ts';
 import type { RequestPipeline } from './request-pipeline.ts';
 
-/** A way to reach the cluster. All connections are opened on demand; none keeps a timer. */
+/** A strategy for reaching the cluster. Implementations open connections on demand and keep no timers. */
 export interface Routes {
-  /** The open lane that takes every operation, so that none needs a `route`; null: there is no such one. */
+  /**
+   * An open pipeline that accepts every operation, which makes calling `route` unnecessary. Null if there is
+   * none.
+   */
   readonly defaultPipeline: RequestPipeline | null;
   /**
-   * Returns an open lane for the operation, or null after having seen to it that one will come, if it can.
+   * Returns an open pipeline for the operation. If there is none, starts connecting where possible and
+   * returns null.
    */
   route(operation: Operation, now: number): RequestPipeline | null;
   /**
-   * Takes what a refusal says of the leader; returns whether the operation now goes elsewhere than it just
-   * went.
+   * Applies the leader hint of a NOT_LEADER error. Returns whether the operation now has a different
+   * destination than its last attempt.
    */
   reroute(operation: Operation, error: RingkeepError): boolean;
-  /** Whether operations can be sent; opens what is needed. */
+  /** Returns whether operations can be sent, and starts opening the required connections if not. */
   ready(now: number): boolean;
-  /** What keeps the cluster from being reached, if anything. */
+  /** Returns the error that currently prevents reaching the cluster, or null. */
   lastError(): RingkeepError | null;
-  /** What is known to keep this one operation from a leader at present, if anything. */
+  /** Returns the known reason why this operation cannot currently reach a leader, or null. */
   routingError(operation: Operation): RingkeepError | null;
-  /** A leader does not answer: what is known of leaders may be old. */
+  /** Signals that a leader is not responding, so the known topology may be outdated. */
   suspectStaleTopology(now: number): void;
-  /** Sends what was held back by a full stream. Called with every sweep. */
+  /** Sends the requests that were held back by a full stream. Called on every sweep. */
   pump(): void;
-  /** Opens nothing any more and ends what is no lane; the dialer ends the lanes. */
+  /** Stops opening connections and closes all streams other than pipelines, which the dialer closes. */
   close(): void;
 }
 
-/** Where a client begins, and how it chooses among routers and replicas. */
+/** The client's initial endpoints and its preferences among routers and replicas. */
 export interface RoutesOptions {
   readonly endpoints: readonly string[];
   readonly clientId: Uint8Array;
-  /** Absent or empty: none. */
+  /** The client's zone. Absent or empty if it has none. */
   readonly zone?: string;
-  /** Whether it uses the routers that it is told of; default: it does. */
+  /** Whether the client uses routers discovered from the cluster. Defaults to true. */
   readonly discover?: boolean;
 }
 
-/** What routes work with, and the three things that they tell the runner. */
+/** The dependencies of a `Routes` implementation, and its three callbacks into the runner. */
 export interface RoutesHost {
   readonly dialer: Dialer;
   readonly reporter: ClientReporter;
-  /** Which cluster this is; routes tell it what they are welcomed with. */
+  /** The cluster's identity. Routes update it from the welcomes and topologies that they receive. */
   readonly cluster: ClusterInfo;
   readonly random: () => number;
   readonly now: () => number;
-  /** Routes the waiting operations of a partition, or all of them, again. */
+  /** Routes the waiting operations of one partition again, or those of all partitions if none is given. */
   wake(partition?: number): void;
-  /** These partitions are led at these addresses now: what other leaders have not answered is asked there, under the same ids. */
+  /**
+   * Reports the new leader addresses of partitions. Requests still pending at a former leader are resent to
+   * the new one under the same deduplication ids.
+   */
   leadersMoved(leaders: ReadonlyMap<number, string>): void;
-  /** Ends the waiting operations: no retry can help. */
+  /** Fails the waiting operations with an error that no retry can fix. */
   failWaiting(error: RingkeepError): void;
 }
 
-/** Returns whether a connection's end speaks against the client and not against that one endpoint: no other try makes sense. */
+/**
+ * Returns whether a connection error applies to the whole cluster rather than to one endpoint, so that trying
+ * another endpoint is pointless.
+ */
 export function isFatal(error: RingkeepError): boolean {
   return error.code === 'VERSION_MISMATCH' || error.code === 'WRONG_CLUSTER';
 }
 
-/** Tells when refusals end the waiting operations: at once if they are of the client, and if of a certificate once all endpoints have one such. */
+/**
+ * Decides when connection errors should fail the waiting operations. Version, cluster and authentication
+ * errors are fatal immediately. A TLS error is fatal once it has occurred at every configured endpoint.
+ */
 export class FatalErrorDetector {
   readonly #endpoints: readonly string[];
   readonly #untrusted = new Set<string>();
@@ -78,7 +91,7 @@ export class FatalErrorDetector {
     this.#endpoints = endpoints;
   }
 
-  /** Takes the end of a connection; returns whether no other try makes sense. */
+  /** Records the error that ended a connection, and returns whether further attempts are pointless. */
   isFatalAt(address: string, error: RingkeepError): boolean {
     if (error.code !== 'TLS_FAILED') {
       this.#untrusted.delete(address);

@@ -1,12 +1,15 @@
 /**
- * The retry loop: moves operations from their call to their end. `submit` admits a put, `#dispatch` gives it
- * a route and a sequence and hands it to a pipeline, and `#onReply` resolves it. When an attempt fails, or
- * its leader dies, `#onFailure` asks attempts.ts what follows and dispatches it again.
- * While many calls are open, coalescer.ts groups plain ones into requests that take the same path, and
- * coalesced-requests.ts completes or splits these. hot-keys.ts decides where salted operations go.
- * One coarse sweep serves every time limit; it runs only while something is open, so an idle client keeps no process alive.
+ * The client's retry loop, which drives each operation from submission to completion. For a put, `submit`
+ * admits it, `#dispatch` assigns it a route and a sequence number and hands it to a pipeline, and `#onReply`
+ * resolves it. When an attempt fails or its leader dies, `#onFailure` gets a retry decision from attempts.ts
+ * and dispatches the operation again.
+ * While many calls are pending, coalescer.ts groups simple calls into coalesced requests that follow the same
+ * path, and coalesced-requests.ts completes or splits these. hot-keys.ts decides where salted operations go.
+ * One coarse periodic sweep enforces all timeouts. It runs only while something is pending, so an idle client
+ * does not keep the process alive.
  * INVARIANT: every submitted operation ends exactly once, at the latest one sweep after its deadline.
- * INVARIANT: operations and their bytes are bounded; what is beyond is refused before anything is sent (G9).
+ * INVARIANT: the number and total size of operations are bounded. An operation beyond the limits is refused
+ * before anything is sent (G9).
  */
 
 import { type Clock, every, systemClock } from '../../common/clock.ts';
@@ -39,39 +42,42 @@ import { RoutedRoutes } from './routed.ts';
 import type { Routes, RoutesHost, RoutesOptions } from './routes.ts';
 import { runTraced, TRACE_CHANNELS } from './tracing.ts';
 
-/** Granularity of all time limits, in ms. */
+/** The interval of the timeout sweep, and thus the granularity of all timeouts, in ms. */
 const SWEEP_MS = 20;
-/** A waiting operation looks for a route again after this, in ms, if nothing woke it. */
+/** An operation without a route tries routing again after this many ms, unless it is woken earlier. */
 const ROUTE_POLL_MS = 200;
-/** Most of an attempt's time, ms, that is kept back, so that the server's own answer arrives first. */
+/**
+ * The maximum time subtracted from the timeout sent to the server, in ms, so that the server's own timeout
+ * error arrives before the client abandons the attempt.
+ */
 const REPLY_MARGIN_MS = 50;
 
-/** With fewer calls than this open, each is sent at once. */
+/** Coalescing starts at this number of active calls. Below it, each call is sent immediately. */
 const COALESCE_FROM = 8;
 
-/** Is told of each operation as it ends, before its caller. */
+/** Receives each finished operation, before its caller does. */
 export interface Recorder {
-  /** The time that becomes `Operation.calledAt`. */
+  /** Returns the timestamp that is stored in `Operation.calledAt`. */
   clock(): number;
   succeeded(operation: Operation, result: unknown, reply: Reply): void;
   failed(operation: Operation, error: RingkeepError): void;
 }
 
-/** What a runner is given. */
+/** The settings and dependencies of an operation runner. */
 export interface RunnerOptions extends DialOptions, RoutesOptions {
   readonly mode: 'routed' | 'direct';
   readonly reporter: ClientReporter;
   readonly recorder: Recorder | null;
   readonly retry: RetryOptions;
-  /** Names the deduplication sessions of writes that wait for every voter (dedup.ts). */
+  /** The client id for the separate deduplication sessions of writes that wait for every voter (dedup.ts). */
   readonly ackAllClientId: Uint8Array;
   readonly operationsMax: number;
   readonly operationBytesMax: number;
-  /** 0 or absent: nothing waits for its turn. */
+  /** The maximum size of the backlog, in bytes. If 0 or absent, operations are never queued. */
   readonly waitingBytesMax?: number;
-  /** Default: GATHER_FROM. */
+  /** The number of active calls at which coalescing starts. Defaults to COALESCE_FROM. */
   readonly coalesceFrom?: number;
-  /** Default: the process's. */
+  /** The source of time, timers and randomness. Defaults to the system clock. */
   readonly clock?: Clock;
 }
 
@@ -83,7 +89,7 @@ function hasSubscribers(channel: (typeof TRACE_CHANNELS)[number]): boolean {
   return channel.hasSubscribers;
 }
 
-/** The operations of one client. */
+/** Executes all operations of one client. */
 export class OperationRunner {
   readonly cluster = new ClusterInfo();
   readonly #options: RunnerOptions;
@@ -97,16 +103,16 @@ export class OperationRunner {
   readonly #hotKeys: HotKeys;
   readonly #ready = new ReadyWaiters();
   readonly #aborts = new AbortListeners((operation) => this.#cancel(operation));
-  /** Operations that wait to begin, in a burst. */
+  /** Queues the operations that cannot start yet during a burst. */
   readonly #backlog: Backlog;
-  /** Calls that have begun and not ended. */
+  /** The number of calls that have started and not yet ended. */
   #activeCount = 0;
   #activeBytes = 0;
   readonly #coalescer: Coalescer;
   readonly #coalesced: CoalescedRequests;
-  /** Runs, and the calls that go alone. */
+  /** The coalesced requests and uncoalesced calls that have been dispatched and have not ended. */
   readonly #inFlight = new Set<Operation>();
-  /** Those of them that wait for a route or a retry. */
+  /** The subset of `#inFlight` that is waiting for a route or for a retry. */
   readonly #parked = new Set<Operation>();
   #cancelSweep: (() => void) | null = null;
   #closing = false;
@@ -126,7 +132,7 @@ export class OperationRunner {
     });
     this.#coalescer = new Coalescer(clock, (operation) => {
       this.#inFlight.add(operation);
-      // By who was told of an earlier one of the same round.
+      // A callback of an earlier operation in the same flush may have destroyed the client.
       if (this.#destroyed) this.#failWith(operation, 'CLOSED', 'the client was closed');
       else this.#dispatch(operation, clock.now());
     });
@@ -163,7 +169,7 @@ export class OperationRunner {
       mode === 'routed' ? new RoutedRoutes(host, options) : new DirectRoutes(host, options, this.#hotKeys);
   }
 
-  /** Operations that have not ended; a run stands for its calls. */
+  /** All operations that have not ended. A coalesced request is listed in place of its calls. */
   get open(): Operation[] {
     return [...this.#inFlight, ...this.#coalescer.waiting(), ...this.#backlog.waiting()];
   }
@@ -172,7 +178,7 @@ export class OperationRunner {
     return this.#activeCount === 0 && this.#backlog.size === 0;
   }
 
-  // ------------------------------------------------------------ from the caller
+  // ------------------------------------------------------------ methods for callers
 
   /** Starts an operation; the promise settles with its result, or a RingkeepError with code and outcome. */
   submit<T>(spec: OperationSpec<T>): Promise<T> {
@@ -187,7 +193,10 @@ export class OperationRunner {
     return promise;
   }
 
-  /** Starts an operation whose `resolve` and `reject` are set; one of them is called once. */
+  /**
+   * Starts an operation whose `resolve` and `reject` callbacks are already set. Exactly one of them is
+   * called, once.
+   */
   start(operation: Operation): void {
     const mustWait = this.#hasToWait(operation);
     const refusal = this.#admissionError(operation, mustWait);
@@ -208,7 +217,7 @@ export class OperationRunner {
       this.#backlog.size > 0 ||
       this.#activeCount >= CLIENT_IN_FLIGHT_MAX ||
       this.#activeBytes >= CLIENT_IN_FLIGHT_BYTES_MAX;
-    // Questions of watches are open for long, and take turns of their own.
+    // Watch requests bypass the backlog, because they are long polls and have their own concurrency limit.
     return isBusy && Boolean(this.#options.waitingBytesMax) && spec.kind !== 'watch';
   }
 
@@ -226,7 +235,10 @@ export class OperationRunner {
     this.#dispatch(operation, now);
   }
 
-  /** The way of a call for a key that only its leader answers; null for others, and while there is none. */
+  /**
+   * Returns the pipeline on which a single-key call to the leader could be coalesced. Returns null for other
+   * calls, and if no pipeline is available.
+   */
   #pipelineForCoalescing(call: Operation, now: number): RequestPipeline | null {
     if (call.range !== null || call.isReplicaRead || this.cluster.partitions === 0) return null;
     this.#locate(call);
@@ -234,7 +246,7 @@ export class OperationRunner {
     return call.isSalted ? null : this.#route(call, now);
   }
 
-  /** Returns why an operation cannot be taken; null: it can. */
+  /** Returns the error with which a new operation must be refused, or null if it can be admitted. */
   #admissionError(operation: Operation, mustWait: boolean): RingkeepError | null {
     if (this.#closing) return new RingkeepError('CLOSED', 'the client is closed');
     if (operation.spec.signal?.aborted) return attempts.cancelledError(operation);
@@ -252,16 +264,21 @@ export class OperationRunner {
     return overloadedError(`${size} operations with ${bytes} bytes are pending in this client`);
   }
 
-  /** The calls of a run have one signal. */
+  /**
+   * Cancels a call whose signal was aborted. A coalesced call cancels its whole request, because all calls of
+   * that request share one signal.
+   */
   #cancel(call: Operation): void {
     const operation = call.coalescedInto ?? call;
-    // Its calls are just being ended, or sent alone.
+    // The coalesced request has already ended, and its calls are being completed or sent individually.
     if (operation.state === 'ended') return;
     operation.withdraw();
     this.#fail(operation, attempts.cancelledError(operation));
   }
 
-  /** Resolves when operations can be sent; rejects with what prevents it, at the latest after `timeoutMs`. */
+  /**
+   * Resolves once operations can be sent. Rejects with the connection error, at the latest after `timeoutMs`.
+   */
   async ready(timeoutMs: number): Promise<void> {
     const deadline = this.#clock.now() + timeoutMs;
     if (this.#closing) throw new RingkeepError('CLOSED', 'the client is closed');
@@ -270,14 +287,19 @@ export class OperationRunner {
     await this.#ready.wait(deadline);
   }
 
-  /** Takes no new operations, waits for the open ones to end, then ends all connections. Never rejects. */
+  /**
+   * Refuses new operations, waits for the pending ones to end, then closes all connections. Never rejects.
+   */
   close(): Promise<void> {
     this.#closing = true;
     if (this.#isIdle) this.destroy();
     return this.#dialer.whenClosed();
   }
 
-  /** Ends everything now: open operations get CLOSED, writes that were sent with outcome unknown. */
+  /**
+   * Shuts down immediately. Pending operations fail with CLOSED; the outcome is unknown for writes that were
+   * already sent.
+   */
   destroy(): void {
     if (this.#destroyed) return;
     this.#closing = true;
@@ -292,7 +314,7 @@ export class OperationRunner {
     this.#dialer.close();
   }
 
-  // ------------------------------------------------------------ from the routes
+  // ------------------------------------------------------------ callbacks from the routes
 
   #wake(partition?: number): void {
     const now = this.#clock.now();
@@ -326,19 +348,20 @@ export class OperationRunner {
     }
   }
 
-  // ------------------------------------------------------------ from the lanes
+  // ------------------------------------------------------------ callbacks from the pipelines
 
   #onSend(operation: Operation): number {
     const now = this.#clock.now();
     const remainingMs = operation.deadline - now;
     const usesAllTime = operation.waitsForAll || operation.range !== null;
     const baseMs = attemptTimeMs(this.#options.retry, remainingMs, usesAllTime);
-    // In a burst a late answer stands in a queue, which another attempt would only make longer.
+    // During a burst, a late reply is probably just queued on the server, and a retry would only add load.
+    // Give the attempt more time.
     const attemptMs = this.#backlog.size > 0 ? Math.max(baseMs, remainingMs / 2) : baseMs;
     operation.attemptDeadline = now + attemptMs;
     operation.sentAt = now;
     operation.isHedged = false;
-    // That of an attempt before: this one may get its own.
+    // Drop the hedge of the previous attempt, so that this attempt can get its own.
     operation.dropHedge();
     return Math.max(1, Math.floor(attemptMs - Math.min(REPLY_MARGIN_MS, attemptMs / 10)));
   }
@@ -377,7 +400,10 @@ export class OperationRunner {
     this.#advanceBacklog(operation);
   }
 
-  /** Takes from an answer what later operations go by. `asked` is the attempt that was answered. */
+  /**
+   * Updates the client state that later operations depend on: deduplication, session, hot-key hints and
+   * latency. `attempt` is the attempt that received the reply, which may be a hedge of `operation`.
+   */
   #recordReply(operation: Operation, attempt: Operation, reply: Reply, now: number): void {
     const { receipt, value } = reply;
     const { sequences, spec, sentAt } = operation;
@@ -414,7 +440,10 @@ export class OperationRunner {
     this.#applyDecision(attempts.decideRetry(operation, error, context), operation, error, now);
   }
 
-  /** Takes over a call that has left its request: sends it, or retries it after `transientError`. */
+  /**
+   * Takes over a call that was split from its coalesced request. Sends it at once, or applies the retry rules
+   * if there is a `transientError`.
+   */
   #resume(call: Operation, transientError: RingkeepError | null): void {
     this.#inFlight.add(call);
     if (this.#destroyed) this.#failWith(call, 'CLOSED', 'the client was closed');
@@ -435,14 +464,17 @@ export class OperationRunner {
       return;
     }
     operation.trace?.retried(error, decision.kind === 'backoff' ? decision.delayMs : 0);
-    // Who was told of it may have aborted it.
+    // A trace subscriber may have aborted the operation.
     if (operation.state === 'ended') return;
     if (decision.kind === 'renew') this.#windows.renew(operation);
     if (decision.kind === 'backoff') this.#park(operation, now + decision.delayMs, decision.wakeable);
     else this.#dispatch(operation, now);
   }
 
-  /** An answer of the cluster has ended an operation: if that has waited for its turn, the next ones may have theirs. */
+  /**
+   * Reports to the backlog that a reply has ended an operation that came from one of its queues, so that the
+   * next queued operations can start.
+   */
   #advanceBacklog(operation: Operation): void {
     if (operation.backlogQueue !== null)
       this.#backlog.recordReply(operation, operation.backlogQueue, this.#clock.now());
@@ -453,9 +485,9 @@ export class OperationRunner {
     else this.#dispatch(operation, this.#clock.now());
   }
 
-  // ------------------------------------------------------------ on the way
+  // ------------------------------------------------------------ dispatch and completion
 
-  /** Sends the next attempt, or lets the operation wait for what that needs: a route, a sequence. */
+  /** Sends the operation's next attempt, or makes it wait if it has no route or no sequence number yet. */
   #dispatch(operation: Operation, now: number): void {
     if (operation.partition < 0 && this.cluster.partitions > 0 && !this.#locate(operation)) return;
     if (operation.isSpreadable) this.#hotKeys.markIfSalted(operation, now);
@@ -509,7 +541,7 @@ export class OperationRunner {
     this.#parked.add(operation);
   }
 
-  /** Fails an operation with the outcome over all its attempts. */
+  /** Fails an operation with an error whose outcome accounts for all of its attempts. */
   #failWith(operation: Operation, code: ErrorCode, text: string, cause: unknown = null): void {
     this.#fail(operation, attempts.operationError(operation, code, text, cause));
   }
@@ -523,7 +555,7 @@ export class OperationRunner {
     operation.reject(error);
   }
 
-  /** Asks a second voter for what the first one has not answered for a while. The first answer of both counts. */
+  /** Sends a slow read to a second replica as well. The first of the two replies is used. */
   #hedge(operation: Operation, now: number): void {
     operation.pipeline!.slowAt = now;
     const hedge = operation.createHedge();
@@ -561,7 +593,7 @@ export class OperationRunner {
     }
   }
 
-  // ------------------------------------------------------------ time limits
+  // ------------------------------------------------------------ timeouts
 
   #startSweep(): void {
     this.#cancelSweep ??= every(this.#clock, SWEEP_MS, () => this.#sweep());
@@ -601,14 +633,20 @@ export class OperationRunner {
     );
   }
 
-  /** What keeps the client from sending anything: also that nobody has answered at all yet. */
+  /**
+   * Returns the error that prevents the client from sending anything, including the case that no endpoint has
+   * responded yet. Returns null if the client is connected.
+   */
   #connectionError(): RingkeepError | null {
     const connectionError = this.#routes.lastError();
     if (connectionError !== null || this.#routes.ready(this.#clock.now())) return connectionError;
     return new RingkeepError('UNAVAILABLE', 'no address of the cluster has answered yet');
   }
 
-  /** Gives an unanswered attempt up and sends another one with the same request id. */
+  /**
+   * Abandons an attempt that has no reply and handles it as a failure, so that the operation is retried under
+   * the same deduplication sequence.
+   */
   #abandonAttempt(operation: Operation, code: ErrorCode, text: string): void {
     const outcome = operation.isWrite && operation.state === 'sent' ? 'unknown' : 'not_applied';
     operation.withdraw();

@@ -1,8 +1,11 @@
 /**
- * What clients publish on channels of node:diagnostics_channel, so that operations can be traced by tools that are not known here. Names
- * and objects are part of the API: docs/TRACING.md has them, and what a trace parent is for. Nothing is made while nobody subscribes.
- * INVARIANT: no key and no value is in anything that is published, but perhaps in the `cause` of an error, which is the caller's.
- * INVARIANT: the events of an operation come in the asynchronous context of its caller, with what was bound to `start`.
+ * Publishes operation events on node:diagnostics_channel, so that third-party tools can trace operations. The
+ * channel names and message objects are public API; docs/TRACING.md describes them and the purpose of the
+ * trace parent. No trace objects are created while there are no subscribers.
+ * INVARIANT: published messages contain no keys or values, except possibly in an error's `cause`, which comes
+ * from the caller.
+ * INVARIANT: an operation's events are published in its caller's asynchronous context, including the stores
+ * bound to the `start` channel.
  */
 import { AsyncResource } from 'node:async_hooks';
 import { channel, tracingChannel } from 'node:diagnostics_channel';
@@ -16,57 +19,69 @@ import {
   type ReadLevel,
 } from '../calls/index.ts';
 
-/** An operation, as subscribers of `tracing:ringkeep:operation:*` see it: one object for all of its events. */
+/**
+ * The message that subscribers of `tracing:ringkeep:operation:*` receive. All events of one operation share
+ * the same object.
+ */
 export interface OperationTrace {
   /**
-   * `get`, `put`, `delete`, `increment` (also of `add`), `touch` (of `expire` and `persist`), `batch`, `scan` (one page) or `salt`. Later
-   * versions may have more.
+   * The kind of operation: `get`, `put`, `delete`, `increment` (also for `add`), `touch` (for `expire` and
+   * `persist`), `batch`, `scan` (one page) or `salt`. Later versions may add more.
    */
   readonly kind: string;
-  /** Empty: the default keyspace, or a page of all keyspaces. */
+  /** The keyspace's name. Empty for the default keyspace, and for a scan page that covers all keyspaces. */
   readonly keyspace: string;
-  /** Keys and values that are sent, in bytes. */
+  /** The size of the keys and values that are sent, in bytes. */
   readonly bytes: number;
-  /** Operations of a batch; 1 for everything else. */
+  /** The number of operations in a batch. 1 for all other kinds. */
   readonly batchSize: number;
-  /** Level of a get; null for everything else. */
+  /** The read level of a get. Null for all other kinds. */
   readonly read: ReadLevel | null;
-  /** Acknowledgement that a write asks for; null: the cluster's default, or no write. */
+  /**
+   * The acknowledgement level that a write requests. Null if it uses the cluster's default, or if the
+   * operation is not a write.
+   */
   readonly ack: Ack | null;
   /**
-   * What the requests of this operation carry as their trace parent, in the form of W3C Trace Context: `00-`, 32 and 16 hexadecimal digits,
-   * and flags. For subscribers of `start` to set; anything else, like the empty text that is there first, is not sent.
+   * The trace parent that this operation's requests carry, in W3C Trace Context format: `00-`, 32 and 16
+   * hexadecimal digits, and flags. Subscribers of `start` may set it. A value in any other format, including
+   * the initial empty string, is not sent.
    */
   traceParent: string;
-  /** Where the key lies, from 0; null until that is known. */
+  /** The key's partition, numbered from 0. Null until it is known. */
   readonly partition: number | null;
-  /** Requests that were sent so far, also those beside a slow one. */
+  /** The number of requests sent so far, including hedged requests. */
   readonly attempts: number;
-  /** HOST:PORT of the router or node that was asked last; null: nobody was. */
+  /** The HOST:PORT of the router or node that received the latest request. Null if no request was sent. */
   readonly address: string | null;
-  /** Null until it ends. `ok`: it succeeded, also if its condition did not hold; else as `error` says. */
+  /**
+   * Null until the operation ends. Then `ok` if it succeeded, even with a failed condition, or else the
+   * outcome of `error`.
+   */
   readonly outcome: 'ok' | Outcome | null;
-  /** What the caller gets instead of a result; there once it has failed. */
+  /** The error that the caller receives. Present only after the operation has failed. */
   readonly error?: RingkeepError;
 }
 
-/** A request of an operation that was sent, on the channel `ringkeep:attempt`. */
+/** The message published on the channel `ringkeep:attempt` for each request that an operation sends. */
 export interface AttemptTrace {
-  /** What it is a part of; `attempts` is the number of this one, from 1. */
+  /**
+   * The operation that this attempt belongs to. Its `attempts` is the number of this attempt, counted from 1.
+   */
   readonly operation: OperationTrace;
-  /** HOST:PORT of the router or node that is asked. */
+  /** The HOST:PORT of the router or node that the request was sent to. */
   readonly address: string;
-  /** It was sent beside another one that takes long. */
+  /** True if this is a hedged request, sent in parallel with a slow attempt. */
   readonly isHedge: boolean;
 }
 
-/** An attempt that has failed, and is followed by another one, on the channel `ringkeep:retry`. */
+/** The message published on the channel `ringkeep:retry` when a failed attempt will be retried. */
 export interface RetryTrace {
-  /** What it is a part of. */
+  /** The operation that the failed attempt belongs to. */
   readonly operation: OperationTrace;
-  /** Why it has failed. */
+  /** The error of the failed attempt. */
   readonly error: RingkeepError;
-  /** The next attempt comes after this time, in ms, or earlier where there is a new leader or connection. */
+  /** The delay before the next attempt, in ms. A new leader or connection may end the delay early. */
   readonly delayMs: number;
 }
 
@@ -74,7 +89,7 @@ const operations = tracingChannel<unknown, OperationTrace>('ringkeep:operation')
 const attempts = channel('ringkeep:attempt');
 const retries = channel('ringkeep:retry');
 
-/** While none of these has a subscriber, operations are not `traced`. */
+/** The tracing channels. Operations are traced only while at least one of them has a subscriber. */
 export const TRACE_CHANNELS: readonly { readonly hasSubscribers: boolean }[] = [
   operations,
   attempts,
@@ -83,7 +98,7 @@ export const TRACE_CHANNELS: readonly { readonly hasSubscribers: boolean }[] = [
 
 const TRACE_PARENT = /^[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}$/;
 
-/** What is told of an operation. */
+/** The fields of an operation that tracing uses. */
 interface TracedOperation {
   readonly spec: OperationSpec;
   readonly isWrite: boolean;
@@ -92,7 +107,7 @@ interface TracedOperation {
   trace: Trace | null;
 }
 
-/** The trace of one operation while it is open. */
+/** The trace of one pending operation. */
 export class Trace {
   readonly #message: { -readonly [Name in keyof OperationTrace]: OperationTrace[Name] };
   readonly #caller = new AsyncResource('RingkeepOperation');
@@ -101,13 +116,13 @@ export class Trace {
     this.#message = message;
   }
 
-  /** What is sent as the trace parent; empty: none. */
+  /** The trace parent to send with requests. Empty if no valid one was set. */
   get parent(): string {
     const { traceParent } = this.#message;
     return typeof traceParent === 'string' && TRACE_PARENT.test(traceParent) ? traceParent : '';
   }
 
-  /** A request was sent. */
+  /** Records and publishes that a request was sent. */
   sent(partition: number, address: string, isHedge: boolean): void {
     const operation = this.#message;
     operation.partition = partition;
@@ -118,14 +133,14 @@ export class Trace {
     this.#caller.runInAsyncScope(attempts.publish, attempts, attempt);
   }
 
-  /** An attempt has failed, and another one follows. */
+  /** Publishes that an attempt failed and will be retried. */
   retried(error: RingkeepError, delayMs: number): void {
     if (!retries.hasSubscribers) return;
     const retry: RetryTrace = { operation: this.#message, error, delayMs };
     this.#caller.runInAsyncScope(retries.publish, retries, retry);
   }
 
-  /** It has ended; `error`: it has failed. */
+  /** Publishes the end of the operation. `error` is null on success. */
   ended({ partition }: TracedOperation, error: RingkeepError | null): void {
     const operation = this.#message;
     if (partition >= 0) operation.partition = partition;
@@ -140,8 +155,9 @@ export class Trace {
 }
 
 /**
- * Starts an operation and tells of it. Returns what its caller waits for: `promise`, after the last events. As `tracePromise` of Node.js does
- * it, but for the result, which would have the value in it.
+ * Starts an operation and publishes its trace events. Returns a promise that settles like `promise`, after
+ * the final events. This mirrors `tracePromise` of Node.js, except that the result is not published, because
+ * it would contain the value.
  */
 export function runTraced<T>(operation: TracedOperation, promise: Promise<T>, start: () => void): Promise<T> {
   const { kind, keyspace, batch, level, ack } = operation.spec;

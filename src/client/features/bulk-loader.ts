@@ -1,8 +1,10 @@
 /**
- * Writes many values for less than single puts cost: those of a partition go as one run, which is one operation here, where the runs of
- * engine/coalescer.ts are made of an operation for each call. It waits for runs to fill, so it is for who has many values at hand.
- * The caller never has two writes of one key open.
- * INVARIANT: no value fails because of another: those of a run that is refused go alone.
+ * Writes many values more cheaply than individual puts. The values of one partition are sent as one coalesced
+ * request, which is a single operation in the engine, whereas engine/coalescer.ts needs an operation for
+ * every call. The loader waits for requests to fill up, so it suits callers that have many values ready. The
+ * caller must never have two writes of the same key pending.
+ * INVARIANT: no value fails because of another value. If a coalesced request is refused, its values are sent
+ * individually.
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
@@ -12,20 +14,23 @@ import { type Ack, coalescedSpec, NO_OPTIONS, type OperationSpec, putSpec } from
 import { isPermanentDataLoss, retryClass } from '../engine/index.ts';
 import type { KeyspaceContext } from './context.ts';
 
-/** While other runs are under way, one that is not full waits so long for more, ms. */
+/** How long a partially filled batch waits for more values while other requests are in flight, in ms. */
 const LINGER_MS = 50;
 
-/** Told once, after the call, when a write has ended: with the error if it has failed. */
+/** Called once, asynchronously, when a write has finished. Receives the error if the write failed. */
 type DoneCallback = (error?: unknown) => void;
 
-/** Values of one partition that wait. */
+/** The values of one partition that are waiting to be sent. */
 interface PendingBatch {
   readonly items: BatchItem[];
   readonly callbacks: DoneCallback[];
   bytes: number;
 }
 
-/** See the head of this file. The client is connected. */
+/**
+ * Groups puts by partition and sends each group as one coalesced request. The client must already be
+ * connected.
+ */
 export class BulkLoader {
   readonly #context: KeyspaceContext;
   readonly #options: { readonly ack?: Ack };
@@ -33,7 +38,7 @@ export class BulkLoader {
   #inFlight = 0;
   #timer: NodeJS.Timeout | undefined;
   #isFlushScheduled = false;
-  /** False once a server has turned out to speak an earlier protocol. */
+  /** False once a server has turned out to use a protocol version without coalesced requests. */
   #supportsCoalescing = true;
 
   constructor(context: KeyspaceContext, ack?: Ack) {
@@ -41,7 +46,10 @@ export class BulkLoader {
     this.#options = ack === undefined ? NO_OPTIONS : { ack };
   }
 
-  /** Writes bytes under the tag of their codec; they must not change meanwhile. Fails as a put does. */
+  /**
+   * Writes an encoded value with its codec tag. The bytes must not be modified until `done` is called. Fails
+   * with the same errors as a put.
+   */
   put(key: Uint8Array, put: PutOperation, done: DoneCallback): void {
     const item: BatchItem = { key, operation: 'put', put };
     if (!this.#supportsCoalescing || put.value.length >= COALESCED_BYTES_TARGET)
@@ -59,7 +67,10 @@ export class BulkLoader {
       void this.#send(partition, batch);
   }
 
-  /** At the end of the turn, when the caller has given all that it has. */
+  /**
+   * Schedules a flush for the end of this event loop turn, when the caller has added all the values it has
+   * ready.
+   */
   #scheduleFlush(): void {
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
@@ -89,7 +100,8 @@ export class BulkLoader {
       for (const [index, item] of items.entries()) void this.#writeAlone(item, callbacks[index]!);
       return;
     }
-    // An earlier attempt of a refused run may still take effect, behind what is written next; and which value it is refused for is not known.
+    // An earlier attempt of the refused request may still take effect, even after later writes, and it is
+    // unknown which value caused the refusal. All values therefore fail with UNAVAILABLE.
     const failure = isRefusal
       ? new RingkeepError('UNAVAILABLE', messageWithoutCode(error), error.outcome, { cause: error })
       : error;
@@ -102,7 +114,7 @@ export class BulkLoader {
     done(await this.#submit(() => putSpec(this.#context, key, value, codec, options)));
   }
 
-  /** Resolves with the error, if there is one. */
+  /** Submits a write and resolves with its error, or with undefined on success. */
   async #submit(buildSpec: () => OperationSpec): Promise<unknown> {
     try {
       await this.#context.runner.submit(buildSpec());

@@ -1,7 +1,8 @@
 /**
- * The calls for many keys: `getMany`, `putMany`, `deleteMany` and `clear`. Each key is an operation of its own, a bounded number of them at
- * once (concurrency.ts); there is no transaction around them.
- * INVARIANT: nothing is deleted that was not named: text is no list of keys, and a missing prefix is not the empty one.
+ * Implements the multi-key calls `getMany`, `putMany`, `deleteMany` and `clear`. Each key is a separate
+ * operation, and a limited number of them run concurrently (concurrency.ts). The calls are not atomic.
+ * INVARIANT: only keys that the caller specified are deleted. A string is not accepted as a list of keys, and
+ * a missing prefix is not treated as the empty prefix.
  */
 import { isUint8Array } from 'node:util/types';
 import { RingkeepError } from '../../common/errors.ts';
@@ -24,18 +25,24 @@ import type { KeyspaceContext } from './context.ts';
 import { rangeOf } from './range.ts';
 import { scanQuery, scanRows } from './scan.ts';
 
-/** What became of one entry of `putMany` or key of `deleteMany`, whose `key` is as it was given: if `ok` its `receipt`, else its `error`. */
+/**
+ * The result for one entry of `putMany` or one key of `deleteMany`. `key` is the key as the caller passed it.
+ * The result has a `receipt` if `ok` is true, and an `error` otherwise.
+ */
 export type PutResult =
   | { readonly key: Key; readonly ok: true; readonly receipt: Receipt }
   | { readonly key: Key; readonly ok: false; readonly error: RingkeepError };
 
-/** Keys that `clear` reads before it deletes them. */
+/** The number of keys that `clear` collects before it deletes them. */
 const CLEAR_KEYS = 2_048;
 
-/** Runs one operation of a call, with the time that is left. */
+/** Runs one operation of a multi-key call, with the call's remaining time as its timeout. */
 type TimedRunner<O> = <R>(operation: (options: O) => Promise<R>) => Promise<R>;
 
-/** A `timeoutMs` is the time of the whole call. Without one it goes on until nothing has succeeded for the time of a request. */
+/**
+ * Makes the operations of a call share one deadline. An explicit `timeoutMs` limits the whole call. Without
+ * it, the call continues until no operation has succeeded for `requestTimeoutMs`.
+ */
 function withSharedDeadline<O extends CallOptions>(context: KeyspaceContext, options: O): TimedRunner<O> {
   const timeoutMs = timeoutOf(context, options);
   let since = performance.now();
@@ -62,7 +69,7 @@ function isKey(value: unknown): boolean {
   return typeof value === 'string' || isUint8Array(value);
 }
 
-/** Does `Keyspace.getMany` by `get`. */
+/** Implements `Keyspace.getMany` by calling `get` for each key. */
 export async function getMany<R>(
   context: KeyspaceContext,
   keys: Iterable<Key>,
@@ -75,7 +82,7 @@ export async function getMany<R>(
   return mapBounded(list, (key) => runTimed((callOptions) => get(key, callOptions)));
 }
 
-/** Does `Keyspace.putMany` by `put`. */
+/** Implements `Keyspace.putMany` by calling `put` for each entry. */
 export async function putMany<T>(
   context: KeyspaceContext,
   entries: Iterable<readonly [Key, T]>,
@@ -83,7 +90,7 @@ export async function putMany<T>(
   put: (key: Key, value: T, options: LivingOptions) => Promise<Receipt>,
 ): Promise<PutResult[]> {
   checkOptionNames('putMany', options, OPTION_NAMES.writeWithTtl);
-  // Taken apart first: what is no entry is refused before any is written.
+  // Destructure all entries first, so that a malformed entry is rejected before anything is written.
   const list = [...entries].map(([key, value]) => ({ key, value }));
   const runTimed = withSharedDeadline(context, options);
   return mapBounded(list, ({ key, value }) =>
@@ -96,7 +103,7 @@ export async function putMany<T>(
 
 type Delete = (key: Key, options: WriteOptions) => Promise<Receipt>;
 
-/** Does `Keyspace.deleteMany` by `deleteOne`. */
+/** Implements `Keyspace.deleteMany` by calling `deleteOne` for each key. */
 export async function deleteMany(
   context: KeyspaceContext,
   keys: Iterable<Key>,
@@ -116,7 +123,7 @@ export async function deleteMany(
   );
 }
 
-/** Does `Keyspace.clear` by `deleteOne`. */
+/** Implements `Keyspace.clear` by scanning the prefix and calling `deleteOne` for each key. */
 export async function clearPrefix(
   context: KeyspaceContext,
   prefix: Key,
@@ -131,7 +138,8 @@ export async function clearPrefix(
   const keys: Uint8Array[] = [];
   const failures: RingkeepError[] = [];
   let deleted = 0;
-  // Waits for every delete that it has begun, also after a failure: none is sent once the caller has its answer.
+  // Wait for every started delete, even after a failure, so that no delete is sent after `clear` has
+  // returned.
   const remove = async (batch: readonly Uint8Array[]): Promise<void> => {
     await mapBounded(batch, async (key) => {
       if (failures.length > 0) return;

@@ -19,7 +19,10 @@ import type { Change, Value } from '../../wire/protocol/index.ts';
 const ENTRY_BYTES = 200;
 /** A partition that has not been read for this long is no longer watched, in ms. */
 const IDLE_MS = 30_000;
-/** Watch requests per `maxStalenessMs` on an idle partition. More than two, because a reply vouches only for the time of its request. */
+/**
+ * The number of watch requests per `maxStalenessMs` on a partition without changes. It must be more than two,
+ * because a reply only proves freshness as of the time its request was sent.
+ */
 const POLLS_PER_BOUND = 3;
 
 /** The result of a get. */
@@ -34,23 +37,23 @@ export interface CacheLimits {
 
 interface CacheEntry {
   readonly result: Result;
-  /** When its get was sent. */
+  /** The time at which the entry's get was sent. */
   readonly sentAt: number;
   readonly bytes: number;
 }
 
-/** A get that is in flight. Only `CacheState` changes it. */
+/** A get that is in flight. Only `CacheState` modifies this object. */
 export interface Fetch {
   /** The key, as latin1. */
   readonly name: string;
   readonly sentAt: number;
   /** The watch that was active when the get was sent. Without one, the result cannot be stored. */
   readonly subscription: Subscription | null;
-  /** The newest version of the key that has been reported since. */
+  /** The newest version of the key that has been reported since the get was sent. */
   newestVersion: number;
 }
 
-/** The watch of one partition. Only `CacheState` changes it. */
+/** The cache's watch of one partition. Only `CacheState` modifies this object. */
 export interface Subscription {
   readonly partition: number;
   /** True from when the watch knows its starting index until it ends. */
@@ -65,7 +68,7 @@ export interface Subscription {
 export class CacheState {
   readonly #limits: CacheLimits;
   readonly #startWatch: (subscription: Subscription) => void;
-  /** By key (latin1), from the least to the most recently used. */
+  /** The cached entries by key (latin1), ordered from least to most recently used. */
   readonly #entries = new Map<string, CacheEntry>();
   readonly #fetches = new Map<string, Set<Fetch>>();
   readonly #subscriptions = new Map<number, Subscription>();
@@ -128,7 +131,10 @@ export class CacheState {
     return fetch;
   }
 
-  /** Ends a get, and stores its result if the watch will report whatever outdates it. `result` is null if the get failed. */
+  /**
+   * Ends a get, and caches its result if an active watch will report any later change of the key. `result` is
+   * null if the get failed.
+   */
   endFetch(fetch: Fetch, result: Result | null): void {
     const { name, subscription, sentAt } = fetch;
     const fetches = this.#fetches.get(name)!;

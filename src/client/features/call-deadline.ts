@@ -1,15 +1,16 @@
 /**
- * The time of a call that is made of several operations, such as `update` or `lock`: each of them gets what is left of it, and the pauses
- * between them end with it, or when the caller aborts. It sends nothing, and knows nothing of what is waited for.
+ * Tracks the deadline of a call that consists of several operations, such as `update` or `lock`. Each
+ * operation gets the remaining time. Pauses between operations never outlast the deadline, and they end when
+ * the caller aborts. This file sends no requests and does not know what the call is waiting for.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
 import type { CallOptions } from '../calls/index.ts';
 
-/** How long one call goes on. */
+/** The deadline shared by all operations of one call. */
 export class CallDeadline {
   readonly #options: Pick<CallOptions, 'signal' | 'session'>;
-  /** Monotonic ms. */
+  /** The time at which the call times out, in ms on the monotonic clock. */
   readonly #deadline: number;
 
   constructor({ signal, session }: CallOptions, timeoutMs: number) {
@@ -20,14 +21,14 @@ export class CallDeadline {
     this.#deadline = performance.now() + timeoutMs;
   }
 
-  /** Options of the next operation. */
+  /** The options for the call's next operation, with the remaining time as `timeoutMs`. */
   get nextOptions(): CallOptions {
     return { timeoutMs: Math.max(1, this.#deadline - performance.now()), ...this.#options };
   }
 
   /**
-   * Resolves after `ms` with true, or at once with false if the time of the call is over by then. Rejects with CANCELLED, `not_applied`, when
-   * the caller aborts.
+   * Sleeps for `ms` and resolves with true. Resolves with false immediately if the deadline would pass during
+   * the pause. Rejects with CANCELLED (`not_applied`) if the caller aborts.
    */
   async pause(ms: number): Promise<boolean> {
     if (performance.now() + ms >= this.#deadline) return false;

@@ -1,8 +1,8 @@
 /**
- * How leases and locks are taken: a write that succeeds only while nobody has them, and in between looks at the row of whoever does. What is
- * written is for the two kinds of claims to say (lock.ts); what follows is lease.ts. Nobody stands in a line: who writes first when it is
- * free has it.
- * INVARIANT: a lease is handed out only if its time was not over when its caller gets it.
+ * Acquires leases and locks. It attempts a conditional write that succeeds only if there is no holder, and
+ * polls the current holder's row between attempts. lock.ts defines the rows for each kind of claim, and
+ * lease.ts takes over after acquisition. Waiters are not queued: the first to write after a release wins.
+ * INVARIANT: a lease is returned only if its time to live has not yet elapsed when the caller receives it.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
@@ -23,34 +23,43 @@ import { CallDeadline } from './call-deadline.ts';
 import type { KeyspaceContext } from './context.ts';
 import { type HeldRow, ignoreRingkeepError, Lease } from './lease.ts';
 
-/** Something that one holder can have at a time. */
+/** The storage operations for a lease or lock, which only one holder can have at a time. */
 export interface Claim<F extends Fence | null = Fence | null> {
-  /** Writes its row if there is none, or in the place of that with version `over`, which is nobody's. */
+  /**
+   * Writes the claim's row if it is absent, or replaces the orphaned row with version `staleVersion` if that
+   * is not 0.
+   */
   take(staleVersion: number, options: CallOptions): Promise<Receipt>;
-  /** Reads its row. */
+  /** Reads the claim's row. */
   read(options: CallOptions): Promise<Entry | undefined>;
-  /** Whether a row is one that no holder has written, so that it would never go. */
+  /** Returns whether a row was not written by any holder and would therefore never expire. */
   isOrphaned(entry: Entry): boolean;
-  /** Who has it, in words. */
+  /** Describes the current holder, for an error message. */
   describe(entry: Entry): string;
-  /** The row that `take` has written as `version`. */
+  /** Returns the handle for renewing and removing the row that `take` wrote with `version`. */
   held(version: number): HeldRow<F>;
-  /** Removes what a `take` has written whose outcome is unknown, as far as that can be told. */
+  /** Cleans up after a `take` with an unknown outcome, by removing its row if that row can be identified. */
   abandon(): Promise<void>;
 }
 
-/** Pauses between two looks at a row that somebody has, ms: from the first, doubled up to the last. */
+/**
+ * The bounds of the pause between polls of a held row, in ms. The pause doubles from the minimum to the
+ * maximum.
+ */
 const PAUSE_MS_MIN = 10;
 const PAUSE_MS_MAX = 250;
 
-/** Half of it by chance, so that those who wait do not come together; shorter where the row's time is nearly over. */
+/**
+ * Returns the pause before the next poll, in ms. Half of it is random, so that waiters do not poll in
+ * lockstep. It is shorter when the holder's row is about to expire.
+ */
 function pauseMs(polls: number, expiresAt: number | null): number {
   const leftMs = (expiresAt ?? 0) - Date.now();
   const untilExpiryMs = leftMs > 0 ? Math.max(PAUSE_MS_MIN, leftMs) : PAUSE_MS_MAX;
   return Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** polls, untilExpiryMs) * (0.5 + Math.random() / 2);
 }
 
-/** Returns how long a lease stays without being renewed, ms. */
+/** Validates the time to live of a lease and returns it, in ms. */
 function checkLeaseTtl(ttlMs: number = LEASE_TTL_MS): number {
   if (isIntegerIn(ttlMs, LEASE_TTL_MS_MIN, LEASE_TTL_MS_MAX)) return ttlMs;
   throw invalid(
@@ -59,8 +68,9 @@ function checkLeaseTtl(ttlMs: number = LEASE_TTL_MS): number {
 }
 
 /**
- * Takes the claim that `claimFor` makes, renewed from then on. Resolves with null only for `tryLock`, if somebody has it. Rejects with
- * RingkeepError: DEADLINE_EXCEEDED when somebody has had it for the whole time.
+ * Acquires the claim that `claimFor` creates and starts renewing it. Resolves with null only for `tryLock`,
+ * if the claim is already held. Rejects with RingkeepError, in particular DEADLINE_EXCEEDED if the claim was
+ * held for the whole timeout.
  */
 export async function acquire<F extends Fence | null>(
   context: KeyspaceContext,
@@ -79,7 +89,7 @@ export async function acquire<F extends Fence | null>(
     if (!applied) continue;
     const row = claim.held(version);
     if (clock.now() < takenAt + ttlMs) return new Lease(row, ttlMs, version, takenAt, clock);
-    // The answer took so long that its time may be over.
+    // The reply took so long that the lease may already have expired, so release it and try again.
     await row.remove(version);
   }
   return null;
@@ -89,7 +99,7 @@ async function tryTake(claim: Claim, staleVersion: number, deadline: CallDeadlin
   try {
     return await claim.take(staleVersion, deadline.nextOptions);
   } catch (error) {
-    // Its caller will not have it, so nobody should wait for the end of its time.
+    // The caller will not receive the lease, so try to remove it rather than make others wait for its expiry.
     if (error instanceof RingkeepError && error.outcome !== 'not_applied')
       claim.abandon().catch(ignoreRingkeepError);
     throw error;
@@ -97,8 +107,8 @@ async function tryTake(claim: Claim, staleVersion: number, deadline: CallDeadlin
 }
 
 /**
- * Yields whenever `take` is worth trying, with the version that it may overwrite (0: none). Ends if the claim is held and `waits` is
- * false.
+ * Yields whenever `take` is worth trying, with the version that it may overwrite (0 if the row must be
+ * absent). Ends if the claim is held and `shouldWait` is false.
  */
 async function* acquireAttempts(
   claim: Claim,

@@ -1,11 +1,14 @@
-/** Bounds how many operations a call for many keys has open. Shared with `ringkeep/keyv` and `ringkeep/level`. */
+/**
+ * Limits the number of concurrent operations of a multi-key call. Also used by `ringkeep/keyv` and
+ * `ringkeep/level`.
+ */
 
-/** Operations of one such call that are open at once. */
+/** The default maximum number of concurrent operations of one multi-key call. */
 const CONCURRENCY_DEFAULT = 1_024;
 
 /**
- * Runs a job for each item, at most `openMax` at once, and resolves with their results in the order of the items. Rejects with the first
- * error and then starts no further job.
+ * Runs a job for each item, at most `concurrency` at a time, and resolves with the results in the order of
+ * the items. Rejects with the first error, after which no further job is started.
  */
 export async function mapBounded<I, R>(
   items: readonly I[],

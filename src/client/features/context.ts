@@ -1,18 +1,21 @@
-/** What the features of one keyspace are given. A file of its own, since each of them needs it. */
+/**
+ * Defines the context that a keyspace passes to its features (scans, watches, locks and so on). This is a
+ * separate file because every feature imports it.
+ */
 import type { CallDefaults } from '../calls/index.ts';
 import type { ClusterInfo, OperationRunner } from '../engine/index.ts';
 import type { HistoryRecorder } from './history.ts';
 import type { LeaseClock } from './lease-clock.ts';
 import type { WatchSlots } from './watch-slots.ts';
 
-/** What the operations of one keyspace share. */
+/** The settings and client services shared by all operations of one keyspace. */
 export interface KeyspaceContext extends CallDefaults {
   readonly runner: Pick<OperationRunner, 'submit' | 'ready'>;
   readonly cluster: ClusterInfo;
   readonly recorder: HistoryRecorder | null;
   readonly clock: () => LeaseClock;
-  /** Aborted when the client is closed: what goes on by itself ends. */
+  /** Aborted when the client is closed, which stops background activity such as watches. */
   readonly closeSignal: AbortSignal;
-  /** Whose turn it is to ask for news. */
+  /** Limits the number of watch requests that the client has in flight. */
   readonly watchSlots: WatchSlots;
 }

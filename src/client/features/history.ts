@@ -1,10 +1,12 @@
 /**
- * The record of what callers asked and were told, for the linearizability checker. Off unless a recorder is
- * given; it sees keys and values, so it is for tests and chaos runs. What an event says is common/history.ts.
- * INVARIANT: `call` is taken before anything is sent and `return` after the answer was received, on the
- * system's one monotonic clock, so that histories of several processes of one machine can be merged.
- * INVARIANT: every write that was taken is recorded, at the latest when its client is destroyed; only what was
- * refused before anything was sent is not.
+ * Records every call and its result for the linearizability checker. Recording is off unless the client is
+ * given a recorder. Events contain keys and values, so recording is meant for tests and chaos runs.
+ * common/history.ts defines the event format.
+ * INVARIANT: the `call` timestamp is taken before anything is sent, and the `return` timestamp after the
+ * reply is received. Both use the system-wide monotonic clock, so that the histories of several processes on
+ * one machine can be merged.
+ * INVARIANT: every accepted write is recorded, at the latest when its client is destroyed. Only writes that
+ * were refused before anything was sent are omitted.
  */
 
 import type { RingkeepError } from '../../common/errors.ts';
@@ -32,20 +34,24 @@ import {
 import type { Operation, Recorder } from '../engine/index.ts';
 
 /**
- * Returns what a reader will get. Not the caller's value: it may be changed after the call, and a codec may not give back
- * what it was given (a Map, a field that is undefined).
+ * Decodes a value as a reader would see it. The history does not use the caller's object, because the caller
+ * may modify it after the call, and a codec may not preserve it exactly (for example a Map, or an undefined
+ * field).
  */
 function decodeForHistory({ codec, value }: Pick<PutOperation, 'codec' | 'value'>): unknown {
   return decodeOrBytes(codec, value);
 }
 
-/** Returns a condition as histories have it. */
+/** Converts a wire condition to the history format. */
 export function historyCondition({ kind, version }: Condition): HistoryCondition {
   if (kind === 'CONDITION_VERSION') return { ifVersion: version };
   return kind === 'CONDITION_ABSENT' ? { ifAbsent: true } : { ifExists: true };
 }
 
-/** Returns the level of a get, or the acknowledgement of a write, as histories have it: not at all if it is the default. */
+/**
+ * Returns the history field for a get's read level or a write's acknowledgement level. The field is omitted
+ * for the default level.
+ */
 function levelOf(spec: OperationSpec): Pick<HistoryEvent, 'level' | 'ack'> {
   const level = levelFromWireName(READS, spec.level)!;
   if (spec.kind === 'get') return level === 'linearizable' ? {} : { level };
@@ -53,14 +59,17 @@ function levelOf(spec: OperationSpec): Pick<HistoryEvent, 'level' | 'ack'> {
   return ack === undefined ? {} : { ack };
 }
 
-/** What is recorded of an operation on one key. */
+/** The fields of a single-key operation that the history records. */
 interface KeyOperation
   extends Pick<OperationSpec, 'key' | 'condition' | 'put' | 'delta' | 'ttlMs'>,
     Partial<Pick<OperationSpec, 'unread'>> {
   readonly kind: HistoryEvent['op'];
 }
 
-/** Of a write that is known to have had none: another condition of its batch failed, or an earlier call has done it. */
+/**
+ * The output of a write that is known to have had no effect, because another condition in its batch failed or
+ * an earlier call with the same idempotency key already performed it.
+ */
 const NO_EFFECT: HistoryOutput = { result: 'not_applied' };
 
 function itemOutput(
@@ -77,7 +86,10 @@ function itemOutput(
   return { result: 'ok', applied: false, version: item.version, durability };
 }
 
-/** Turns ended operations, and changes that were told, into history events. A page of a scan is a read of each of its rows; what it shows to be absent is not recorded. */
+/**
+ * Converts finished operations and delivered watch changes into history events. A scan page is recorded as a
+ * read of each of its rows; keys that the page shows to be absent are not recorded.
+ */
 export class HistoryRecorder implements Recorder {
   readonly #client: string;
   readonly #record: (event: HistoryEvent) => void;
@@ -93,7 +105,10 @@ export class HistoryRecorder implements Recorder {
     return Number(process.hrtime.bigint() / 1_000n);
   }
 
-  /** Records an operation that ended well; `result` is what its caller gets, `reply` the answer it was made of. */
+  /**
+   * Records a successful operation. `result` is the value that the caller receives, and `reply` is the reply
+   * that it was built from.
+   */
   succeeded(operation: Operation, result: unknown, reply: Reply): void {
     const { kind, unread, resultOf } = operation.spec;
     if (kind === 'scan') this.#addRows(operation, (result as ScanPage).rows);
@@ -101,7 +116,7 @@ export class HistoryRecorder implements Recorder {
       if (!reply.value.found) return this.#add(operation, { result: 'ok', found: false });
       const decoded = resultOf === asEntry ? (result as { value: unknown }).value : result;
       const value = resultOf === asStored ? decodeForHistory(reply.value) : decoded;
-      // A salted counter is of no single write.
+      // A salted counter has no version, because its value does not come from a single write.
       const { version } = reply.value;
       this.#add(operation, { result: 'ok', found: true, value, ...(version === 0 ? {} : { version }) });
     } else if (reply.receipt?.repeated) {
@@ -114,19 +129,19 @@ export class HistoryRecorder implements Recorder {
       const { version, durability, counter, conditionFailed } = reply.receipt;
       const value = kind === 'increment' && !unread ? { value: Number(counter) } : {};
       const refused = conditionFailed ? { applied: false } : {};
-      // That of an increment without a result may be one of another partition.
+      // The version of an `add` is omitted, because it may belong to a sub-counter's partition.
       const versionField = unread ? {} : { version };
       this.#add(operation, { result: 'ok', ...refused, ...versionField, durability, ...value });
     }
   }
 
-  /** Returns the name of a watch that begins. */
+  /** Returns a unique client name under which a new watch's events are recorded. */
   beginWatch(): string {
     this.#watches += 1;
     return `${this.#client}/${this.#watches}`;
   }
 
-  /** Records a change that is handed to the loop of a watch. */
+  /** Records a change that a watch delivers to its consumer. */
   recordChange(watch: string, keyspace: string, { key, deleted, touched, version, ...stored }: Change): void {
     const value = deleted || touched ? {} : { value: decodeForHistory(stored) };
     const output = { result: 'ok', found: !deleted, version, ...value } as const;
@@ -136,7 +151,8 @@ export class HistoryRecorder implements Recorder {
 
   /** Records an operation that ended with an error. */
   failed(operation: Operation, error: RingkeepError): void {
-    // That it is applied is also said where an earlier call with the same idempotency key is what took effect.
+    // With an idempotency key, the outcome `applied` may refer to an earlier call with the same key, so the
+    // outcome of this call is recorded as unknown.
     const isOwnOutcome = error.outcome !== 'applied' || operation.spec.idempotencyKey.length === 0;
     this.#addAll(operation, { result: isOwnOutcome ? error.outcome : 'unknown', code: error.code });
   }
@@ -147,7 +163,7 @@ export class HistoryRecorder implements Recorder {
     else this.#addBatch(operation, batch, () => output);
   }
 
-  /** A batch is a write of each of its keys, at once. Its checks are no writes, and are left out. */
+  /** Records a batch as simultaneous writes of each of its keys. Checks write nothing and are omitted. */
   #addBatch(
     operation: Operation,
     batch: readonly BatchItem[],
@@ -163,7 +179,7 @@ export class HistoryRecorder implements Recorder {
 
   #addRows(operation: Operation, rows: readonly ScanRow[]): void {
     const { content, view } = operation.spec.scan!;
-    // Of keys alone nothing is known, and a view shows the past.
+    // A keys-only scan has no values to check, and a read view shows a past state, so neither is recorded.
     if (content === 'SCAN_KEYS' || view) return;
     const time = { call: operation.calledAt, return: this.clock() };
     for (const { keyspace, key, version, ...stored } of rows) {
@@ -179,7 +195,7 @@ export class HistoryRecorder implements Recorder {
       this.#recordKey(operation, { ...operation.spec, kind }, output);
   }
 
-  /** Records what an operation did with one key. */
+  /** Records the history event for one key of an operation. */
   #recordKey(
     operation: Operation,
     { kind, key, put, delta, condition, unread, ...rest }: KeyOperation,

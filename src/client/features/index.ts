@@ -1,4 +1,7 @@
-/** What is built on single operations: scans, watches, read views, the near cache, leases, locks, updates, calls for many keys, histories. */
+/**
+ * Exports the client features that are built on single operations: scans, watches, read views, the near
+ * cache, leases, locks, updates, multi-key calls and history recording.
+ */
 export * from './bulk.ts';
 export { BulkLoader } from './bulk-loader.ts';
 export { mapBounded } from './concurrency.ts';

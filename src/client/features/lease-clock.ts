@@ -1,18 +1,25 @@
 /**
- * The time by which leases, locks and what is cached grow old. It is the process's, unless the cluster runs in this process, inside a
- * test that steers it. Deadlines of requests never go by it.
+ * Provides the clock by which leases, locks and cached entries age. It is the process's monotonic clock,
+ * unless the cluster is an in-process test cluster whose time the test controls. Request deadlines never use
+ * this clock.
  */
 
 export interface LeaseClock {
-  /** How often it has leapt: what was read before says nothing of now. */
+  /**
+   * The number of times that a test has made the clock jump. Values read before a jump must be treated as
+   * stale.
+   */
   readonly leaps: number;
-  /** Monotonic ms. */
+  /** Returns the current monotonic time, in ms. */
   now(): number;
-  /** Runs something once, and keeps no process alive for it. The function that it returns prevents that. */
+  /**
+   * Calls `run` once after `ms`, without keeping the process alive. Returns a function that cancels the
+   * timer.
+   */
   after(ms: number, run: () => void | Promise<void>): () => void;
 }
 
-/** The process's. */
+/** The lease clock that follows the process's monotonic clock. */
 export const processLeaseClock: LeaseClock = {
   leaps: 0,
   now: () => performance.now(),
@@ -23,16 +30,22 @@ export const processLeaseClock: LeaseClock = {
 };
 
 const TEST_CLOCKS = Symbol.for('ringkeep.steeredClocks');
-/** Global, since a runner may load the package anew for the program under test. */
+/**
+ * The test clocks are stored on `globalThis`, because a test runner may load a second copy of this package
+ * for the program under test.
+ */
 const shared = globalThis as { [TEST_CLOCKS]?: Map<string, LeaseClock> };
 
-/** Returns those of the clusters in this process, by each of their addresses. */
+/** Returns the clocks of the test clusters in this process, keyed by each cluster address. */
 export function testClocks(): Map<string, LeaseClock> {
   shared[TEST_CLOCKS] ??= new Map();
   return shared[TEST_CLOCKS];
 }
 
-/** Returns the clock of the cluster that is at these addresses now. */
+/**
+ * Returns the clock of the in-process test cluster at one of these addresses, or the process clock if there
+ * is none.
+ */
 export function leaseClockFor(endpoints: readonly string[]): LeaseClock {
   const clocks = shared[TEST_CLOCKS];
   if (clocks === undefined) return processLeaseClock;

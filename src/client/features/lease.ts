@@ -1,37 +1,47 @@
 /**
- * What somebody holds as long as it is renewed: a lease or a lock, from the moment on at which it was taken. Here are the renewals, the
- * moment at which it counts as lost, and its return; how it is taken is claim.ts, what a lock has more than a lease is lock.ts.
- * INVARIANT: `signal` is aborted at the latest when `ttlMs` have passed on this process's clock since a renewal was sent that succeeded.
- * INVARIANT: only the row that was taken is renewed or removed, never one that another holder has written since.
+ * Maintains a lease or lock after it has been acquired: renews it, detects its loss, and releases it.
+ * claim.ts implements acquisition, and lock.ts adds what is specific to locks.
+ * INVARIANT: `signal` is aborted at the latest `ttlMs` after the last successful renewal was sent, measured
+ * on this process's clock.
+ * INVARIANT: only the row that this holder acquired is renewed or removed, never a row that another holder
+ * has written since.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
 import type { Fence, Receipt } from '../calls/index.ts';
 import type { LeaseClock } from './lease-clock.ts';
 
-/** The row in the store that stays only as long as it is renewed. */
+/** The stored row of a lease or lock, which exists only as long as it is renewed. */
 export interface HeldRow<F extends Fence | null> {
-  /** Of a lock. */
+  /** The fence of a lock. Null for a plain lease. */
   readonly fence: F;
-  /** Gives the row its time again; not applied if it is gone or has another version. Ends within `timeoutMs`. */
+  /**
+   * Resets the row's time to live. Not applied if the row is gone or has another version. Finishes within
+   * `timeoutMs`.
+   */
   renew(version: number, timeoutMs: number): Promise<Receipt>;
-  /** Removes the row, and what belongs to it; not applied if it is gone or another's. */
+  /** Removes the row and any associated row. Not applied if the row is gone or belongs to another holder. */
   remove(version: number): Promise<Receipt>;
 }
 
-/** A renewal is sent when this part of the time has passed, and has the rest of it to succeed. */
+/**
+ * A renewal is sent after this fraction of the time to live, which leaves the rest of that time for it to
+ * succeed.
+ */
 const RENEW_AFTER_FRACTION = 1 / 3;
-/** One that was refused is sent again after this part. */
+/** A renewal that failed without effect is retried after this fraction of the time to live. */
 const RETRY_AFTER_FRACTION = 1 / 10;
 
-/** Lets an operating error pass; anything else is a bug. */
+/**
+ * Ignores a RingkeepError, which is an operational error. Rethrows anything else, because it indicates a bug.
+ */
 export function ignoreRingkeepError(error: unknown): void {
   if (!(error instanceof RingkeepError)) throw error;
 }
 
 /**
- * A lease that this process holds, or with a fence, a lock. `await using` gives it back at the end of the block;
- * that needs Node.js 24, or a compiler such as TypeScript 5.2.
+ * A lease that this process holds, or a lock if it has a fence. `await using` releases it at the end of the
+ * block; that syntax needs Node.js 24, or a compiler such as TypeScript 5.2.
  *
  * @example
  * const lease = await db.lease('service:web:1', { address: '10.0.0.7:80' });
@@ -47,16 +57,19 @@ export class Lease<F extends Fence | null = null> {
   readonly #clock: LeaseClock;
   readonly #lostController = new AbortController();
   #version = 0;
-  /** Monotonic ms; the row may be gone from then on. */
+  /** The earliest time at which the row may expire, in ms on the monotonic clock. */
   #expiresAt = 0;
   #cancelExpiry = (): void => {};
   #cancelRenewal = (): void => {};
   #renewing: Promise<void> | null = null;
   #isReleased = false;
-  /** The store has said that the row is not there any more. */
+  /** True once the store has confirmed that this holder's row no longer exists. */
   #isRowGone = false;
 
-  /** @internal `takenAt`: when the write was sent that made the row, monotonic ms. Use `db.lease` or `db.lock`. */
+  /**
+   * @internal Use `db.lease` or `db.lock`. `takenAt` is the monotonic time in ms at which the acquiring write
+   * was sent.
+   */
   constructor(row: HeldRow<F>, ttlMs: number, version: number, takenAt: number, clock: LeaseClock) {
     this.#clock = clock;
     this.#row = row;
@@ -64,33 +77,38 @@ export class Lease<F extends Fence | null = null> {
     this.#extend(version, takenAt);
   }
 
-  /** Of a lock: what writes are made to depend on, as `ifFence`. Null for a lease. */
+  /** For a lock, the fence to pass as `ifFence` to writes that depend on it. Null for a lease. */
   get fence(): F {
     return this.#row.fence;
   }
 
   /**
-   * Aborted when the lease is lost, or can no longer be known to be held; `reason` is a RingkeepError that says why. Not by `release`. It is a
-   * hint that comes in time as long as this process runs: only the store knows better, by `ifFence`.
+   * Aborted when the lease is lost or can no longer be confirmed as held. Its `reason` is a RingkeepError
+   * with the cause. `release` does not abort it. The signal is only a hint, because it fires late if this
+   * process is paused; use `ifFence` for an authoritative check by the store.
    */
   get signal(): AbortSignal {
     return this.#lostController.signal;
   }
 
-  /** Whether it is held, as far as this process can know now: also right after a pause, before `signal` had a chance. */
+  /**
+   * True if the lease is still held as far as this process knows. It checks the clock, so it is accurate even
+   * right after a process pause, before `signal` has fired.
+   */
   get held(): boolean {
     if (this.#clock.now() >= this.#expiresAt) this.#expire();
     return !this.#isReleased && !this.signal.aborted;
   }
 
   /**
-   * Gives it back, and resolves with whether it was still there: false if it had been lost, and then nothing of another holder is touched. Rejects
-   * as `delete` does; its time ends it then. Can be called again.
+   * Releases the lease and resolves with whether it was still held. If it had been lost, resolves with false
+   * and leaves any new holder unaffected. Rejects with the same errors as `delete`; the lease then expires by
+   * itself. It is safe to call this again.
    */
   async release(): Promise<boolean> {
     this.#isReleased = true;
     this.#cancelTimers();
-    // It may give the row another version.
+    // Wait for a renewal in flight, because it may change the row's version.
     await this.#renewing;
     if (this.#isRowGone) return false;
     const { applied } = await this.#row.remove(this.#version);
@@ -98,12 +116,18 @@ export class Lease<F extends Fence | null = null> {
     return applied;
   }
 
-  /** As `release`, for `await using`. Never rejects: what cannot be given back goes when its time is over. */
+  /**
+   * Calls `release`, to support `await using`. Never rejects: a lease that cannot be released expires by
+   * itself.
+   */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.release().catch(ignoreRingkeepError);
   }
 
-  /** The row has this version, and stays for its time from when that was asked for. */
+  /**
+   * Records a successful acquisition or renewal and schedules the next renewal. The time to live is counted
+   * from `sentAt`, when the request was sent.
+   */
   #extend(version: number, sentAt: number): void {
     this.#version = version;
     this.#expiresAt = sentAt + this.#ttlMs;
@@ -135,7 +159,8 @@ export class Lease<F extends Fence | null = null> {
       ignoreRingkeepError(error);
       const { code, outcome } = error as RingkeepError;
       if (this.#isReleased || this.signal.aborted) return;
-      // After an unknown outcome nobody can tell the version of the row, and a closed client will not renew it.
+      // The lease is lost after an unknown outcome, because the row's version is then unknown, and when the
+      // client is closed, because it cannot renew any more.
       if (outcome !== 'not_applied' || code === 'CLOSED') this.#markLost(error as RingkeepError);
       else this.#renewAfter(this.#ttlMs * RETRY_AFTER_FRACTION);
     }

@@ -1,9 +1,12 @@
 /**
- * What leases and locks are in the store. A lease is a key with a value that its caller has named. A lock is the two rows of fence.ts, written
- * and removed together: the first says who holds it and expires, the second stays behind when a holder dies, until the next one writes it anew.
- * Both bypass the near cache, and are acknowledged at `quorum`, whatever is the default: at `leader` nothing would be known, and at `all` one
- * voter that is away would cost every lock.
- * INVARIANT: between the write that takes a lock and the entry that ends it, no other one takes it; so a fence that holds is that of one holder.
+ * Defines how leases and locks are stored. A lease is a key and value chosen by the caller. A lock consists
+ * of the two rows described in calls/fence.ts, which are written and removed together. The lease row names
+ * the holder and expires. The fence row remains when a holder dies, until the next holder overwrites it.
+ * Leases and locks bypass the near cache and always use the acknowledgement level `quorum`, regardless of the
+ * default. At `leader`, the result of a condition would be unknown, and at `all`, one unavailable voter would
+ * cause every lock to be lost.
+ * INVARIANT: between the write that acquires a lock and the log entry that ends it, no other write acquires
+ * it. A valid fence therefore belongs to exactly one holder.
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
@@ -46,7 +49,10 @@ import type { HeldRow, Lease } from './lease.ts';
  */
 export type Lock = Lease<Fence>;
 
-/** A name for one holder that tells people where to look: host, process, and a random part that no other one has. */
+/**
+ * Returns a unique name for a lock holder. It contains the host and process id, so that operators can find
+ * the holder, and a random suffix.
+ */
 function holderName(): string {
   return `${hostname()}/${process.pid}/${randomBytes(8).toString('hex')}`;
 }
@@ -57,7 +63,7 @@ function describeExpiry(expiresAt: number | null): string {
     : `until ${new Date(expiresAt).toISOString()} unless it is renewed`;
 }
 
-/** The operations that claims are made of. */
+/** Returns the row operations that leases and locks use. They bypass the near cache and write at `quorum`. */
 function rowOperations(context: KeyspaceContext) {
   const { runner } = context;
   const defaults: CallDefaults = { ...context, codec: 'string', ack: 'quorum' };
@@ -74,10 +80,10 @@ function rowOperations(context: KeyspaceContext) {
   };
 }
 
-/** The claim to a key that holds a value as long as it is renewed. */
+/** Returns the claim for a lease: a key that holds a value as long as it is renewed. */
 function leaseClaim(context: KeyspaceContext, key: Key, value: Uint8Array, ttlMs: number): Claim<null> {
   const rows = rowOperations(context);
-  // A copy, if it was given as bytes.
+  // `encodeKey` copies a key that was passed as bytes, so the caller cannot modify it later.
   const row = encodeKey(key);
   return {
     take: (_staleVersion, options) => rows.put(row, value, { ...options, ttlMs, ifAbsent: true }),
@@ -89,12 +95,13 @@ function leaseClaim(context: KeyspaceContext, key: Key, value: Uint8Array, ttlMs
       renew: (ifVersion, timeoutMs) => rows.expire(row, ttlMs, { ifVersion, timeoutMs }),
       remove: (ifVersion) => rows.delete(row, { ifVersion }),
     }),
-    // Nothing tells its value from another one that is equal: it goes when its time is over.
+    // This lease's value cannot be distinguished from an equal value of another holder, so it is left to
+    // expire.
     abandon: () => Promise.resolve(),
   };
 }
 
-/** The claim to a lock. */
+/** Returns the claim for a lock. */
 function lockClaim(context: KeyspaceContext, lock: Key, ttlMs: number): Claim<Fence> {
   const rows = rowOperations(context);
   const { lease, fence } = lockKeys(lock);
@@ -108,7 +115,7 @@ function lockClaim(context: KeyspaceContext, lock: Key, ttlMs: number): Claim<Fe
         { type: 'delete', key: lease, ifExists: true },
         { type: 'delete', key: fence, ifVersion: token },
       ]);
-      // Its time was over, and nobody has taken it since: nobody needs the other row.
+      // The lease row has expired and nobody has acquired the lock since, so delete the leftover fence row.
       if (!receipt.applied && !receipt.results[1]!.failed) await rows.delete(fence, { ifVersion: token });
       return receipt;
     },
@@ -125,7 +132,8 @@ function lockClaim(context: KeyspaceContext, lock: Key, ttlMs: number): Claim<Fe
     describe: ({ value, expiresAt }) => `the lock is held by ${value} ${describeExpiry(expiresAt)}`,
     held,
     abandon: async () => {
-      // Decided behind whatever has reached the leader before, which a read is not.
+      // Use a check instead of a read, because a check is ordered after every write that already reached the
+      // leader.
       const { applied } = await rows.batch([{ type: 'check', key: lease, ifAbsent: true }]);
       const entry = applied ? undefined : await rows.getEntry(lease);
       if (entry?.value === holder) await held(entry.version).remove(entry.version);
@@ -133,26 +141,26 @@ function lockClaim(context: KeyspaceContext, lock: Key, ttlMs: number): Claim<Fe
   };
 }
 
-/** See `Keyspace.lease`. */
+/** Implements `Keyspace.lease`. */
 export async function takeLease(
   context: KeyspaceContext,
   key: Key,
   value: unknown,
   options: LeaseOptions,
 ): Promise<Lease> {
-  // As it is now, however long the lease has to wait.
+  // Encode the value now, so that later changes to it have no effect while the call waits for the key.
   const bytes = encodeValue(context.codec, value);
   return assertAcquired(
     await acquire(context, 'lease', options, (ttlMs) => leaseClaim(context, key, bytes, ttlMs)),
   );
 }
 
-/** See `Keyspace.lock`. */
+/** Implements `Keyspace.lock`. */
 export async function takeLock(context: KeyspaceContext, name: Key, options: LeaseOptions): Promise<Lock> {
   return assertAcquired(await acquire(context, 'lock', options, (ttlMs) => lockClaim(context, name, ttlMs)));
 }
 
-/** See `Keyspace.tryLock`. */
+/** Implements `Keyspace.tryLock`. */
 export function tryLock(context: KeyspaceContext, name: Key, options: LeaseOptions): Promise<Lock | null> {
   return acquire(context, 'tryLock', options, (ttlMs) => lockClaim(context, name, ttlMs));
 }

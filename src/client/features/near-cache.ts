@@ -26,23 +26,26 @@ import { type FeedOptions, WatchFeed } from './watch-feed.ts';
 
 /** Options of a near cache. */
 export interface CacheOptions {
-  /** Keys that are kept at most, absent ones included; default 10,000. */
+  /** The maximum number of cached keys, including keys cached as absent. Defaults to 10,000. */
   readonly entriesMax?: number;
-  /** Bytes of their keys and values at most; default 16 MiB. */
+  /** The maximum total size of the cached keys and values, in bytes. Defaults to 16 MiB. */
   readonly bytesMax?: number;
-  /** How old the state may be that a get shows, ms, from 100; default 1,000. Each partition in use is asked about three times in it. */
+  /**
+   * The maximum staleness of a cached result, in ms. At least 100; defaults to 1,000. Each partition in use
+   * is polled about three times per this interval.
+   */
   readonly maxStalenessMs?: number;
 }
 
-/** What a near cache has done. */
+/** Statistics of a near cache. */
 export interface CacheFigures {
-  /** Gets that were answered from it. */
+  /** The number of gets served from the cache. */
   readonly hits: number;
-  /** Gets that went to the cluster. */
+  /** The number of gets that were sent to the cluster. */
   readonly misses: number;
-  /** Keys that it has now, absent ones included. */
+  /** The number of cached keys, including keys cached as absent. */
   readonly entries: number;
-  /** What they take, about. */
+  /** The estimated memory used by the cached entries, in bytes. */
   readonly bytes: number;
 }
 
@@ -52,7 +55,10 @@ const BYTES_DEFAULT = 16 * 1024 * 1024;
 const STALENESS_MS_DEFAULT = 1_000;
 const STALENESS_MS_MIN = 100;
 
-/** Returns the options with their defaults. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Validates the cache options and fills in the defaults.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export function resolveCacheOptions(options: CacheOptions): Required<CacheOptions> {
   checkOptionNames('cache', options, CACHE_NAMES);
   const {
@@ -73,7 +79,7 @@ export class NearCache {
   readonly #state: CacheState;
   #hits = 0;
   #misses = 0;
-  /** How often a test's clock had leapt when the entries were read. */
+  /** The lease clock's jump count at the last read. The cache is cleared when a test makes the clock jump. */
   #leaps = 0;
 
   constructor(context: KeyspaceContext, options: Required<CacheOptions>) {
@@ -138,7 +144,8 @@ export class NearCache {
         state.watchReported(subscription, changes, feed.currentAt);
       }
     } catch (error) {
-      // TOO_OLD, or the client was closed. The next get starts a new watch.
+      // Expected errors, such as TOO_OLD or a closed client, just end the watch. The next get starts a new
+      // one.
       if (!(error instanceof RingkeepError)) throw error;
     } finally {
       state.watchEnded(subscription);

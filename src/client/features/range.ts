@@ -1,6 +1,7 @@
 /**
- * Ranges of keys as callers name them, a prefix and bounds, and as the servers take them: half-open, in the order of the keys' bytes, which for
- * text is that of its UTF-8. A range whose keys all have one hash tag lies in one partition.
+ * Converts the key ranges that callers specify (a prefix and bounds) into the half-open ranges that servers
+ * accept. Keys are ordered by their bytes, which are UTF-8 for string keys. A range whose keys all share one
+ * hash tag lies in a single partition.
  */
 
 import { NO_BYTES } from '../../common/bytes.ts';
@@ -9,35 +10,38 @@ import { encodeKey, invalid, type Key } from '../calls/index.ts';
 
 /** Bounds of a range, besides its prefix. */
 export interface RangeOptions {
-  /** Keys behind this one only. */
+  /** Includes only keys greater than this key. */
   readonly gt?: Key;
-  /** This key and those behind it only. */
+  /** Includes only keys greater than or equal to this key. */
   readonly gte?: Key;
-  /** Keys before this one only. */
+  /** Includes only keys less than this key. */
   readonly lt?: Key;
-  /** This key and those before it only. */
+  /** Includes only keys less than or equal to this key. */
   readonly lte?: Key;
 }
 
 /** Names of the bounds. */
 export const RANGE_NAMES = ['gt', 'gte', 'lt', 'lte'] as const;
 
-/** Keys with `from <= key < to`; an empty `to` is no bound. */
+/** The keys with `from <= key < to`. An empty `to` means that there is no upper bound. */
 export interface Range {
   readonly from: Uint8Array;
   readonly to: Uint8Array;
-  /** What all its keys begin with. */
+  /** The prefix shared by all keys in the range. */
   readonly prefix: Uint8Array;
 }
 
 const ZERO = Uint8Array.of(0);
 
-/** The first key behind one. */
+/** Returns the smallest key that is greater than `key`. */
 export function keyAfter(key: Uint8Array): Uint8Array {
   return Buffer.concat([key, ZERO]);
 }
 
-/** The first key behind all that begin with `prefix`; empty: there is none. */
+/**
+ * Returns the smallest key greater than all keys that begin with `prefix`, or an empty array if there is
+ * none.
+ */
 function prefixEnd(prefix: Uint8Array): Uint8Array {
   let length = prefix.length;
   while (length > 0 && prefix[length - 1] === 0xff) length--;
@@ -57,7 +61,7 @@ function minEnd(one: Uint8Array, other: Uint8Array): Uint8Array {
 }
 
 /**
- * Returns the keys that begin with `prefix` and are within the bounds.
+ * Returns the range of the keys that begin with `prefix` and are within the bounds.
  * @throws RingkeepError INVALID_ARGUMENT, KEY_TOO_LARGE
  */
 export function rangeOf(prefix: Key, { gt, gte, lt, lte }: RangeOptions): Range {
@@ -73,7 +77,7 @@ export function rangeOf(prefix: Key, { gt, gte, lt, lte }: RangeOptions): Range 
   return { from, to, prefix: begin };
 }
 
-/** Whether there can be a key in it. */
+/** Returns whether the range cannot contain any key. */
 export function isEmpty({ from, to }: Range): boolean {
   return to.length > 0 && Buffer.compare(from, to) >= 0;
 }
@@ -83,17 +87,20 @@ export function rangeOfKey(key: Uint8Array): Range {
   return { from: key, to: keyAfter(key), prefix: key };
 }
 
-/** Whether a key is in a range. */
+/** Returns whether a key is in a range. */
 export function isWithin({ from, to }: Range, key: Uint8Array): boolean {
   return Buffer.compare(key, from) >= 0 && (to.length === 0 || Buffer.compare(key, to) < 0);
 }
 
-/** Whether all keys of a range have one hash tag. */
+/** Returns whether all keys of a range share one hash tag. */
 export function hasOneTag({ prefix }: Range): boolean {
   return hashTag(prefix).length < prefix.length;
 }
 
-/** Returns the partitions that keys of a range may lie in: one, if its prefix has a whole hash tag. */
+/**
+ * Returns the partitions that may contain keys of a range: a single one if the prefix contains a complete
+ * hash tag, otherwise all.
+ */
 export function partitionsOf(range: Range, partitions: number): number[] {
   if (hasOneTag(range)) return [partitionOf(range.prefix, partitions)];
   return Array.from({ length: partitions }, (_, partition) => partition);

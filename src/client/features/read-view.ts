@@ -1,6 +1,7 @@
 /**
- * Read views in the SDK: all keys of one hash tag as they were at one moment, however long they are read. The node that has opened the view keeps
- * it; while it is open here, that node is reminded of it.
+ * Implements read views in the SDK. A read view is a snapshot of all keys with one hash tag, which stays
+ * consistent however long it is read. The node that opened the view retains it, and the client sends that
+ * node keep-alive reads while the view is open.
  */
 
 import { NO_BYTES } from '../../common/bytes.ts';
@@ -23,8 +24,9 @@ import {
 const EMPTY_RANGE: Range = { from: Uint8Array.of(0), to: Uint8Array.of(0), prefix: NO_BYTES };
 
 /**
- * All keys of a keyspace that have one hash tag, as they were when it was opened. Made by `keyspace.view(key)`. Ends with `close`. It also
- * ends when its node stops, or when that node's views retain too much old data. Reads then reject with VIEW_GONE.
+ * A snapshot of all keys in a keyspace that share one hash tag, taken when the view was opened. Create it
+ * with `keyspace.view(key)` and end it with `close`. It also ends when its node stops, or when that node's
+ * views retain too much old data. Reads then reject with VIEW_GONE.
  */
 export class ReadView<T = unknown> {
   readonly #context: KeyspaceContext;
@@ -33,7 +35,7 @@ export class ReadView<T = unknown> {
   readonly #id: string;
   readonly #keepAliveTimer: NodeJS.Timeout;
   readonly #stopKeepAlive = (): void => clearInterval(this.#keepAliveTimer);
-  /** The entry of the partition's log up to which it shows everything. */
+  /** The index in the partition's log at which the snapshot was taken. */
   readonly index: number;
 
   /** @internal Use `keyspace.view(key)`. */
@@ -43,7 +45,7 @@ export class ReadView<T = unknown> {
     this.#tag = tag;
     this.#id = firstPage.view;
     this.index = firstPage.index;
-    // What fails here, the next read will tell.
+    // Keep-alive errors are ignored, because the next read reports a lost view.
     const keepAlive = (): void => void this.#read(EMPTY_RANGE).catch(() => undefined);
     this.#keepAliveTimer = setInterval(keepAlive, READ_VIEW_IDLE_MS / 3).unref();
     context.closeSignal.addEventListener('abort', this.#stopKeepAlive, { once: true });
@@ -70,9 +72,10 @@ export class ReadView<T = unknown> {
   }
 
   /**
-   * Reads a key as it was. Resolves with `undefined` if it was absent.
+   * Reads a key from the snapshot. Resolves with `undefined` if it was absent.
    *
-   * Rejects with CROSS_PARTITION for a key with another hash tag, VIEW_GONE, or as `get`.
+   * Rejects with CROSS_PARTITION for a key with another hash tag, with VIEW_GONE, or with the same errors as
+   * `get`.
    */
   async getEntry(key: Key): Promise<ScannedEntry<T> | undefined> {
     const bytes = encodeKey(key);
@@ -82,19 +85,22 @@ export class ReadView<T = unknown> {
     return rows[0] === undefined ? undefined : toScannedEntry<T>(rows[0]);
   }
 
-  /** Reads the value of a key as it was; otherwise as `getEntry`. */
+  /** Reads only the value of a key from the snapshot. Otherwise behaves like `getEntry`. */
   async get(key: Key): Promise<T | undefined> {
     return (await this.getEntry(key))?.value;
   }
 
-  /** Scans keys as they were, in their order; only such as lie in the view's partition. Otherwise as `keyspace.scan`. */
+  /**
+   * Scans the snapshot in key order. Only keys in the view's partition are returned. Otherwise behaves like
+   * `keyspace.scan`.
+   */
   scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
     const range = rangeOf(prefix, options);
     const query = { ...scanQuery(this.#context, range, 'SCAN_ROWS', options), view: this.#id };
     return scanMapped(this.#context, query, toScannedEntry<T>, [this.#partition]);
   }
 
-  /** Gives the view up. Never rejects: a node that cannot be told forgets it after a minute. */
+  /** Releases the view. Never rejects: if the node cannot be reached, it discards the view after a minute. */
   async close(): Promise<void> {
     this.#stopKeepAlive();
     this.#context.closeSignal.removeEventListener('abort', this.#stopKeepAlive);
@@ -102,7 +108,7 @@ export class ReadView<T = unknown> {
     await readPage(this.#context, this.#partition, query, NO_BYTES, 1, 'VIEW_CLOSE').catch(() => undefined);
   }
 
-  /** As `close`, for `await using`. */
+  /** Calls `close`, to support `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -1,8 +1,11 @@
 /**
- * Scans of a keyspace: pages of its partitions, merged into the order of the keys. Each page is one linearizable read with retries of its own, and
- * says by its cursor where the next one begins, so it makes no difference which node answers that. Together they are no snapshot: a key that is
- * there all the time is told once, one that comes or goes meanwhile may be told or not. A read view (read-view.ts) has pages of one moment.
- * INVARIANT: of each partition at most one page is held and one under way; nothing is asked for while the caller has not used up what there is.
+ * Scans a keyspace by reading pages from its partitions and merging them in key order. Each page is a
+ * separate linearizable read with its own retries. Its cursor says where the next page begins, so any node
+ * can serve that page. A scan is not a snapshot: a key that exists throughout the scan is returned once, and
+ * a key that is created or deleted meanwhile may or may not be returned. A read view (read-view.ts) provides
+ * snapshot pages.
+ * INVARIANT: per partition, at most one page is buffered and one is in flight. No further page is requested
+ * until the caller has consumed the buffered one.
  */
 
 import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
@@ -30,37 +33,42 @@ import { isEmpty, partitionsOf, RANGE_NAMES, type Range, type RangeOptions, rang
 
 /** Options of a count. */
 export interface CountOptions extends RangeOptions {
-  /** Time of one page with all its retries, in ms. */
+  /** The timeout for each page, including all retries, in ms. */
   readonly timeoutMs?: number;
-  /** Ends it with CANCELLED. */
+  /** Aborting this signal ends the count or scan with CANCELLED. */
   readonly signal?: AbortSignal;
 }
 
 /** Options of a scan. */
 export interface ScanOptions extends CountOptions {
-  /** From the last key to the first. */
+  /** Scans in descending key order. */
   readonly reverse?: boolean;
-  /** Ends after so many keys. */
+  /** The maximum number of keys to return. */
   readonly limit?: number;
-  /** Bytes of a page of one partition, about, from 1 to 1 MiB; default: 1 MiB divided by the number of partitions, at least 16 KiB. */
+  /**
+   * The approximate size of one partition's page, from 1 byte to 1 MiB. Defaults to 1 MiB divided by the
+   * number of partitions, but at least 16 KiB.
+   */
   readonly pageBytes?: number;
 }
 
-/** A key that a scan has met. */
+/** A key returned by a scan, with its metadata. */
 export interface ScannedKey {
-  /** The key as text. One that is not UTF-8 has replacement characters here: use `keyBytes`. */
+  /** The key as a string. Invalid UTF-8 appears as replacement characters; use `keyBytes` for binary keys. */
   readonly key: string;
-  /** The key itself. */
+  /** The exact bytes of the key. */
   readonly keyBytes: Uint8Array;
   /** Version of the write that produced its value; 0 for a salted counter. */
   readonly version: number;
-  /** When it goes, in ms since 1970 by the clock of its partition's leader; null: it stays. */
+  /**
+   * The expiry time, in ms since 1970 on the clock of the partition's leader. Null if the key never expires.
+   */
   readonly expiresAt: number | null;
 }
 
 /** A key with its value. */
 export interface ScannedEntry<T = unknown> extends ScannedKey {
-  /** Decoded by the codec it was stored with. */
+  /** The value, decoded by the codec that it was stored with. */
   readonly value: T;
 }
 
@@ -69,22 +77,22 @@ const SCAN_NAMES: ReadonlySet<string> = new Set([...COUNT_NAMES, 'reverse', 'lim
 const PAGE_BYTES_MIN = 16 * 1024;
 const COUNT_CONCURRENCY_MIN = 4;
 
-/** What pages are asked for. */
+/** The parameters shared by all page requests of one scan. */
 export interface PageQuery {
   readonly range: Range;
   readonly content: ScanContent;
   readonly reverse: boolean;
-  /** Rows of all pages; Infinity: no bound. */
+  /** The maximum number of rows over all pages. Infinity means no limit. */
   readonly limit: number;
-  /** 0: the default. */
+  /** The approximate page size in bytes. 0 selects the default. */
   readonly pageBytes: number;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | null;
-  /** Id of the read view that is read; empty: none is. */
+  /** The id of the read view to read from. Empty to read the current state. */
   readonly view: string;
 }
 
-/** Checks the options of a scan. */
+/** Validates the options of a scan and returns its page query. */
 export function scanQuery(
   context: KeyspaceContext,
   range: Range,
@@ -103,18 +111,18 @@ export function scanQuery(
   return { range, content, reverse, limit, pageBytes: pageBytes ?? 0, timeoutMs, signal, view: '' };
 }
 
-/** Returns the bytes of a page of one partition, where the caller names none. */
+/** Returns the default size of one partition's page, in bytes. */
 export function defaultPageBytes(partitions: number): number {
   return Math.max(PAGE_BYTES_MIN, Math.floor(SCAN_BYTES_MAX / partitions));
 }
 
-/** Reads the answer to a scan. */
+/** Parses the reply to a scan request into a page. */
 export function asPage(reply: Reply, operation: AnsweredOperation): ScanPage {
   const { cursor, index = 0, count = 0, view = '' } = reply.rows ?? throwUnexpectedReply(reply, operation);
   return { rows: operation.rows ?? [], cursor: detachBytes(cursor), index, count, view };
 }
 
-/** Asks for one page. */
+/** Requests one scan page from a partition. */
 export function readPage(
   { runner, cluster, name }: KeyspaceContext,
   partition: number,
@@ -137,13 +145,17 @@ export function readPage(
     content,
     view,
     viewUse,
-    // Always a bound: nodes that know none do not tell all that is needed here.
+    // Always set a row limit. It makes the request require a protocol version with bounded scans, which
+    // excludes older nodes whose replies lack fields that are needed here.
     rowsMax: Math.min(rowsMax, 2 ** 31),
   };
   return runner.submit(spec);
 }
 
-/** Yields the rows of a query in one partition, behind `cursor`, a page at a time and none that is empty. Reads one page ahead. */
+/**
+ * Yields the rows of a query in one partition, starting at `cursor`, one non-empty page at a time. Prefetches
+ * one page.
+ */
 export async function* partitionPages(
   context: KeyspaceContext,
   partition: number,
@@ -159,20 +171,27 @@ export async function* partitionPages(
       page.cursor.length === 0 || remaining <= 0
         ? null
         : readPage(context, partition, query, page.cursor, remaining);
-    // Looked at when it is needed; until then its failure is nobody's.
+    // A prefetch error is thrown when the page is awaited. Until then, it must not count as an unhandled
+    // rejection.
     prefetch?.catch(() => undefined);
     if (page.rows.length > 0) yield page.rows;
   }
 }
 
-/** A partition in the merge: the page at hand, its next row, and the pages to come. */
+/**
+ * The state of one partition in the merge: its current page, the index of its next row, and its remaining
+ * pages.
+ */
 interface MergeSource {
   readonly rows: readonly ScanRow[];
   at: number;
   readonly pages: AsyncIterator<readonly ScanRow[], void>;
 }
 
-/** Keeps `runs` sorted by their next rows; the one whose row comes first in the scan is last. */
+/**
+ * Inserts `source` so that `sources` stays sorted by next row. The source whose row comes first in the scan
+ * is last in the array.
+ */
 function insertSource(sources: MergeSource[], source: MergeSource, reverse: boolean): void {
   const { key } = source.rows[source.at]!;
   let low = 0;
@@ -186,7 +205,10 @@ function insertSource(sources: MergeSource[], source: MergeSource, reverse: bool
   sources.splice(low, 0, source);
 }
 
-/** Yields the rows of a query in the order of their keys. `partitions`: where they may lie; absent: as the range says. */
+/**
+ * Yields the rows of a query in key order. `partitions` lists the partitions to read; by default they are
+ * derived from the range.
+ */
 export async function* scanRows(
   context: KeyspaceContext,
   query: PageQuery,
@@ -214,7 +236,10 @@ export async function* scanRows(
   }
 }
 
-/** How far a count has come: the keys so far, and a guess at all of them once a partition is through. */
+/**
+ * A progress callback for a count. It receives the number of keys so far and an estimated total, which is
+ * null until one partition has been counted completely.
+ */
 export type CountProgress = (count: number, total: number | null) => void;
 
 function countQuery(context: KeyspaceContext, range: Range, options: CountOptions): PageQuery {
@@ -222,7 +247,10 @@ function countQuery(context: KeyspaceContext, range: Range, options: CountOption
   return { ...scanQuery(context, range, 'SCAN_COUNT', options), pageBytes: SCAN_BYTES_MAX };
 }
 
-/** Counts the keys of one partition, by default all of the keyspace; `add` is told those of each page. */
+/**
+ * Counts the keys of one partition, by default over the whole keyspace. `onPage` is called with the count of
+ * each page.
+ */
 export async function countPartition(
   context: KeyspaceContext,
   partition: number,
@@ -240,7 +268,10 @@ export async function countPartition(
   return count;
 }
 
-/** Does `Keyspace.count`. With `progress`, only some partitions are counted at a time, so that the first ones tell of the rest. */
+/**
+ * Implements `Keyspace.count`. With `progress`, only some partitions are counted at a time, so that the first
+ * results give an estimate of the total.
+ */
 export async function countRows(
   context: KeyspaceContext,
   prefix: Key,
@@ -271,17 +302,17 @@ export async function countRows(
   return count;
 }
 
-/** Returns a row's key as it is told. */
+/** Converts a row to the key object that callers receive. */
 export function toScannedKey({ key, version, expiresAt }: ScanRow): ScannedKey {
   return { key: asBuffer(key).toString('utf8'), keyBytes: key, version, expiresAt: expiresAt || null };
 }
 
-/** Returns a row as it is told. */
+/** Converts a row to the entry that callers receive, decoding its value. */
 export function toScannedEntry<T>(row: ScanRow): ScannedEntry<T> {
   return { ...toScannedKey(row), value: decodeValue(row.codec, row.value) as T };
 }
 
-/** Yields what `told` makes of the rows of a query. */
+/** Yields the rows of a query, each transformed by `convert`. */
 export async function* scanMapped<R>(
   context: KeyspaceContext,
   query: PageQuery,

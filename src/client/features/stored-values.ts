@@ -1,6 +1,7 @@
 /**
- * Gets, scans, watches and pages that hand out values as they are stored, for the command line: decoding rounds the numbers of JSON. Otherwise
- * they are those of a keyspace.
+ * Provides gets, scans, watches and pages that return values undecoded, as they are stored. The command line
+ * needs them because decoding would round large JSON numbers. Otherwise they behave like the methods of a
+ * keyspace.
  */
 
 import { bytesEqual, NO_BYTES } from '../../common/bytes.ts';
@@ -26,10 +27,10 @@ import { rangeOf } from './range.ts';
 import { asPage, type ScannedEntry, type ScanOptions, scanMapped, scanQuery, toScannedKey } from './scan.ts';
 import { Watch, type WatchOptions } from './watch.ts';
 
-/** Bytes with the tag of their codec. */
+/** An encoded value with its codec tag. */
 export type Stored = Pick<StoredEntry, 'codec' | 'value'>;
 
-/** Reads a key. */
+/** Reads a key without decoding its value. */
 export async function getStored(
   context: KeyspaceContext,
   key: Key,
@@ -53,27 +54,30 @@ export function watchStored(context: KeyspaceContext, prefix: Key, options: Watc
   return new Watch<Stored>(context, prefix, options, (codec, value) => ({ codec, value }));
 }
 
-/** What to read. */
+/** Options for reading the pages of one partition. */
 export interface PageOptions {
-  /** Its number, from 0. */
+  /** The partition to read, numbered from 0. */
   readonly partition: number;
-  /** Only this keyspace; all of them if left out. Empty: the default one. */
+  /**
+   * Reads only this keyspace; the empty string is the default keyspace. If omitted, all keyspaces are read.
+   */
   readonly keyspace?: string;
-  /** Where to start: the cursor of an earlier page; from the beginning if left out. */
+  /** The cursor of an earlier page to continue from. If omitted, reading starts at the first key. */
   readonly cursor?: Uint8Array;
-  /** Bytes of one page, about; default 1 MiB. */
+  /** The approximate size of one page, in bytes. Defaults to 1 MiB. */
   readonly bytesMax?: number;
-  /** Time of one page, in ms. */
+  /** The timeout for each page, in ms. */
   readonly timeoutMs?: number;
-  /** Ends the wait for a page with CANCELLED. */
+  /** Aborting this signal rejects the pending page read with CANCELLED. */
   readonly signal?: AbortSignal;
 }
 
 const PAGE_NAMES = new Set(['partition', 'keyspace', 'cursor', 'bytesMax', 'timeoutMs', 'signal']);
 
 /**
- * Yields the pages of one partition in key order, for export. Each is one linearizable read with retries of its own; the cursor carries on
- * across leaders. Rejects as a read does; then no page was left out.
+ * Yields the pages of one partition in key order, for export. Each page is a separate linearizable read with
+ * its own retries, and the cursor remains valid across leader changes. Throws the same errors as a read; no
+ * page before the error has been skipped.
  */
 export async function* scanPages(
   context: KeyspaceContext,
@@ -101,7 +105,10 @@ export async function* scanPages(
   } while (cursor.length > 0);
 }
 
-/** Packed rows share the memory of their message. */
+/**
+ * Parses a scan reply whose rows may be packed. Unpacked rows are views into the message's buffer, not
+ * copies.
+ */
 function asPackedPage(reply: Reply, operation: AnsweredOperation): ScanPage {
   const page = asPage(reply, operation);
   const packed = reply.rows?.packed;

@@ -1,8 +1,9 @@
 /**
- * The optimistic loop behind `update`: read, let the caller compute, write on the condition that nobody else has written
- * meanwhile, and again if somebody has. It holds no state and needs no lock.
- * INVARIANT: what was computed is written at most once: after a write with an unknown outcome nothing is computed anew, since
- * a second value would be built upon the first.
+ * Implements the optimistic concurrency loop of `update`: read the key, let the caller compute a new value,
+ * write it on the condition that the key is unchanged, and repeat on conflict. The loop keeps no state and
+ * needs no lock.
+ * INVARIANT: the computed value is written at most once. After a write with an unknown outcome, the value is
+ * not computed again, because the second value could be built on top of the first.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
@@ -24,30 +25,37 @@ import {
 } from '../calls/index.ts';
 import { CallDeadline } from './call-deadline.ts';
 
-/** What an update came to. */
+/** The result of `update`. */
 export interface UpdateResult<T> {
-  /** What the key holds now, as far as this update knows: what was written, or what was read if nothing was. */
+  /**
+   * The key's latest value known to this update: the value written, or the value read if nothing was written.
+   */
   readonly value: T | undefined;
-  /** Of the write; null: the function returned `undefined`, so nothing was written. */
+  /**
+   * The receipt of the write. Null if the compute function returned `undefined`, so that nothing was written.
+   */
   readonly receipt: Receipt | null;
-  /** Times the function was called. */
+  /** The number of times that the compute function was called. */
   readonly calls: number;
 }
 
-/** The operations that the loop is made of. */
+/** The keyspace methods that the update loop uses. */
 export interface UpdateTarget<T> {
   getEntry(key: Key, options: ReadOptions): Promise<Entry<T> | undefined>;
   put(key: Key, value: T, options: PutOptions): Promise<Receipt>;
 }
 
-/** Longest pause before it is tried again, in ms. Half of it on average, so that many writers do not meet again. */
+/**
+ * The maximum pause before a retry, in ms. Pauses are random, half of the bound on average, so that competing
+ * writers do not collide again.
+ */
 const PAUSE_MS_MAX = 100;
 
 function pauseMs(calls: number): number {
   return Math.random() * Math.min(PAUSE_MS_MAX, 2 ** calls);
 }
 
-/** Runs the loop until a write has taken effect, the function wants none, or the time of the call is over. */
+/** Runs the update loop until a write is applied, `compute` returns `undefined`, or the call times out. */
 export async function runUpdate<T>(
   defaults: CallDefaults,
   target: UpdateTarget<T>,

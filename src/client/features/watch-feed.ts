@@ -1,8 +1,10 @@
 /**
- * What one partition tells a watch: a page of changes at a time, asked for when the last one is used up. It begins with the state, if that is wanted:
- * between two pages of it, what has changed of the keys that were told already is told first, up to the moment of the next page, so that nothing is
- * missed and no key goes back (a page at index i shows keys from the cursor on as of i; keys before it are brought to i by their changes).
- * INVARIANT: of each key, versions are told in rising order, each once.
+ * Fetches the changes of one partition for a watch, one page at a time. The next page is requested when the
+ * previous one has been consumed. If a snapshot is requested, the feed begins with scan pages. A scan page
+ * read at log index i shows the keys from the cursor onward as of i. Before delivering it, the feed delivers
+ * the changes up to i of the keys before the cursor, so that no change is missed and no key goes back to an
+ * older version.
+ * INVARIANT: the versions of each key are delivered in increasing order, each exactly once.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { NO_BYTES } from '../../common/bytes.ts';
@@ -22,26 +24,32 @@ import { keyAfter, type Range } from './range.ts';
 import { defaultPageBytes, readPage, scanQuery } from './scan.ts';
 import type { Position } from './watch-position.ts';
 
-/** Time for an answer beside what it may wait for news, ms: a failover takes one or two seconds. */
+/**
+ * The timeout for a reply in addition to the long-poll time, in ms. It must cover a failover, which takes one
+ * or two seconds.
+ */
 const REPLY_TIMEOUT_MS = 10_000;
-/** Pause after an answer without news that came at once, as from a node that has too many to wait for; and after a failure. */
+/**
+ * The pause after a failed request, in ms. It is also the initial backoff after an immediate empty reply,
+ * which a node sends when it has too many waiting watch requests.
+ */
 const PAUSE_MS = 200;
 const PAUSE_MS_MAX = 3_200;
 
-/** One change of a partition, and how far the watch has come once it is told. */
+/** One change in a partition, with the watch's position after that change is delivered. */
 export interface FeedItem {
   readonly change: WireChange;
-  /** It is part of the state that the watch began with. */
+  /** True if the item is part of the initial snapshot. */
   readonly initial: boolean;
   readonly position: Position;
 }
 
-/** What all partitions of a watch have in common. */
+/** The settings shared by all partition feeds of one watch. */
 export interface FeedOptions {
   readonly context: KeyspaceContext;
   readonly range: Range;
   readonly keysOnly: boolean;
-  /** How long a question may wait for news, ms. */
+  /** The maximum time that a watch request waits for changes (long poll), in ms. */
   readonly waitMs: number;
   readonly signal: AbortSignal;
 }
@@ -51,9 +59,9 @@ export class WatchFeed {
   readonly partition: number;
   readonly #options: FeedOptions;
   #position: Position;
-  /** Everything that was acknowledged before has been told, on the process's monotonic clock. */
+  /** Every write acknowledged before this time has been delivered. In ms on the process's monotonic clock. */
   currentAt = Number.NEGATIVE_INFINITY;
-  /** The next page of the state, while what has happened up to it is told. */
+  /** The next snapshot page, held back while the changes up to its log index are delivered. */
   #page: ScanPage | null = null;
   #hasReply = false;
   #pauseMs = PAUSE_MS;
@@ -64,26 +72,31 @@ export class WatchFeed {
     this.#position = position;
   }
 
-  /** Where the next question begins: what has been handed out is before it. */
+  /** The position at which the next request starts. All items returned so far precede it. */
   get position(): Position {
     return this.#position;
   }
 
-  /** Resolves with where a watch stands that begins now. Rejects as a get does. */
+  /**
+   * Resolves with the starting position for a watch that begins now. Rejects with the same errors as a get.
+   */
   static async currentPosition(partition: number, options: FeedOptions): Promise<Position> {
     const feed = new WatchFeed(partition, options, { index: 0, skip: 0, cursor: null });
     const { index } = await feed.#request({ now: true, waitMs: 0 }, options.context.requestTimeoutMs);
     return { index, skip: 0, cursor: null };
   }
 
-  /** Resolves once it is known that a watch can go on at a position. Rejects as a get does, or with TOO_OLD. */
+  /** Checks that a watch can resume at a position. Rejects with the same errors as a get, or with TOO_OLD. */
   static async probe(partition: number, options: FeedOptions, position: Position): Promise<void> {
     const feed = new WatchFeed(partition, { ...options, keysOnly: true }, position);
-    // Before the first page of the state, nothing of the log is needed.
+    // A snapshot that has not delivered its first page needs no old log entries.
     await feed.#request({ now: position.cursor?.length === 0, waitMs: 0 }, options.context.requestTimeoutMs);
   }
 
-  /** Resolves with the next changes, none if there was no news for a while. Rejects with what no waiting can cure, or CANCELLED. */
+  /**
+   * Resolves with the next changes, or with an empty array if the long poll timed out. Rejects only with
+   * non-transient errors, or with CANCELLED.
+   */
   async next(): Promise<FeedItem[]> {
     return this.#position.cursor === null
       ? this.#nextChanges()
@@ -113,7 +126,7 @@ export class WatchFeed {
     return items;
   }
 
-  /** Pairs changes with positions, and goes on behind them. */
+  /** Pairs each change with the position after it, and advances the feed to the end of the reply. */
   #toItems(
     { changes, index: end }: Changes,
     index: number,
@@ -125,7 +138,7 @@ export class WatchFeed {
     let countInEntry = 0;
     for (const [offset, change] of changes.entries()) {
       countInEntry = change.version === changes[offset - 1]?.version ? countInEntry + 1 : 1;
-      // Told before the token was taken.
+      // Skip the changes that were already delivered before the resume token was taken.
       if (change.version === index + 1 && countInEntry <= skip) continue;
       const isLast = changes[offset + 1]?.version !== change.version;
       current = isLast
@@ -137,7 +150,10 @@ export class WatchFeed {
     return items;
   }
 
-  /** One page of the state; before it, an answer at a time, what has happened up to then to the keys before it. */
+  /**
+   * Returns the next snapshot page. If the keys before the cursor are behind that page's log index, first
+   * returns their changes, one reply per call.
+   */
   async #nextInitialItems(cursor: Uint8Array): Promise<FeedItem[]> {
     this.#page ??= await this.#nextPage(cursor);
     const page = this.#page;
@@ -157,7 +173,8 @@ export class WatchFeed {
 
   #nextPage(cursor: Uint8Array): Promise<ScanPage> {
     const { context, range, signal, keysOnly } = this.#options;
-    // The cursor of a page begins with the keyspace; that of a position is the key alone.
+    // A position's cursor is a plain key, while a page cursor starts with the keyspace. The position's cursor
+    // is therefore passed as the start of the range.
     const rest: Range = { ...range, from: cursor.length === 0 ? range.from : cursor };
     const query = scanQuery(context, rest, keysOnly ? 'SCAN_KEYS' : 'SCAN_ROWS', {
       timeoutMs: REPLY_TIMEOUT_MS,
@@ -168,7 +185,7 @@ export class WatchFeed {
     );
   }
 
-  /** What has changed next, up to an index at most, of the keys before the cursor. */
+  /** Fetches the next changes of the keys before the cursor, up to log index `until`. */
   async #catchUp(cursor: Uint8Array, until: number): Promise<FeedItem[]> {
     const { index, skip } = this.#position;
     const reply = await this.#withRetries(() => this.#request({ waitMs: 0, to: cursor }));
@@ -191,7 +208,7 @@ export class WatchFeed {
     return context.runner.submit(spec);
   }
 
-  /** Repeats what fails for want of a leader, or the like, for as long as it takes. */
+  /** Retries a request indefinitely after transient errors, such as a missing leader. */
   async #withRetries<R>(request: () => Promise<R>): Promise<R> {
     for (;;) {
       try {
@@ -207,11 +224,12 @@ export class WatchFeed {
 
   #isTransient(error: unknown): boolean {
     if (!(error instanceof RingkeepError) || isPermanentDataLoss(error)) return false;
-    // Somebody speaks an earlier protocol for a while, as in an upgrade that has gone back.
+    // If earlier requests succeeded, a version mismatch is probably temporary, as during the rollback of an
+    // upgrade.
     return retryClass(error.code) !== 'never' || (error.code === 'VERSION_MISMATCH' && this.#hasReply);
   }
 
-  /** The node has too many who wait: each asks less and less often. */
+  /** Pauses with exponential backoff, because the node has too many waiting watch requests. */
   async #backOff(): Promise<void> {
     const ms = this.#pauseMs;
     this.#pauseMs = Math.min(2 * ms, PAUSE_MS_MAX);
@@ -236,7 +254,7 @@ function changeOf({ keyspace, key, value, codec, version, expiresAt }: ScanRow):
   return { keyspace, key, version, deleted: false, value, codec, expiresAt, touched: false };
 }
 
-/** Reads the answer to a question of a watch. */
+/** Parses the reply to a watch request, copying keys and values out of the message. */
 export function asChanges(reply: Reply, operation: AnsweredOperation): Changes {
   const { changes, ...rest } = reply.changes ?? throwUnexpectedReply(reply, operation);
   const copies = changes.map((change) => ({

@@ -1,7 +1,9 @@
 /**
- * How far a watch has come: for each partition an index of its log, and where it is in the middle of an entry or of the state that it began with.
- * Pure, but for the codec of the token that says the same to another process.
- * INVARIANT: while there is a `cursor`, keys before it have been told as of `index`, and those from it on not at all.
+ * Represents the progress of a watch and encodes it as a token, from which any process can resume. For each
+ * partition, the position is a log index plus the progress within a log entry or within the initial snapshot.
+ * The code is pure, apart from the token codec.
+ * INVARIANT: while `cursor` is set, the keys before it have been delivered as of `index`, and the keys from
+ * the cursor onward have not been delivered at all.
  */
 import { isUint8Array } from 'node:util/types';
 import { pack } from 'msgpackr';
@@ -12,25 +14,28 @@ import { PARTITIONS_MAX } from '../../common/limits.ts';
 import { decodeToken, invalid } from '../calls/index.ts';
 import type { Range } from './range.ts';
 
-/** Of one partition. */
+/** A watch's position in one partition. */
 export interface Position {
-  /** Everything up to this entry has been told. */
+  /** All changes up to and including this log index have been delivered. */
   index: number;
-  /** Changes of the next entry that have been told, too. */
+  /** The number of changes of the next log entry that have already been delivered. */
   skip: number;
-  /** The state that it began with is told from this key on; null: that is over. */
+  /** The key from which the initial snapshot continues. Null if no snapshot is in progress. */
   cursor: Uint8Array | null;
 }
 
 const TOKEN_VERSION = 1;
 type TokenRow = [partition: number, index: number, skip: number, cursor: Uint8Array | null];
 
-/** Tells one watch from others: a token goes on with the same keys of the same cluster only. */
+/**
+ * Returns a hash that identifies a watch, so that a token can only resume a watch of the same keys in the
+ * same cluster.
+ */
 export function fingerprintOf(clusterId: string, keyspace: string, { from, to }: Range): string {
   return xxh64(pack([clusterId, keyspace, asBuffer(from), asBuffer(to)])).toString(36);
 }
 
-/** Returns positions as text of letters, digits, `-` and `_`; some 10 characters for each partition. */
+/** Encodes positions as a token of letters, digits, `-` and `_`, with about 10 characters per partition. */
 export function tokenOf(fingerprint: string, positions: ReadonlyMap<number, Position>): string {
   const rows = [...positions].map(([partition, { index, skip, cursor }]): TokenRow => {
     return [partition, index, skip, cursor === null ? null : asBuffer(cursor)];
@@ -51,8 +56,8 @@ function isRow(row: unknown): row is TokenRow {
 }
 
 /**
- * Returns the positions that a token speaks of.
- * @throws RingkeepError INVALID_ARGUMENT if it is none, or of another watch
+ * Decodes the positions in a watch token.
+ * @throws RingkeepError INVALID_ARGUMENT if the token is malformed or belongs to a different watch
  */
 export function positionsOf(token: string, fingerprint: string): Map<number, Position> {
   const [version, watched, rows] = decodeToken(token);

@@ -1,7 +1,9 @@
 /**
- * Watches: every committed change of the keys in a range, once, and of each key in order, for as long as the caller goes on asking. Each partition is
- * followed by itself (watch-feed.ts), so changes of keys in different partitions come in no particular order.
- * INVARIANT: of each partition at most one answer is held; a partition whose changes nobody takes is not asked any further.
+ * Implements watches. A watch delivers every committed change of the keys in a range exactly once, in order
+ * for each key, for as long as the caller keeps iterating. Each partition is followed separately
+ * (watch-feed.ts), so changes in different partitions arrive in no particular order.
+ * INVARIANT: at most one reply per partition is buffered. A partition is not polled again until its changes
+ * have been consumed.
  */
 import { setMaxListeners } from 'node:events';
 import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
@@ -13,44 +15,54 @@ import { fingerprintOf, type Position, positionsOf, tokenOf } from './watch-posi
 
 /** Options of a watch. */
 export interface WatchOptions extends RangeOptions {
-  /** Goes on where the watch was whose `token` this is; default: from now on. */
+  /** The `token` of an earlier watch to resume from. By default, the watch starts at the current time. */
   readonly from?: string;
-  /** Tells what is there before what changes, with `initial: true`, and misses nothing between the two. Not with `from`. */
+  /**
+   * Delivers the existing entries first, marked `initial: true`, and then their changes, with no gap between
+   * the two. Cannot be combined with `from`.
+   */
   readonly snapshot?: boolean;
-  /** Tells keys and versions only. */
+  /** Delivers only keys and versions, without values. */
   readonly keysOnly?: boolean;
-  /** Ends the watch. */
+  /** Aborting this signal ends the watch. */
   readonly signal?: AbortSignal;
 }
 
-/** What a key holds since a write. */
+/** A change of one key, as delivered by a watch. */
 export interface Change<T = unknown> {
   /**
-   * `delete`: the key is gone, deleted or expired; told also if it was absent. `touch`: `expire` or `persist` has given what it holds another
-   * time to go, and this version; its value is as it was.
+   * The kind of change. `put`: a value was written. `delete`: the key was deleted or expired; this is
+   * delivered even if the key was already absent. `touch`: `expire` or `persist` changed the key's expiry and
+   * version, but not its value.
    */
   readonly type: 'put' | 'delete' | 'touch';
-  /** The key as text. One that is not UTF-8 has replacement characters here: use `keyBytes`. */
+  /** The key as a string. Invalid UTF-8 appears as replacement characters; use `keyBytes` for binary keys. */
   readonly key: string;
-  /** The key itself. */
+  /** The exact bytes of the key. */
   readonly keyBytes: Uint8Array;
   /**
-   * The new value; undefined of what is no put, and with `keysOnly`. One that the SDK cannot decode, since it knows no such codec, comes as its
-   * bytes.
+   * The new value. Undefined if `type` is not `put`, or with `keysOnly`. A value that the SDK cannot decode,
+   * for example because of an unknown codec, is delivered as raw bytes.
    */
   readonly value: T | undefined;
-  /** Version of the write, which rises from change to change of a partition; all changes of one batch have the same. */
+  /**
+   * The version of the write. Versions increase within a partition, and all changes of one batch share the
+   * same version.
+   */
   readonly version: number;
-  /** The partition whose log has it. */
+  /** The partition whose log contains the change. */
   readonly partition: number;
-  /** When the value goes, in ms since 1970 by the clock of its partition's leader; null: it stays. */
+  /**
+   * The expiry time, in ms since 1970 on the clock of the partition's leader. Null if the value never
+   * expires.
+   */
   readonly expiresAt: number | null;
-  /** It is part of the state that the watch began with, and no news. */
+  /** True if this entry is part of the initial snapshot rather than a new change. */
   readonly initial: boolean;
 }
 
 const WATCH_NAMES: ReadonlySet<string> = new Set([...RANGE_NAMES, 'from', 'snapshot', 'keysOnly', 'signal']);
-/** How long a question may wait for news, ms. */
+/** The maximum time that a watch request waits for changes (long poll), in ms. */
 const WAIT_MS = 15_000;
 
 type Decode = (codec: number, value: Uint8Array) => unknown;
@@ -61,9 +73,13 @@ interface FeedBatch {
 }
 
 /**
- * The changes of a range of keys, to be used once by `for await`. Made by `keyspace.watch(prefix, options)`. It outlives failovers, moves of partitions and outages; its
- * loop ends when it is closed, its `signal` is aborted or the client is closed. Throws TOO_OLD when the log does not reach back to `from` any more: then
- * begin anew with `snapshot: true`. One that cannot begin within the client's `requestTimeoutMs` throws the cause, as a get does.
+ * A stream of the changes to a range of keys, which can be iterated once with `for await`. Create it with
+ * `keyspace.watch(prefix, options)`. A watch survives failovers, partition moves and outages. Iteration ends
+ * when the watch is closed, its `signal` is aborted or the client is closed.
+ *
+ * Throws TOO_OLD if the log no longer reaches back to `from`; in that case, start a new watch with
+ * `snapshot: true`. A watch that cannot start within the client's `requestTimeoutMs` throws the underlying
+ * error, as a get does.
  */
 export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
   readonly #context: KeyspaceContext;
@@ -76,7 +92,7 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
   #fingerprint = '';
   readonly #started: Promise<WatchFeed[]>;
   #iterating = false;
-  /** It could not begin, and not because somebody had ended it. */
+  /** True if the watch failed to start for a reason other than being closed or aborted while starting. */
   #hasFailed = false;
   readonly #decode: Decode;
 
@@ -91,7 +107,7 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
     this.#options = options;
     this.#decode = decode;
     this.#range = rangeOf(prefix, options);
-    // Every partition's question listens.
+    // The request of every partition may add a listener to this signal, so disable the leak warning.
     setMaxListeners(0, this.#abortController.signal);
     const signal = checkSignal(options.signal);
     this.#signals = signal === null ? [context.closeSignal] : [context.closeSignal, signal];
@@ -101,7 +117,7 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
     }
     const isClientClosed = context.closeSignal.aborted;
     this.#started = this.#start();
-    // Told by the loop, or by `ready`.
+    // A start error reaches the caller through the iterator or through `ready`.
     this.#started.catch(() => {
       this.#hasFailed = isClientClosed || !this.#abortController.signal.aborted;
       this.close();
@@ -135,40 +151,42 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
       }),
     );
     if ((snapshot || resumed !== null) && watched.length > 0) {
-      // One answer is enough: a partition that is away is waited for, and holds up no other.
+      // One successful probe is enough to start. An unavailable partition is retried later and must not block
+      // the others.
       const probes = [...this.#positions].map(([partition, position]) =>
         WatchFeed.probe(partition, options, position),
       );
       await Promise.any(probes).catch(({ errors }: AggregateError) => Promise.reject(errors[0]));
     }
-    // Only now a token speaks of all of them.
+    // Setting the fingerprint enables `token`, so it must wait until every partition has a position.
     this.#fingerprint = fingerprint;
     return feeds;
   }
 
   /**
-   * Resolves once it is settled where the watch begins: whatever is acknowledged later is told. Not needed before the loop. Rejects with what the
-   * loop would throw.
+   * Resolves once the watch's starting position is fixed, so that every write acknowledged afterwards will be
+   * delivered. Calling it before iterating is optional. Rejects with the error that iteration would throw.
    */
   async ready(): Promise<void> {
     await this.#started;
   }
 
   /**
-   * How far the loop has come, the change included that it was given last: `watch(prefix, { from: token })` goes on behind that, in any process. Text of
-   * some 10 characters for each partition. Empty before `ready`.
+   * The watch's current position, including the most recently delivered change.
+   * `watch(prefix, { from: token })` resumes after this position, in any process. The token has about 10
+   * characters per partition. It is empty until `ready` resolves.
    */
   get token(): string {
     return this.#fingerprint === '' ? '' : tokenOf(this.#fingerprint, this.#positions);
   }
 
-  /** Ends the watch, and its loop. */
+  /** Closes the watch and ends its iteration. */
   close(): void {
     this.#abort();
     for (const signal of this.#signals) signal.removeEventListener('abort', this.#abort);
   }
 
-  /** Yields the changes, to one loop. */
+  /** Yields the changes. A watch can be iterated only once. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Change<T>, void, undefined> {
     if (this.#iterating) throw invalid('a watch can be iterated only once; create another watch');
     this.#iterating = true;
@@ -194,19 +212,20 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
       for (const { change, initial, position } of items) {
         const event = toChange<T>(change, feed.partition, initial, keysOnly ? null : this.#decode);
         this.#positions.set(feed.partition, position);
-        // The state was recorded as what a scan has read.
+        // Snapshot entries were already recorded in the history as scan reads.
         if (!initial) recorder?.recordChange(watchName, this.#context.name, change);
         yield event;
         if (signal.aborted) return;
       }
-      // Also without news: a token must not grow old while nothing happens.
+      // Advance the position even without changes, so that the token of an idle watch does not fall behind
+      // the retained log.
       this.#positions.set(feed.partition, feed.position);
       completions.add(load(feed));
     }
   }
 }
 
-/** Hands out what promises come to, in the order in which they do. */
+/** Returns the results of promises in the order in which they settle. */
 class CompletionQueue<T> {
   readonly #settled: Promise<T>[] = [];
   #waiting: (() => void) | null = null;

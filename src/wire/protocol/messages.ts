@@ -8,80 +8,80 @@ import type { Outcome } from '../../common/errors.ts';
 import type { Topology, AckDefaults, MoveSettings, RouterRecord, StoredAccess, Membership, Replica } from '../../common/topology.ts';
 
 export type ReplicaState = 'follower' | 'leader' | 'learner' | 'damaged' | 'removed';
-/** The first message of every stream, from the side that opened it. */
+/** The first message of every stream, sent by the side that opened the stream. */
 export interface Hello {
   protocolMin: number;
   protocolMax: number;
-  clusterId: string; // empty: not known yet, any cluster is accepted
-  role: 'client' | 'router' | 'node'; // client, router, node
-  nodeId: string; // of the caller, when it is a node
+  clusterId: string; // Empty if the caller does not know its cluster yet and accepts any.
+  role: 'client' | 'router' | 'node'; // The caller's role: client, router or node.
+  nodeId: string; // The caller's node id. Set only by nodes.
   incarnation: string;
   boot: number;
-  clientId: Uint8Array; // 16 random bytes; the deduplication session
-  auth: Uint8Array; // `Bearer TOKEN` or `Basic …` as in HTTP; empty: the metadata `authorization` counts, or else the certificate
-  expectedNode: string; // node id that the caller means to reach; empty: any
-  storeId: string; // node to router: the topology store that it follows at present; empty: none
-  router?: RouterRecord | null; // of a router that follows another one, or calls on a node that has not attached
+  clientId: Uint8Array; // 16 random bytes that identify the client's deduplication session.
+  auth: Uint8Array; // Credentials as in HTTP: `Bearer TOKEN` or `Basic …`. If empty, the server uses the `authorization` metadata, or else the client certificate.
+  expectedNode: string; // Id of the node that the caller intends to reach. Empty accepts any.
+  storeId: string; // Sent by a node to a router: id of the topology store that the node currently follows. Empty if it follows none.
+  router?: RouterRecord | null; // The calling router's own record. Set when it follows another router, or announces itself to a node that has not attached.
 }
 export interface Welcome {
   protocol: number;
   clusterId: string;
-  role: 'router' | 'node'; // node or router
+  role: 'router' | 'node'; // The server's role: node or router.
   nodeId: string;
   boot: number;
   partitions: number;
-  maxInFlight: number; // credit: requests that may wait for their end mark
+  maxInFlight: number; // Flow control: the maximum number of requests that may be waiting for their final reply (Reply.end).
   keyBytesMax: number;
   valueBytesMax: number;
-  storeId: string; // of a router's topology store
-  term?: number; // of a controller with a lease in etcd: a later one has a higher term, unless etcd was restored
-  standby?: boolean; // a router that is not the controller: it gives no orders on this stream
+  storeId: string; // Id of the router's topology store. Set only by routers.
+  term?: number; // Term of a controller that holds a lease in etcd. A later controller has a higher term, unless etcd was restored from a backup.
+  standby?: boolean; // True if this router is not the controller. It then sends no commands on this stream.
 }
-/** An operating error (src/common/errors.ts). */
+/** An operational error, the wire form of RingkeepError (src/common/errors.ts). */
 export interface Failure {
   code: string;
-  outcome: Outcome; // applied, not_applied, unknown
+  outcome: Outcome; // Whether the request took effect: applied, not_applied or unknown.
   message: string;
   retryAfterMs: number;
-  leader: string; // node id
+  leader: string; // Id of the node that leads the partition, if known.
   partition: number;
   epoch: number;
   logTime: number;
-  version: number; // ACK_NOT_REACHED: of the write, and how many of the voters had it on their disks
+  version: number; // For ACK_NOT_REACHED: the version of the write. `reached` of the `voters` had the write on disk.
   reached: number;
   voters: number;
 }
 export interface ClientMessage {
-  hello: Hello | null; // in the first message only
+  hello: Hello | null; // Set only in the first message of the stream.
   requests: Request[];
-  cancels: number[]; // request ids whose replies are no longer wanted
-  credits: Credit[]; // more replies for requests with many
+  cancels: number[]; // Ids of requests whose replies the client no longer wants.
+  credits: Credit[]; // Flow control: allows more replies to requests that have several.
 }
 export interface Credit {
   id: number;
   replies: number;
 }
 export interface ServerMessage {
-  welcome: Welcome | null; // answers hello
+  welcome: Welcome | null; // The response to the client's Hello.
   replies: Reply[];
-  goaway: boolean; // no new requests please; open ones will be answered
-  failure: Failure | null; // the stream ends after this
-  routers?: readonly RouterRecord[]; // from a router: all of them, after the welcome and when they change; none: as before
+  goaway: boolean; // Asks the client to send no new requests on this stream. Open requests are still answered.
+  failure: Failure | null; // A fatal error. The stream ends after this message.
+  routers?: readonly RouterRecord[]; // The complete list of routers, which a router sends after its Welcome and whenever the list changes. Empty means unchanged.
 }
 export type AckName = 'ACK_QUORUM' | 'ACK_LEADER' | 'ACK_ALL' | 'ACK_DEFAULT';
 export interface Request {
-  id: number; // unique within the stream
+  id: number; // Request id, unique within the stream.
   timeLeftMs: number;
   keyspace: string;
   key: Uint8Array;
-  clientId: Uint8Array; // set by routers; empty: the stream's
-  sequence: number; // per client and partition, from 1
-  lowWater: number; // all smaller sequences of this client and partition have ended
-  sessionTime: number; // log time told by a leader before the first attempt
-  attempt: number; // from 1
+  clientId: Uint8Array; // Id of the original client, set by a router that forwards the write. If empty, the client id of the stream's Hello applies.
+  sequence: number; // Sequence number for deduplication, per client and partition, from 1.
+  lowWater: number; // All writes of this client to this partition with a smaller sequence number have finished.
+  sessionTime: number; // A log time that the client received from a leader before the first attempt of this write.
+  attempt: number; // Number of this attempt, starting at 1.
   ack: AckName;
-  traceParent: string; // of the caller, as in W3C Trace Context; servers hand it on, and do nothing else with it
-  condition?: Condition | null; // put, delete and touch; absent: none
+  traceParent: string; // The caller's W3C Trace Context `traceparent`. Servers only forward it.
+  condition?: Condition | null; // Condition of a put, delete or touch. Absent if unconditional.
   operation: 'get' | 'put' | 'delete' | 'increment' | 'scan' | 'touch' | 'batch' | 'salt' | 'watch' | 'gets'; // names the field that is set
   get?: GetOperation | null;
   put?: PutOperation | null;
@@ -93,13 +93,13 @@ export interface Request {
   salt?: SaltOperation | null;
   watch?: WatchOperation | null;
   gets?: GetsOperation | null;
-  sharedReads?: number; // of routers: so many more gets of clients are answered by this one
-  idempotencyKey?: Uint8Array; // writes: the application's own, up to 64 bytes; kept with the result for a day
-  saltIn?: number; // 1 more than the partition whose copy of the key is read, or whose sub-counter is incremented; 0: the key itself. Since protocol 3
-  saltSet?: number; // increments with salt_in: the set that the sub-counter is of, as Salts.set told it
-  beside?: number; // of clients to routers: the open get of this stream that is asked a second time, at another node; 0: none
+  sharedReads?: number; // Set by routers: the number of additional client gets that this one get answers.
+  idempotencyKey?: Uint8Array; // For writes: an application-chosen key of up to 64 bytes, which is stored with the result for a day.
+  saltIn?: number; // For a salted key: 1 plus the number of the partition whose key copy is read or whose sub-counter is incremented. 0 addresses the key itself. Since protocol 3.
+  saltSet?: number; // For increments with salt_in: id of the sub-counter's set, as received in Salts.set.
+  beside?: number; // For a hedged read that a client sends to a router: id of the open get on this stream that is repeated at another node. 0 for other requests.
 }
-/** What must hold of the key for a put or delete to take effect. A condition that does not hold is no error: the receipt says `condition_failed`, and nothing has been written. */
+/** The condition that a key must meet for a put or delete to take effect. An unmet condition is not an error: nothing is written, and the receipt has `condition_failed` set. */
 export type ConditionKind = 'CONDITION_NONE' | 'CONDITION_ABSENT' | 'CONDITION_EXISTS' | 'CONDITION_VERSION';
 export interface Condition {
   kind: ConditionKind;
@@ -108,11 +108,11 @@ export interface Condition {
 export type ReadLevelName = 'READ_LINEARIZABLE' | 'READ_QUORUM' | 'READ_SESSION' | 'READ_STALE';
 export interface GetOperation {
   level: ReadLevelName;
-  sessionIndex: number; // of READ_SESSION: what the session has seen of this partition; 0: nothing
-  early: SessionMark[]; // of READ_SESSION: what was acknowledged to it before it was committed
-  maxStalenessMs: number; // of READ_STALE; 0: any
+  sessionIndex: number; // For READ_SESSION: the highest log index that the session has seen in this partition. 0 if it has seen nothing.
+  early: SessionMark[]; // For READ_SESSION: the session's writes that were acknowledged before they were committed.
+  maxStalenessMs: number; // For READ_STALE: the maximum acceptable staleness. 0 means no limit.
 }
-/** A run of up to 128 linearizable gets in the partition of `Request.key`. It is no snapshot. Since protocol 5. */
+/** Up to 128 coalesced linearizable gets in the partition of `Request.key`. The results do not form a consistent snapshot. Since protocol 5. */
 export interface GetsOperation {
   keys: Uint8Array[];
 }
@@ -120,85 +120,85 @@ export interface SessionMark {
   index: number;
   epoch: number;
 }
-/** Tags of codecs: 0 none, 1 bytes, 2 UTF-8 text, 3 JSON, 4 MessagePack, 5 decimal digits of a counter. Counters are read with tag 5, and a put with it sets one. */
+/** Writes a value. `codec` identifies its encoding: 0 none, 1 bytes, 2 UTF-8 text, 3 JSON, 4 MessagePack, 5 the decimal digits of a counter. Reading a counter returns codec 5, and a put with codec 5 sets a counter. */
 export interface PutOperation {
   value: Uint8Array;
   codec: number;
-  ttlMs: number; // the value goes after that time, by the leader's clock; 0: never
+  ttlMs: number; // Time to live, measured by the leader's clock. 0 means no expiry.
 }
 export type DeleteOperation = Record<string, never>;
 export interface IncrementOperation {
   delta: number | bigint;
-  ttlMs: number; // of a counter that this makes; one that is there keeps its own
-  unread?: boolean; // the receipt need not tell the counter, and does not: a salted counter takes no others
+  ttlMs: number; // Time to live if this increment creates the counter. An existing counter keeps its expiry.
+  unread?: boolean; // If true, the receipt omits the counter's new value. A salted counter accepts only such increments.
 }
-/** Gives what the key holds another time to live, and a new version. An absent key is a condition that does not hold. */
+/** Gives a key's value a new time to live and a new version. If the key is absent, the receipt has `condition_failed` set. */
 export interface TouchOperation {
-  ttlMs: number; // 0: it stays
+  ttlMs: number; // The new time to live. 0 means no expiry.
 }
-/** Several writes and checks, all or nothing, under one version. All keys have one hash tag, `Request.key` is one of them; no key comes twice. If a condition fails, the receipt says `condition_failed`, and its items say which one. */
+/** Several writes and checks that are applied atomically under one version. All keys must have the same hash tag, `Request.key` must be one of them, and no key may appear twice. If a condition fails, the receipt has `condition_failed` set, and its items show which condition failed. */
 export interface BatchOperation {
   items: BatchItem[];
-  run?: boolean; // up to 128 puts and deletes without conditions, whose keys need only share their partition. Since protocol 5
+  run?: boolean; // Marks a coalesced request: up to 128 unconditional puts and deletes whose keys only need to be in the same partition. Since protocol 5.
 }
-/** One command of a batch. */
+/** One operation of a batch. */
 export interface BatchItem {
   key: Uint8Array;
-  condition?: Condition | null; // of put, delete and check
+  condition?: Condition | null; // Condition of a put, delete or check.
   operation: 'put' | 'delete' | 'increment' | 'check'; // names the field that is set
   put?: PutOperation | null;
   delete?: DeleteOperation | null;
   increment?: IncrementOperation | null;
   check?: CheckOperation | null;
 }
-/** Writes nothing: the batch depends on its condition. */
+/** A batch item that writes nothing. The batch is applied only if the item's condition holds. */
 export type CheckOperation = Record<string, never>;
-/** Spreads the reads of a hot key over copies in other partitions, on other nodes (docs/HOT-KEYS.md), or the increments of a counter over sub-counters there, or ends either. Nothing is deduplicated: what is there already is told. Since protocol 3. */
+/** Starts or ends the salting of a hot key (docs/HOT-KEYS.md). Salting spreads a key's reads over copies, or a counter's increments over sub-counters, in other partitions on other nodes. The operation is not deduplicated: repeating it returns the existing salts. Since protocol 3. */
 export interface SaltOperation {
-  copies: number; // copies or sub-counters: as many as there are other nodes, at most; 0: none any more
-  counter?: boolean; // sub-counters
-  delta?: number | bigint; // of sub-counters: what each increment adds; 0: anything, and then no sum is linearizable
+  copies: number; // Number of copies or sub-counters, at most the number of other nodes. 0 ends the salting.
+  counter?: boolean; // True to create sub-counters, false to create key copies.
+  delta?: number | bigint; // For sub-counters: the amount that every increment must add. 0 allows any amount, but reads of the sum are then not linearizable.
 }
-/** Where else a hot key can be asked for, or a counter be incremented. */
+/** The other partitions in which a salted key can be read, or a salted counter incremented. */
 export interface Salts {
-  partitions: number[]; // their leaders have a copy, as far as the teller knows; or the sub-counters are in them
-  set?: number; // of sub-counters: their id, for Request.salt_set; 0: these are copies
-  delta?: number | bigint; // of sub-counters: what each increment adds; 0: anything
-  index?: number; // of sub-counters: their set is in effect once this entry of their home is decided
+  partitions: number[]; // Partitions that hold the sub-counters, or whose leaders hold a key copy as far as the sender knows.
+  set?: number; // Id of the set of sub-counters, to be sent in Request.salt_set. 0 if the partitions hold key copies.
+  delta?: number | bigint; // For sub-counters: the amount that every increment must add. 0 allows any amount.
+  index?: number; // For sub-counters: the set takes effect once the log entry with this index in the home partition is decided.
 }
-/** Rows of one partition in key order, at a linearizable read point per page, or in a read view. Fields from 5 on since protocol 4. */
+/** Reads a page of one partition's rows in key order. Each page is read at its own linearizable read point, or in a read view. Fields 5 and higher exist since protocol 4. */
 export interface ScanOperation {
   partition: number;
-  cursor: Uint8Array; // empty: from the start, or with `reverse` from the end
+  cursor: Uint8Array; // Where to continue, from Rows.cursor. If empty, the scan begins at the start of the range, or at its end with `reverse`.
   bytesMax: number;
-  allKeyspaces: boolean; // else only Request.keyspace
-  from?: Uint8Array; // first key of the range; empty: that of the keyspace. Not with all_keyspaces
-  to?: Uint8Array; // first key behind the range; empty: it has no end
-  reverse?: boolean; // from the last key to the first
-  rowsMax?: number; // of the page; 0: as many as fit
+  allKeyspaces: boolean; // If false, only Request.keyspace is scanned.
+  from?: Uint8Array; // Inclusive start of the key range. Empty means the start of the keyspace. Not allowed with all_keyspaces.
+  to?: Uint8Array; // Exclusive end of the key range. Empty means no upper bound.
+  reverse?: boolean; // Scans in descending key order.
+  rowsMax?: number; // Maximum number of rows in the page. 0 means as many as fit.
   content?: ScanContent;
-  view?: string; // read in this view, which VIEW_OPEN has told; empty: as of now
+  view?: string; // Id of the read view to read in, as returned for VIEW_OPEN. Empty reads the current state.
   viewUse?: ViewUse;
-  packed?: boolean; // the rows may come as Rows.packed. Not with all_keyspaces. Servers that do not know it tell Rows.rows
+  packed?: boolean; // Allows the server to return Rows.packed. Does not apply with all_keyspaces. Older servers ignore it and return Rows.rows.
 }
 export type ScanContent = 'SCAN_ROWS' | 'SCAN_KEYS' | 'SCAN_COUNT';
-/** A read view is a partition as it was at one moment. The node that has opened it keeps it, while it is used at least once a minute, until it stops or drops its replica; also when another node leads meanwhile. */
+/** Whether a scan opens or closes a read view, which is a snapshot of a partition at one moment. The node that opened a view keeps it as long as it is used at least once a minute, even if leadership moves. The view is lost when that node stops or drops its replica. */
 export type ViewUse = 'VIEW_NONE' | 'VIEW_OPEN' | 'VIEW_CLOSE';
-/** What has been written in one partition behind an index of its log, in the log's order. Answered once there is something, or `wait_ms` are over. What is told is committed, and is everything up to Changes.index. TOO_OLD: the log has no entry behind `after` any more. Since protocol 4. */
+/** Long-polls for the changes in one partition after log index `after`, in log order. The server replies as soon as there is a change, or after `wait_ms`. The reply contains only committed changes, and is complete up to Changes.index. Fails with TOO_OLD if the log no longer has the entry that follows `after`. Since protocol 4. */
 export interface WatchOperation {
   partition: number;
   after: number;
-  now: boolean; // tell only where the log is; `after` is not looked at
-  from: Uint8Array; // range of keys in Request.keyspace, as of scans
+  now: boolean; // Returns only the current log position. `after` is ignored.
+  from: Uint8Array; // `from` and `to` bound the key range in Request.keyspace, as in ScanOperation.
   to: Uint8Array;
   allKeyspaces: boolean;
-  keysOnly: boolean; // no values
-  bytesMax: number; // of the answer, about; one entry of the log is never divided
+  keysOnly: boolean; // Omits the values from the changes.
+  bytesMax: number; // Approximate size limit of the reply. The changes of one log entry are never split across replies.
   waitMs: number;
 }
 export interface Reply {
   id: number;
-  end: boolean; // no more replies for this id
+  end: boolean; // True on the last reply to this request.
   result: 'value' | 'receipt' | 'failure' | 'rows' | 'changes' | 'values'; // names the field that is set
   value?: Value | null;
   receipt?: Receipt | null;
@@ -207,7 +207,7 @@ export interface Reply {
   changes?: Changes | null;
   values?: Values | null;
 }
-/** The answers to the first keys of a GetsOperation. Those left over are to be asked for one by one. */
+/** The results for the first keys of a GetsOperation. The client must request any remaining keys one by one. */
 export interface Values {
   values: Value[];
 }
@@ -215,39 +215,39 @@ export interface Value {
   found: boolean;
   value: Uint8Array;
   codec: number;
-  version: number; // 0: of a salted counter, which is of no single write
+  version: number; // Version of the value. 0 for a salted counter, whose value does not come from a single write.
   epoch: number;
   partition: number;
-  expiresAt: number; // ms since 1970 by the leader's clock; 0: never
-  seenIndex: number; // the key's state is as of exactly this committed entry; from earlier builds, only an upper bound
-  stalenessMs: number; // READ_STALE: whatever was acknowledged longer ago than that is seen
-  salts?: Salts | null; // of a key that is salted
+  expiresAt: number; // Expiry in ms since 1970 by the leader's clock. 0 means no expiry.
+  seenIndex: number; // Index of the committed log entry as of which the key was read. Earlier builds send only an upper bound.
+  stalenessMs: number; // For READ_STALE: the read reflects every write that was acknowledged more than this many ms ago.
+  salts?: Salts | null; // Set if the key is salted.
 }
 export interface Receipt {
   partition: number;
-  epoch: number; // 0: a duplicate from so far back that the leader's log does not know it any more
+  epoch: number; // Epoch of the write. 0 for a duplicate so old that its entry is no longer in the leader's log.
   version: number;
-  durability: 'leader' | 'quorum' | 'all'; // leader, quorum, all
+  durability: 'leader' | 'quorum' | 'all'; // The durability that the write reached: leader, quorum or all.
   logTime: number;
-  duplicate: boolean; // this attempt found the write already applied
-  counter: number | bigint; // increments: the value after; of `unread` ones 0
-  conditionFailed: boolean; // nothing was written; `version` is that of the value there, 0: none. Of a sub-counter: it is closed, for good
-  index: number; // of the entry that this is the result of: `version`, unless a condition failed; 0: not known
-  items: ReceiptItem[]; // of a batch that depends on what is there, in its order
-  repeated: boolean; // the result of an earlier request with the same idempotency key
-  salts?: Salts | null; // of SaltOperation: what is in effect now; of `unread` increments: where the next ones may go
+  duplicate: boolean; // True if an earlier attempt had already applied the write.
+  counter: number | bigint; // For increments: the counter's new value. 0 for `unread` increments.
+  conditionFailed: boolean; // True if the condition failed and nothing was written. `version` is then that of the current value, or 0 if there is none. For an increment of a sub-counter, it means that the sub-counter is permanently closed.
+  index: number; // Index of the log entry that produced this result, or 0 if unknown. Equals `version` unless a condition failed.
+  items: ReceiptItem[]; // Results per item, in batch order. Set only for a batch whose result depends on the stored values.
+  repeated: boolean; // True if this is the stored result of an earlier request with the same idempotency key.
+  salts?: Salts | null; // For a SaltOperation: the salts now in effect. For an `unread` increment: where the next increments may be sent.
 }
 export interface ReceiptItem {
   conditionFailed: boolean;
-  version: number; // of what the key holds, or of what made the condition fail; 0: nothing, or another one has failed
-  counter: number | bigint; // increments: the value after
+  version: number; // Version of the key's value, or of the value that failed the condition. 0 if the key has no value or another item's condition failed.
+  counter: number | bigint; // For increments: the counter's new value.
 }
 export interface Rows {
   rows: Row[];
-  cursor: Uint8Array; // continue here; empty: the end
-  index?: number; // the entry that the page is as of; 0: told by a node that speaks an earlier protocol
-  count?: number; // of SCAN_COUNT: rows of this page
-  view?: string; // of VIEW_OPEN: to be named by what is read in it
+  cursor: Uint8Array; // Cursor for requesting the next page. Empty after the last page.
+  index?: number; // Log index as of which the page was read. 0 from a node that speaks an earlier protocol.
+  count?: number; // For SCAN_COUNT: the number of rows in this page.
+  view?: string; // For VIEW_OPEN: id of the opened view, to be sent in ScanOperation.view.
   packed?: Uint8Array;
 }
 export interface Row {
@@ -256,23 +256,23 @@ export interface Row {
   value: Uint8Array;
   codec: number;
   version: number;
-  expiresAt?: number; // ms since 1970 by the leader's clock; 0: never, or told by an earlier protocol
+  expiresAt?: number; // Expiry in ms since 1970 by the leader's clock. 0 if the row does not expire or the sender speaks an earlier protocol.
 }
 export interface Changes {
   changes: Change[];
-  index: number; // all up to this entry has been told
-  more?: boolean; // the log has more that may have been acknowledged before the request
+  index: number; // All changes up to this log index have been delivered.
+  more?: boolean; // True if the log has further entries that may have been acknowledged before this request.
 }
-/** What a key holds since an entry of the log. */
+/** The new state of one key after a log entry changed it. */
 export interface Change {
   keyspace: string;
   key: Uint8Array;
-  version: number; // the entry's index; changes of one batch have the same
-  deleted: boolean; // or expired
+  version: number; // Index of the log entry. All changes of one batch have the same version.
+  deleted: boolean; // True if the key was deleted or has expired.
   value: Uint8Array;
   codec: number;
   expiresAt: number;
-  touched: boolean; // it has the value that it had, which is not told, and expires at another time
+  touched: boolean; // True if only the expiry changed. The unchanged value is not sent.
 }
 export interface UnaryRequest {
   hello: Hello | null;
@@ -283,50 +283,50 @@ export interface TopologyMessage {
   failure: Failure | null;
 }
 export interface NodeMessage {
-  hello: Hello | null; // first message, with `register`
+  hello: Hello | null; // Set only in the first message, together with `register`.
   register: Register | null;
   heartbeat: Heartbeat | null;
   sealReplies: SealReply[];
-  reports: ReplicaReport[]; // changed replicas only; all of them in the first message
-  topology: Topology | null; // first message: the last topology the node was pushed, for a wiped topology store
+  reports: ReplicaReport[]; // All replicas in the first message, afterwards only those that changed.
+  topology: Topology | null; // In the first message: the last topology that the node received, used to rebuild a wiped topology store.
 }
 export interface Register {
   address: string;
   clientAddress: string;
   zone: string;
   pid: number;
-  admittedBoot: number; // of the last run on this directory that it knows to have been admitted
-  runs: readonly string[]; // random ids of that run and all since, the present one last
-  durableLsn: number; // what its WAL holds durably; of a run that is not admitted: what the first such run has found; 2^53 - 1: its end is lost, and its replicas, which have no others, refuse all keys
-  joins: boolean; // it was started to join a cluster that exists: no new one is formed of it
+  admittedBoot: number; // Boot number of the last start on this data directory that the node knows the controller admitted.
+  runs: readonly string[]; // Random ids of the last admitted start and of every start since, ending with the current one.
+  durableLsn: number; // The LSN up to which the node's WAL is durable. Until a start is admitted, this is the LSN found by the first unadmitted start. 2^53 - 1 means that the end of the WAL is lost, and the node's replicas, which have no other copies, refuse all keys.
+  joins: boolean; // True if the node was started to join an existing cluster. It is then never used to form a new one.
 }
 export interface Heartbeat {
   sequence: number;
-  draining: boolean; // wants to stop: hand its leaderships over
+  draining: boolean; // True if the node is about to stop and wants its leaderships handed over.
   diskBytes: number;
-  diskFull: boolean; // takes no copies of replicas, and when still less is free no writes
+  diskFull: boolean; // True if the node is low on disk space. It accepts no replica transfers and, with even less space, no writes.
   durableLsn: number;
-  figures: readonly ReplicaFigures[]; // of all replicas, now and then; else none
-  security?: Security | null; // absent: plain text on loopback
+  figures: readonly ReplicaFigures[]; // Statistics of all the node's replicas. Included periodically and during a replica transfer, and empty in other heartbeats.
+  security?: Security | null; // Absent if the node uses plain text on loopback only.
 }
-/** How a process is protected. */
+/** The transport security status of a node or router. */
 export interface Security {
-  tls: 'on' | 'both' | 'off'; // on, both (plain text too), off
-  exposed: boolean; // it takes plain text beyond loopback
-  expiresAt: number; // of its certificate or that one's authority, ms since 1970; 0: it has none
-  plainConnections: number; // with `both`: those that are open
+  tls: 'on' | 'both' | 'off'; // TLS mode: on, both (plain text is accepted too) or off.
+  exposed: boolean; // True if the process accepts plain text on a non-loopback address.
+  expiresAt: number; // Expiry of the process's certificate or of its CA, whichever is earlier, in ms since 1970. 0 if it has no certificate.
+  plainConnections: number; // In TLS mode `both`: the number of open plain-text connections.
 }
 export interface ReplicaFigures {
   partition: number;
-  bytes: number; // about
-  copied: number; // of a copy that is being made: so far
-  load: number; // requests per second that it has taken as leader
+  bytes: number; // Approximate size of the replica.
+  copied: number; // Bytes copied so far, while the replica is being transferred.
+  load: number; // Requests per second that the replica has served as leader.
 }
-/** What a node says of one of its replicas. The promise with its sets lets a wiped topology store be rebuilt. */
+/** A node's report on one of its replicas. It includes the promised epoch and its voter sets, so that the controller can rebuild a wiped topology store. */
 export interface ReplicaReport {
   partition: number;
   replica: string;
-  state: ReplicaState; // follower, leader, learner, damaged, removed
+  state: ReplicaState; // One of follower, leader, learner, damaged, removed.
   promiseEpoch: number;
   reservationId: string;
   configuration: number;
@@ -336,12 +336,12 @@ export interface ReplicaReport {
   lastIndex: number;
   commitIndex: number;
   appliedIndex: number;
-  ledEpoch: number; // epoch it leads (appended its first entry); 0: none
-  established: boolean; // an entry of led_epoch is committed
-  paused: boolean; // stopped taking writes for a planned change
-  levelTarget: string; // replica id that holds everything of the paused leader
-  levelLearners: readonly string[]; // learners within reach of the log's end
-  durableEpoch: number; // of its last entry that is fsynced; 0: none, or not known
+  ledEpoch: number; // The epoch that this replica leads, once it has appended that epoch's first entry. 0 if it does not lead.
+  established: boolean; // True once an entry of led_epoch is committed.
+  paused: boolean; // True if the leader has stopped accepting writes for a planned change.
+  levelTarget: string; // Id of the replica that has caught up with the paused leader's whole log.
+  levelLearners: readonly string[]; // The learners that have nearly caught up with the leader's log.
+  durableEpoch: number; // Epoch of the replica's last fsynced entry. 0 if there is none or it is unknown.
 }
 export interface ControllerMessage {
   welcome: Welcome | null;
@@ -350,12 +350,12 @@ export interface ControllerMessage {
   seals: Seal[];
   prepares: Prepare[];
   addressCheck: AddressCheck | null;
-  routers?: readonly RouterRecord[]; // from a router that stands by: where the controller is, or may be
+  routers?: readonly RouterRecord[]; // Sent by a standby router: the routers that are, or may be, the controller.
 }
-/** Told when it changes: what the router found at the address that the node registered with. */
+/** The result of the router's attempt to reach a node at the address that the node registered. Sent to the node whenever the result changes. */
 export interface AddressCheck {
   address: string;
-  trouble: string; // empty: the node was reached there
+  trouble: string; // Why the check failed. Empty if the node was reached at the address.
 }
 export interface Seal {
   partition: number;
@@ -370,18 +370,18 @@ export interface SealReply {
   partition: number;
   replica: string;
   boot: number;
-  epoch: number; // of the seal that is answered
+  epoch: number; // Epoch of the Seal that this reply answers.
   reservationId: string;
   accepted: boolean;
-  promiseEpoch: number; // when refused: what it has sworn to
-  lastEpoch: number; // of its last entry, before the seal
+  promiseEpoch: number; // If the seal was refused: the epoch that the replica has promised.
+  lastEpoch: number; // Epoch of the replica's last log entry before the seal.
   lastIndex: number;
 }
-/** Planned change: the leader of `epoch` stops taking writes and brings `target` level with everything. */
+/** Prepares a planned change: the leader of `epoch` stops accepting writes and replicates its whole log to `target`. */
 export interface Prepare {
   partition: number;
   epoch: number;
-  target: string; // replica id
+  target: string; // Id of the replica that must catch up.
 }
 export interface PeerBatch {
   welcome: Welcome | null;
@@ -390,10 +390,10 @@ export interface PeerBatch {
 }
 export interface PeerMessage {
   partition: number;
-  from: string; // replica id
-  to: string; // replica id
+  from: string; // Id of the sending replica.
+  to: string; // Id of the receiving replica.
   epoch: number;
-  relayed?: boolean; // by a voter, between the leaders of two partitions that do not reach each other
+  relayed?: boolean; // True if a voter relayed the message between the leaders of two partitions that cannot reach each other.
   body: 'append' | 'appendReply' | 'confirm' | 'confirmReply' | 'snapshotOffer' | 'snapshotPull' | 'snapshotChunk' | 'scrub' | 'probe' | 'probeReply' | 'copyOrder' | 'copyReply' | 'counterOrder' | 'counterReply'; // names the field that is set
   append?: Append | null;
   appendReply?: AppendReply | null;
@@ -410,37 +410,37 @@ export interface PeerMessage {
   counterOrder?: CounterOrder | null;
   counterReply?: CounterReply | null;
 }
-/** From the leader of a hot key's partition, its home, to that of one that is to hold a copy of the key: `PeerMessage.partition` is the latter, `from` and `epoch` are of the former. Since protocol 3. */
+/** The commands that the leader of a hot key's home partition sends to the leader of a partition that is to hold a copy of the key. `PeerMessage.partition` is the copy's partition, while `from` and `epoch` refer to the home partition. Since protocol 3. */
 export type CopyOrderKind = 'COPY_DROP' | 'COPY_INSTALL' | 'COPY_LOOK';
 export interface CopyOrder {
   kind: CopyOrderKind;
-  home: number; // partition
-  number: number; // of the home leader's orders, from 1
-  key: Uint8Array; // user key of the store
-  confirm: boolean; // COPY_DROP: a quorum has confirmed the answering leader since this arrived
-  token: string; // COPY_INSTALL
-  value: Value | null; // COPY_INSTALL
+  home: number; // The key's home partition.
+  number: number; // Sequence number among the home leader's commands, starting at 1.
+  key: Uint8Array; // The key, in the storage engine's user key encoding.
+  confirm: boolean; // For COPY_DROP: the receiver replies only after a quorum has confirmed its leadership since this command arrived.
+  token: string; // For COPY_INSTALL: the token from the last reply to COPY_DROP.
+  value: Value | null; // For COPY_INSTALL: the value of the copy.
 }
 export interface CopyReply {
-  number: number; // of the order that is answered
-  homeEpoch: number; // ... and its epoch
-  token: string; // COPY_DROP: of the next COPY_INSTALL
-  held: boolean; // a copy is there
-  reads: number; // COPY_LOOK: of the copy, since the last one
+  number: number; // Sequence number of the CopyOrder that this reply answers.
+  homeEpoch: number; // The home leader's epoch in the command that this reply answers.
+  token: string; // For COPY_DROP: the token that the next COPY_INSTALL must carry.
+  held: boolean; // True if the sender holds a copy of the key.
+  reads: number; // For COPY_LOOK: the number of reads of the copy since the last COPY_LOOK.
 }
-/** From the leader of a salted counter's partition, its home, to that of one with a sub-counter, as for copies. Each may come late or again. Since protocol 3. */
+/** The commands that the leader of a salted counter's home partition sends to the leader of a partition with a sub-counter. They are addressed like a CopyOrder. Any command may be delayed or duplicated. Since protocol 3. */
 export type CounterOrderKind = 'COUNTER_LOOK' | 'COUNTER_OPEN' | 'COUNTER_CLOSE' | 'COUNTER_FORGET' | 'COUNTER_ASK';
 export interface CounterOrder {
   kind: CounterOrderKind;
-  home: number; // partition
-  number: number; // of the home leader's orders, from 1
-  key: Uint8Array; // user key of the store
+  home: number; // The counter's home partition.
+  number: number; // Sequence number among the home leader's commands, starting at 1.
+  key: Uint8Array; // The key, in the storage engine's user key encoding.
   set: number;
-  delta: number | bigint; // of each increment; 0: any
+  delta: number | bigint; // The amount that every increment must add. 0 allows any amount.
 }
 export interface CounterReply {
-  number: number; // of the order that is answered
-  homeEpoch: number; // ... and its epoch
+  number: number; // Sequence number of the CounterOrder that this reply answers.
+  homeEpoch: number; // The sender's epoch in the command that this reply answers.
   closed: boolean;
   value: number | bigint;
 }
@@ -450,45 +450,45 @@ export interface Append {
   prevEpoch: number;
   entries: Uint8Array[];
   commitIndex: number;
-  voters: readonly Replica[]; // sets of the leader's promise; only while the receiver has not confirmed it
-  sentAt: number; // sender's monotonic clock, echoed
+  voters: readonly Replica[]; // With previous_voters, the voter sets of the leader's promise. Sent only until the receiver has confirmed that promise.
+  sentAt: number; // The leader's monotonic clock in microseconds, echoed in AppendReply.sent_at.
   previousVoters: readonly Replica[];
-  echo: number; // the newest `clock` of the receiver that came before a quorum was last asked; 0: none
-  echoBoot: number; // ... and its `boot`
+  echo: number; // The receiver's latest AppendReply.clock that arrived before the leader began its last successful quorum round, or 0. The receiver uses it to bound its staleness.
+  echoBoot: number; // The AppendReply.boot that came with the clock value in `echo`.
 }
 export interface AppendReply {
   success: boolean;
-  matchIndex: number; // verified against this leader and durable here
-  promiseEpoch: number; // when higher than the message's epoch: the sender is deposed
-  hintIndex: number; // mismatch: try prev_index <= this
+  matchIndex: number; // Index up to which the follower's log matches this leader's and is durable.
+  promiseEpoch: number; // The follower's promised epoch. If it is higher than the epoch of the Append, that leader has been deposed.
+  hintIndex: number; // After a log mismatch: the leader should retry with prev_index at most this index.
   sentAt: number;
   appliedIndex: number;
   diskFull: boolean;
-  clock: number; // sender's monotonic clock, us
-  boot: number; // its run: the clock begins anew with each
-  readsStale?: boolean; // it serves stale reads, whose bounds need frequent appends. Since protocol 5
+  clock: number; // The follower's monotonic clock in microseconds.
+  boot: number; // The follower's boot number, needed because `clock` restarts with every boot.
+  readsStale?: boolean; // True if the follower serves stale reads, and so needs frequent appends to bound its staleness. Since protocol 5.
 }
-/** For quorum reads, between any two voters of a partition: what is the newest entry that touches each of these keys? */
+/** Sent by one voter of a partition to another for quorum reads. Asks for the index of the newest log entry that touches each of the keys. */
 export interface Probe {
   round: number;
   configuration: number;
-  voters: readonly string[]; // replica ids; who has other ones, or another configuration, does not answer for it
-  keys: Uint8Array[]; // user keys of the store
+  voters: readonly string[]; // Replica ids of the sender's voters. A receiver with different voters or a different configuration does not grant the probe.
+  keys: Uint8Array[]; // The keys, in the storage engine's user key encoding.
 }
 export interface ProbeReply {
   round: number;
   granted: boolean;
-  newest: number[]; // in the order of the keys; of an absent key, the sender's newest decided entry
-  commitIndex: number; // what the sender knows to be committed
+  newest: number[]; // Index of the newest entry for each key, in the order of Probe.keys. For an absent key, the index of the sender's newest decided entry.
+  commitIndex: number; // The highest index that the sender knows to be committed.
   commitEpoch: number;
 }
-/** To the leader: the hash of the sender's rows at an applied index, or that one of them is damaged, or how far it has come. From the leader: your hash is the odd one out. */
+/** Sent to the leader, reports the hash of the sender's rows at an applied index, a damaged row, or the progress of a scrub. Sent by the leader, notifies the receiver that its hash differs from the others. */
 export interface Scrub {
-  index: number; // 0: it goes on
+  index: number; // The applied index at which the rows were hashed. 0 in a progress report.
   hash: string;
-  damaged: boolean; // from a follower, without a hash: since protocol 2
-  underWay: number; // since protocol 2, as what follows: index of the one that goes on
-  rows: number; // looked at so far
+  damaged: boolean; // From a follower: a row is damaged, and there is no hash. Since protocol 2.
+  underWay: number; // Index of the scrub in progress. This and the following fields exist since protocol 2.
+  rows: number; // Number of rows checked so far.
   bytes: number;
 }
 export interface Confirm {
@@ -512,28 +512,28 @@ export interface SnapshotPull {
 }
 export interface SnapshotChunk {
   snapshot: string;
-  cursor: Uint8Array; // the pull that this answers
+  cursor: Uint8Array; // Cursor of the SnapshotPull that this chunk answers.
   keys: Uint8Array[];
   values: Uint8Array[];
   next: Uint8Array;
   done: boolean;
-  checksum: number; // CRC32C over lengths, keys and values
-  gone: boolean; // the view no longer exists: start again
+  checksum: number; // CRC32C over the lengths, keys and values.
+  gone: boolean; // True if the snapshot no longer exists, so the transfer must restart.
 }
 export interface AccessRequest {
   hello: Hello | null;
-  order: string; // JSON, as src/common/access/requests.ts has it
+  order: string; // The command as JSON, in the format of src/common/access/requests.ts.
 }
 export interface AccessReply {
-  answer: string; // JSON
+  answer: string; // The response as JSON.
 }
 export interface StoreAccessRequest {
   hello: Hello | null;
   access: StoredAccess | null;
-  basedOn: number; // revision
+  basedOn: number; // Revision of the policy from which `access` was derived.
 }
 export interface StoreAccessReply {
-  later: StoredAccess | null; // what is stored in its place; absent: it is stored
+  later: StoredAccess | null; // The newer stored policy that prevented the write. Absent on success.
 }
 export interface TellAccessRequest {
   hello: Hello | null;
@@ -542,16 +542,16 @@ export interface TellAccessRequest {
 export type TellAccessReply = Record<string, never>;
 export interface MoveTopologyRequest {
   hello: Hello | null;
-  to: string; // embedded, or etcd://HOST:PORT[,HOST:PORT][/PREFIX]
-  onlyCheck: boolean; // nothing is moved
+  to: string; // The target store: embedded, or etcd://HOST:PORT[,HOST:PORT][/PREFIX]
+  onlyCheck: boolean; // Dry run: only checks whether the move is possible.
 }
 export interface MoveTopologyReply {
-  state: 'possible' | 'moved' | 'there'; // possible, moved, there (it was there before)
+  state: 'possible' | 'moved' | 'there'; // One of possible (dry run), moved, or there (the topology was already in the target store).
   from: string;
   to: string;
-  router: string; // that moves it
+  router: string; // The router that performs the move.
   records: number;
-  copy: string; // where what was moved stays behind
+  copy: string; // Location of the copy of the topology that the move leaves behind.
 }
 export interface GiveUpRequest {
   hello: Hello | null;
@@ -566,29 +566,29 @@ export interface AdminRequest {
 export interface StatusReply {
   topology: Topology | null;
   nodes: NodeStatus[];
-  replicas: ReplicaReport[]; // routers: the leaders'; nodes: their own
-  json: string; // further figures
+  replicas: ReplicaReport[]; // From a router, the reports of all leaders. From a node, the reports of its own replicas.
+  json: string; // Further statistics, as JSON.
 }
 export interface NodeStatus {
   id: string;
   diskBytes: number;
   diskFull: boolean;
   draining: boolean;
-  security?: Security | null; // absent: plain text on loopback
+  security?: Security | null; // Absent if the node uses plain text on loopback only.
 }
 export interface HotRequest {
   hello: Hello | null;
-  limit: number; // keys, and partitions; 0: 10
+  limit: number; // Maximum number of keys, and of partitions, to return. 0 means 10.
 }
-/** Rates are operations per second, of about the last `seconds`. */
+/** Load statistics. All rates are operations per second over approximately the last `seconds` seconds. */
 export interface HotReply {
   seconds: number;
-  reads: number; // of all keys
+  reads: number; // Total read rate over all keys.
   writes: number;
-  keys: readonly HotKey[]; // the most asked one first
+  keys: readonly HotKey[]; // The hottest keys, in descending order of request rate.
   partitions: readonly HotPartition[];
-  nodes: readonly HotNode[]; // of a router: what each node has told
-  salts: readonly SaltedKey[]; // of the partitions that are led there
+  nodes: readonly HotNode[]; // In a router's reply: the totals that each node reported.
+  salts: readonly SaltedKey[]; // The salted keys of the partitions that the reporting nodes lead.
 }
 export interface HotKey {
   keyspace: string;
@@ -596,7 +596,7 @@ export interface HotKey {
   partition: number;
   reads: number;
   writes: number;
-  error: number; // it may have had so many operations more
+  error: number; // Error bound: the key's true rate may be higher by this much.
 }
 export interface HotPartition {
   partition: number;
@@ -607,23 +607,23 @@ export interface HotNode {
   node: string;
   reads: number;
   writes: number;
-  problem: string; // why it is left out; empty: it is not
+  problem: string; // Why this node is missing from the totals. Empty if it is included.
 }
-/** A hot key that has copies, or should have some. */
+/** A hot key that has copies or is meant to have them. */
 export interface SaltedKey {
   keyspace: string;
   key: Uint8Array;
-  partition: number; // its home
-  node: string; // that leads it; empty: not known
+  partition: number; // The key's home partition.
+  node: string; // The node that leads the home partition. Empty if unknown.
   copies: readonly KeyCopy[];
-  waitingWrites: number; // until the copies are gone
-  automatic: boolean; // its node has salted it, and unsalts it once it is not hot any more
+  waitingWrites: number; // Number of writes that are waiting for the copies to be dropped.
+  automatic: boolean; // True if the node salted the key automatically, and will unsalt it when it is no longer hot.
 }
 /** A copy of a salted key. */
 export interface KeyCopy {
   partition: number;
-  node: string; // that leads it; empty: not known
-  held: boolean; // it answers reads, as far as the home knows
+  node: string; // The node that leads the copy's partition. Empty if unknown.
+  held: boolean; // True if the copy serves reads, as far as the home leader knows.
 }
 export interface HashRequest {
   hello: Hello | null;
@@ -637,11 +637,11 @@ export interface HashReply {
 }
 export interface SetAckRequest {
   hello: Hello | null;
-  keyspace: string; // empty: the cluster's
-  ack: AckName; // ACK_DEFAULT: the keyspace has none of its own any more; the cluster has ACK_QUORUM
+  keyspace: string; // The keyspace whose default is set. Empty sets the cluster's default.
+  ack: AckName; // The new default. ACK_DEFAULT removes a keyspace's override, or resets the cluster's default to ACK_QUORUM.
 }
 export type MovesOrder = 'MOVES_TELL' | 'MOVES_PREVIEW' | 'MOVES_RUN' | 'MOVES_ABORT' | 'MOVES_CONFIGURE' | 'MOVES_MEMBERSHIP' | 'MOVES_EXPLAIN' | 'MOVES_FORGET';
-/** Of MoveSettings what is to be changed; the rest stays as it is. */
+/** A partial update of MoveSettings. Absent fields keep their values. */
 export interface MoveChange {
   bytesPerSecond?: number;
   perNode?: number;
@@ -652,25 +652,25 @@ export interface MoveChange {
 export interface MovesRequest {
   hello: Hello | null;
   order: MovesOrder;
-  settings: MoveChange | null; // absent: as before
-  replicationFactor: number; // 0: as before
+  settings: MoveChange | null; // Absent leaves the settings unchanged.
+  replicationFactor: number; // 0 leaves the replication factor unchanged.
   node: string;
   membership: Membership;
   partition: number;
 }
 export interface MovesReply {
-  state: string; // none, running, aborting, done, aborted; of a preview: preview
-  reason: string; // why there is this plan
+  state: string; // State of the plan: none, running, aborting, done or aborted. For MOVES_PREVIEW it is preview.
+  reason: string; // Why the plan was made.
   moves: readonly Move[];
   stuck: readonly StuckVoter[];
   settings: MoveSettings | null;
   replicationFactor: number;
   choices: readonly NodeChoice[];
-  bytesPerSecond: number; // of rows that have been copied in the last seconds, all nodes together
-  plan: string; // that is told of. To RUN or ABORT: the one that this has made, joined or ended; empty: none, and no moves
-  overfull: readonly OverfullNode[]; // now, or of a preview: once it is done
+  bytesPerSecond: number; // Rate at which row data was copied in the last few seconds, summed over all nodes.
+  plan: string; // Id of the plan that this reply describes. For MOVES_RUN and MOVES_ABORT, the plan that the command created, joined or ended. Empty if there is no plan, and then `moves` is empty too.
+  overfull: readonly OverfullNode[]; // The nodes that are overfull now or, for a preview, after the plan has completed.
 }
-/** A node with more voters than its share allows: only it has the zones that partitions need. */
+/** A node that holds more voters than its share allows, because only it is in a zone that partitions need. */
 export interface OverfullNode {
   node: string;
   voters: number;
@@ -678,49 +678,49 @@ export interface OverfullNode {
 }
 export interface Move {
   partition: number;
-  from: string; // node; empty: a voter is added
-  to: string; // node; empty: a voter is given up
-  state: string; // done, active, waiting
-  reason: string; // what it waits for
-  bytes: number; // of the replica's tables on its leader's disk; 0: not known, or all of it is in memory only
-  copied: number; // of these, as far as the copy has got, about: rows are counted
-  sender: string; // node that leads the partition now, and would send them; empty: none
+  from: string; // The source node. Empty if the move only adds a voter.
+  to: string; // The target node. Empty if the move only removes a voter.
+  state: string; // One of done, active, waiting.
+  reason: string; // What the move is waiting for.
+  bytes: number; // Size of the replica's tables on the leader's disk. 0 if unknown, or if all of its data is still in memory.
+  copied: number; // How many of `bytes` have been copied, estimated by counting rows.
+  sender: string; // The node that currently leads the partition and would send the data. Empty if there is no leader.
 }
-/** A voter that should not stay where it is, and has nowhere to go. */
+/** A voter that should be moved off its node, but for which no target node is available. */
 export interface StuckVoter {
   partition: number;
   node: string;
 }
-/** How a node stands to a partition, in the order in which the ring offers them. */
+/** Whether and why a node holds a replica of a partition. Nodes are listed in the order in which the hash ring proposes them. */
 export interface NodeChoice {
   node: string;
   votes: boolean;
   reason: string;
-  learns: boolean; // it has a replica that catches up
+  learns: boolean; // True if the node has a learner replica that is catching up.
 }
 export interface ScrubRequest {
   hello: Hello | null;
-  run: number; // 0: begin one
-  partitions: readonly number[]; // to begin with; none: all
+  run: number; // Id of the scrub to poll. 0 starts a scrub.
+  partitions: readonly number[]; // The partitions to scrub when starting a scrub. Empty means all.
 }
 export interface ScrubReply {
   run: number;
   partitions: readonly PartitionScrub[];
 }
 export type ScrubState = 'SCRUB_RUNNING' | 'SCRUB_AGREED' | 'SCRUB_DIFFERS' | 'SCRUB_DAMAGED' | 'SCRUB_NO_QUORUM' | 'SCRUB_UNDECIDED' | 'SCRUB_UNAVAILABLE';
-/** What is known of one scrub of one partition. */
+/** The status of one scrub of one partition. */
 export interface PartitionScrub {
   partition: number;
   state: ScrubState;
-  index: number; // as of which entry; 0 before it has begun
-  hash: string; // of a quorum, if there is one
-  rows: number; // looked at on one replica so far
+  index: number; // Log index at which the replicas are compared. 0 until the scrub starts.
+  hash: string; // The hash on which a quorum agrees, if there is one.
+  rows: number; // Number of rows checked so far on one replica.
   bytes: number;
   voters: number;
   differing: readonly Replica[];
   damaged: readonly Replica[];
-  repaired: boolean; // none of them votes any more, and there are as many voters as there should be
-  reason: string; // why it is not decided, or has not begun
+  repaired: boolean; // True once no differing or damaged replica is a voter any more, and the partition has its full number of voters.
+  reason: string; // Why the scrub is undecided or has not started.
 }
 /** The methods of all services. */
 export interface Rpcs {
