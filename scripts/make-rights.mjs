@@ -1,4 +1,7 @@
-/** Writes the tables of docs/SECURITY.md from those that the guard goes by; with --check it only fails if they are out of date, which a test does. */
+/**
+ * Generates the tables of rights in docs/SECURITY.md from the rules that servers enforce. With --check it
+ * writes nothing and fails if the tables are out of date. A test runs that check.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { POLICY_REQUEST_NAMES } from '../src/common/access/index.ts';
@@ -8,18 +11,18 @@ import { CALLS, ORDERS } from '../src/wire/auth/rules.ts';
 const PAGE = join(import.meta.dirname, '../docs/SECURITY.md');
 const BETWEEN = /(?<=<!-- made by `npm run docs:rights` -->\n)[\s\S]*(?=<!-- end -->)/;
 const NEEDS = {
-  none: 'nothing',
-  authenticated: 'to sign in',
-  'per request': 'what each request needs',
-  'per command': 'what the order needs',
-  'administer keyspace': 'administer, of the keyspace or cluster that is set',
-  administer: 'administer, of the cluster',
-  never: 'no user may',
-  self: 'to ask about themselves; else administer, of the cluster',
-  password: 'to sign in with their password, for themselves; else administer, of the cluster',
+  none: 'nothing, not even a login',
+  authenticated: 'a login, but no rights',
+  'per request': 'the rights for each request (second table)',
+  'per command': 'the rights for the command (third table)',
+  'administer keyspace': '`administer` on the keyspace or cluster whose default level is being set',
+  administer: '`administer` on the cluster',
+  never: '(users may not make this call)',
+  self: 'a login to ask about their own rights; `administer` on the cluster to ask about another user',
+  password: 'a password login to act on their own account; otherwise `administer` on the cluster',
 };
 
-/** Names that need the same share a row. */
+/** Formats a Markdown table. Entries with the same requirements share a row. */
 function table(heads, entries) {
   const names = new Map();
   for (const [name, ...cells] of entries)
@@ -30,12 +33,12 @@ function table(heads, entries) {
 
 const tables = [
   table(
-    ['Call', 'A user needs', 'Members that may'],
+    ['Call', 'A user needs', 'Servers that may call it'],
     Object.entries(CALLS).map(([call, { user, members }]) => [call, NEEDS[user], members.join(', ')]),
   ),
-  table(['Request', 'Needs'], Object.entries(REQUESTS)),
+  table(['Request', 'Rights that a user needs'], Object.entries(REQUESTS)),
   table(
-    ['Order of `Admin/Access`', 'A user needs'],
+    ['Command of `Admin/Access`', 'A user needs'],
     POLICY_REQUEST_NAMES.map((order) => [order, NEEDS[ORDERS[order] ?? 'administer']]),
   ),
 ];
