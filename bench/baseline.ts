@@ -1,7 +1,9 @@
 /**
- * Reads the file of `--compare-with`: the document of an earlier `--json`, as shells and editors save it, with whatever npm or
- * the progress wrote around it. Only what a comparison needs is asked of it, so that older and newer documents do as well.
- * INVARIANT: what is returned has the shape of its type, numbers that a chart can draw, and, outside `options`, printable text.
+ * Reads the baseline file of `--compare-with`: the `--json` output of an earlier run, in the encodings that
+ * shells and editors use, possibly surrounded by npm or progress output. Only the fields needed for a
+ * comparison are required, so older and newer documents also work.
+ * INVARIANT: the result matches its type, its numbers are in a range that a chart can draw, and all text
+ * outside `options` is printable.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { requireFile } from '#src/cli/shared/index.ts';
@@ -11,16 +13,18 @@ import { detectEncoding } from '#src/common/text-encoding.ts';
 import { FORMAT } from './report/document.ts';
 import { type Baseline, type Measured, type MeasuredStep, printable } from './report/measured.ts';
 
-/** A day of a cluster of three comes to 50 MiB, and twice that in UTF-16. */
+/** Maximum size of a baseline file. A one-day run on three nodes produces 50 MiB, or twice that in UTF-16. */
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
 const CHUNK_BYTES = 64 * 1024;
 const NUMBER_MAX = 1e15;
 const SAVE_HINT = 'save one with: ringkeep bench --json > FILE';
 
-/** Why a file is of no use, as the end of a sentence that begins with its name. */
+/**
+ * Explains why a baseline file is unusable. The message completes a sentence that starts with the file name.
+ */
 class BaselineError extends Error {}
 
-/** Returns a checked copy of the value at `path`. */
+/** Validates a JSON value and returns a copy. `path` locates the value in error messages. */
 type Reader<T> = (value: unknown, path: string) => T;
 
 function throwInvalid(value: unknown, path: string, wanted: string): never {
@@ -85,7 +89,7 @@ const readStep: Reader<MeasuredStep> = record({
     record({
       elapsedSeconds: readAmount,
       series: list(record({ second: readAmount, succeeded: readAmount, p99: readAmount })),
-      // A node may end during the warm-up.
+      // The time can be negative, because a node may exit during the warm-up.
       events: list(record({ event: readText, second: between(-NUMBER_MAX, NUMBER_MAX) })),
       failover: orNull(record({ longestGapMs: readAmount })),
     }),
@@ -107,7 +111,7 @@ const readMeasured: Reader<Measured> = record({
   sweep: orNull(record({ knee: orNull(record({ rate: readAmount })) })),
 });
 
-/** In pieces, because a pipe does not tell its size. */
+/** Reads a file in chunks up to the size limit, because the size of a pipe is not known in advance. */
 function readBytes(path: string): Buffer {
   const descriptor = openSync(path, 'r');
   try {
@@ -128,7 +132,10 @@ function readBytes(path: string): Buffer {
   }
 }
 
-/** A broken character is let through: it is where the file was cut off, or in a name, and never in a figure. */
+/**
+ * Decodes the file as UTF-8 or UTF-16. Invalid characters are tolerated: they occur where the file was
+ * truncated or in a name, never in a number.
+ */
 function decode(bytes: Buffer): string {
   if (bytes[0] === 0x1f && bytes[1] === 0x8b)
     throw new BaselineError('is compressed with gzip; unpack it first');
@@ -139,7 +146,7 @@ function decode(bytes: Buffer): string {
   return content;
 }
 
-/** Returns the place after the brace that closes the one at `from`; null if the text ends first. */
+/** Returns the offset after the brace that closes the one at `from`, or null if the text ends first. */
 function endOfObject(content: string, from: number): number | null {
   let depth = 0;
   let quoted = false;
@@ -153,7 +160,7 @@ function endOfObject(content: string, from: number): number | null {
   return null;
 }
 
-/** The document is the object that begins a line. */
+/** Finds and parses the JSON document in the file: the object whose opening brace starts a line. */
 function findDocument(content: string): Fields {
   const begin = /^[ \t\ufeff]*\{/m;
   if (content.trim() === '') {
@@ -186,8 +193,8 @@ function checkKind(document: Fields): void {
 }
 
 /**
- * Returns the benchmark that a file holds.
- * @throws RingkeepError INVALID_ARGUMENT, with the file and what is wrong with it
+ * Reads and validates the benchmark result stored in a file.
+ * @throws RingkeepError INVALID_ARGUMENT, naming the file and the problem
  */
 export function readBaseline(path: string): Baseline {
   const file = printable(path, Number.POSITIVE_INFINITY);

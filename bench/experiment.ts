@@ -1,7 +1,8 @@
 /**
- * A benchmark from its start to its end: the cluster, the client processes, the load, then runs: one after the other at one rate, or at
- * rising rates up to the knee. Decides nothing about figures; that is report/.
- * INVARIANT: whatever happens, no process that was started here is left.
+ * Runs a benchmark from start to finish: starts the cluster and the client processes, loads the records, and
+ * performs the runs, either at one rate or at rising rates up to the knee (the highest sustained rate). The
+ * modules in report/ analyze the results.
+ * INVARIANT: every process started here is stopped, even on failure.
  */
 import { plainEndpoint } from '#src/cli/shared/index.ts';
 import { partitionOf } from '#src/common/hash.ts';
@@ -21,14 +22,14 @@ import { ServerSampler } from './servers/sampler.ts';
 import type { Settings } from './settings.ts';
 import { Records } from './workload/records.ts';
 
-/** What is known of the cluster. */
+/** Describes the cluster that was benchmarked. */
 export interface ClusterInfo {
   readonly clusterId: string;
   readonly nodes: number;
   readonly partitions: number;
   readonly replicationFactor: number;
   readonly spawned: boolean;
-  /** Under the data of a cluster that was started here; null for others. */
+  /** The file system type of the data directory. Null if the benchmark did not start the cluster. */
   readonly fileSystem: string | null;
   /** Servers whose CPU and memory are sampled. */
   readonly sampled: readonly string[];
@@ -39,21 +40,24 @@ export interface LoadResult {
   readonly elapsedMs: number;
 }
 
-/** Everything that was measured. */
+/** The raw results of a whole benchmark. */
 export interface Experiment {
   readonly startedAt: Date;
   readonly cluster: ClusterInfo;
   readonly load: LoadResult | null;
-  /** One per rate, in the order in which they were run. */
+  /** One step per target rate, in execution order. */
   readonly steps: readonly Step[];
 }
 
-/** Something that goes on while a run is measured, from its start on; times are monotonic, in ms. */
+/**
+ * A task that runs concurrently with a benchmark run. It receives the bounds of the measured period, in
+ * monotonic ms.
+ */
 export type BackgroundTask = (run: { readonly measureFrom: number; readonly endAt: number }) => Promise<void>;
 
 /** Time for the client processes to get ready for a run. */
 const LEAD_MS = 200;
-/** What a process without a rate may reach, for what has to be known beforehand. */
+/** The assumed operations per second of a closed loop, used to estimate the operation count in advance. */
 const GUESSED_RATE = 20_000;
 const LOAD_IN_FLIGHT = 256;
 
@@ -122,7 +126,7 @@ class Benchmark {
     return {
       startAt: monotonicMs() + LEAD_MS,
       noteGaps: kill !== null || this.#background !== null,
-      // Every run has arrivals of its own, in a way that can be repeated.
+      // Each run gets a different but reproducible sequence of arrival times.
       seed: seed + this.#runs * 1_000_000,
       ...{ warmUpMs, durationMs, operations, rate, arrival, inFlightMax, drainMs, spin },
     };
@@ -141,7 +145,7 @@ class Benchmark {
     const endAt = measureFrom + (plan.durationMs ?? 0);
     const killing = this.#kill(measureFrom);
     const background = this.#background?.({ measureFrom, endAt });
-    // They are waited for after the clients, which may fail first.
+    // Prevent unhandled rejections: these tasks are awaited after the clients, which may fail first.
     for (const task of [killing, background]) task?.catch(() => {});
     try {
       const reports = await this.#clients.run(plan, (update) => {
@@ -170,7 +174,7 @@ class Benchmark {
     } finally {
       sampler.stop();
       rows();
-      // What it does to the cluster, it also ends.
+      // Wait for the background task, so that it can undo its changes to the cluster.
       await background?.catch(() => {});
     }
   }
@@ -192,7 +196,7 @@ class Benchmark {
     return this.#cluster.events.slice(from).flatMap(({ node, event, at, reason }): RunEvent[] => {
       const second = (at - measureFrom) / 1_000;
       if (event === 'restarted') return [{ event: 'node back', second, detail: `${node} runs again` }];
-      // Its end is the mark `kill` already.
+      // The exit of the killed node is already reported as the `kill` event.
       return node === killed ? [] : [{ event: 'ended', second, detail: `${node} ${reason}` }];
     });
   }
@@ -208,7 +212,7 @@ async function readClusterInfo(cluster: ClusterUnderTest): Promise<ClusterInfo> 
   };
 }
 
-/** Returns what client processes are told of the settings. */
+/** Builds the job description that is sent to the client processes. */
 export function createJob(
   settings: Settings,
   url: string,
@@ -222,9 +226,9 @@ export function createJob(
   return { url, access, mode, ack, read, requestTimeoutMs, workload, expectedOperations, seed, variant };
 }
 
-/** Settles as `work` does, or rejects with the reason of `stopped`, whichever is first. */
+/** Settles like `work`, or rejects with the abort reason of `stopped` if that signal fires first. */
 export async function unlessStopped<T>(work: Promise<T>, stopped: AbortSignal): Promise<T> {
-  // What becomes of the work after a stop matters no more.
+  // Prevent an unhandled rejection if `work` fails after the abort.
   work.catch(() => {});
   stopped.throwIfAborted();
   return Promise.race([
@@ -236,8 +240,9 @@ export async function unlessStopped<T>(work: Promise<T>, stopped: AbortSignal): 
 }
 
 /**
- * Runs a benchmark. Rejects with RingkeepError, or with the reason of `stopped`. Client processes of the caller's are used as
- * many as there are, and left to it: they are warm from the experiment before. `during` goes on beside every run.
+ * Runs a benchmark. Rejects with RingkeepError or with the abort reason of `stopped`. If `warmClients` is
+ * given, those already warm client processes are used instead of `settings.processes` new ones, and the
+ * caller must close them. `background` runs concurrently with every run.
  */
 export async function runExperiment(
   settings: Settings,

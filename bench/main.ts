@@ -1,6 +1,7 @@
 /**
- * The command `bench`: measures throughput and latency of a cluster. Tells its progress on stderr and its result on stdout, as
- * a table or as one JSON document; docs/BENCHMARKS.md has the method. Loaded by the command line only when it is called.
+ * Implements `ringkeep bench`, which measures the throughput and latency of a cluster. It reports progress on
+ * stderr and prints the result on stdout, as a table or a JSON document. docs/BENCHMARKS.md describes the
+ * method. The CLI loads this module only when the command is invoked.
  */
 import { mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -38,7 +39,7 @@ Examples:
   ringkeep bench --spawn --runs 3 --compare-with before.json --html change.html
 `;
 
-/** The stop that a signal asks for. */
+/** The abort reason used when a signal interrupts the benchmark. */
 class Interrupted extends Error {}
 
 function histogramFiles({ steps }: Experiment): Map<string, Histogram> {
@@ -62,13 +63,15 @@ function writeHistograms(folder: string, experiment: Experiment): void {
   }
 }
 
-/** Files are tried before the run: nobody should lose an hour to a misspelt folder. */
+/**
+ * Creates the output file and directory before the run, so that a mistyped path does not waste a long run.
+ */
 function prepareFiles({ html, hgrm }: BenchFlags): void {
   if (html !== undefined) writeFileSync(html, '', { flag: 'a' });
   if (hgrm !== undefined) mkdirSync(hgrm, { recursive: true });
 }
 
-/** What a command line comes to. */
+/** The settings and the optional baseline that result from the command line. */
 interface Plan {
   readonly settings: Settings;
   readonly baseline: Baseline | null;
@@ -79,7 +82,10 @@ function isSameFile(a: string, b: string): boolean {
   return first !== undefined && first.dev === second?.dev && first.ino === second.ino;
 }
 
-/** Tells at once what differs, while it costs nothing to stop and mend the command line. */
+/**
+ * Reads the `--compare-with` baseline and warns about differing settings before the run, while the user can
+ * still cheaply stop and correct the command line.
+ */
 function loadBaseline({ compareWith, html }: BenchFlags, settings: Settings): Baseline | null {
   if (compareWith === undefined) return null;
   const baseline = readBaseline(compareWith);
@@ -104,7 +110,7 @@ async function run(flags: BenchFlags, { settings, baseline }: Plan): Promise<num
   try {
     experiment = await runExperiment(settings, new Progress(), stop.signal);
   } catch (error) {
-    // A start that is interrupted ends with an error of its own.
+    // Check the signal, not the error type: an interrupted cluster start rejects with a different error.
     if (stop.signal.aborted) return EXIT.INTERRUPTED;
     throw error;
   }
@@ -116,7 +122,7 @@ async function run(flags: BenchFlags, { settings, baseline }: Plan): Promise<num
   return EXIT.OK;
 }
 
-/** Returns the plan; ends the command as a wrong command line if there is none. */
+/** Builds the plan from the flags. Exits with a usage error if they are invalid. */
 function createPlan(flags: BenchFlags, command: Command): Plan {
   try {
     const urlGiven = command.getOptionValueSource('url') === 'cli';
@@ -132,7 +138,7 @@ function createPlan(flags: BenchFlags, command: Command): Plan {
   }
 }
 
-/** Adds the command `bench`. `done` is told its exit status. */
+/** Registers the `bench` command. `done` receives the command's exit status. */
 export function addBenchCommand(program: Command, done: (status: number) => void): void {
   const command = program.command('bench').description('measure throughput and latency');
   addOptions(command)

@@ -1,6 +1,7 @@
 /**
- * The options of `ringkeep bench` and what they come to: parameters by YCSB's names, from a preset, files, `-p` and flags of
- * the same names, the later ones counting; and what YCSB does not know.
+ * Defines the options of `ringkeep bench` and converts them to settings. YCSB parameters come from a preset,
+ * property files, `-p`, and flags of the same name, with later sources taking precedence. The remaining
+ * options have no YCSB equivalent.
  */
 import { readFileSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
@@ -95,7 +96,7 @@ function parseKillPlan(text: string): KillPlan {
   return { who: found[1]!, second: Number(found[2]) };
 }
 
-/** Returns a parser of a number above 0, at most `max`. */
+/** Returns a parser that accepts a number greater than 0 and at most `max`. */
 export function decimal(max: number): (text: string) => number {
   return (text) => {
     const value = Number(text);
@@ -104,7 +105,7 @@ export function decimal(max: number): (text: string) => number {
   };
 }
 
-/** Parses names with commas between them; returns them in the order of `all`. */
+/** Returns a parser for a comma-separated subset of `all`. The parser returns names in the order of `all`. */
 export function subsetParser<Name extends string>(all: readonly Name[]): (text: string) => Name[] {
   return (text) => {
     const wanted = text.split(',');
@@ -114,7 +115,7 @@ export function subsetParser<Name extends string>(all: readonly Name[]): (text: 
   };
 }
 
-/** Adds all options. */
+/** Adds all options of `ringkeep bench` to `command`. */
 export function addOptions(command: Command): Command {
   const choice = <T extends string>(flags: string, text: string, choices: readonly T[], value: T) =>
     new Option(flags, text).choices(choices).default(value);
@@ -188,7 +189,7 @@ const BY_FLAG = [
   ...(['target', 'requestdistribution'] as const),
 ] as const;
 
-/** Returns the parameters that were given, and the names of those in files that mean nothing here. */
+/** Merges the YCSB parameters from files and flags. Also returns the unsupported names found in the files. */
 function collectProperties(flags: BenchFlags): {
   readonly properties: Properties;
   readonly ignored: string[];
@@ -212,7 +213,10 @@ function collectProperties(flags: BenchFlags): {
   return { properties, ignored };
 }
 
-/** Returns the preset: the one named, `a` if nothing is named at all, else none, as YCSB has it. */
+/**
+ * Returns the named workload preset. Without a name, returns `a`, or null if property files were given,
+ * because YCSB applies no preset to them.
+ */
 function chosenPreset(flags: BenchFlags, properties: Properties): string | null {
   const named = flags.workload ?? properties.workload;
   if (named !== undefined) return presetName(named);
@@ -259,8 +263,8 @@ function shapeOf({ spawn, secure, partitions, replicationFactor }: BenchFlags): 
 }
 
 /**
- * Returns the settings that options come to, and the parameters of files that were left out.
- * @throws RingkeepError INVALID_ARGUMENT, or an error of the system for a file that cannot be read
+ * Converts the flags to settings. Also returns the names of unsupported parameters in property files.
+ * @throws RingkeepError INVALID_ARGUMENT, or a system error if a file cannot be read
  */
 export function readSettings(
   flags: BenchFlags,

@@ -1,12 +1,13 @@
 /**
- * What is told while a benchmark runs, on stderr: one row per second, with what the clients have told of the second before.
+ * Prints the progress of a benchmark on stderr: one row per second, with the results that the client
+ * processes reported for the preceding second.
  */
 import { printNote } from '#src/cli/shared/index.ts';
 import { monotonicMs } from './load/monotonic.ts';
 import type { RunCollector } from './report/run-result.ts';
 
 const PERIOD_MS = 1_000;
-/** Processes report a second a moment after it is over. */
+/** The delay before a second's row is printed, because client processes report shortly after it ends. */
 const DELAY_MS = 250;
 
 const COLUMNS = ['second', 'ops/s', 'p50 ms', 'p99 ms', 'max ms', 'failed', 'waiting'];
@@ -27,7 +28,9 @@ export class Progress {
     printNote(row(COLUMNS));
   }
 
-  /** Begins to print the seconds since `from` as they end, until the function that it returns is called. */
+  /**
+   * Starts printing a row for each completed second after `from`. Returns a function that stops the printing.
+   */
   rows(from: number, collector: RunCollector, waiting: () => number): () => void {
     let next = 0;
     const printUntil = (end: number) => {
@@ -48,7 +51,7 @@ export class Progress {
   }
 }
 
-/** Tells nothing: rows of single seconds are for single benchmarks. */
+/** A `Progress` that prints nothing. Studies use it, because per-second rows suit only single benchmarks. */
 export const SILENT: Progress = {
   log: () => {},
   runStarts: () => {},

@@ -1,5 +1,6 @@
 /**
- * What one call of the benchmark is to do: YCSB's parameters with the options of this one, all defaults filled in.
+ * Defines the settings of one benchmark invocation: the YCSB parameters and Ringkeep's own options, with all
+ * defaults applied.
  */
 
 import type { ClusterEndpoint } from '#src/cli/shared/index.ts';
@@ -15,31 +16,36 @@ import type { Parameters } from './workload/parameters.ts';
 import type { Workload } from './workload/workload.ts';
 
 export interface Settings {
-  /** Null: one is started, of the shape `spawn`. It has no credentials. */
+  /**
+   * The URL of an existing cluster, without credentials. If null, a cluster is started as `spawn` describes.
+   */
   readonly url: string | null;
-  /** The way into the cluster at `url`, and what its clients connect with if that is something else. Default: it is open. Never shown. */
+  /**
+   * The endpoint and credentials of the cluster at `url`. Default: no TLS and no authentication. `access`
+   * overrides the credentials for the workload's clients. Neither field appears in reports.
+   */
   readonly reach?: ClusterEndpoint;
   readonly access?: AccessOptions;
   readonly spawn: RequestedShape;
   readonly workload: Workload;
-  /** `a` to `f`; null: made up of parameters. */
+  /** The YCSB preset, `a` to `f`. Null if the workload is defined only by parameters. */
   readonly workloadName: string | null;
   readonly mode: 'routed' | 'direct';
   readonly ack: Ack;
   readonly read: ReadLevel;
-  /** Write the records before the first run. */
+  /** Whether to write the records before the first run. */
   readonly load: boolean;
   readonly processes: number;
   readonly runs: number;
   readonly warmUpMs: number;
-  /** Of the measured part; null: until `operations` have ended. */
+  /** The duration of the measured period. Null to run until `operations` operations have completed. */
   readonly durationMs: number | null;
-  /** Null: until the time is up. */
+  /** The number of operations after which a run ends. Null to run until `durationMs` has elapsed. */
   readonly operations: number | null;
-  /** Operations per second; null: a closed loop. Of a sweep, it is not used. */
+  /** The target operations per second. Null for a closed loop. A sweep uses its own rates instead. */
   readonly rate: number | null;
   readonly arrival: ArrivalKind;
-  /** Over all processes. */
+  /** The maximum number of operations in flight across all client processes. */
   readonly inFlightMax: number;
   readonly requestTimeoutMs: number;
   readonly drainMs: number;
@@ -47,7 +53,7 @@ export interface Settings {
   readonly seed: number;
   readonly sweep: SweepPlan | null;
   readonly kill: KillPlan | null;
-  /** Servers that are asked over HTTP. */
+  /** Additional servers whose CPU and memory are sampled from Prometheus endpoints. */
   readonly servers: readonly Server[];
   readonly variant?: Variant;
 }
@@ -55,10 +61,12 @@ export interface Settings {
 const SECOND_MS = 1_000;
 const DURATION_MS = 10 * SECOND_MS;
 const CLOSED_IN_FLIGHT = 64;
-/** Per process, in an open loop: a bound for memory, not for speed. */
+/**
+ * The default in-flight limit per process in an open loop. It bounds memory and is not meant to limit speed.
+ */
 const OPEN_IN_FLIGHT = 4_096;
 
-/** How long, how fast and how many at once, as YCSB's parameters say it, with defaults that YCSB has not. */
+/** Derives the duration, rate and concurrency from the YCSB parameters, adding defaults that YCSB lacks. */
 export function paceOf(
   parameters: Parameters,
   processes: number,
@@ -75,7 +83,10 @@ export function paceOf(
   };
 }
 
-/** @throws RingkeepError INVALID_ARGUMENT for options that do not go together */
+/**
+ * Validates the settings and returns them.
+ * @throws RingkeepError INVALID_ARGUMENT for incompatible options
+ */
 export function checkSettings(settings: Settings): Settings {
   const { kill, sweep, url, durationMs, operations, rate, processes } = settings;
   const refuse = (text: string) => {

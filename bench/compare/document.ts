@@ -1,6 +1,7 @@
 /**
- * The result of a comparison as one JSON document, which is also what its tables are made of. Its shape is described in
- * the types below: fields are added, never renamed or removed while `format` stays the same. Latencies are in ms.
+ * Builds the JSON document of a comparison between systems and formats it as text tables. The types below
+ * define the document. Fields may be added, but are never renamed or removed unless `format` changes.
+ * Latencies are in ms.
  */
 
 import { formatSpread, type Spread, spreadOf } from '../report/spread.ts';
@@ -34,20 +35,20 @@ export interface ComparedSystem {
 
 export type Bound = { readonly atLeast: number } | { readonly atMost: number };
 
-/** A ratio over the rounds, and what it has to be. */
+/** A ratio between two measurements, summarized over all rounds, with its required bound and its goal. */
 export interface RatioSummary extends RatioResult {
   readonly figure: 'throughput' | 'p50' | 'p99';
   readonly required: Bound;
   readonly goal: Bound | null;
 }
 
-/** The CPU of Ringkeep's idle cluster over the rounds, in percent of one core, and what it has to be. */
+/** The CPU usage of the idle Ringkeep cluster over all rounds, in percent of one core, with its bounds. */
 export interface IdleSummary extends RatioResult {
   readonly required: Bound;
   readonly goal: Bound;
 }
 
-/** The figures of one measurement over the rounds. */
+/** The median, minimum and maximum results of one measurement over all rounds. */
 export interface MedianSummary {
   readonly system: SystemName;
   readonly name: string;
@@ -55,11 +56,13 @@ export interface MedianSummary {
   readonly mean: Spread;
   readonly p50: Spread;
   readonly p99: Spread;
-  /** The sum; null: the tool does not tell. */
+  /** Total errors of all rounds. Null if the load generator does not report errors. */
   readonly errors: number | null;
 }
 
-/** What a document says besides what was measured. */
+/**
+ * The part of the document that describes the environment: the machine and the systems compared or skipped.
+ */
 export interface CompareEnvironment extends Made {
   readonly machine: Machine;
   readonly systems: readonly ComparedSystem[];
@@ -70,10 +73,10 @@ export interface CompareDocument extends CompareEnvironment {
   readonly format: typeof FORMAT;
   readonly options: Pace & { readonly valueBytes: number; readonly openRate: number };
   readonly rounds: number;
-  /** Medians of the rounds; null: not measured. */
+  /** The median of each ratio over all rounds, by ratio name. Null if the ratio was not measured. */
   readonly ratios: Readonly<Record<string, number | null>>;
   readonly spread: Readonly<Record<string, RatioSummary>>;
-  /** Null: not measured. */
+  /** CPU usage of the idle Ringkeep cluster. Null if it was not measured. */
   readonly idleCpuPercent: IdleSummary | null;
   readonly medians: readonly MedianSummary[];
   readonly measurements: readonly (Omit<Measured, 'figures'> & MeasurementResult)[];
@@ -81,7 +84,7 @@ export interface CompareDocument extends CompareEnvironment {
   readonly warnings: readonly string[];
 }
 
-/** Part of a rate below which an open loop is none of that rate any more. */
+/** An open loop that achieves less than this fraction of its target rate causes a warning. */
 const ACHIEVED_MIN = 0.95;
 
 function mediansOf(measured: readonly Measured[]): MedianSummary[] {
@@ -134,7 +137,7 @@ function idleOf(idle: Comparison['idle'], rounds: number): IdleSummary | null {
   };
 }
 
-/** Returns the document of a comparison. */
+/** Builds the JSON document from the results of a comparison. */
 export function createDocument(
   { measured, idle, failures }: Comparison,
   pace: Pace,
@@ -200,12 +203,12 @@ function ratioRows({ spread, idleCpuPercent }: CompareDocument): string[][] {
   ];
 }
 
-/** Returns how to install what is missing for a system, as a line. */
+/** Formats one line that names the missing programs of a skipped system and how to install them. */
 export function formatSkipped({ system, missing, install }: SkippedSystem): string {
   return `${system} is skipped: ${missing.join(' and ')} not found; install: ${install}`;
 }
 
-/** Returns a document as lines for people. */
+/** Formats a comparison document as human-readable text. */
 export function formatDocument(document: CompareDocument): string {
   const { machine, fileSystem, options, systems, skipped, failures, warnings } = document;
   return [

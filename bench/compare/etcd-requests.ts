@@ -1,16 +1,17 @@
 /**
- * Requests to etcd as the bodies of HTTP/2 posts, for a load generator that knows nothing of gRPC. A body is one
- * message; its fields are strings of bytes only:
+ * Encodes etcd requests as HTTP/2 POST bodies, for a load generator without gRPC support. A body holds one
+ * message, and all of its fields are byte strings:
  *
  *   frame:  0 (not compressed), length of the message (u32, big endian), message
  *   field:  number << 3 | 2 (length-delimited), length (varint), bytes
  *
- * Source: gRPC over HTTP/2, protobuf's encoding, etcd's rpc.proto (PutRequest, RangeRequest: 1 is the key; 2 is the value).
+ * Source: gRPC over HTTP/2, protobuf's encoding, etcd's rpc.proto (in PutRequest and RangeRequest field 1 is
+ * the key; in PutRequest field 2 is the value).
  */
 
-/** Path of etcd's put. */
+/** The HTTP path of etcd's Put method. */
 export const PUT_PATH = '/etcdserverpb.KV/Put';
-/** Path of etcd's read; without its field `serializable` it is linearizable. */
+/** The HTTP path of etcd's Range (read) method. A read is linearizable unless it sets `serializable`. */
 export const RANGE_PATH = '/etcdserverpb.KV/Range';
 
 const LENGTH_DELIMITED = 2;
@@ -33,12 +34,12 @@ function frame(message: Uint8Array): Uint8Array {
   return Buffer.concat([head, message]);
 }
 
-/** Returns the body of a put. */
+/** Encodes the HTTP body of an etcd put request. */
 export function putBody(key: Uint8Array, value: Uint8Array): Uint8Array {
   return frame(Buffer.concat([field(1, key), field(2, value)]));
 }
 
-/** Returns the body of a linearizable read of one key. */
+/** Encodes the HTTP body of a linearizable etcd read of one key. */
 export function rangeBody(key: Uint8Array): Uint8Array {
   return frame(field(1, key));
 }

@@ -1,7 +1,8 @@
 /**
- * Three members of etcd with their defaults, loaded by h2load at their leader: one key, gRPC over HTTP/2 without TLS. h2load
- * sees the HTTP status only, which is 200 for every answer of gRPC; so what it counts is held against what the
- * cluster says it has done: its revision for writes, its count of answered calls for reads.
+ * Runs a three-member etcd cluster with default settings for the comparison. h2load sends requests for a
+ * single key to the leader, using gRPC over HTTP/2 without TLS. h2load sees only the HTTP status, which is
+ * 200 even for gRPC errors. Its counts are therefore checked against etcd's own: the revision for writes, and
+ * the handled-calls metric for reads.
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +15,7 @@ import { type Host, type RunningSystem, type SystemUnderTest, versionOf, waitFor
 
 const MEMBERS = 3;
 const REQUEST_MS = 5_000;
-/** Streams of one connection in a closed loop. */
+/** Maximum number of HTTP/2 streams per connection in a closed loop. */
 const STREAMS_MAX = 32;
 const OPEN_CONNECTIONS = 8;
 const KEY = Buffer.from('compare');
@@ -36,7 +37,7 @@ function statusOf(url: string): Promise<MemberStatus> {
   return post(url, '/v3/maintenance/status', {});
 }
 
-/** Resolves with the URL of the leader when all members know the same one, and null before. */
+/** Resolves with the URL of the leader, or with null if the members do not yet agree on one. */
 async function findLeader(urls: readonly string[]): Promise<string | null> {
   const members = await Promise.all(urls.map(statusOf));
   const leader = members[0]?.leader ?? '0';
@@ -44,7 +45,10 @@ async function findLeader(urls: readonly string[]): Promise<string | null> {
   return urls[members.findIndex(({ header }) => header.member_id === leader)] ?? null;
 }
 
-/** Returns connections and streams of each, whose product is what may be in flight, and requests per connection and second. */
+/**
+ * Returns the h2load parameters for a measurement: connections, streams per connection, and requests per
+ * second per connection (null in a closed loop). Connections times streams limits the requests in flight.
+ */
 export function h2loadShape({ inFlight, rate }: Measurement): {
   readonly connections: number;
   readonly streams: number;
@@ -67,7 +71,7 @@ class Etcd implements RunningSystem {
     this.#leader = leader;
   }
 
-  /** Writes the key and reads it back. */
+  /** Writes the benchmark key and verifies it by reading it back. */
   async load(): Promise<void> {
     const key = KEY.toString('base64');
     await post(this.#leader, '/v3/kv/put', { key, value: VALUE.toString('base64') });
@@ -108,7 +112,9 @@ class Etcd implements RunningSystem {
     return this.#host.processes.stopServers();
   }
 
-  /** Resolves with the number of writes that the cluster has done, or of reads that its leader has answered. */
+  /**
+   * Resolves with etcd's count of completed writes (its revision), or of reads that the leader has served.
+   */
   async #completedCount(isPut: boolean): Promise<number> {
     if (isPut) return Number((await statusOf(this.#leader)).header.revision);
     const signal = AbortSignal.timeout(REQUEST_MS);
@@ -117,7 +123,10 @@ class Etcd implements RunningSystem {
   }
 }
 
-/** Returns how many reads a member has answered without an error, from its metrics. @throws RingkeepError INTERNAL */
+/**
+ * Extracts the number of successful reads from an etcd member's metrics.
+ * @throws RingkeepError INTERNAL if the metric is missing
+ */
 export function parseReadCount(metrics: string): number {
   const line = /^grpc_server_handled_total\{grpc_code="OK",grpc_method="Range",[^}]*\} (\S+)$/m.exec(metrics);
   if (line === null) throw new RingkeepError('INTERNAL', 'etcd has no metric of answered reads');
@@ -148,7 +157,7 @@ async function start(host: Host): Promise<RunningSystem> {
   return etcd;
 }
 
-/** etcd, loaded by h2load. */
+/** The definition of etcd as a system under test, with h2load as the load generator. */
 export const etcdSystem: SystemUnderTest = {
   name: 'etcd',
   programs: ['etcd', 'h2load'],

@@ -1,24 +1,28 @@
 /**
- * The log file of h2load: a line per answered request, which is its start (µs since 1970), HTTP status, and the µs until
- * the end of the response, with tabs between. h2load runs over the warm-up as well; what started then is left out here.
- * Measured is what the benchmark's own loop measures: what started after the warm-up; throughput is what of it has
- * ended in time. What was in flight at the end is in no line, since h2load breaks it off.
+ * Parses and summarizes the log file of h2load. The log has one tab-separated line per completed request:
+ * start time (µs since 1970), HTTP status, and µs until the response ended.
+ * As in Ringkeep's own load generator, only requests that started after the warm-up are measured, and
+ * throughput counts those of them that completed before the end of the run. Requests still in flight at the
+ * end are not logged, because h2load aborts them.
  */
 import type { MeasurementResult } from './measurements.ts';
 
-/** One request. */
+/** One request from the h2load log. */
 export interface LoggedRequest {
   readonly startMicros: number;
-  /** -1: the stream failed. */
+  /** The HTTP status, or -1 if the stream failed. */
   readonly status: number;
   readonly durationMicros: number;
 }
 
 const OK = 200;
-/** Versions to come may add columns behind. */
+/** Matches one log line. Extra columns are allowed, because future h2load versions may append some. */
 const LINE = /^(\d+)\t(-?\d+)\t(\d+)(?:\t|$)/;
 
-/** Returns the requests of a log. @throws Error for a line that is none of a log */
+/**
+ * Parses an h2load log into requests.
+ * @throws Error if a line is malformed
+ */
 export function parseLog(text: string): LoggedRequest[] {
   const requests: LoggedRequest[] = [];
   for (const line of text.split('\n')) {
@@ -31,26 +35,27 @@ export function parseLog(text: string): LoggedRequest[] {
   return requests;
 }
 
-/** Returns how many requests were answered with success, as HTTP sees it. */
+/** Counts the requests with HTTP status 200. */
 export function countOk(requests: readonly LoggedRequest[]): number {
   return requests.reduce((sum, { status }) => sum + (status === OK ? 1 : 0), 0);
 }
 
-/** Returns a percentile, in (0, 100], of at least one sorted number: the smallest that so many percent do not exceed. */
+/** Returns the nearest-rank percentile of a sorted, non-empty list. `percentile` is in (0, 100]. */
 export function percentileOf(sorted: ArrayLike<number>, percentile: number): number {
   const rank = Math.ceil((percentile / 100) * sorted.length);
   return sorted[Math.max(0, rank - 1)]!;
 }
 
 /**
- * Returns the figures of a run of `warmUpMs + durationMs`. `confirmed` is how many requests of the log the server says it
- * has done: what is missing has failed, whatever HTTP has said. @throws Error if the measured part is empty
+ * Computes the results of a run that lasted `warmUpMs + durationMs`. `confirmed` is the number of requests
+ * that the server reports as completed. HTTP successes beyond that number count as errors.
+ * @throws Error if no request succeeded in the measured period
  */
 export function summarizeLog(
   requests: readonly LoggedRequest[],
   run: { readonly warmUpMs: number; readonly durationMs: number; readonly confirmed: number },
 ): MeasurementResult {
-  // Not Math.min(...): a log has more lines than a call may have arguments.
+  // Math.min(...) is avoided because a log can have more lines than a call can take arguments.
   const first = requests.reduce((least, { startMicros }) => Math.min(least, startMicros), Infinity);
   const from = first + run.warmUpMs * 1_000;
   const to = from + run.durationMs * 1_000;

@@ -1,7 +1,8 @@
 /**
- * `npm run bench:compare`: Ringkeep beside etcd and Redis on this machine, in interleaved rounds. Tells its progress on
- * stderr, prints medians and ratios on stdout, and writes all figures as one JSON document. docs/BENCHMARKS.md has the
- * method. Exit status: 0 when all was measured, whatever the ratios are; 1 when something failed to run.
+ * `npm run bench:compare`: compares Ringkeep with etcd and Redis on this machine, in interleaved rounds. It
+ * reports progress on stderr, prints medians and ratios on stdout, and writes all results as one JSON
+ * document. docs/BENCHMARKS.md describes the method. The exit status is 0 if everything was measured,
+ * regardless of the ratios, and 1 if something failed to run.
  */
 import { Command } from 'commander';
 import { integerParser, printNote } from '#src/cli/shared/index.ts';
@@ -27,7 +28,7 @@ interface Flags {
 }
 
 const ALL: readonly SystemUnderTest[] = [etcdSystem, redisSystem, ringkeepSystem];
-/** What a try takes: that all works, not how fast. */
+/** The settings of `--smoke`: a run that checks that everything works and is too short to measure speed. */
 const SMOKE: Pace = { rounds: 1, seconds: 1, warmUpSeconds: 0.2, records: 1_000 };
 const MINUTES_MAX = 20;
 

@@ -1,7 +1,7 @@
 /**
- * How systems are compared: in every round each system in turn is started from a clean directory, loaded, measured and
- * ended, so that whatever changes on the machine meanwhile is spread over all of them.
- * INVARIANT: one system runs at a time, and none is left, nor its directory, whatever happens.
+ * Runs the rounds of a comparison. In every round, each system in turn is started in an empty directory,
+ * loaded with records, measured and stopped, so that changes in machine conditions affect all systems alike.
+ * INVARIANT: only one system runs at a time, and its processes and directory are removed even on failure.
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,30 +16,33 @@ import {
 import { Processes } from './processes.ts';
 import type { RunningSystem, SystemUnderTest } from './system.ts';
 
-/** What kept a system from being measured in a round. */
+/** An error that prevented a system from being measured in one round. */
 export interface RoundFailure {
   readonly round: number;
   readonly system: string;
-  /** Null: it was not started. */
+  /** The name of the measurement that failed. Null if the system failed to start. */
   readonly measurement: string | null;
   readonly message: string;
 }
 
 export interface Comparison {
   readonly measured: readonly Measured[];
-  /** CPU of Ringkeep's idle cluster in percent of one core, of the rounds that have it. */
+  /** CPU usage of the idle Ringkeep cluster in percent of one core, for each round that measured it. */
   readonly idle: readonly { readonly round: number; readonly cpuPercent: number }[];
   readonly failures: readonly RoundFailure[];
 }
 
-/** Returns figures as a line of progress. */
+/** Formats the result of a measurement as one line of progress output. */
 function formatResult({ throughput, p50, p99, errors }: MeasurementResult): string {
   const failed = errors === null || errors === 0 ? '' : `, ${errors} errors`;
   const latency = `p50 ${p50.toFixed(2)} ms, p99 ${p99.toFixed(2)} ms`;
   return `${Math.round(throughput)} operations per second, ${latency}${failed}`;
 }
 
-/** Runs all rounds of the measurements with these names. What fails is noted, and ends the turn of its system. Rejects with the reason of `stopped` only. */
+/**
+ * Runs all rounds of the named measurements. A failure is recorded and skips the system's remaining
+ * measurements in that round. Rejects only with the abort reason of `context.stopped`.
+ */
 export async function runComparison(
   systems: readonly SystemUnderTest[],
   names: readonly string[],

@@ -1,7 +1,8 @@
 /**
- * What is measured of which system, and how the figures of two systems are put in relation. All systems have the same
- * value size, number of records and operations in flight; who is favoured by what is left is in docs/BENCHMARKS.md.
- * INVARIANT: a ratio is made of figures of one round only; what is said of all rounds is a median of ratios.
+ * Defines the measurements of each compared system and the ratios between their results. All systems use the
+ * same value size, number of records and operations in flight. docs/BENCHMARKS.md explains which system the
+ * remaining differences favour.
+ * INVARIANT: a ratio is computed from results of the same round; the overall value is the median of ratios.
  */
 import type { DependentWrite } from '../load/messages.ts';
 import { type Spread, spreadOf } from '../report/spread.ts';
@@ -12,38 +13,38 @@ export const SYSTEMS = ['etcd', 'redis', 'ringkeep'] as const;
 export type SystemName = (typeof SYSTEMS)[number];
 
 export const VALUE_BYTES = 100;
-/** Operations per second of the open loops. */
+/** The target rate of the open-loop measurements, in operations per second. */
 export const OPEN_RATE = 2_000;
 
 /** One measurement of one system. */
 export interface Measurement {
   readonly name: string;
-  /** The peers know `put` and `get` only; `a` and `b` are YCSB's workloads. */
+  /** The operation to run. etcd and Redis support only `put` and `get`; `a` and `b` are YCSB workloads. */
   readonly operation: 'put' | 'get' | DependentWrite | 'a' | 'b';
-  /** Operations in flight; of an open loop, its bound. */
+  /** The number of operations in flight. In an open loop, this is an upper limit. */
   readonly inFlight: number;
-  /** Operations per second; null: a closed loop. */
+  /** The target rate in operations per second. Null for a closed loop. */
   readonly rate: number | null;
-  /** Of Ringkeep only: SDK clients, if more than one, and bytes of a value, if not `VALUE_BYTES`. */
+  /** Ringkeep only: the number of SDK clients (default 1). `valueBytes` likewise overrides `VALUE_BYTES`. */
   readonly clients?: number;
   readonly valueBytes?: number;
 }
 
-/** What a measurement has found. Latencies in ms, of successes. */
+/** The result of one measurement. Latencies are in ms and cover successful operations only. */
 export interface MeasurementResult {
-  /** Successes in the measured part. */
+  /** The number of successful operations in the measured period. */
   readonly count: number;
-  /** Null: the tool does not tell. */
+  /** The number of failed operations. Null if the load generator does not report errors. */
   readonly errors: number | null;
   readonly seconds: number;
-  /** Successes per second. */
+  /** Successful operations per second. */
   readonly throughput: number;
   readonly mean: number;
   readonly p50: number;
   readonly p99: number;
 }
 
-/** The figures of one measurement in one round, from 1. */
+/** The result of one measurement of one system in one round. Rounds are numbered from 1. */
 export interface Measured {
   readonly round: number;
   readonly system: SystemName;
@@ -54,10 +55,13 @@ export interface Measured {
 const closed = (name: string, operation: Measurement['operation'], inFlight: number): Measurement => ({
   ...{ name, operation, inFlight, rate: null },
 });
-/** An open loop's bound is one for memory, far above what is in flight. */
+/** The in-flight limit of an open loop. It only bounds memory and is far above the expected concurrency. */
 const OPEN_IN_FLIGHT = 4_096;
 
-/** The measurements that etcd and Ringkeep share: latencies last, of servers that have been at work as those of users have. */
+/**
+ * The measurements that etcd and Ringkeep share. Latency is measured last, so that the servers have already
+ * been under load, as production servers have.
+ */
 const SHARED: readonly Measurement[] = [
   closed('get_256', 'get', 256),
   closed('put_256', 'put', 256),
@@ -66,7 +70,7 @@ const SHARED: readonly Measurement[] = [
   { name: 'put_at_2000', operation: 'put', inFlight: OPEN_IN_FLIGHT, rate: OPEN_RATE },
 ];
 
-/** What is measured, in this order, which is the same for all systems. */
+/** The measurements of each system, in execution order. Equivalent ones run in the same order everywhere. */
 export const MEASUREMENTS: Readonly<Record<SystemName, readonly Measurement[]>> = {
   etcd: SHARED,
   redis: [
@@ -81,25 +85,28 @@ export const MEASUREMENTS: Readonly<Record<SystemName, readonly Measurement[]>> 
     closed('put_64', 'put', 64),
     closed('if_version_256', 'ifVersion', 256),
     closed('increment_256', 'increment', 256),
-    // Without a peer: they show whether a gain holds for other loads too.
+    // The following have no etcd or Redis counterpart. They show whether a gain also holds for other loads.
     { ...closed('put_256_10_clients', 'put', 256), clients: 10 },
     closed('ycsb_a_256', 'a', 256),
     closed('ycsb_b_256', 'b', 256),
-    // After all reads, which would find values of another length.
+    // This must run after all reads, which would otherwise find values of an unexpected length.
     { ...closed('put_256_1kib', 'put', 256), valueBytes: 1_024 },
   ],
 };
 
-/** The CPU of Ringkeep's servers without a client, after all else, and what it has to be: in percent of one core. */
+/**
+ * The idle measurement, which runs last: the CPU usage of Ringkeep's servers without clients. `required` and
+ * `goal` are upper bounds in percent of one core.
+ */
 export const IDLE = { name: 'idle', system: 'ringkeep', required: 3, goal: 1 } as const;
 
-/** All that can be chosen. */
+/** All measurement names that `--measure` accepts. */
 export const NAMES: readonly string[] = [
   ...new Set(SYSTEMS.flatMap((system) => MEASUREMENTS[system].map(({ name }) => name))),
   IDLE.name,
 ];
 
-/** Returns what is measured of a system if `names` are chosen. */
+/** Returns the measurements of a system that `names` selects, and whether to measure its idle CPU. */
 export function selectMeasurements(
   system: SystemName,
   names: readonly string[],
@@ -110,7 +117,7 @@ export function selectMeasurements(
   };
 }
 
-/** Returns those of `systems` of which something is measured if `names` are chosen. */
+/** Returns the systems that have at least one of the measurements in `names`. */
 export function systemsFor(systems: readonly SystemName[], names: readonly string[]): SystemName[] {
   return systems.filter((system) => {
     const { measurements, idle } = selectMeasurements(system, names);
@@ -123,15 +130,15 @@ interface Operand {
   readonly name: string;
 }
 
-/** Two figures of one kind, and what their ratio has to be. */
+/** Defines a ratio between the same metric of two measurements, and the bound that the ratio must meet. */
 export interface RatioPlan {
   readonly name: string;
   readonly figure: 'throughput' | 'p50' | 'p99';
   readonly numerator: Operand;
   readonly denominator: Operand;
-  /** A throughput is at least that many times the other one; a latency at most. */
+  /** The bound that the ratio must meet: a minimum for throughput, a maximum for latency. */
   readonly required: number;
-  /** What is hoped for beyond that; null: nothing. */
+  /** A more ambitious target than `required`. Null if there is none. */
   readonly goal: number | null;
 }
 
@@ -147,7 +154,7 @@ const ratio = (
   [required, goal]: readonly [required: number, goal: number | null],
 ): RatioPlan => ({ name, figure, numerator, denominator, required, goal });
 
-/** The ratios, by the names that they have in the document. */
+/** The ratios to compute, with the names that they have in the JSON document. */
 export const RATIOS: readonly RatioPlan[] = [
   ratio('put_quorum_256_vs_etcd', 'throughput', ringkeep('put_256'), etcd('put_256'), [2, 4]),
   ratio('put_quorum_1024_vs_etcd', 'throughput', ringkeep('put_1024'), etcd('put_1024'), [3, 5]),
@@ -163,19 +170,19 @@ export const RATIOS: readonly RatioPlan[] = [
   ratio('increment_256_vs_etcd', 'throughput', ringkeep('increment_256'), etcd('put_256'), [0.8, 1.2]),
 ];
 
-/** A ratio over all rounds that have both of its figures. */
+/** A ratio summarized over all rounds in which both of its operands were measured. */
 export interface RatioResult extends Spread {
-  /** By round; null where one of the figures is missing or zero. */
+  /** The ratio in each round. An entry is null if an operand is missing or zero. */
   readonly byRound: readonly (number | null)[];
   readonly met: boolean;
 }
 
-/** Returns whether a ratio is good enough. */
+/** Returns whether a ratio meets its required bound. */
 export function isMet({ figure, required }: RatioPlan, value: number): boolean {
   return figure === 'throughput' ? value >= required : value <= required;
 }
 
-/** Returns the ratio over `rounds` rounds; null if no round has both figures. */
+/** Computes a ratio over `rounds` rounds. Returns null if no round has both operands. */
 export function computeRatio(
   plan: RatioPlan,
   measured: readonly Measured[],
@@ -195,31 +202,34 @@ export function computeRatio(
   return { ...spread, byRound, met: isMet(plan, spread.median) };
 }
 
-/** How long and how often. */
+/** The size of a comparison: number of rounds, durations and number of records. */
 export interface Pace {
   readonly rounds: number;
-  /** Of the measured part. */
+  /** The duration of each measurement in seconds, excluding the warm-up. */
   readonly seconds: number;
   readonly warmUpSeconds: number;
   readonly records: number;
 }
 
-/** Compactions and the last collections of garbage take longer to end than code takes to become warm. */
+/**
+ * The number of warm-up periods to wait before measuring idle CPU. Compactions and final garbage collections
+ * take longer to finish than code takes to warm up.
+ */
 const SETTLE_WARM_UPS = 8;
 
-/** Returns how long a cluster is left alone before it counts as idle. */
+/** Returns how many seconds a cluster runs without load before its idle CPU is measured. */
 export function settleSecondsOf({ warmUpSeconds }: Pace): number {
   return SETTLE_WARM_UPS * warmUpSeconds;
 }
 
-/** Seconds of a system besides its measurements: its start and its end, about. */
+/** Approximate seconds that each system takes to start and stop. */
 const START_SECONDS: Readonly<Record<SystemName, number>> = { etcd: 4, redis: 3, ringkeep: 6 };
-/** Records per second that are loaded, about. etcd has one only. */
+/** Approximate records loaded per second. The rate of etcd is infinite because it stores only one key. */
 const LOAD_RATE: Readonly<Record<SystemName, number>> = { etcd: Infinity, redis: 50_000, ringkeep: 6_000 };
-/** Start and end of a load generator, about. */
+/** Approximate seconds that a load generator takes to start and stop, per measurement. */
 const MEASUREMENT_SECONDS = 1.5;
 
-/** Returns how long a comparison takes, about. */
+/** Estimates the duration of a comparison in seconds. */
 export function estimateSeconds(
   systems: readonly SystemName[],
   pace: Pace,

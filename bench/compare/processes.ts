@@ -1,6 +1,8 @@
 /**
- * The processes of the peers: servers, which run until they are ended, and tools, which run to their end.
- * INVARIANT: none outlives this process, unless it is killed; whoever asks for the end of all gets it, twice if need be.
+ * Owns the child processes for etcd and Redis: servers, which run until stopped, and tools, which run to
+ * completion.
+ * INVARIANT: no child outlives this process unless this process is killed; `stopServers` stops all servers
+ * and may be called repeatedly.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,7 +15,7 @@ interface Server {
   readonly name: string;
   readonly child: ChildProcess;
   readonly log: string;
-  /** Null while it runs. */
+  /** Why the server ended: an exit status, signal or spawn error. Null while it runs. */
   end: string | null;
 }
 
@@ -27,7 +29,9 @@ function lastLines(text: string): string {
   return text.trim().split('\n').slice(-TAIL_LINES).join('\n');
 }
 
-/** At once: what a server would still write is removed anyway. */
+/**
+ * Kills a child with SIGKILL and waits for its exit. A clean shutdown is pointless, as its data is deleted.
+ */
 async function killAndWait(child: ChildProcess): Promise<void> {
   if (hasExited(child) || child.pid === undefined) return;
   const exit = once(child, 'exit');
@@ -45,7 +49,7 @@ export class Processes {
     });
   }
 
-  /** Starts a server that writes its log beside its data. Its failure to start shows in `checkServers`. */
+  /** Starts a server that logs to a file in `directory`. `checkServers` reports a failure to start. */
   startServer(name: string, program: string, args: readonly string[], directory: string): void {
     const log = join(directory, `${name}.log`);
     const descriptor = openSync(log, 'a');
@@ -62,7 +66,10 @@ export class Processes {
     });
   }
 
-  /** @throws RingkeepError UNAVAILABLE if a server has ended that was not told to, with the end of its log */
+  /**
+   * Checks that all servers are still running.
+   * @throws RingkeepError UNAVAILABLE, with the last lines of its log, if a server has exited unexpectedly
+   */
   checkServers(): void {
     for (const { name, end, log } of this.#servers) {
       if (end === null) continue;
@@ -73,7 +80,10 @@ export class Processes {
     }
   }
 
-  /** Runs a tool; resolves with what it prints. Rejects with INTERNAL if it fails, or with the reason of `stopped`. */
+  /**
+   * Runs a tool and resolves with its stdout. Rejects with INTERNAL if the tool fails, or with the abort
+   * reason of `stopped`.
+   */
   async runTool(program: string, args: readonly string[], stopped: AbortSignal): Promise<string> {
     stopped.throwIfAborted();
     const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] });
@@ -99,7 +109,7 @@ export class Processes {
     }
   }
 
-  /** Ends all servers. Never rejects. */
+  /** Kills all servers and waits for them to exit. Never rejects. */
   async stopServers(): Promise<void> {
     const servers = this.#servers.splice(0);
     await Promise.all(servers.map(({ child }) => killAndWait(child)));
@@ -112,7 +122,7 @@ export class Processes {
   }
 }
 
-/** Resolves with that many different ports of the loopback address that were free a moment ago. */
+/** Resolves with `count` distinct loopback ports that were free a moment ago. */
 export async function freePorts(count: number): Promise<number[]> {
   const servers: NetServer[] = [];
   try {

@@ -1,6 +1,7 @@
 /**
- * The CSV of redis-benchmark 7: a line of names, then one per test, all cells in quotes. It has no errors in it, nor the
- * number of operations: they are those that were asked for, and any error reply ends it with an exit status.
+ * Parses the CSV output of redis-benchmark 7: a header line, then one line per test, with all cells quoted.
+ * The output has no error count, because any error reply makes the tool exit with a failure status. It has no
+ * operation count either, because that equals the number requested.
  */
 import type { MeasurementResult } from './measurements.ts';
 
@@ -8,7 +9,10 @@ function cellsOf(line: string): string[] {
   return [...line.matchAll(/"((?:[^"]|"")*)"/g)].map(([, cell]) => cell!.replaceAll('""', '"'));
 }
 
-/** Returns the figures of a test of so many operations. @throws Error if the CSV has no such test, or lacks a figure */
+/**
+ * Returns the result of one test that ran `operations` operations.
+ * @throws Error if the CSV lacks the test or one of its values
+ */
 export function parseBenchmarkCsv(csv: string, test: string, operations: number): MeasurementResult {
   const [head = [], ...rows] = csv
     .split(/\r?\n/)

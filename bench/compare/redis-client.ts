@@ -1,7 +1,9 @@
 /**
- * A raw client of Redis: connections that pipeline, and the load of SET with WAIT 1 behind it: both in one write, one pair
- * in flight per connection. A pair counts only if SET is done and a replica has it.
- * INVARIANT: every reply is that of the oldest call that is not answered whole; a connection that fails rejects all.
+ * Implements a minimal pipelining Redis client and the SET + WAIT 1 workload. Both commands are sent in one
+ * socket write, with one pair in flight per connection. A pair counts only if the SET succeeded and a replica
+ * acknowledged it.
+ * INVARIANT: each reply belongs to the oldest call that still lacks replies; a failed connection rejects all
+ * pending calls.
  */
 import { once } from 'node:events';
 import { createConnection, type Socket } from 'node:net';
@@ -19,11 +21,11 @@ interface Call {
   readonly reject: (error: unknown) => void;
 }
 
-/** One connection. */
+/** A pipelining connection to a Redis server. */
 export class RedisConnection {
   readonly #socket: Socket;
   readonly #parser = new RespParser();
-  /** Calls without all of their replies, oldest first. */
+  /** Calls that still wait for replies, oldest first. */
   readonly #calls: Call[] = [];
   #failure: Error | null = null;
 
@@ -34,14 +36,16 @@ export class RedisConnection {
     socket.on('close', () => this.#fail(new Error('Redis has closed a connection')));
   }
 
-  /** Connects to a port of this machine. Rejects with an error of the system. */
+  /** Connects to a loopback port. Rejects with the operating system's error. */
   static async open(port: number): Promise<RedisConnection> {
     const socket = createConnection({ host: '127.0.0.1', port, noDelay: true });
     await once(socket, 'connect');
     return new RedisConnection(socket);
   }
 
-  /** Sends encoded commands in one write; resolves with their `expected` replies, errors among them. */
+  /**
+   * Sends encoded commands in one write and resolves with their `expected` replies, including error replies.
+   */
   call(commands: string, expected: number): Promise<Reply[]> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     return new Promise((resolve, reject) => {
@@ -85,13 +89,13 @@ export class RedisConnection {
 
 const VALUE = 'v'.repeat(VALUE_BYTES);
 const KEY_DIGITS = 12;
-/** As redis-benchmark names them. */
+/** Returns the key of a record, in the format that redis-benchmark uses. */
 const keyOf = (record: number) => `key:${String(record).padStart(KEY_DIGITS, '0')}`;
 const LOAD_BATCH = 1_000;
-/** As long as a request of Ringkeep may take. */
+/** The timeout of WAIT, equal to the request timeout used for Ringkeep. */
 const WAIT_MS = 10_000;
 
-/** Writes all records. Rejects if one of them is not written. */
+/** Writes all records to Redis. Rejects if any write fails. */
 export async function loadRecords(connection: RedisConnection, records: number): Promise<void> {
   for (let from = 0; from < records; from += LOAD_BATCH) {
     const count = Math.min(LOAD_BATCH, records - from);
@@ -102,7 +106,7 @@ export async function loadRecords(connection: RedisConnection, records: number):
   }
 }
 
-/** Measures SET and WAIT 1 over as many connections as there are in flight, keys uniform over the records. */
+/** Measures SET + WAIT 1 with one pair in flight per connection and uniformly distributed keys. */
 export async function measureSetWait(
   port: number,
   run: {

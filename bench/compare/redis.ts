@@ -1,7 +1,7 @@
 /**
- * A primary of Redis with two replicas, all of which sync their append-only file before they answer. SET and GET by
- * redis-benchmark, which are for information (no replica has a SET when it is answered), and SET with WAIT 1, which comes
- * nearest to a write to a quorum.
+ * Runs a Redis primary with two replicas for the comparison. All three sync their append-only file before
+ * replying. Plain SET and GET are measured with redis-benchmark for information only, because a SET is
+ * acknowledged before any replica has it. SET followed by WAIT 1 is the closest match to a quorum write.
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +14,10 @@ import { areReplicasOnline } from './resp.ts';
 import { type Host, type RunningSystem, type SystemUnderTest, versionOf, waitFor } from './system.ts';
 
 const REPLICAS = 2;
-/** redis-benchmark runs by count: how many it takes to find out how many are so many seconds. */
+/**
+ * The size of the trial run that estimates throughput. redis-benchmark takes an operation count, not a
+ * duration, so the count for a given duration must be estimated.
+ */
 const TRIAL_OPERATIONS = 5_000;
 const OPERATIONS_MIN = 1_000;
 
@@ -40,7 +43,8 @@ class Redis implements RunningSystem {
       });
     }
     const test = measurement.operation === 'put' ? 'SET' : 'GET';
-    // By count only, so each run says how many operations the next one takes: a trial, the warm-up, the measured one.
+    // redis-benchmark takes only an operation count, so the throughput of each run determines the count of
+    // the next: first a trial, then the warm-up, then the measured run.
     const trial = await this.#benchmark(test, measurement.inFlight, TRIAL_OPERATIONS);
     const warmUp = await this.#benchmark(test, measurement.inFlight, trial.throughput * pace.warmUpSeconds);
     return this.#benchmark(test, measurement.inFlight, warmUp.throughput * pace.seconds);
@@ -61,7 +65,7 @@ class Redis implements RunningSystem {
   }
 }
 
-/** Resolves when both replicas are in sync, and all have all records. */
+/** Waits for both replicas to be online, writes the records, and waits until every server has all of them. */
 async function load(host: Host, ports: readonly number[]): Promise<void> {
   const open = (port: number) => waitFor('a connection to Redis', host, () => RedisConnection.open(port));
   const connections = await Promise.all(ports.map(open));
@@ -91,7 +95,7 @@ async function start(host: Host): Promise<RunningSystem> {
     const args = [
       ...['--port', `${port}`, '--bind', '127.0.0.1', '--dir', directory, '--save', ''],
       ...['--appendonly', 'yes', '--appendfsync', 'always'],
-      // So that replicas need not wait for one another at the start.
+      // Start the initial sync immediately instead of waiting for more replicas to connect.
       ...['--repl-diskless-sync-delay', '0'],
       ...(at === 0 ? [] : ['--replicaof', '127.0.0.1', `${ports[0]}`]),
     ];
@@ -101,7 +105,7 @@ async function start(host: Host): Promise<RunningSystem> {
   return new Redis(host, ports[0]!);
 }
 
-/** Redis, loaded by redis-benchmark and by a raw client. */
+/** The definition of Redis as a system under test, with redis-benchmark and a minimal client as the load. */
 export const redisSystem: SystemUnderTest = {
   name: 'redis',
   programs: ['redis-server', 'redis-benchmark'],

@@ -1,28 +1,32 @@
 /**
- * The protocol of Redis, as far as its replies to SET, WAIT, INFO and DBSIZE go: RESP 2 without arrays.
+ * Implements the subset of the Redis protocol needed for SET, WAIT, INFO and DBSIZE. The parser handles RESP
+ * 2 replies without arrays:
  *
  *   +text\r\n    -ERR text\r\n    :number\r\n    $length\r\n bytes \r\n    $-1\r\n
  *
- * INVARIANT: the replies are the same however the stream is cut into chunks.
+ * INVARIANT: the parsed replies do not depend on how the stream is split into chunks.
  * Source: redis.io, Redis serialization protocol specification.
  */
 
-/** An error that the server has answered with: a reply like others. */
+/** An error reply from Redis. The parser returns it like any other reply and does not throw it. */
 export class RedisError extends Error {}
 
-/** Text of simple and bulk strings, numbers, null for no value, errors. */
+/** A Redis reply: a simple or bulk string, an integer, null for a missing value, or an error. */
 export type Reply = string | number | null | RedisError;
 
 const CR = 0x0d;
 const LINE_END_BYTES = 2;
 const EMPTY = Buffer.alloc(0);
 
-/** Takes a connection's replies apart. */
+/** Parses the byte stream of one connection into replies. */
 export class RespParser {
   #buffer: Buffer = EMPTY;
   #at = 0;
 
-  /** Returns the replies that are whole with this chunk. @throws Error for what is no reply known here */
+  /**
+   * Consumes a chunk and returns the replies that it completes.
+   * @throws Error for an unsupported reply type
+   */
   push(chunk: Buffer): Reply[] {
     const rest = this.#buffer.subarray(this.#at);
     this.#buffer = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
@@ -32,7 +36,7 @@ export class RespParser {
     return replies;
   }
 
-  /** Returns undefined, and stays where it is, if the next reply is not whole. */
+  /** Parses the next reply. Returns undefined without advancing if the reply is incomplete. */
   #next(): Reply | undefined {
     const end = this.#buffer.indexOf(CR, this.#at);
     if (end < 0 || end + LINE_END_BYTES > this.#buffer.length) return undefined;
@@ -59,7 +63,7 @@ export class RespParser {
   }
 }
 
-/** Returns a command as it is sent. The parts are ASCII. */
+/** Encodes a command in the RESP wire format. The parts must be ASCII. */
 export function encodeCommand(...parts: readonly (string | number)[]): string {
   const strings = parts.map((part) => {
     const text = String(part);
@@ -68,12 +72,12 @@ export function encodeCommand(...parts: readonly (string | number)[]): string {
   return `*${parts.length}\r\n${strings.join('')}`;
 }
 
-/** Returns whether SET and the WAIT 1 behind it were answered so that the write counts: done, and on a replica too. */
+/** Returns whether the replies to SET and WAIT 1 show that the write succeeded and reached a replica. */
 export function isWritten(set: Reply, wait: Reply): boolean {
   return set === 'OK' && typeof wait === 'number' && wait >= 1;
 }
 
-/** Returns the fields of a section of INFO. */
+/** Parses one section of an INFO reply into its fields. */
 export function parseInfo(text: string): ReadonlyMap<string, string> {
   const fields = text.split('\r\n').flatMap((line): [string, string][] => {
     const at = line.indexOf(':');
@@ -82,7 +86,7 @@ export function parseInfo(text: string): ReadonlyMap<string, string> {
   return new Map(fields);
 }
 
-/** Returns whether a primary's INFO shows that many replicas, all of them in sync. */
+/** Returns whether a primary's INFO reply lists exactly `replicas` replicas, all of them online. */
 export function areReplicasOnline(info: string, replicas: number): boolean {
   const fields = parseInfo(info);
   const online = [...fields].filter(([name, value]) => /^slave\d+$/.test(name) && /state=online/.test(value));

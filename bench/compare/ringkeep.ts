@@ -1,7 +1,8 @@
 /**
- * Ringkeep itself, by the harness of `ringkeep bench`: a cluster with default settings, one client process with the SDK,
- * which lives as long as the cluster: its code is compiled as it runs, as that of any program of Node.js.
- * Values are functions of their keys, and every read is checked.
+ * Runs Ringkeep for the comparison, using the harness of `ringkeep bench`: a cluster with default settings
+ * and one client process with the SDK. The client process is reused across measurements, so its code is
+ * JIT-compiled as in any long-running Node.js program. Values are derived from keys, and every read is
+ * verified.
  */
 import { createJob, runExperiment, unlessStopped } from '../experiment.ts';
 import { Clients } from '../load/clients.ts';
@@ -19,7 +20,7 @@ const REQUEST_MS = 10_000;
 const NODES = 3;
 const CLIENT_PROCESSES = 1;
 const REPLICATION_FACTOR = 3;
-/** How the records are written, whatever is measured first. */
+/** The settings for writing the initial records, independent of which measurement runs first. */
 const LOAD: Measurement = { name: 'load', operation: 'put', inFlight: 256, rate: null };
 
 function mixOf(operation: Measurement['operation']): Properties {
@@ -27,7 +28,7 @@ function mixOf(operation: Measurement['operation']): Properties {
   return PRESETS[operation] ?? { readproportion, updateproportion, requestdistribution: 'uniform' };
 }
 
-/** Returns what a measurement is as settings of the harness. */
+/** Converts a measurement into settings for the benchmark harness. */
 export function settingsOf(
   measurement: Measurement,
   { pace, seed }: Pick<Host, 'pace' | 'seed'>,
@@ -46,7 +47,7 @@ export function settingsOf(
     mode: measurement.name.startsWith('routed') ? 'routed' : 'direct',
     ...{ ack: 'quorum', read: 'linearizable', processes: CLIENT_PROCESSES, runs: 1, seed },
     ...{ warmUpMs: pace.warmUpSeconds * 1_000, durationMs: pace.seconds * 1_000, operations: null },
-    // As h2load's: evenly spaced.
+    // Arrivals are evenly spaced, to match h2load.
     ...{ rate: measurement.rate, arrival: 'fixed', inFlightMax: measurement.inFlight },
     ...{ requestTimeoutMs: REQUEST_MS, drainMs: REQUEST_MS, spin: false },
   };
@@ -101,7 +102,7 @@ class Ringkeep implements RunningSystem {
   }
 }
 
-/** Ringkeep, loaded by its own client. */
+/** The definition of Ringkeep as a system under test, with its own SDK as the load generator. */
 export const ringkeepSystem: SystemUnderTest = {
   name: 'ringkeep',
   programs: [],

@@ -1,6 +1,6 @@
 /**
- * What the comparison knows of a system: what has to be installed for it, how it is started from a clean directory, and
- * how one thing about it is measured. One file per system keeps the rest to itself.
+ * Defines the interface of a compared system: the programs it requires, how it starts in an empty directory,
+ * and how it runs one measurement. Each system implements the interface in its own file.
  */
 import { execFileSync } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
@@ -11,47 +11,50 @@ import { monotonicMs } from '../load/monotonic.ts';
 import type { Measurement, MeasurementResult, Pace, SystemName } from './measurements.ts';
 import type { Processes } from './processes.ts';
 
-/** A system that could not take part. */
+/** A system that was left out of the comparison because required programs are not installed. */
 export interface SkippedSystem {
   readonly system: SystemName;
   readonly missing: readonly string[];
   readonly install: string;
 }
 
-/** What a system is given for one round. */
+/** The resources and settings that a system receives for one round. */
 export interface Host {
-  /** Its own, and empty. */
+  /** An empty directory for the exclusive use of the system. */
   readonly directory: string;
   readonly processes: Processes;
   readonly pace: Pace;
   /** Seed of all random choices of the round. */
   readonly seed: number;
-  /** Aborted when the comparison is to end; everything that waits rejects then. */
+  /** Aborted when the comparison must stop. All pending waits then reject. */
   readonly stopped: AbortSignal;
   log(text: string): void;
 }
 
-/** A system that is loaded with its records and takes operations. */
+/** A started system that is ready to be measured. */
 export interface RunningSystem {
-  /** Measures once; rejects if it could not. */
+  /** Runs one measurement. Rejects if the measurement could not be completed. */
   measure(measurement: Measurement): Promise<MeasurementResult>;
-  /** Ends its clients for good, and resolves with the CPU of its servers then, in percent of one core; null: not to be seen. */
+  /**
+   * Closes the clients permanently and resolves with the servers' idle CPU usage in percent of one core, or
+   * with null if the usage cannot be read.
+   */
   idle?(): Promise<number | null>;
-  /** Ends its processes. Never rejects, and may be called again. */
+  /** Stops the system's processes. Never rejects, and may be called again. */
   stop(): Promise<void>;
 }
 
 export interface SystemUnderTest {
   readonly name: SystemName;
-  /** Programs that it needs. */
+  /** The executables that must be on the PATH. */
   readonly programs: readonly string[];
-  /** How to install them. */
+  /** Instructions for installing the required programs. */
   readonly install: string;
-  /** How it is set up, for people. */
+  /** A human-readable description of the system's configuration. */
   readonly setting: string;
-  /** Versions by the name of the program. */
+  /** Returns the version of each program, by program name. */
   versions(): Readonly<Record<string, string>>;
-  /** Rejects with what prevents it; what has been started by then belongs to `host.processes`. */
+  /** Starts the system. If this rejects, `host.processes` owns any processes that were already started. */
   start(host: Host): Promise<RunningSystem>;
 }
 
@@ -73,7 +76,7 @@ export function missingPrograms(
   return programs.filter((program) => !isInstalled(program));
 }
 
-/** Returns the systems that can run here, and those that lack a program. */
+/** Splits the systems into those that can run on this machine and those that lack a required program. */
 export function partitionByInstalled(
   wanted: readonly SystemUnderTest[],
   path?: string,
@@ -85,7 +88,7 @@ export function partitionByInstalled(
   return { systems: wanted.filter(({ name }) => !skipped.some(({ system }) => system === name)), skipped };
 }
 
-/** Returns the version that a program tells of itself, by the first group of `pattern`. */
+/** Runs `program --version` and returns the first capture group of `pattern`, or else the first line. */
 export function versionOf(program: string, pattern: RegExp): string {
   const output = execFileSync(program, ['--version'], {
     encoding: 'utf8',
@@ -97,7 +100,10 @@ export function versionOf(program: string, pattern: RegExp): string {
 const WAIT_MS = 60_000;
 const POLL_MS = 50;
 
-/** Resolves with what `look` finds, when it finds something. Rejects with NOT_READY in time, or when stopped. */
+/**
+ * Calls `poll` until it returns a non-null value, and resolves with that value. Rejects with NOT_READY after
+ * `WAIT_MS`, and also rejects if a server exits or `stopped` is aborted.
+ */
 export async function waitFor<T>(
   description: string,
   { processes, stopped }: Pick<Host, 'processes' | 'stopped'>,
@@ -107,7 +113,7 @@ export async function waitFor<T>(
   for (;;) {
     stopped.throwIfAborted();
     processes.checkServers();
-    // Not yet listening, most likely; if not, time will tell.
+    // An error most likely means that the server is not listening yet. Other errors end in the timeout.
     const found = await poll().catch(() => null);
     if (found !== null) return found;
     if (monotonicMs() > until) throw new RingkeepError('NOT_READY', `${description} did not come about`);

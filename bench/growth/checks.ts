@@ -10,7 +10,7 @@ export const CHECKS = ['keys', 'nodes', 'partitions', 'clients'] as const;
 
 export type Check = (typeof CHECKS)[number];
 
-/** Loads by their share of puts and their choice of keys. */
+/** The workloads of the checks, each defined by its share of puts and its key distribution. */
 export const LOADS = {
   puts: { putShare: 1, distribution: 'uniform' },
   gets: { putShare: 0, distribution: 'uniform' },
@@ -19,7 +19,7 @@ export const LOADS = {
 
 export type Load = keyof typeof LOADS;
 
-/** One end of a check; `x` is the size that grows. */
+/** The smallest or largest case of a growth check. `x` is the value of the dimension that grows. */
 export interface End extends Size {
   readonly x: number;
 }
@@ -29,14 +29,17 @@ interface Plan {
   readonly sizes: readonly [base: number, end: number];
   readonly quickSizes: readonly [base: number, end: number];
   readonly loads: readonly Load[];
-  /** Operations in flight, if not those of the base. */
+  /** The number of operations in flight. Default: `BASE.inFlight`. */
   readonly inFlight?: number;
   /** Whether to also measure the CPU of the idle cluster. */
   readonly atRest?: boolean;
 }
 
 const LEVEL = { loads: ['puts', 'gets'] } as const;
-/** Few in flight over many partitions or clients: a message carries few operations, which may cost more. */
+/**
+ * A load with few operations in flight. Spread over many partitions or clients, it leaves few operations per
+ * message, which may raise the cost per operation.
+ */
 const THINNED = { loads: ['YCSB A'], inFlight: 64 } as const;
 
 /** How each check is measured. */
@@ -47,7 +50,7 @@ export const PLANS: Readonly<Record<Check, Plan>> = {
   clients: { ...THINNED, field: 'clients', sizes: [1, 50], quickSizes: [1, 4] },
 };
 
-/** Returns the base and the far end of a check; `keysMax` replaces the far end of `keys`. */
+/** Returns the smallest and largest case of a check. `keysMax` sets the largest size of the `keys` check. */
 export function endsOf(check: Check, keysMax: number, quick: boolean): End[] {
   const { field, sizes, quickSizes, inFlight = BASE.inFlight } = PLANS[check];
   const base = quick ? QUICK_BASE : { ...BASE, inFlight };

@@ -1,35 +1,41 @@
 /**
- * What grows, and through which sizes: one dimension at a time, all others stay at `BASE`. No figures here, and nothing that
- * runs.
+ * Defines the dimensions of the growth study and the sizes measured for each. One dimension grows at a time,
+ * while the others keep their `BASE` values. This file performs no measurements.
  */
 import type { Size } from '../study/index.ts';
 
-/** Dimensions that are measured unless others are asked for, in this order. */
+/** The dimensions that are measured by default, in execution order. */
 export const DIMENSIONS = ['keys', 'partitions', 'values', 'nodes', 'inflight'] as const;
 
 export type Dimension = (typeof DIMENSIONS)[number];
 
-/** What can be asked for: `memory` is one long run instead of several sizes, `checks` are those of checks.ts. */
+/** The values of `--only`: the dimensions, `checks` (see checks.ts), and `memory`, which is one long run. */
 export const PARTS = [...DIMENSIONS, 'checks', 'memory'] as const;
 
 export type Part = (typeof PARTS)[number];
 
-/** One point of a dimension. */
+/** One size of a dimension at which the study measures. */
 export interface Point extends Size {
   readonly dimension: Dimension;
-  /** The size that grows. */
+  /** The value of the dimension that grows. */
   readonly x: number;
-  /** It is measured on the cluster of the point before, if there is one: with its records, and those that it lacks. */
+  /** Whether this point reuses the previous point's cluster, if any, and loads only the missing records. */
   readonly goesOn: boolean;
 }
 
-/** What is equal in all points but for the dimension that grows. */
+/** The default sizes. Each point overrides the dimension that grows. */
 export const BASE: Size = { records: 10_000, valueBytes: 100, partitions: 12, nodes: 3, inFlight: 256 };
-/** Few at once, so that a short run on a slow machine sees operations begin and end. */
+/**
+ * The default sizes for `--quick`. Concurrency is low so that operations complete within a short run on a
+ * slow machine.
+ */
 export const QUICK_BASE: Size = { ...BASE, records: 1_000, inFlight: 16 };
 
 const MEBIBYTE = 1024 * 1024;
-/** Values of 1 MiB would otherwise fill memory, of the client and of the messages under way, before anything grows. */
+/**
+ * Operations in flight for the value-size dimension. With more, 1 MiB values would fill memory in the client
+ * and in pending messages.
+ */
 const VALUES_IN_FLIGHT = 16;
 const VALUES_BYTES_MAX = 256 * MEBIBYTE;
 
@@ -42,7 +48,7 @@ const SIZES: Readonly<Record<Exclude<Dimension, 'keys'>, readonly number[]>> = {
   inflight: [1, 4, 16, 64, 256, 1024, 4096],
 };
 
-/** Few and small: that all works, not how anything grows. */
+/** The sizes for `--quick`, which only checks that the study works. */
 const QUICK: Readonly<Record<Dimension, readonly number[]>> = {
   keys: [1_000, 4_000],
   partitions: [1, 16],
@@ -69,7 +75,7 @@ function pointOf(dimension: Dimension, x: number, base: Size): Point {
   }
 }
 
-/** Returns the points of a dimension, smallest first; those of `keys` go up to `keysMax`. */
+/** Returns the points of a dimension, smallest first. The `keys` dimension ends at `keysMax`. */
 export function pointsOf(dimension: Dimension, keysMax: number, quick: boolean): Point[] {
   const base = quick ? QUICK_BASE : BASE;
   const keys = [...KEYS.filter((size) => size < keysMax), keysMax];

@@ -1,35 +1,40 @@
 /**
- * The figures of one point: what operations cost and how long they took, and how much memory the largest node had. Pure:
- * made of the result of a run of the harness.
+ * Computes the results of one point of the growth study from a benchmark run: CPU cost, latency and peak node
+ * memory. All functions are pure.
  */
 import { latencyOf } from '../load/histogram.ts';
 import type { RunResult } from '../report/run-result.ts';
 import type { ServerSample } from '../servers/sample.ts';
 
-/** One run of puts, or of gets. Null: the servers could not be looked at (not on Linux), or nothing succeeded. */
+/**
+ * The results of one run. A field is null if the servers could not be sampled (outside Linux) or if no
+ * operation succeeded.
+ */
 export interface Figures {
-  /** Successes per second. */
+  /** Successful operations per second. */
   readonly throughput: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly errors: number;
-  /** µs of CPU per operation: all nodes and the router together, and all client processes. */
+  /** CPU µs per operation, summed over all nodes and the router. `clientCpuUs` sums the client processes. */
   readonly serverCpuUs: number | null;
   readonly clientCpuUs: number | null;
-  /** Highest RssAnon of any node in a sample of the run. */
+  /** The highest anonymous resident memory (RssAnon) sampled on any node during the run. */
   readonly nodeRssAnonBytes: number | null;
 }
 
-/** Storage since the start of the cluster: the worst of its nodes, of each figure by itself. */
+/**
+ * Storage statistics since the cluster started. Each field independently holds the worst value of any node.
+ */
 export interface WorstStorage {
   readonly writeAmplification: number | null;
   readonly spaceAmplification: number | null;
-  /** Batches of the store that took over 100 ms, and the time that they took in all. */
+  /** The number of store batches that took over 100 ms. `slowBatchMs` is their total duration. */
   readonly slowBatches: number;
   readonly slowBatchMs: number;
 }
 
-/** Returns the worst of what nodes say of their storage; null if none has told anything. */
+/** Returns the worst value of each storage statistic across the nodes, or null if there are no nodes. */
 export function worstOf(nodes: readonly WorstStorage[]): WorstStorage | null {
   if (nodes.length === 0) return null;
   const ratio = (pick: (node: WorstStorage) => number | null): number | null => {
@@ -44,19 +49,19 @@ export function worstOf(nodes: readonly WorstStorage[]): WorstStorage | null {
   };
 }
 
-/** Percent of a core, and operations per second, to µs per operation. */
+/** CPU µs per second in one percent of a core. Converts CPU percent and throughput to µs per operation. */
 const US_PER_PERCENT = 10_000;
 
 function mean(values: readonly number[]): number {
   return values.reduce((sum, value) => sum + value, 0) / values.length;
 }
 
-/** Whether a sample is of a node; the other server of a spawned cluster is its router. */
+/** Returns whether a sample comes from a node. The only other server of a spawned cluster is the router. */
 export function isNode({ server }: Pick<ServerSample, 'server'>): boolean {
   return server !== 'router';
 }
 
-/** Returns the CPU of all servers together in percent of a core, on average over the samples; null without any. */
+/** Returns the sum of each server's mean CPU usage in percent of a core, or null if there are no samples. */
 export function serversCpuPercent(samples: readonly ServerSample[]): number | null {
   if (samples.length === 0) return null;
   const servers = [...new Set(samples.map(({ server }) => server))];
@@ -66,7 +71,7 @@ export function serversCpuPercent(samples: readonly ServerSample[]): number | nu
   }, 0);
 }
 
-/** Returns the figures of a run. */
+/** Computes throughput, latency, CPU cost and peak memory from a run. */
 export function figuresOf({ throughput, all, counts, clients, servers }: RunResult): Figures {
   const { p50: p50Ms, p99: p99Ms } = latencyOf(all);
   const perOperation = (percent: number | null) =>

@@ -1,16 +1,20 @@
 /**
- * What a long run says of the nodes' memory: how much there was at the most, and whether it still grows. Pure.
+ * Analyzes the memory samples of a long run: each node's peak usage, and whether usage is still growing. All
+ * functions are pure.
  */
 import type { ServerSample } from '../servers/sample.ts';
 import { isNode } from './figures.ts';
 
-/** One node over the run. */
+/** The memory usage of one node during the run. */
 export interface NodeMemory {
   readonly node: string;
   readonly samples: number;
-  /** Highest RssAnon of a sample. */
+  /** The highest anonymous resident memory (RssAnon) in any sample. */
   readonly maxBytes: number;
-  /** Of the last half of the samples, in MiB per minute: least squares. Null with fewer than three of them. */
+  /**
+   * Memory growth in MiB per minute: the least-squares slope over the second half of the samples. Null if
+   * that half has fewer than three samples.
+   */
   readonly slopeMiBPerMinute: number | null;
   /** [second of the run, RssAnon in bytes], one per sample. */
   readonly series: readonly (readonly [number, number])[];
@@ -20,7 +24,10 @@ const MEBIBYTE = 1024 * 1024;
 const SECONDS_PER_MINUTE = 60;
 const SAMPLES_MIN = 3;
 
-/** Returns the slope of the line with the least squares, in y per x; null with fewer than three points or one x. */
+/**
+ * Returns the least-squares slope of y over x. Returns null for fewer than three points or if all x are
+ * equal.
+ */
 export function slopeOf(points: readonly (readonly [x: number, y: number])[]): number | null {
   if (points.length < SAMPLES_MIN) return null;
   const mean = (pick: 0 | 1) => points.reduce((sum, point) => sum + point[pick], 0) / points.length;
@@ -34,7 +41,7 @@ export function slopeOf(points: readonly (readonly [x: number, y: number])[]): n
   return squares === 0 ? null : products / squares;
 }
 
-/** Returns what the samples of a run say of each node, by name; nodes without RssAnon are left out. */
+/** Summarizes the memory samples of each node, sorted by name. Nodes without RssAnon samples are omitted. */
 export function memoryOf(samples: readonly ServerSample[]): NodeMemory[] {
   const names = [...new Set(samples.filter(isNode).map(({ server }) => server))].sort();
   return names.flatMap((node) => {

@@ -1,7 +1,7 @@
 /**
- * When operations of an open loop are meant to start: at a fixed pace or as a Poisson process. The times do not depend on
- * how the cluster fares; that is what an open loop is.
- * INVARIANT: times never fall, and an arrival is taken exactly once.
+ * Generates the scheduled start times (arrivals) of the operations in an open loop, either evenly spaced or
+ * as a Poisson process. In an open loop these times are independent of the cluster's response times.
+ * INVARIANT: arrival times never decrease, and each arrival is taken exactly once.
  */
 import type { Random } from '#src/common/random.ts';
 
@@ -12,9 +12,9 @@ export type ArrivalKind = (typeof ARRIVALS)[number];
 export interface Arrivals {
   /** Time of the next arrival, in ms. */
   readonly next: number;
-  /** Per second. */
+  /** Arrivals per second in this process. */
   readonly rate: number;
-  /** Returns the time of the next arrival and goes on to the one after it. */
+  /** Returns the time of the next arrival and advances to the following one. */
   take(): number;
 }
 
@@ -22,19 +22,20 @@ export interface ArrivalOptions {
   readonly kind: ArrivalKind;
   /** Arrivals per second of all processes together, above 0. */
   readonly rate: number;
-  /** In ms. */
+  /** The time at which the schedule starts, in ms. */
   readonly from: number;
-  /** This process's number, in [0, parts): each takes its share. */
+  /** The index of this client process, in [0, parts). Each process generates an equal share of the rate. */
   readonly part: number;
   readonly parts: number;
 }
 
-/** Creates the arrivals of one process. */
+/** Creates the arrival schedule of one client process. */
 export function createArrivals(options: ArrivalOptions, random: Random): Arrivals {
   const { kind, rate, from, part, parts } = options;
   const gapMs = (1_000 * parts) / rate;
   let taken = 0;
-  // Fixed times are multiplied out: adding gaps up would drift. Processes take turns.
+  // Fixed times are computed by multiplication, because summing intervals would accumulate rounding errors.
+  // The offset `part / parts` interleaves the processes.
   const fixed = () => from + (taken + part / parts) * gapMs;
   const after = (time: number) => (kind === 'fixed' ? fixed() : time - Math.log(1 - random.next()) * gapMs);
   let next = after(from);

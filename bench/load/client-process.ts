@@ -1,6 +1,6 @@
 /**
- * A client process of the benchmark: started by the command, told by messages what to do, ended with it. It keeps its clients
- * and its records from one run to the next.
+ * The entry point of a benchmark client process. The benchmark command forks it and controls it through IPC
+ * messages, and it exits when the command does. Its SDK clients and record state persist between runs.
  */
 import { type EventLoopUtilization, performance } from 'node:perf_hooks';
 import { connect, type Keyspace, type RingkeepClient } from '#src/client/index.ts';
@@ -24,7 +24,7 @@ import {
 } from './target.ts';
 
 const TICK_MS = 1;
-/** The client's own bound is no reason for a benchmark's operation to fail; the bound here is `inFlightMax`. */
+/** Raises the SDK's limit on pending operations so that it never fails one. `inFlightMax` limits the load. */
 const CLIENT_OPERATIONS_MAX = 1e6;
 const CLIENT_BYTES_MAX = 2 ** 32;
 const LOAD_ATTEMPTS = 5;
@@ -51,7 +51,7 @@ function everyTurn(pump: () => void): () => void {
   };
 }
 
-/** CPU time and event loop since its making. */
+/** Measures the CPU time and event loop utilization of this process since construction. */
 class Usage {
   readonly #cpu = process.cpuUsage();
   readonly #loop: EventLoopUtilization = performance.eventLoopUtilization();
@@ -68,7 +68,7 @@ function wait(untilMs: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, Math.max(0, untilMs - monotonicMs())));
 }
 
-/** An SDK client, and the workload's keyspace through it. */
+/** An SDK client and its handle for the workload's keyspace. */
 interface Connection {
   readonly client: RingkeepClient;
   readonly space: Keyspace<Uint8Array>;
@@ -76,7 +76,7 @@ interface Connection {
 
 class ClientProcess {
   readonly #job: Job;
-  /** At least one; the first loads the records. */
+  /** The SDK clients of this process. There is at least one, and the first loads the records. */
   readonly #connections: readonly Connection[];
   readonly #sequence: OperationGenerator;
   #partitions = 0;
@@ -100,8 +100,8 @@ class ClientProcess {
   }
 
   /**
-   * Writes this process's share of the records from number `from` on. Rejects with the error of a record that could not be
-   * written.
+   * Writes this process's share of the records, starting at record number `from`, and resolves with their
+   * count. Rejects with the last error if a record cannot be written.
    */
   async load(inFlightMax: number, from: number): Promise<number> {
     const { workload, part, parts } = this.#job;
@@ -131,7 +131,7 @@ class ClientProcess {
         await this.#connections[0]!.space.put(key, this.#sequence.value(key));
         return;
       } catch (error) {
-        // The same value again does no harm, whatever became of the first.
+        // Retrying is safe even if the failed attempt was applied, because a record may be overwritten.
         if (attempt === LOAD_ATTEMPTS) throw error;
       }
     }
@@ -200,7 +200,10 @@ class ClientProcess {
     };
   }
 
-  /** Returns what was used in the measured part, or in the part of it that is over. */
+  /**
+   * Starts tracking resource usage between `from` and `to`. Returns a function that reports the usage in that
+   * period, or in the part that has elapsed so far.
+   */
   #usageBetween(from: number, to: number): () => ReturnType<Usage['now']> {
     let usage: Usage | null = null;
     let ended: ReturnType<Usage['now']> | null = null;
@@ -254,6 +257,7 @@ process.on('message', (message: ToClient) => {
     });
   });
 });
-// Whatever ends the command ends this too. Interrupts of a terminal go to both; the command says when to end.
+// Exit when the parent process does. A terminal sends SIGINT to both processes; it is ignored here so that
+// the parent controls the shutdown.
 process.on('disconnect', () => process.exit(0));
 process.on('SIGINT', () => {});

@@ -1,6 +1,7 @@
 /**
- * The client processes: starts them, tells them what to do, and collects what they say. They end with this process.
- * INVARIANT: a process that ends or fails rejects whatever is waited for; nothing hangs.
+ * Starts the benchmark's client processes, sends them commands and collects their reports. They exit when
+ * this process does.
+ * INVARIANT: if a client process exits or fails, its pending request rejects, so no caller hangs.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,7 +14,7 @@ import type { Interval } from './recorder.ts';
 const PROGRAM = fileURLToPath(new URL('./client-process.js', import.meta.url));
 const CLOSE_MS = 5_000;
 
-/** What a client process tells while it runs. */
+/** A progress report that a client process sends during a run. */
 export interface ClientProgress {
   readonly process: number;
   readonly interval: Interval;
@@ -84,7 +85,7 @@ class Client {
   }
 }
 
-/** Returns `whole` in parts that differ by one at most. */
+/** Splits `total` into `parts` integers that differ by at most one. */
 export function divide(total: number, parts: number): number[] {
   return Array.from({ length: parts }, (_, part) => Math.floor((total + part) / parts));
 }
@@ -96,7 +97,7 @@ export class Clients {
     this.#clients = Array.from({ length: processes }, (_, number) => new Client(number));
   }
 
-  /** Connects all of them; resolves with the number of partitions of the cluster. */
+  /** Connects all client processes to the cluster and resolves with its number of partitions. */
   async connect(job: Omit<Job, 'part' | 'parts'>): Promise<number> {
     const parts = this.#clients.length;
     const replies = await Promise.all(
@@ -112,7 +113,10 @@ export class Clients {
     return first.partitions;
   }
 
-  /** Writes the records from number `from` on, `inFlight` at a time over all processes; resolves with their number. */
+  /**
+   * Writes the records starting at number `from`, with `inFlight` concurrent writes across all processes.
+   * Resolves with the number of records written.
+   */
   async load(inFlight: number, onProgress: (records: number) => void, from = 0): Promise<number> {
     const sum = () => this.#clients.reduce((records, { loaded }) => records + loaded, 0);
     const timer = setInterval(() => onProgress(sum()), 1_000);
@@ -129,7 +133,9 @@ export class Clients {
     return sum();
   }
 
-  /** Runs a plan; `plan.operations` and `plan.inFlightMax` are those of all processes together. */
+  /**
+   * Performs a run. `plan.operations` and `plan.inFlightMax` are totals that are divided among the processes.
+   */
   async run(plan: RunPlan, onProgress: (progress: ClientProgress) => void): Promise<ClientReport[]> {
     const processes = this.#clients.length;
     const operations = plan.operations === null ? null : divide(plan.operations, processes);
@@ -152,7 +158,7 @@ export class Clients {
     );
   }
 
-  /** Ends all of them. Never rejects. */
+  /** Stops all client processes. Never rejects. */
   async close(): Promise<void> {
     await Promise.all(this.#clients.map((client) => client.close()));
   }

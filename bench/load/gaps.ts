@@ -1,25 +1,31 @@
 /**
- * Times without a success, per partition: what a failover costs. Each process notes its own gaps; a partition was without any
- * success where the gaps of all processes overlap.
- * INVARIANT: the overlap of all gaps is exact: it does not depend on how operations were spread over the processes.
+ * Tracks gaps, which are periods in which no operation on a partition succeeded, to measure the cost of a
+ * failover. Each client process records its own gaps. A partition served nothing where the gaps of all
+ * processes overlap.
+ * INVARIANT: the overlap of the gaps is exact: it does not depend on how operations were distributed among
+ * the processes.
  */
 
-/** From the end of one success, or the beginning, to the next one, or the end, in ms. */
+/**
+ * A period without a successful operation on a partition, in ms. It is bounded by successes, or by the start
+ * or end of the run.
+ */
 export interface Gap {
   readonly partition: number;
   readonly from: number;
   readonly to: number;
 }
 
-/** Shorter gaps are noise, and there are many of them. */
+/** The shortest gap that is recorded. Shorter gaps are frequent and are only noise. */
 export const GAP_MS_MIN = 50;
 
-/** Notes the gaps of one process. */
+/** Records the periods without a successful operation, per partition, for one client process. */
 export class GapRecorder {
+  /** The time of the last successful operation on each partition, in ms. */
   readonly #last: Float64Array;
   readonly #gaps: Gap[] = [];
 
-  /** `from` is the beginning, in ms. */
+  /** `from` is the start of the measured period, in ms. */
   constructor(partitions: number, from: number) {
     this.#last = new Float64Array(partitions).fill(from);
   }
@@ -29,7 +35,7 @@ export class GapRecorder {
     this.#last[partition] = now;
   }
 
-  /** Returns all gaps up to the end. */
+  /** Closes the open gap of every partition at `now` and returns all recorded gaps. */
   end(now: number): readonly Gap[] {
     for (let partition = 0; partition < this.#last.length; partition += 1) this.#recordGap(partition, now);
     return this.#gaps;
@@ -68,7 +74,7 @@ function byPartition(gaps: readonly Gap[]): Map<number, Gap[]> {
   return sorted;
 }
 
-/** Returns the gaps that all processes have in common, by partition, in order. */
+/** Returns the intersection of the gaps of all processes, by partition and in time order. */
 export function commonGaps(processes: readonly (readonly Gap[])[]): Map<number, Gap[]> {
   const [first = [], ...others] = processes.map(byPartition);
   const result = new Map<number, Gap[]>(first);
@@ -79,7 +85,7 @@ export function commonGaps(processes: readonly (readonly Gap[])[]): Map<number, 
   return result;
 }
 
-/** Returns the longest part of any gap that is in `[from, to)`, in ms; 0 if none of the gaps reaches into it. */
+/** Returns the length in ms of the longest gap after clipping to `[from, to)`, or 0 if no gap overlaps it. */
 export function longestGapMs(
   gaps: ReadonlyMap<number, readonly Gap[]>,
   run: { readonly from: number; readonly to: number },
@@ -90,22 +96,22 @@ export function longestGapMs(
   return Math.max(0, ...parts);
 }
 
-/** What a kill did to the partitions that the killed node led. Times as in the gaps. */
+/** The effect of killing a node on the partitions that it led. Times are monotonic ms. */
 export interface Outage {
-  /** Partitions of the killed node that were in use. */
+  /** The number of partitions that the killed node led and that the workload used. */
   readonly partitions: number;
-  /** The first success on one of them after it had been without; null if there was none. */
+  /** The time at which the first affected partition served an operation again. Null if none recovered. */
   readonly firstSuccess: number | null;
-  /** When the last of them had a success again; null if one of them never had. */
+  /** The time at which the last affected partition recovered. Null if one never did, or if none had a gap. */
   readonly allServed: number | null;
-  /** The longest gap of one of them, in ms; 0 if none was longer than GAP_MS_MIN. */
+  /** The longest gap of any affected partition, in ms. 0 if no gap reached GAP_MS_MIN. */
   readonly longestGapMs: number;
   readonly longestGapPartition: number | null;
 }
 
 /**
- * Returns what happened to `partitions` after `killedAt`. The gap of a partition is the longest that ends after the kill; gaps
- * from `from` to `to`, the whole run, are of partitions that nobody used.
+ * Computes the outage of `partitions` after `killedAt`. A partition's outage is its longest gap that ends
+ * after the kill. A partition whose gap spans the whole run was unused and is ignored.
  */
 export function computeOutage(
   gaps: ReadonlyMap<number, readonly Gap[]>,

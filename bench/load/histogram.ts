@@ -1,7 +1,7 @@
 /**
- * Latency histograms: HdrHistogram with three significant digits, from 1 µs to an hour, recorded in ms and kept in µs. The
- * one place that knows the library.
- * Source: hdrhistogram.org; its file format is that of the percentile plotter there.
+ * Provides latency histograms: HdrHistogram with three significant digits, from 1 µs to one hour. Callers
+ * pass ms, and values are stored in µs. This is the only module that imports the library.
+ * Source: hdrhistogram.org; the percentile file format is the one that its plotter reads.
  */
 import {
   build,
@@ -14,7 +14,7 @@ export type Histogram = HdrHistogram;
 
 const MICROSECONDS = 1_000;
 const LONGEST_MICROSECONDS = 3_600_000_000;
-/** Points of a curve while the distance to 100 % halves. */
+/** The number of points on a percentile curve for each halving of the distance to 100 %. */
 const TICKS_PER_HALF = 5;
 
 /** Percentiles and mean in ms; all of them 0 if nothing was recorded. */
@@ -41,23 +41,23 @@ export function createHistogram(): Histogram {
   });
 }
 
-/** Records a latency in ms; what is beyond an hour counts as an hour. */
+/** Records a latency in ms. Values above one hour are recorded as one hour. */
 export function recordMs(histogram: Histogram, ms: number): void {
   const microseconds = Math.round(ms * MICROSECONDS);
   histogram.recordValue(microseconds < 1 ? 1 : Math.min(microseconds, LONGEST_MICROSECONDS));
 }
 
-/** Returns a histogram as text. */
+/** Serializes a histogram as compressed base64. */
 export function encodeHistogram(histogram: Histogram): string {
   return encodeIntoCompressedBase64(histogram);
 }
 
-/** Adds what `encodeHistogram` has made of another one. */
+/** Adds the values of a histogram serialized by `encodeHistogram` to `histogram`. */
 export function addEncoded(histogram: Histogram, encoded: string): void {
   histogram.add(decodeFromCompressedBase64(encoded, 32, false));
 }
 
-/** Returns a new histogram of all that the given ones hold. */
+/** Returns a new histogram that contains the values of all given histograms. */
 export function mergeHistograms(histograms: readonly Histogram[]): Histogram {
   const merged = createHistogram();
   for (const histogram of histograms) merged.add(histogram);
@@ -69,7 +69,7 @@ export function percentileMs(histogram: Histogram, percentile: number): number {
   return histogram.totalCount === 0 ? 0 : histogram.getValueAtPercentile(percentile) / MICROSECONDS;
 }
 
-/** Returns the usual percentiles. */
+/** Returns the count, mean, standard percentiles and maximum of a histogram. */
 export function latencyOf(histogram: Histogram): Latency {
   const at = (percentile: number) => percentileMs(histogram, percentile);
   return {
@@ -79,7 +79,9 @@ export function latencyOf(histogram: Histogram): Latency {
   };
 }
 
-/** Returns points of the percentile curve, [percentile, ms], as far as the number of values supports them. */
+/**
+ * Returns the percentile curve as [percentile, ms] points, up to the percentile that the count can resolve.
+ */
 export function curveOf(histogram: Histogram): readonly (readonly [number, number])[] {
   const points: [number, number][] = [];
   const halves = Math.log2(Math.max(1, histogram.totalCount));

@@ -1,68 +1,68 @@
 /**
- * The load generator of one process. A closed loop keeps a number of operations in flight: the next one starts when one ends.
- * An open loop starts operations at given times, whatever has become of earlier ones; its latencies count from the time at
- * which an operation was meant to start, so that a stall shows in all operations that should have started in it
- * (no coordinated omission).
- * INVARIANT: an open loop leaves no arrival out: beyond the bound of operations in flight they wait, with the times that they
- * had; what has not started by the end of the drain is counted as abandoned.
- * INVARIANT: started = succeeded + failed + abandoned, of the operations that are measured.
+ * Implements the load generator of one client process. A closed loop keeps a fixed number of operations in
+ * flight and starts one whenever another completes. An open loop starts operations on a schedule, regardless
+ * of earlier ones. It measures latency from the scheduled start, so a stall shows in every operation that was
+ * due during it (no coordinated omission).
+ * INVARIANT: an open loop skips no arrival. Arrivals beyond the in-flight limit wait and keep their scheduled
+ * times; those not started by the end of the drain period count as abandoned.
+ * INVARIANT: for the measured operations, started = succeeded + failed + abandoned.
  */
 import type { Kind, PlannedOperation } from '../workload/workload.ts';
 import type { Arrivals } from './arrivals.ts';
 import { createHistogram, type Histogram, recordMs } from './histogram.ts';
 import type { Failure, Recorder } from './recorder.ts';
 
-/** An operation in flight. Used again for later ones: no closures are made per operation. */
+/** Holds one operation in flight. Slots are reused, to avoid allocating closures for every operation. */
 export interface Slot {
   readonly planned: PlannedOperation;
-  /** Partition of its key, where it is told; -1 otherwise. */
+  /** The partition of the operation's key, or -1 if partitions are not tracked. */
   partition: number;
   readonly succeed: () => void;
-  /** As `succeed`, for a value that was read. */
+  /** Reports a successful read with its value. An undefined value counts as a missing record. */
   readonly read: (value: unknown) => void;
   readonly fail: (error: unknown) => void;
 }
 
 export interface LoopOptions {
-  /** Null: a closed loop. */
+  /** The schedule of an open loop. Null for a closed loop. */
   readonly arrivals: Arrivals | null;
   readonly inFlightMax: number;
-  /** Operations that are meant to start before this are not measured, in ms. */
+  /** The end of the warm-up, in ms. Operations scheduled earlier are not measured. */
   readonly measureFrom: number;
-  /** None is meant to start from here on; infinite if the number of operations ends the run. */
+  /** No operation is scheduled at or after this time, in ms. Infinity if an operation count ends the run. */
   readonly endAt: number;
-  /** Those that are waiting may start until then. */
+  /** Operations that are overdue at the end of the run may still start until this time, in ms. */
   readonly drainUntil: number;
-  /** Measured operations; infinite if time ends the run. */
+  /** The number of measured operations after which the run ends. Infinity if only time ends the run. */
   readonly operationsMax: number;
 }
 
-/** What the loop needs of the world. */
+/** The dependencies of the load loop: clock, timer, workload and the target of the operations. */
 export interface LoopHost {
   now(): number;
-  /** Fills in the next operation. */
+  /** Writes the workload's next operation into `planned`. */
   plan(planned: PlannedOperation): void;
-  /** Starts an operation; one function of the slot is called later, once. */
+  /** Starts the slot's operation. Exactly one of the slot's callbacks must then be called, once. */
   issue(slot: Slot): void;
-  /** Returns what is known of an error; throws it if it is a bug. */
+  /** Returns the code and outcome of an error. Rethrows an unexpected error, which indicates a bug. */
   describe(error: unknown): Failure;
-  /** Told of every success, also of those that are not measured. */
+  /** Called for every successful operation, including those of the warm-up. */
   succeeded?(slot: Slot, now: number): void;
-  /** Calls `pump` every ms or more often, until the function that it returns is called. */
+  /** Calls `pump` at least once per ms. Returns a function that stops the calls. */
   eachTick(pump: () => void): () => void;
 }
 
-/** Sums over the measured operations. */
+/** Totals for the measured operations of one run. */
 export interface LoopTotals {
   readonly started: number;
   readonly succeeded: number;
   readonly failed: number;
   readonly abandoned: number;
-  /** Waiting at the end of the run: they had been due, and had not started. */
+  /** The number of operations that were due but had not started at the end of the run. */
   readonly backlog: number;
-  /** Of the successes, those after the end of the run. */
+  /** The number of successful operations that completed after the end of the run. */
   readonly late: number;
-  /** Time of the last end, in ms; `measureFrom` if there was none. */
+  /** The time at which the last measured operation completed, in ms. Equals `measureFrom` if none did. */
   readonly lastEnd: number;
 }
 
@@ -70,8 +70,9 @@ export class Loop {
   readonly #options: LoopOptions;
   readonly #host: LoopHost;
   readonly #recorder: Recorder;
+  /** Slots whose operation has completed, available for reuse. */
   readonly #free: Slot[] = [];
-  /** How much later than meant operations were started, in an open loop. */
+  /** The delays between the scheduled and actual starts of operations. Used only in an open loop. */
   readonly startDelay: Histogram = createHistogram();
   #inFlight = 0;
   #started = 0;
@@ -109,14 +110,17 @@ export class Loop {
     return this.#inFlight;
   }
 
-  /** Operations that are due and have not started, about. */
+  /** The estimated number of operations that are due but have not started. */
   get waiting(): number {
     const { arrivals, endAt } = this.#options;
     if (arrivals === null) return 0;
     return Math.max(0, ((Math.min(this.#host.now(), endAt) - arrivals.next) / 1_000) * arrivals.rate);
   }
 
-  /** Runs to the end; resolves when nothing is in flight any more. Rejects with a bug. */
+  /**
+   * Runs the loop and resolves when it has ended and no operation is in flight. Rejects on an unexpected
+   * error.
+   */
   run(): Promise<void> {
     const done = new Promise<void>((resolve, reject) => {
       this.#finish = resolve;
@@ -130,9 +134,9 @@ export class Loop {
     return done.finally(() => this.#stopTimer());
   }
 
-  /** Starts what is due. */
+  /** Starts the operations that are due. */
   #pump(): void {
-    // A target that answers at once would call this again from within.
+    // Prevent recursion when a target completes an operation synchronously.
     if (this.#pumping) return;
     this.#pumping = true;
     try {
@@ -199,7 +203,7 @@ export class Loop {
     return new LoopSlot(this.#onEnd);
   }
 
-  /** Called by a slot. `error` is undefined after a success. */
+  /** Handles the completion of a slot's operation. `error` is undefined on success. */
   readonly #onEnd = (slot: LoopSlot, error: unknown, absent: boolean): void => {
     const now = this.#host.now();
     this.#inFlight -= 1;
@@ -230,6 +234,7 @@ export class Loop {
 class LoopSlot implements Slot {
   readonly planned: PlannedOperation = { kind: 'READ', record: 0, scanLength: 0 };
   partition = -1;
+  /** The scheduled start of the operation in ms, from which its latency is measured. */
   intended = 0;
   measured = false;
   readonly succeed: () => void;

@@ -1,5 +1,6 @@
 /**
- * What the command and its client processes say to each other. Times are of the machine's monotonic clock, in ms.
+ * Defines the IPC messages between the benchmark command and its client processes. Times are in ms on the
+ * machine's monotonic clock.
  */
 import type { AccessOptions, Ack, ReadLevel } from '#src/client/index.ts';
 import type { Workload } from '../workload/workload.ts';
@@ -8,74 +9,77 @@ import type { Gap } from './gaps.ts';
 import type { LoopTotals } from './loop.ts';
 import type { Interval } from './recorder.ts';
 
-/** Writes whose result depends on the value that is there. */
+/** The kinds of write whose result depends on the key's current value. */
 export type DependentWrite = 'ifVersion' | 'increment';
 
-/** Loads that only studies ask for. */
+/** Load variations that only the studies use, and that `ringkeep bench` does not offer. */
 export interface Variant {
-  /** SDK clients in each process, each with connections of its own; they share the operations in flight. Default: 1. */
+  /**
+   * The number of SDK clients per process. Each has its own connections, and they share the operations in
+   * flight. Default: 1.
+   */
   readonly clients?: number;
-  /** Every operation is such a write instead of the workload's, all of them on one partition. */
+  /** If set, replaces every workload operation with this kind of write, all on one partition. */
   readonly dependent?: DependentWrite;
 }
 
-/** What a client process is, for all of its runs. */
+/** The configuration of a client process, which applies to all of its runs. */
 export interface Job {
   readonly variant: Variant;
   readonly url: string;
-  /** Of texts alone: it is sent as JSON. */
+  /** The credentials and TLS options. They must be strings, because the job is sent as JSON. */
   readonly access: AccessOptions;
   readonly mode: 'routed' | 'direct';
   readonly ack: Ack;
   readonly read: ReadLevel;
   readonly requestTimeoutMs: number;
   readonly workload: Workload;
-  /** Operations that this process may make, for what has to be known beforehand. */
+  /** The estimated number of operations, used to predict how many records the workload will insert. */
   readonly expectedOperations: number;
   readonly seed: number;
-  /** Its number, in [0, parts). */
+  /** The index of this client process, in [0, parts). */
   readonly part: number;
   readonly parts: number;
 }
 
-/** One run of one process. */
+/** The parameters of one run in one client process. */
 export interface RunPlan {
   readonly startAt: number;
   readonly warmUpMs: number;
-  /** Of the measured part; null: until `operations` have ended. */
+  /** The duration of the measured period. Null to run until `operations` operations have completed. */
   readonly durationMs: number | null;
-  /** Of this process; null: until the time is up. */
+  /** The number of operations for this process to perform. Null to run until `durationMs` has elapsed. */
   readonly operations: number | null;
-  /** Operations per second of all processes; null: a closed loop. */
+  /** The target operations per second of all processes together. Null for a closed loop. */
   readonly rate: number | null;
   readonly arrival: ArrivalKind;
-  /** Of this process. */
+  /** The maximum number of operations in flight in this process. */
   readonly inFlightMax: number;
   readonly drainMs: number;
-  /** Starts what is due in every turn of the event loop instead of every ms. */
+  /** Whether to start due operations on every event loop iteration instead of once per ms. */
   readonly spin: boolean;
-  /** Notes the times without a success, per partition. */
+  /** Whether to record the periods without a successful operation, per partition. */
   readonly noteGaps: boolean;
-  /** Of arrivals. */
+  /** The seed of the random arrival times. */
   readonly seed: number;
 }
 
 export type ToClient =
   | { readonly type: 'connect'; readonly job: Job }
-  /** Writes the records from number `from` on: those before are there. */
+  /** Loads the records starting at number `from`. Earlier records already exist. */
   | { readonly type: 'load'; readonly inFlightMax: number; readonly from: number }
   | { readonly type: 'run'; readonly plan: RunPlan }
   | { readonly type: 'close' };
 
-/** How one process has fared in one run. */
+/** The final report of one client process for one run. */
 export interface ClientReport {
   readonly totals: LoopTotals;
-  /** Over the measured part: user and system time in ms, and the share of the time in which the event loop was busy. */
+  /** User and system CPU time in the measured period, in ms. `busy` is the event loop utilization, 0 to 1. */
   readonly cpuMs: number;
   readonly busy: number;
   readonly elapsedMs: number;
   readonly rssBytes: number;
-  /** Encoded histogram of how late operations were started; null in a closed loop. */
+  /** The encoded histogram of delays between scheduled and actual starts. Null in a closed loop. */
   readonly startDelay: string | null;
   readonly gaps: readonly Gap[];
 }

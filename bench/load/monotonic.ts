@@ -1,8 +1,12 @@
 /**
- * The machine's monotonic clock in ms: the same for all processes, so that what they report can be put on one axis.
+ * Provides the machine's monotonic clock in ms. All processes share this clock, so their timestamps are
+ * comparable.
  */
 
-/** `performance.now()` is cheap but counts from the start of the process; both read the same clock. */
+/**
+ * Returns the offset from `performance.now()` to `process.hrtime()`. Both read the same clock, but the cheap
+ * `performance.now()` counts from the start of the process.
+ */
 function measureOffset(): number {
   const [seconds, nanoseconds] = process.hrtime();
   return seconds * 1_000 + nanoseconds / 1e6 - performance.now();
@@ -10,7 +14,7 @@ function measureOffset(): number {
 
 const offsetMs = measureOffset();
 
-/** Returns the time since some moment before the start of this machine's processes, in ms. */
+/** Returns the ms elapsed since an arbitrary origin that all processes on this machine share. */
 export function monotonicMs(): number {
   return performance.now() + offsetMs;
 }

@@ -1,13 +1,14 @@
 /**
- * What became of the operations of one process in one run: latencies by kind, and failures by kind, code and outcome, as one
- * report per second of ends. Failed operations have a histogram of their own: a quick error is no quick answer.
- * INVARIANT: every end is in exactly one report.
+ * Records the results of one client process in one run: latencies by operation kind, and failures by kind,
+ * code and outcome. It emits one report for each second in which operations completed. Failures have a
+ * separate histogram, so that fast errors do not lower the latency of successes.
+ * INVARIANT: every completed operation appears in exactly one report.
  */
 import type { Outcome } from '#src/common/errors.ts';
 import type { Kind } from '../workload/workload.ts';
 import { createHistogram, encodeHistogram, type Histogram, recordMs } from './histogram.ts';
 
-/** Failures of one sort. */
+/** The number of failures with the same operation kind, error code and outcome. */
 export interface FailureCount {
   readonly kind: Kind;
   readonly code: string;
@@ -15,20 +16,20 @@ export interface FailureCount {
   readonly count: number;
 }
 
-/** The ends of one second of one process. */
+/** The operations that completed during one second in one client process. */
 export interface Interval {
-  /** Seconds since the measured part of the run began; the first is 0. */
+  /** Whole seconds since the measured period began, starting at 0. */
   readonly second: number;
-  /** Encoded histograms of the kinds that had successes. */
+  /** Encoded latency histograms of successful operations, by kind. Kinds without successes are omitted. */
   readonly succeeded: Readonly<Partial<Record<Kind, string>>>;
   /** Encoded histogram of failed operations; null if there are none. */
   readonly failed: string | null;
   readonly failures: readonly FailureCount[];
-  /** Reads among the successes that found nothing. */
+  /** The number of successful reads that found no value. */
   readonly absent: number;
 }
 
-/** What is known of a failure. */
+/** The error code of a failed operation, and whether the operation may have been applied. */
 export interface Failure {
   readonly code: string;
   readonly outcome: Outcome;
@@ -46,7 +47,7 @@ export class Recorder {
   #second = 0;
   #ends = 0;
 
-  /** `from` is the time at which the measured part begins, in ms. */
+  /** `from` is the start of the measured period, in ms. */
   constructor(from: number, report: (interval: Interval) => void) {
     this.#from = from;
     this.#report = report;
@@ -75,7 +76,7 @@ export class Recorder {
     this.#ends += 1;
   }
 
-  /** Reports the second that is over, if one is. Called at every end, and often enough without any. */
+  /** Emits the current report if its second has passed. Called on every completion and also periodically. */
   tick(now: number): void {
     const second = Math.max(0, Math.floor((now - this.#from) / SECOND_MS));
     if (second <= this.#second) return;
@@ -83,7 +84,7 @@ export class Recorder {
     this.#second = second;
   }
 
-  /** Reports what has not been reported yet. */
+  /** Emits a report of the operations recorded since the last one, if there are any. */
   flush(): void {
     if (this.#ends === 0) return;
     const succeeded: Partial<Record<Kind, string>> = {};

@@ -1,6 +1,7 @@
 /**
- * What an operation does to a cluster: one call of the client, or two for READ-MODIFY-WRITE. A scan reads in the order of one
- * partition, since keys are hashed to partitions: it starts at the partition and place of its key and ends with it.
+ * Executes workload operations against a cluster. Each is one client call, or two for READ-MODIFY-WRITE.
+ * Because keys are hashed to partitions, a scan covers only one partition: it starts at its key and stops no
+ * later than the end of that key's partition.
  */
 import type { Keyspace, ReadLevel, RingkeepClient } from '#src/client/index.ts';
 import { type Outcome, RingkeepError } from '#src/common/errors.ts';
@@ -13,32 +14,34 @@ import type { Failure } from './recorder.ts';
 /** Read levels that a cluster offers. */
 export const READ_LEVELS: readonly ReadLevel[] = ['linearizable', 'quorum', 'session', 'stale'];
 
-/** Where operations go. */
+/** The client, keyspace and settings with which operations are executed. */
 export interface TargetOptions {
   readonly client: RingkeepClient;
   readonly table: string;
   readonly space: Keyspace<Uint8Array>;
   readonly sequence: OperationGenerator;
   readonly partitions: number;
-  /** Bytes of a value, about. */
+  /** The maximum size of a value in bytes, used to size the pages of a scan. */
   readonly valueBytes: number;
   readonly read: ReadLevel;
-  /** Whether slots are told their partition. */
+  /** Whether to store the partition of each operation's key in `Slot.partition`. */
   readonly trackPartition: boolean;
 }
 
-/** Pages of a scan hold at most this. */
+/** The maximum size of one page of a scan. */
 const PAGE_BYTES_MAX = 1024 * 1024;
-/** Bytes of a row besides its value, about. */
+/** The approximate bytes of a row, excluding its value. */
 const ROW_BYTES = 100;
 
-/** Returns where a scan of a keyspace starts: a row's place in its partition is its keyspace and key. */
+/** Builds the cursor that starts a scan at `key`. Rows in a partition are ordered by keyspace and key. */
 function cursorOf(table: string, key: string): Buffer {
   const name = Buffer.from(table);
   return Buffer.concat([Buffer.of(name.length), name, Buffer.from(key)]);
 }
 
-/** Reads up to `length` rows from `key` on. Rejects as a read does. */
+/**
+ * Reads pages starting at `key` until `length` rows are read or the partition ends. Rejects if a read fails.
+ */
 async function scanFrom(options: TargetOptions, key: string, length: number): Promise<void> {
   const { client, table, partitions, valueBytes } = options;
   const bytesMax = Math.min(PAGE_BYTES_MAX, Math.max(1, length * (valueBytes + ROW_BYTES)));
@@ -55,14 +58,14 @@ async function scanFrom(options: TargetOptions, key: string, length: number): Pr
   }
 }
 
-/** A read that did not return the value of its key: with `dataintegrity` it has failed. */
+/** The failure of a read that returned an unexpected value while `dataintegrity` is enabled. */
 export class WrongValue extends Error implements Failure {
   readonly code = 'WRONG_VALUE';
-  /** A read changes nothing. */
+  /** Always `not_applied`, because a read modifies no data. */
   readonly outcome: Outcome = 'not_applied';
 }
 
-/** Reads a key; with `dataintegrity`, rejects with WrongValue for nothing and for anything but its value. */
+/** Reads a key. With `dataintegrity`, rejects with WrongValue if the value is missing or incorrect. */
 async function readChecked(
   { space, sequence, read }: TargetOptions,
   key: string,
@@ -79,7 +82,7 @@ export type Target = (slot: Slot) => void;
 export function createTarget(options: TargetOptions): Target {
   const { space, sequence, partitions, trackPartition } = options;
   const { records, dataIntegrity } = sequence;
-  // Without options, the client takes its shortest way.
+  // Omit the options for the default read level, so that the client uses its fast path.
   const level = options.read === 'linearizable' ? undefined : { read: options.read };
   const read = (key: string) => (dataIntegrity ? readChecked(options, key) : space.get(key, level));
   const start = (slot: Slot, key: string): void => {
@@ -119,15 +122,16 @@ export function createTarget(options: TargetOptions): Target {
   };
 }
 
-/** A put whose condition did not hold, although nobody else writes its key. */
+/** The failure of a conditional put whose version did not match, although the key has no other writer. */
 class ConditionFailed extends Error implements Failure {
   readonly code = 'CONDITION_FAILED';
   readonly outcome: Outcome = 'not_applied';
 }
 
 /**
- * Returns a target that writes one key again and again, for one slot; the keys of all names lie in one partition. With `ifVersion`,
- * a put is plain as long as the version is not known: the first one, and the one after a failure.
+ * Returns a target for one slot that repeatedly writes a single key. The keys of all such targets share one
+ * partition. With `ifVersion`, the first put and any put after a failure are unconditional, because the
+ * version is unknown.
  */
 export function createDependentTarget(
   { space, sequence }: Pick<TargetOptions, 'space' | 'sequence'>,
@@ -148,7 +152,10 @@ export function createDependentTarget(
   };
 }
 
-/** Returns a target that gives each slot one of its own for good, made by `create` of the slot's number, from 0. */
+/**
+ * Returns a target that delegates to a separate, permanent target per slot. `create` builds that target on
+ * first use and receives the slot's index, starting at 0.
+ */
 export function targetPerSlot(create: (number: number) => Target): Target {
   const targets = new Map<Slot, Target>();
   return (slot) => {
@@ -161,7 +168,10 @@ export function targetPerSlot(create: (number: number) => Target): Target {
   };
 }
 
-/** Returns what is known of an error of the client. @throws what is none of its errors */
+/**
+ * Returns the code and outcome of a failed operation.
+ * @throws the error itself if it is not an expected client or verification error
+ */
 export function describeFailure(error: unknown): Failure {
   if (error instanceof RingkeepError || error instanceof WrongValue || error instanceof ConditionFailed)
     return error;

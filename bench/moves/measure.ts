@@ -1,7 +1,8 @@
 /**
- * How moves are measured: a cluster of three nodes becomes one of five and one of three again, by what
- * `ringkeep scale` does, while clients go on at half of what the smaller of both sizes can take. The load is measured in windows, one
- * after the other: some on the quiet cluster at each size, then as many as a change of size lasts.
+ * Measures the effect of replica moves on clients. The cluster grows from three nodes to five and shrinks
+ * again, as with `ringkeep scale`, while clients run at half the maximum rate of the slower of the two sizes.
+ * The load is measured in consecutive windows: a fixed number on the stable cluster at each size, and as many
+ * as needed to cover each resize.
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
@@ -17,20 +18,23 @@ import { errorsOf, mergeRuns } from '../report/merge.ts';
 import type { RunResult } from '../report/run-result.ts';
 import type { Host, Measurement, NamedCase, Pace, Size, Testbed } from '../study/index.ts';
 
-/** Sizes of the cluster: the one that it has, the one that it grows to. */
+/** The initial number of nodes. The cluster grows to `LARGE` nodes and shrinks back. */
 export const SMALL = 3;
 export const LARGE = 5;
 
-/** How everything is measured; `seconds` are those of a window. */
+/** The settings of the moves study. `seconds` is the duration of one measurement window. */
 export interface MovesPace extends Pace {
   readonly records: number;
   readonly valueBytes: number;
   readonly partitions: number;
-  /** Part of the operations that are puts; the others are gets. */
+  /** The fraction of operations that are puts. The rest are gets. */
   readonly putShare: number;
-  /** Windows on the quiet cluster, at each size. */
+  /** The number of windows measured at each cluster size while no replicas move. */
   readonly quietWindows: number;
-  /** Operations per second; null: half of the lower of both knees, which are looked for first. */
+  /**
+   * Operations per second. If null, the study first finds the highest sustained rate (knee) of both cluster
+   * sizes and uses half of the lower one.
+   */
   readonly rate: number | null;
   readonly quick: boolean;
 }
@@ -46,17 +50,20 @@ export interface Knee {
 }
 
 const ASK_MS = 5_000;
-/** A window is about to end when the change does; waited for, so that no window follows. */
+/** The pause after each window. It lets a nearly finished resize complete, which avoids an extra window. */
 const SETTLE_MS = 50;
-/** Of an open loop, per process: a bound for memory. */
+/** The in-flight limit per process in an open loop. It only bounds memory. */
 const OPEN_IN_FLIGHT = 4_096;
 const CLOSED_IN_FLIGHT = 64;
-/** Windows in which a rate may be kept up with. */
+/** The number of windows that are tried before a rate is considered unsustainable. */
 const KNEE_TRIES = 3;
-/** Header of a stored value, and what stands before a row's key in a copy (src/node/core/state/layout.ts). */
+/**
+ * The overhead per row in a snapshot: the stored value's header and the prefix of the row's key
+ * (src/node/core/state/layout.ts).
+ */
 const STORED_BYTES = 32 + 1 + 1;
 
-/** Returns the cluster that the study starts with. */
+/** Returns the size of the cluster and data set that the study starts with. */
 export function sizeOf({ records, valueBytes, partitions }: MovesPace): Size {
   return { records, valueBytes, partitions, nodes: SMALL, inFlight: CLOSED_IN_FLIGHT };
 }
@@ -130,7 +137,10 @@ export class Resizing {
     return { nodes, rate: knee.rate };
   }
 
-  /** One rate. The best of some windows: tables are compacted after the load, and others use the machine as well. */
+  /**
+   * Measures one rate of the sweep. A window that misses the limits is retried, because compactions after
+   * loading or other processes on the machine may have slowed it.
+   */
   async #point(nodes: number, rate: number, { achievedMin, p99MsMax }: SweepPlan): Promise<SweepPoint> {
     for (let tries = 1; ; tries += 1) {
       const { offered, throughput: achieved, all } = mergeRuns([await this.#window(rate, true)]);
@@ -150,7 +160,7 @@ export class Resizing {
 
   async #change(name: string, nodes: number, rate: number): Promise<Measurement> {
     const windows: RunResult[] = [];
-    // The clients are warm and at their rate when it begins.
+    // Run one unmeasured window, so that the clients are warm and at the target rate when the resize begins.
     await this.#window(rate, true);
     const before = await this.#received();
     const startedAt = monotonicMs();
@@ -178,7 +188,7 @@ export class Resizing {
     return scaleTo(this.#testbed.cluster.dataDirectory!, nodes);
   }
 
-  /** Bytes that each node that runs has received in snapshots since its start. */
+  /** Returns the snapshot bytes that each live node has received since it started, by node id. */
   async #received(): Promise<Map<string, number>> {
     const { nodes } = await this.#testbed.cluster.status();
     const bytes = new Map<string, number>();
@@ -191,7 +201,7 @@ export class Resizing {
     return bytes;
   }
 
-  /** Bytes of a replica, of about: by the rows of a page of one of them. */
+  /** Estimates the size of one replica in bytes, from the mean row size in one page of partition 0. */
   async #replicaBytes(): Promise<number> {
     const { records, partitions } = this.#host.pace;
     const client = connect(this.#testbed.cluster.url);

@@ -37,7 +37,9 @@ interface Flags {
 
 const SIZE: Size = { records: 1_000, valueBytes: 100, partitions: 12, nodes: 3, inFlight: 256, secure: true };
 const PUT_SHARE = 0.5;
-/** Longer than the second's worth that a rate lets through at once. */
+/**
+ * The warm-up must outlast the burst of a rate limit, which admits one second's worth of requests at once.
+ */
 const WARM_UP_SECONDS = 1.5;
 const NAME = 'neighbour';
 /** Operations per second of the modest user. */

@@ -1,6 +1,6 @@
 /**
- * `npm run bench:overload`: the throughput that eight ordinary clients keep beside a client that floods the router, or reads no replies.
- * docs/BENCHMARKS.md has the method.
+ * `npm run bench:overload`: measures the throughput of eight ordinary clients while another client floods the
+ * router or never reads its replies. docs/BENCHMARKS.md describes the method.
  * INVARIANT: a run counts only if no operation of an ordinary client has failed.
  */
 import { Command } from 'commander';
@@ -39,7 +39,7 @@ interface OverloadDocument extends Environment {
 const SIZE: Size = { records: 1_000, valueBytes: 100, partitions: 12, nodes: 3, inFlight: 32, clients: 8 };
 const PUT_SHARE = 0.5;
 
-/** Writes the value that a slow reader asks for. */
+/** Writes the large value that the slow-reader client requests. */
 async function writeLongValue(url: string): Promise<void> {
   const client = connect(url, { codec: 'bytes' });
   try {
@@ -49,7 +49,7 @@ async function writeLongValue(url: string): Promise<void> {
   }
 }
 
-/** Resolves with the operations per second of the ordinary clients beside a neighbour. */
+/** Resolves with the operations per second of the ordinary clients while the given neighbour is active. */
 async function measure(testbed: Testbed, neighbour: Neighbour): Promise<number> {
   const server = { name: 'router', address: formatAddress(parseClusterUrl(testbed.cluster.url)[0]!) };
   const target = { server, partitions: SIZE.partitions, keyspace: '', access: {} };

@@ -1,6 +1,7 @@
 /**
- * What a CPU profile of V8 says of a process: whose it is, and where its main thread spent the measured time. Samples are of
- * the wall clock: on a machine with more runnable threads than cores, waiting for a core counts as being busy.
+ * Analyzes a V8 CPU profile: detects the kind of process and computes where its main thread spent the
+ * measured period. Samples use wall-clock time, so when there are more runnable threads than cores, waiting
+ * for a core counts as busy time.
  */
 
 /** The parts of a `.cpuprofile` that are read. Times in µs, on the monotonic clock of the machine. */
@@ -15,7 +16,7 @@ export interface CpuProfile {
   readonly timeDeltas: readonly number[];
 }
 
-/** Kinds of processes that a benchmark starts; `other`: what supervises them. */
+/** The kinds of process that a benchmark starts. `other` covers the supervising processes. */
 export type ProcessKind = 'node' | 'router' | 'client' | 'other';
 
 const MARKS: readonly (readonly [ProcessKind, RegExp])[] = [
@@ -24,7 +25,10 @@ const MARKS: readonly (readonly [ProcessKind, RegExp])[] = [
   ['client', /\/dist\/bench\/load\/loop\.js$/],
 ];
 
-/** By the first match of the file, or of the function's name where there is no file. */
+/**
+ * Assigns samples to components. The first pattern that matches the file, or the function name if there is no
+ * file, wins.
+ */
 const PARTS: readonly (readonly [string, RegExp])[] = [
   ['core', /\/dist\/node\/core\//],
   ['WAL', /\/dist\/node\/wal\/|\/dist\/common\/disk\/node-disk\.js$|^(fdatasync|writeBuffers?|writev?)$/],
@@ -42,18 +46,18 @@ const PARTS: readonly (readonly [string, RegExp])[] = [
 ];
 const OTHER_PART = 'Node.js and the rest';
 
-/** Returns what kind of process it was. */
+/** Detects the kind of process from the source files that appear in its profile. */
 export function detectProcessKind({ nodes }: CpuProfile): ProcessKind {
   for (const [kind, mark] of MARKS) if (nodes.some(({ callFrame }) => mark.test(callFrame.url))) return kind;
   return 'other';
 }
 
-/** Shares of the busy time of a process's main thread, each adding up to 1. */
+/** The breakdown of a main thread's busy time. The fractions in each map add up to 1. */
 export interface Shares {
-  /** Of the window. */
+  /** The fraction of the analyzed period in which the thread was not idle. */
   readonly busy: number;
   readonly parts: ReadonlyMap<string, number>;
-  /** By function, place in the file, and file. */
+  /** The fraction of busy time per function, keyed by function name, file and line. */
   readonly functions: ReadonlyMap<string, number>;
 }
 
@@ -61,7 +65,7 @@ function add(sums: Map<string, number>, name: string, value: number): void {
   sums.set(name, (sums.get(name) ?? 0) + value);
 }
 
-/** Adds up the samples in [from, to), µs on the monotonic clock. */
+/** Aggregates the samples in [from, to), given in µs on the monotonic clock. */
 export function computeShares(profiles: readonly CpuProfile[], from: number, to: number): Shares {
   const parts = new Map<string, number>();
   const functions = new Map<string, number>();

@@ -1,7 +1,8 @@
 /**
- * `npm run bench:profile [-- OPTIONS of bench]`: runs a benchmark against a cluster of its own with a CPU profile of every
- * process, and prints what an operation costs: µs of CPU by process, and what the main threads spent it on. Profiling
- * itself slows things down: take throughput from `npm run bench`. The profiles stay where it says, for Chrome's DevTools.
+ * `npm run bench:profile [-- OPTIONS of bench]`: runs a benchmark on a temporary cluster with CPU profiling
+ * in every process. It prints the CPU µs per operation by process, and where the main threads spent that
+ * time. Profiling adds overhead, so use `npm run bench` to measure throughput. The profiles are kept in the
+ * printed directory and can be opened in Chrome DevTools.
  */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
@@ -12,18 +13,18 @@ import type { BenchmarkDocument, RunJson } from '../report/document.ts';
 import { findRoot } from '../servers/machine.ts';
 import { type CpuProfile, computeShares, detectProcessKind, type ProcessKind } from './cpu-shares.ts';
 
-/** What is measured without options: quorum puts of 100 bytes, 256 in flight. */
+/** The benchmark options used if none are given: quorum puts of 100 bytes, 256 in flight. */
 const DEFAULTS = [
   ...['--mode', 'direct', '--threadcount', '256', '--value-size', '100', '--recordcount', '100000'],
   ...['-p', 'readproportion=0', '-p', 'updateproportion=1', '-p', 'requestdistribution=uniform'],
   ...['--maxexecutiontime', '15'],
 ];
 const SAMPLE_US = 1_000;
-/** A client process ends this soon after its run, at the latest. */
+/** The assumed maximum time between the end of a run and the exit of a client process. */
 const AFTER_RUN_US = 500_000;
 const FUNCTIONS_SHOWN = 15;
 
-/** Runs the benchmark; returns its document. Rejects if it fails. */
+/** Runs the benchmark with profiling and resolves with its JSON document. Rejects if the benchmark fails. */
 function runProfiled(folder: string, options: readonly string[]): Promise<BenchmarkDocument> {
   const flags = ['--cpu-prof', '--cpu-prof-dir', folder, '--cpu-prof-interval', `${SAMPLE_US}`];
   const program = join(findRoot(), 'bin/ringkeep.js');
@@ -48,7 +49,7 @@ function mean(values: readonly number[]): number {
   return values.reduce((sum, value) => sum + value, 0) / Math.max(1, values.length);
 }
 
-/** µs of CPU per operation: each server's, and all clients' together. */
+/** Returns the CPU µs per operation of each server, and of all clients together. */
 function cpuPerOperation({ throughput, servers, clients }: RunJson): Map<string, number> {
   const perOperation = (percent: number): number => (percent * 10_000) / throughput;
   const result = new Map<string, number>();

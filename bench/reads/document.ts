@@ -1,6 +1,7 @@
 /**
- * The results of reads as one JSON document, which is also what its tables and its page are made of. Its shape is described
- * by the types below: fields are added, never renamed or removed while `format` stays the same. Latencies are in ms.
+ * Builds the JSON document of the read-level study, from which its tables and HTML page are generated. The
+ * types below define the document. Fields may be added, but are never renamed or removed unless `format`
+ * changes. Latencies are in ms.
  */
 import { formatNumber } from '#lab/report/index.ts';
 import type { ReadLevel } from '#src/client/index.ts';
@@ -34,7 +35,7 @@ import {
 
 export const FORMAT = 1;
 
-/** What could not be measured. */
+/** A case that could not be measured, with the error message. */
 export interface Failure {
   readonly round: number;
   readonly level: ReadLevel;
@@ -48,26 +49,26 @@ export interface ReadResults {
   readonly failures: readonly Failure[];
 }
 
-/** One level in one condition in one round. */
+/** The results of one read level under one condition in one round. */
 export interface MeasurementJson extends ReadStats, Omit<Measured, 'figures' | 'latencies'> {}
 
 export interface ReadDocument extends Environment {
   readonly format: typeof FORMAT;
   readonly machine: Machine;
   readonly options: ReadPace & { readonly slow: DutyCycle; readonly pendingKeys: number };
-  /** By condition and level, over the rounds. */
+  /** The results summarized over all rounds, with one cell per condition and read level. */
   readonly cells: readonly Cell[];
-  /** Null: not measured. */
+  /** The results for reads of keys with a pending write. Null if they were not measured. */
   readonly pending: PendingSummary | null;
   readonly required: typeof REQUIRED;
   readonly verdicts: readonly Verdict[];
   readonly measurements: readonly MeasurementJson[];
   readonly failures: readonly Failure[];
-  /** Reasons to doubt the figures. */
+  /** Warnings about conditions that may have distorted the results. */
   readonly warnings: readonly string[];
 }
 
-/** Returns the document of what was measured. */
+/** Builds the JSON document from the results of the study. */
 export function createDocument(
   { measured, pending: rounds, failures }: ReadResults,
   pace: ReadPace,
@@ -92,12 +93,12 @@ function formatGap(ms: number): string {
   return ms < GAP_MS_MIN ? `<${GAP_MS_MIN}` : formatNumber(ms);
 }
 
-/** Head of `rowOf`. */
+/** The column headings for the rows that `rowOf` returns. */
 export const COLUMNS: readonly string[] = [
   ...['read', 'reads/s', 'p50 ms', 'p99 ms', 'p99.9 ms', 'longest gap ms', 'errors'],
 ];
 
-/** Returns figures over the rounds as a row. */
+/** Formats results that are summarized over all rounds as one table row. */
 export function rowOf(
   name: string,
   { throughput, p50Ms, p99Ms, p999Ms, gapMs, errors }: PendingSummary['others'],
@@ -113,7 +114,7 @@ export function rowOf(
   ];
 }
 
-/** Returns the rows of one condition, a level each. */
+/** Returns the table rows of one condition, one per read level. */
 export function rowsOf({ cells }: Pick<ReadDocument, 'cells'>, condition: Condition): string[][] {
   return cells.filter((cell) => cell.condition === condition).map((cell) => rowOf(cell.level, cell));
 }
@@ -130,7 +131,10 @@ function formatMedianRange(spreads: readonly (Spread | null)[]): string | null {
     : `${formatNumber(Math.min(...medians))} to ${formatNumber(Math.max(...medians))}`;
 }
 
-/** Returns what else is known of a condition: how the disturbance really was. */
+/**
+ * Returns a note on the observed effect of a condition's fault: the time until a new leader was established,
+ * or the fraction of time the follower was paused. Returns null if there is neither.
+ */
 export function noteOf({ cells }: Pick<ReadDocument, 'cells'>, condition: Condition): string | null {
   const own = cells.filter((cell) => cell.condition === condition);
   const back = formatMedianRange(own.map(({ leaderBackMs }) => leaderBackMs));
@@ -140,7 +144,7 @@ export function noteOf({ cells }: Pick<ReadDocument, 'cells'>, condition: Condit
   return `the follower was stopped for ${percent(Math.min(...stopped))} to ${percent(Math.max(...stopped))} of the time`;
 }
 
-/** Returns the reads of keys with a pending write, in lines. */
+/** Formats the results for reads of keys with a pending write as lines of text. */
 export function pendingLines({
   reads,
   waited,
@@ -160,7 +164,7 @@ export function pendingLines({
   ];
 }
 
-/** Returns a verdict in words. */
+/** Formats a sentence that states whether quorum reads met the requirements. */
 export function formatVerdict({ of, p99Ms, gapMs, met }: Verdict): string {
   const rest = of === 'paused' ? 'no writes before the pause' : 'other keys written until the pause';
   const figures = `p99 ${formatNumber(p99Ms)} ms, longest gap ${formatGap(gapMs)} ms`;
@@ -168,15 +172,15 @@ export function formatVerdict({ of, p99Ms, gapMs, met }: Verdict): string {
   return `quorum reads of keys without a pending write, leader paused, ${rest}: ${figures}; ${bounds}: ${met ? 'met' : 'not met'}`;
 }
 
-/** Returns what could not be measured, in words. */
+/** Formats a failed measurement as one line of text. */
 export function formatFailure({ round, level, condition, message }: Failure): string {
   return `failed: ${level} ${condition} in round ${round}: ${message}`;
 }
 
-/** Of a column in running text. */
+/** The width of a column in the progress output, in characters. */
 const WIDTH = 16;
 
-/** Returns a row as it is told while reads are measured, `null` for the head. */
+/** Formats one result as a row of progress output. Returns the header row if `item` is null. */
 export function formatProgress(item: Measured | PendingReads | null): string {
   const row = (cells: readonly string[]) => cells.map((cell) => cell.padStart(WIDTH)).join('');
   if (item === null) return row(['condition', ...COLUMNS]);
@@ -187,7 +191,7 @@ export function formatProgress(item: Measured | PendingReads | null): string {
   return row([condition, level, ...figures, formatGap(gapMs), `${errors}`]);
 }
 
-/** Returns a document as lines for people. */
+/** Formats the study's document as human-readable text. */
 export function formatDocument(document: ReadDocument): string {
   const { machine, fileSystem, options, pending, verdicts, failures, warnings } = document;
   const { rounds, seconds, records, mode } = options;

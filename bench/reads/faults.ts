@@ -1,7 +1,7 @@
 /**
- * What is done to the cluster while reads are measured: its leader is paused for a while, or a follower stopped over and over.
- * Both with SIGSTOP and SIGCONT, so that connections stay open and nothing is told to anybody.
- * INVARIANT: a process that was stopped here goes on when the function ends, however it ends.
+ * Injects the faults of the read-level study: it pauses the leader once, or a follower repeatedly. Both use
+ * SIGSTOP and SIGCONT, so connections stay open and peers receive no notification.
+ * INVARIANT: a process paused here is resumed before the function finishes, even on failure.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { assert } from '#src/common/errors.ts';
@@ -17,14 +17,17 @@ interface Run {
   readonly endAt: number;
 }
 
-/** The stop comes so long after the first read that counts, ms: those that are under way at the leader count too. */
+/**
+ * The delay from the start of the measured period to the pause, so that the reads in flight at the leader
+ * when it pauses are measured too.
+ */
 const STOP_AFTER_MS = 10;
 
 function waitUntil(time: number, stopped: AbortSignal): Promise<void> {
   return delay(Math.max(0, time - monotonicMs()), undefined, { signal: stopped });
 }
 
-/** A node that has ended meanwhile needs no signal. */
+/** Resumes a paused node. Does nothing if the process has already exited. */
 function resume(cluster: SignalTarget, node: string): void {
   try {
     cluster.signal(node, 'SIGCONT');
@@ -33,7 +36,7 @@ function resume(cluster: SignalTarget, node: string): void {
   }
 }
 
-/** Returns the leader of the one partition, and a follower of it. */
+/** Returns the leader and one follower of the cluster's only partition. */
 async function findRoles(cluster: SignalTarget) {
   const { partitions } = await cluster.status();
   const leader = partitions[0]?.leader ?? null;
@@ -43,8 +46,9 @@ async function findRoles(cluster: SignalTarget) {
 }
 
 /**
- * Pauses the leader from the beginning of a run's measured part to its end; `paused` is called right after the stop. Resolves
- * with the time from there to an established leader of a later epoch, in ms; null: there was none yet. Rejects when stopped.
+ * Pauses the leader for the measured period of a run, and calls `onPaused` right after pausing it. Resolves
+ * with the ms from the pause until a leader of a later epoch was established, or with null if none was.
+ * Rejects if `stopped` is aborted.
  */
 export async function pauseLeader(
   cluster: SignalTarget,
@@ -67,8 +71,8 @@ export async function pauseLeader(
 }
 
 /**
- * Stops a follower for a part of each period until the end of a run, its warm-up included. Resolves with the part of the time in
- * which it was really stopped. Rejects when stopped.
+ * Pauses a follower for part of every period, from the warm-up until the end of the run. Resolves with the
+ * fraction of time for which it was actually paused. Rejects if `stopped` is aborted.
  */
 export async function slowFollower(
   cluster: SignalTarget,
@@ -88,7 +92,7 @@ export async function slowFollower(
       resume(cluster, follower);
       sum += monotonicMs() - stoppedAt;
     }
-    // Behind its time, it still goes on for its part of the period.
+    // Let the follower run for its full share of the period, even if this loop is behind schedule.
     await delay(periodMs - stoppedMs, undefined, { signal: stopped });
   }
   return sum / (monotonicMs() - from);

@@ -1,8 +1,8 @@
 /**
- * `npm run bench:reads`: throughput and latency of the four read levels, on a cluster that is healthy, at its limit, with a slow
- * follower, and with its leader paused. Tells rows on stderr as it goes, prints tables on stdout, and writes one JSON document and
- * a page. docs/BENCHMARKS.md has the method. Exit status: 0 when all was measured, whatever the figures are; 1 when something
- * failed to run.
+ * `npm run bench:reads`: measures the throughput and latency of the four read levels on a healthy cluster, a
+ * saturated one, one with a slow follower and one with a paused leader. It reports progress on stderr, prints
+ * tables on stdout, and writes a JSON document and an HTML page. docs/BENCHMARKS.md describes the method. The
+ * exit status is 0 if everything was measured, regardless of the results, and 1 if something failed to run.
  */
 import { Command, Option } from 'commander';
 import { integerParser } from '#src/cli/shared/index.ts';

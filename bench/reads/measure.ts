@@ -1,7 +1,8 @@
 /**
- * The course of the measurement of reads: in every round each level in each condition, then quorum reads of keys with a pending
- * write, all on one cluster of three nodes with one partition. What fails is noted, and the next one starts on a new cluster.
- * INVARIANT: one cluster runs at a time.
+ * Runs the read-level study. Every round measures each read level under each condition, and then quorum reads
+ * of keys with a pending write. All cases share a cluster of three nodes with one partition. A case that
+ * fails is recorded, and the next one starts on a new cluster.
+ * INVARIANT: only one cluster runs at a time.
  */
 import { type Case, type Host, rotateForRound, runCases, type Testbed } from '../study/index.ts';
 import { CONDITIONS, type ReadPace, SLOW, sizeOf } from './conditions.ts';
@@ -13,10 +14,13 @@ import { computeReadStats, type Measured, type PendingReads } from './results.ts
 type ReadHost = Host<ReadPace>;
 type ReadCase = Case & Omit<Failure, 'message'>;
 
-/** Of an open loop, per process: a bound for memory, above all reads of a pause. */
+/**
+ * The in-flight limit per process in an open loop. It only bounds memory, and exceeds the number of reads
+ * that accumulate while the leader is paused.
+ */
 const OPEN_IN_FLIGHT = 16_384;
 
-/** Yields the cases, and tells when a round begins. */
+/** Yields the cases of all rounds, and logs the start of each round. */
 function* casesOf({ pace, log }: ReadHost): Generator<ReadCase> {
   const { rounds, levels } = pace;
   for (let round = 1; round <= rounds; round += 1) {
@@ -58,7 +62,7 @@ async function measureCase(
   }
 }
 
-/** Measures all rounds. Rejects only when stopped. */
+/** Measures all rounds. Rejects only if `host.stopped` is aborted. */
 export async function measureReads(host: ReadHost): Promise<ReadResults> {
   host.log(formatProgress(null));
   const failures: Failure[] = [];

@@ -1,6 +1,6 @@
 /**
- * The read levels as a page: for every condition the figures as a table and the latencies by percentile; the reads of keys
- * with a pending write.
+ * Renders the read-level study as an HTML page: a table and a latency percentile chart for each condition,
+ * followed by the results for keys with a pending write.
  */
 import { type Chart, escapeHtml, renderPage } from '#lab/report/index.ts';
 import {
@@ -24,7 +24,7 @@ import {
   rowsOf,
 } from './document.ts';
 
-/** Returns the chart of a condition: a curve per level. */
+/** Returns the latency chart of a condition, with one curve per read level. */
 export function chartOf({ cells, options }: ReadDocument, condition: Condition): Chart {
   return percentileChart(
     cells
@@ -57,7 +57,7 @@ function pendingHtml({ pending }: ReadDocument): string[] {
   ];
 }
 
-/** Returns the page of a document. */
+/** Renders the study's document as an HTML page. */
 export function renderReads(document: ReadDocument): string {
   const { machine, options, verdicts, failures, warnings } = document;
   const { rounds, seconds, processes, mode, records, quick } = options;

@@ -1,8 +1,9 @@
 /**
- * Keys with a pending write: each of a few keys has one write under way, over and over, until the leader is paused; then
- * they are read at `quorum`, by a client of its own. Some of the writes under way have reached a follower and are not known to
- * be decided there: reads of those keys have to wait for the next leader.
- * INVARIANT: every key has exactly one write under way when the writes end.
+ * Measures reads of keys that have a pending write. A few keys are written continuously, one write at a time
+ * each, until the leader is paused. A separate client then reads them at level `quorum`. Some of the writes
+ * in flight have reached a follower that does not know whether they are decided, so reads of those keys must
+ * wait for the next leader.
+ * INVARIANT: every key has exactly one write in flight when the writing stops.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type RingkeepClient } from '#src/client/index.ts';
@@ -10,13 +11,16 @@ import { monotonicMs } from '../load/monotonic.ts';
 import { describeFailure } from '../load/target.ts';
 import { PENDING_KEYS } from './conditions.ts';
 
-/** Reads begin for so long after the pause, ms: the next leader is never there before. Each key is read once a step. */
+/**
+ * Reads are started for this long after the pause, which is too short for a new leader to take over. Each key
+ * is read once every `STEP_MS`.
+ */
 const READ_MS = 240;
 const STEP_MS = 20;
 const REQUEST_MS = 30_000;
 const KEYS = Array.from({ length: PENDING_KEYS }, (_, number) => `pending:${number}`);
 
-/** The latencies of what succeeded, in ms, and the number of failures. */
+/** The latencies of the successful reads in ms, and the number of failed reads. */
 export interface PendingLatencies {
   readonly latenciesMs: readonly number[];
   readonly errors: number;
@@ -29,7 +33,7 @@ export class PendingKeys {
   #writing = true;
   #reading: Promise<PendingLatencies> = Promise.resolve({ latenciesMs: [], errors: 0 });
 
-  /** Begins to write. */
+  /** Connects the clients and starts writing the keys. */
   constructor(url: string, mode: 'routed' | 'direct') {
     const options = { mode, requestTimeoutMs: REQUEST_MS };
     this.#writer = connect(url, options);
@@ -38,21 +42,27 @@ export class PendingKeys {
     for (const writeLoop of this.#writeLoops) writeLoop.catch(() => {});
   }
 
-  /** Ends the writes, but for those that are under way, and begins to read. To be called at the pause. */
+  /**
+   * Stops issuing writes and starts the reads. Writes in flight continue. Call this when the leader is
+   * paused.
+   */
   onLeaderPaused(): void {
     this.#writing = false;
     this.#reading = this.#readAll(monotonicMs());
     this.#reading.catch(() => {});
   }
 
-  /** Resolves with the reads, when all that is under way has ended. Rejects with a bug. */
+  /**
+   * Waits for all reads and writes to finish and resolves with the read results. Rejects on an unexpected
+   * error.
+   */
   async end(): Promise<PendingLatencies> {
     const read = await this.#reading;
     await Promise.all(this.#writeLoops);
     return read;
   }
 
-  /** Breaks off what is under way. */
+  /** Stops writing and closes both clients. */
   async close(): Promise<void> {
     this.#writing = false;
     await Promise.all([this.#writer.close(), this.#reader.close()]);
@@ -62,7 +72,7 @@ export class PendingKeys {
     // The first read opens the reader's connections.
     await this.#reader.get(key, { read: 'quorum' });
     for (let count = 0; this.#writing; count += 1) {
-      // What has become of a write in a failover does not matter here.
+      // Ignore client errors: the outcome of a write during the failover does not affect the measurement.
       await this.#writer.put(key, `${count}`).catch(describeFailure);
     }
   }

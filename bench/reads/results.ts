@@ -1,7 +1,8 @@
 /**
- * The figures of reads: of one run, over the rounds, and of reads of keys with a pending write. Pure: made of the results of the
- * harness.
- * INVARIANT: a figure over the rounds is the median of the rounds' figures; only curves are of all reads together.
+ * Computes the statistics of the read-level study: for one run, over all rounds, and for reads of keys with a
+ * pending write. All functions are pure.
+ * INVARIANT: a value over several rounds is the median of the per-round values; only the percentile curves
+ * and the latencies of keys with a pending write pool the reads of all rounds.
  */
 import type { ReadLevel } from '#src/client/index.ts';
 import { type Gap, longestGapMs } from '../load/gaps.ts';
@@ -10,44 +11,50 @@ import type { RunResult } from '../report/run-result.ts';
 import { type Spread, spreadOf } from '../report/spread.ts';
 import { CONDITIONS, type Condition, REQUIRED, WAITED_MS_MIN } from './conditions.ts';
 
-/** Reads of one run. Latencies of successes, from the time at which a read was meant to start (of a closed loop: started). */
+/**
+ * The read statistics of one run. Latencies cover successful reads, and are measured from the scheduled start
+ * in an open loop or the actual start in a closed loop.
+ */
 export interface ReadStats {
-  /** Successes per second. */
+  /** Successful reads per second. */
   readonly throughput: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly p999Ms: number;
   readonly maxMs: number;
-  /** Longest time without a successful read; below 50 ms it is 0. */
+  /** The longest period without a successful read. Periods below 50 ms are reported as 0. */
   readonly gapMs: number;
   readonly errors: number;
 }
 
-/** One level in one condition in one round, from 1. */
+/** The results of one read level under one condition in one round. Rounds are numbered from 1. */
 export interface Measured {
   readonly round: number;
   readonly level: ReadLevel;
   readonly condition: Condition;
   readonly figures: ReadStats;
   readonly latencies: Histogram;
-  /** From the stop of the leader to an established one of a later epoch; null: not stopped, or not before it went on. */
+  /**
+   * The time from pausing the leader until a leader of a later epoch was established. Null if the leader was
+   * not paused, or was resumed before that happened.
+   */
   readonly leaderBackMs: number | null;
-  /** Part of the time in which the slow follower was stopped; null: there was none. */
+  /** The fraction of time for which the slow follower was paused. Null in other conditions. */
   readonly stoppedShare: number | null;
 }
 
-/** Reads of keys with a pending write in one round. */
+/** The results for reads of keys with a pending write in one round. */
 export interface PendingReads {
   readonly round: number;
-  /** Of the successes, in ms. */
+  /** The latencies of the successful reads, in ms. */
   readonly latenciesMs: readonly number[];
   readonly errors: number;
   readonly leaderBackMs: number | null;
-  /** Reads of other keys meanwhile. */
+  /** Statistics of the concurrent reads of keys without a pending write. */
   readonly others: ReadStats;
 }
 
-/** One level in one condition over the rounds. */
+/** The results of one read level under one condition, summarized over all rounds. */
 export interface Cell {
   readonly level: ReadLevel;
   readonly condition: Condition;
@@ -57,30 +64,38 @@ export interface Cell {
   readonly p999Ms: Spread;
   readonly maxMs: Spread;
   readonly gapMs: Spread;
-  /** Their sum. */
+  /** The total number of errors in all rounds. */
   readonly errors: number;
-  /** Null: not in this condition, or in no round. */
+  /**
+   * The time until a new leader was established. Null if no round measured it, as when no leader is paused.
+   */
   readonly leaderBackMs: Spread | null;
   readonly stoppedShare: Spread | null;
-  /** Points [percentile, ms], of the reads of all rounds. */
+  /** The latency curve as [percentile, ms] points, pooled over the reads of all rounds. */
   readonly curve: readonly (readonly [number, number])[];
 }
 
-/** Reads of keys with a pending write over all rounds. */
+/** The results for reads of keys with a pending write, summarized over all rounds. */
 export interface PendingSummary {
   readonly reads: number;
-  /** Those that waited for the next leader, and their part. */
+  /**
+   * The number of reads that waited for the next leader. `share` is their fraction of all successful reads.
+   */
   readonly waited: number;
   readonly share: number;
   readonly errors: number;
-  /** Over all that waited, and over all that did not; null: there are none. */
+  /**
+   * The latency of reads that waited for the next leader; `quickMs` covers the rest. Null if there are none.
+   */
   readonly waitedMs: Spread | null;
   readonly quickMs: Spread | null;
   readonly leaderBackMs: Spread | null;
   readonly others: Omit<Cell, 'level' | 'condition' | 'leaderBackMs' | 'stoppedShare' | 'curve'>;
 }
 
-/** Whether quorum reads of keys without a pending write are as required, by their medians. */
+/**
+ * States whether the median results for quorum reads of keys without a pending write meet the requirements.
+ */
 export interface Verdict {
   readonly of: 'paused' | 'pending';
   readonly p99Ms: number;
@@ -88,7 +103,7 @@ export interface Verdict {
   readonly met: boolean;
 }
 
-/** Returns the figures of a run whose measured part is `[from, to)`. */
+/** Computes the read statistics of a run whose measured period is `[from, to)`. */
 export function computeReadStats(
   {
     throughput,
@@ -119,7 +134,7 @@ function summarizeRounds(rounds: readonly ReadStats[]): PendingSummary['others']
   };
 }
 
-/** Returns what was measured over the rounds, by condition and level. */
+/** Summarizes the results of all rounds into one cell per condition and read level. */
 export function cellsOf(measured: readonly Measured[], levels: readonly ReadLevel[]): Cell[] {
   return CONDITIONS.flatMap((condition) =>
     levels.flatMap((level): Cell[] => {
@@ -137,7 +152,7 @@ export function cellsOf(measured: readonly Measured[], levels: readonly ReadLeve
   );
 }
 
-/** Returns the reads of keys with a pending write over the rounds; null without any. */
+/** Summarizes the reads of keys with a pending write over all rounds. Returns null if there are no rounds. */
 export function summarizePending(rounds: readonly PendingReads[]): PendingSummary | null {
   if (rounds.length === 0) return null;
   const latencies = rounds.flatMap(({ latenciesMs }) => latenciesMs);
@@ -154,7 +169,7 @@ export function summarizePending(rounds: readonly PendingReads[]): PendingSummar
   };
 }
 
-/** Holds the medians of quorum reads while the leader is paused against what is required. */
+/** Checks the median results of quorum reads during the leader's pause against `REQUIRED`. */
 export function checkRequirements(cells: readonly Cell[], pending: PendingSummary | null): Verdict[] {
   const paused = cells.find(({ level, condition }) => level === 'quorum' && condition === 'paused');
   const verdict = (of: Verdict['of'], figures: PendingSummary['others'] | undefined): Verdict[] => {

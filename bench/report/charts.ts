@@ -1,6 +1,6 @@
 /**
- * The charts of a benchmark's page: of one benchmark, and of two over each other. Repeated runs share their marks, and the
- * lines of their servers, so that a chart stays readable however many there are.
+ * Builds the charts of the HTML report, for a single benchmark and for two overlaid ones. Repeated runs share
+ * their event marks and server lines, so that a chart stays readable with any number of runs.
  */
 import { type Chart, formatNumber, LINE_COLOURS, type Line, type Mark } from '#lab/report/index.ts';
 import type { ServerSample } from '../servers/sample.ts';
@@ -15,22 +15,24 @@ const MEBIBYTE = 1024 * 1024;
 const TIME = { label: 'seconds since the measured part began', kind: 'linear' } as const;
 const RATE = { label: 'operations per second', kind: 'linear' } as const;
 const LATENCY = { label: 'ms', kind: 'log' } as const;
-/** Samples come every second; a server without one for longer than this was down. */
+/** Servers are sampled every second. A longer gap than this means that the server was down. */
 const SAMPLE_GAP_SECONDS = 2.5;
-/** Kills of two benchmarks that are closer than this are one mark. */
+/** Node kills in two compared benchmarks share one chart mark if their times differ by less than this. */
 const SAME_SECONDS = 0.1;
-/** The dashes tell them apart without colour, too. */
+/** The line styles of two compared benchmarks. Dashes distinguish them even without colour. */
 const SIDES = [
   { side: 'before', style: { colour: 1, dashed: true } },
   { side: 'now', style: { colour: 0 } },
 ] as const;
 
-/** Returns a name with the rate of its step, if that has one. */
+/** Returns `text` followed by the step's target rate, if the step has one. */
 export function nameOf({ rate }: MeasuredStep, text: string): string {
   return rate === null ? text : `${text} at ${formatNumber(rate)} ops/s`;
 }
 
-/** Returns the latencies of one rate by kind of operation, or those of several by rate. */
+/**
+ * Returns the latency percentile chart: one curve per operation kind for a single rate, else one per rate.
+ */
 export function percentileCurves(steps: readonly StepJson[]): Chart {
   return percentileChart(
     steps.length === 1
@@ -45,7 +47,10 @@ function addTo<Key, Value>(groups: Map<Key, Value[]>, key: Key, value: Value): v
   else group.push(value);
 }
 
-/** One mark for the same event of all runs, at its earliest; the label has the range. */
+/**
+ * Returns one chart mark per event, merged across runs. The mark is at the event's earliest time, and its
+ * label shows the range of times.
+ */
 function marksOf(runs: readonly MeasuredRun[], only?: string): Mark[] {
   const groups = new Map<string, { event: string; second: number }[]>();
   for (const { events } of runs) {
@@ -63,7 +68,10 @@ function marksOf(runs: readonly MeasuredRun[], only?: string): Mark[] {
   });
 }
 
-/** Whole seconds of the measured part: a broken one would look like a dip, and what ends later comes from ever fewer. */
+/**
+ * Returns chart points for the complete seconds of the measured period. A partial second would look like a
+ * dip, and later seconds contain only the last operations that were draining.
+ */
 function overTime<Point extends { readonly second: number }>(
   run: { readonly elapsedSeconds: number; readonly series: readonly Point[] },
   of: (point: Point) => number,
@@ -77,7 +85,7 @@ function mean(values: readonly number[]): number {
   return values.reduce((sum, value) => sum + value, 0) / values.length;
 }
 
-/** One point a second, of all samples in it. */
+/** Builds a chart line with one point per second, combining that second's samples with `merge`. */
 function sampleLine(
   name: string,
   samples: readonly ServerSample[],
@@ -96,7 +104,9 @@ function sampleLine(
   };
 }
 
-/** A line for each server while there are colours for them; beyond that, the highest, the median and the lowest. */
+/**
+ * Returns one chart line per server. With more servers than colours, returns the maximum, median and minimum.
+ */
 function serverLines(runs: readonly RunJson[], of: (sample: ServerSample) => number | null): Line[] {
   const samples = runs.flatMap(({ servers }) => servers);
   const names = [...new Set(samples.map(({ server }) => server))].sort();
@@ -109,13 +119,14 @@ function serverLines(runs: readonly RunJson[], of: (sample: ServerSample) => num
   return names.map((name) => sampleLine(name, own(name), of, mean));
 }
 
-/** Returns the charts over time of one rate: throughput, latency, and what was sampled of the servers. */
+/** Returns the time-series charts for one rate: throughput, latency, and the servers' CPU and memory. */
 export function runCharts(step: StepJson): Chart[] {
   const { runs } = step;
   const marks = marksOf(runs);
   const perRun = (name: string, of: (point: RunJson['series'][number]) => number, dashed = false) =>
     runs.map((run, at) => ({
-      // With more runs than colours, no legend could tell them apart.
+      // With more runs than colours, a legend could not distinguish the runs, so they share one name and
+      // colour.
       ...(runs.length > 1 && runs.length <= LINE_COLOURS
         ? { name: `run ${at + 1} ${name}`, colour: at }
         : { name, colour: dashed ? 1 : 0 }),
@@ -161,7 +172,7 @@ function sweepChart(title: string, lines: readonly Line[], marks: readonly Mark[
   return { title, x: { label: 'achieved operations per second', kind: 'linear' }, y: LATENCY, lines, marks };
 }
 
-/** Returns the latencies of a sweep by its throughput. */
+/** Returns the chart of latency against achieved throughput for a rate sweep. */
 export function kneeChart(sweep: Measured): Chart {
   const lines = [
     sweepLine('p50', sweep, 'p50'),
@@ -171,7 +182,10 @@ export function kneeChart(sweep: Measured): Chart {
   return sweepChart('Latency by throughput', lines, kneeMarks(sweep, 'knee'));
 }
 
-/** Only the kill and its end: all events of two benchmarks would be more labels than anybody reads. */
+/**
+ * Returns the marks for a comparison chart. Only the kill and the recovery are marked, because all events of
+ * two benchmarks would clutter the chart.
+ */
 function comparedMarks(steps: Pair<MeasuredStep>): Mark[] {
   const [before, now] = SIDES.map(({ side }) => marksOf(steps[side].runs, 'kill')[0]);
   const isOneKill = before !== undefined && now !== undefined && Math.abs(before.x - now.x) < SAME_SECONDS;
@@ -183,7 +197,7 @@ function comparedMarks(steps: Pair<MeasuredStep>): Mark[] {
   return isOneKill ? [now, ...own] : own;
 }
 
-/** Returns the charts that have two benchmarks over each other; `steps` are the ones that are compared. */
+/** Returns the charts that overlay two benchmarks. `steps` holds the step of each that is compared. */
 export function comparedCharts(both: Pair<Measured>, steps: Pair<MeasuredStep>): Chart[] {
   const name = (side: 'before' | 'now') => {
     const { length } = steps[side].runs;

@@ -1,7 +1,7 @@
 /**
- * What has changed since an earlier benchmark: which rates of the two are set side by side, their figures, and what besides
- * the code was different. Reading the earlier document is ../baseline.ts, drawing both is charts.ts.
- * INVARIANT: nothing here divides by a figure that was not measured: a ratio is finite or null.
+ * Compares a benchmark with an earlier one: selects the rates to compare, computes the change in each metric,
+ * and lists differences in the setup. ../baseline.ts reads the earlier document, and charts.ts draws both.
+ * INVARIANT: a ratio is finite or null; it is never computed from a value that was not measured.
  */
 
 import type { Commit } from '../servers/machine.ts';
@@ -11,28 +11,33 @@ import { type Spread, spreadOf } from './spread.ts';
 
 const PERCENTILES = ['p50', 'p90', 'p99', 'p999', 'max'] as const;
 
-/** One figure of both benchmarks. `knee` and `throughput` are per second, `failedPercent` of the started, the others ms. */
+/**
+ * One metric in both benchmarks. `knee` and `throughput` are operations per second, `failedPercent` is a
+ * percentage of the started operations, and the rest are ms.
+ */
 export interface Change {
   readonly name: 'knee' | 'throughput' | (typeof PERCENTILES)[number] | 'failedPercent' | 'longestGap';
-  /** Null: not measured, as the latency when nothing succeeded. */
+  /**
+   * The value in the earlier benchmark. Null if not measured, such as latency when no operation succeeded.
+   */
   readonly before: number | null;
   readonly now: number | null;
-  /** Now by before; null if one is missing, or before was 0. */
+  /** `now` divided by `before`. Null if either is missing or `before` is 0. */
   readonly ratio: number | null;
-  /** Whether the ranges of the single runs overlap; null unless both have several. */
+  /** Whether the ranges of the individual runs overlap. Null unless both benchmarks have several runs. */
   readonly withinSpread: boolean | null;
 }
 
 export interface Comparison {
-  /** These four are of the earlier benchmark. */
+  /** The file of the earlier benchmark. `version`, `commit` and `startedAt` also describe that benchmark. */
   readonly file: string;
   readonly version: string;
   readonly commit: Commit | null;
   readonly startedAt: string;
-  /** Of the steps that are compared; null: a closed loop. */
+  /** The target rates of the compared steps, in operations per second. A null rate means a closed loop. */
   readonly rates: { readonly before: number | null; readonly now: number | null };
   readonly changes: readonly Change[];
-  /** What else was different, and may explain a change. */
+  /** Differences in load, settings, cluster or machine that may explain a change. */
   readonly warnings: readonly string[];
 }
 
@@ -45,7 +50,10 @@ function paceOf({ rate, merged }: MeasuredStep): number {
   return rate ?? merged.throughput;
 }
 
-/** The step that stands for a benchmark: its only one, its knee, or the lowest rate of a sweep that found none. */
+/**
+ * Returns a benchmark's representative step: its only step, the knee of its sweep, or the lowest rate if the
+ * sweep found no knee.
+ */
 function mainStep(measured: Measured): MeasuredStep {
   return kneeStep(measured) ?? measured.steps.reduce((a, b) => (paceOf(b) < paceOf(a) ? b : a));
 }
@@ -56,8 +64,9 @@ function nearestStep({ steps }: Measured, to: MeasuredStep): MeasuredStep {
 }
 
 /**
- * Returns the steps to compare. Latencies mean most at the same load: of two sweeps, that is the highest rate that both tried
- * and kept up with; failing that, and beside a single rate, a sweep gives its nearest.
+ * Selects the step of each benchmark to compare. Latencies are most comparable at equal load, so two sweeps
+ * are compared at the highest rate that both tried and sustained. If there is none, or if the other benchmark
+ * has a single rate, a sweep contributes its nearest rate.
  */
 export function pairSteps(before: Measured, now: Measured): Pair<MeasuredStep> {
   const main = { before: mainStep(before), now: mainStep(now) };
@@ -115,7 +124,7 @@ function stepChanges(steps: Pair<MeasuredStep>): Change[] {
   ];
 }
 
-/** Returns what has changed from an earlier benchmark to this one. */
+/** Compares the current benchmark with an earlier one and returns the changes. */
 export function compare({ file, measured: before }: Baseline, now: Measured): Comparison {
   const steps = pairSteps(before, now);
   const knee = (measured: Measured) => ({ value: kneeStep(measured)?.merged.throughput ?? null });

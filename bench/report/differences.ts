@@ -1,14 +1,19 @@
 /**
- * What was different between two benchmarks besides the code: the load, the settings, the cluster, the machine. Settings have
- * the names by which the command line takes them, so that the reader knows what to type.
+ * Lists the differences in setup between two benchmarks: load, settings, cluster and machine. Settings are
+ * reported by their command-line names, so that the reader knows which option to change.
  */
 import { formatNumber } from '#lab/report/index.ts';
 import { type Measured, printable } from './measured.ts';
 
-/** They do not change what is measured, or the facts of the cluster and the compared rates say it better. */
+/**
+ * Settings that are not compared, because they do not affect the results or because the cluster description
+ * and the compared rates already cover them.
+ */
 const IGNORED = new Set(['url', 'spawn', 'servers', 'runs', 'seed', 'rate']);
 
-/** Other settings are named by their field, in lower case, which is also YCSB's name. */
+/**
+ * The display names of settings. A setting not listed uses its lowercase field name, which is its YCSB name.
+ */
 const NAMES: Readonly<Record<string, string>> = {
   ...{ workloadName: '--workload', mode: '--mode', ack: '--ack', read: '--read', arrival: '--arrival' },
   ...{ processes: '--processes', spin: '--spin', kill: '--kill', sweep: '--sweep' },
@@ -52,7 +57,7 @@ function sentence(subject: string, parts: readonly string[]): string[] {
   return parts.length === 0 ? [] : [`${subject}: ${parts.join('; ')}`];
 }
 
-/** Returns a warning if the `options` of two documents differ; those that only one of them knows do not count. */
+/** Returns a warning if the `options` of two documents differ. Options present in only one are ignored. */
 export function settingDifferences(before: object, now: object): string[] {
   const earlier = settingsOf(before);
   const parts = [...settingsOf(now)]
@@ -61,7 +66,7 @@ export function settingDifferences(before: object, now: object): string[] {
   return sentence('the settings differ', parts);
 }
 
-/** Returns a warning if two rates differ; null is a closed loop. */
+/** Returns a warning if two target rates differ. A null rate means a closed loop. */
 export function loadDifferences(before: number | null, now: number | null): string[] {
   const load = (rate: number | null) => (rate === null ? 'a closed loop' : `${formatNumber(rate)} ops/s`);
   if (before === now) return [];
@@ -78,7 +83,7 @@ function fieldDifferences<T extends object>(
     .map((name) => `${names[name]} was ${formatValue(before[name])}, is ${formatValue(now[name])}`);
 }
 
-/** Returns the warnings of a comparison at `rates`. */
+/** Returns warnings about all differences in setup between two benchmarks that are compared at `rates`. */
 export function differencesOf(
   before: Measured,
   now: Measured,

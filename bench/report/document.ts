@@ -1,7 +1,8 @@
 /**
- * The result of a benchmark as one JSON document, which is also what the table and the page are made of. Its shape is
- * described by the types below: fields are added, never renamed or removed while `format` stays the same.
- * Latencies are in ms, times in s since the measured part of a run began, unless a name says otherwise.
+ * Builds the JSON document of a benchmark, from which the text table and the HTML page are generated. The
+ * types below define the document. Fields may be added, but are never renamed or removed unless `format`
+ * changes. Unless a name says otherwise, latencies are in ms and times are in seconds since the start of a
+ * run's measured period.
  */
 
 import type { ClusterInfo, Experiment } from '../experiment.ts';
@@ -51,7 +52,7 @@ export interface RunJson {
 
 export interface StepJson {
   readonly rate: number | null;
-  /** Over all runs: sums, and percentiles of all operations together. */
+  /** All runs combined: counts are summed, and percentiles cover the operations of all runs. */
   readonly merged: {
     readonly offered: number;
     readonly throughput: number;
@@ -61,25 +62,25 @@ export interface StepJson {
     readonly failedLatency: Latency;
     readonly failures: readonly FailureCount[];
   };
-  /** Over the figures of the single runs. */
+  /** The median, minimum and maximum of each metric across the individual runs. */
   readonly spread: Readonly<Record<'throughput' | 'p50' | 'p90' | 'p99' | 'p999' | 'max', Spread>>;
   readonly runs: readonly RunJson[];
 }
 
 export interface SweepJson {
   readonly achievedMin: number;
-  /** Null: none. */
+  /** The p99 latency limit of the sweep. Null if there is no limit. */
   readonly p99MsMax: number | null;
-  /** Null: even the first rate was beyond the limits. */
+  /** The highest rate that met the sweep's limits. Null if even the first rate did not. */
   readonly knee: SweepPoint | null;
 }
 
 export interface Durability {
-  /** Of writes. */
+  /** The acknowledgement level of writes. */
   readonly ack: Settings['ack'];
   readonly description: string;
   readonly replicationFactor: number;
-  /** Under the data; null if it is not known. */
+  /** The file system type of the data directory. Null if unknown. */
   readonly fileSystem: string | null;
 }
 
@@ -96,11 +97,11 @@ export interface BenchmarkDocument {
   readonly steps: readonly StepJson[];
   readonly sweep: SweepJson | null;
   readonly warnings: readonly string[];
-  /** With the benchmark of `--compare-with`; null without one. */
+  /** The comparison with the `--compare-with` baseline. Null if no baseline was given. */
   readonly comparison: Comparison | null;
 }
 
-/** What a document says besides what was measured. */
+/** The version, commit and machine with which the benchmark ran. */
 export interface DocumentEnvironment {
   readonly version: string;
   readonly machine: Machine;
@@ -178,7 +179,7 @@ const ACKNOWLEDGED = {
   all: 'synced to the disks of all voters before a write is acknowledged',
 } as const;
 
-/** Returns the settings as they are shown: what is null or infinite was not asked for. */
+/** Returns the settings for the JSON document, without credentials. Null marks an option that was not set. */
 export function toOptionsJson(settings: Settings): object {
   const { spawn, servers, sweep, url, reach, access: _, ...rest } = settings;
   return {
@@ -192,7 +193,7 @@ export function toOptionsJson(settings: Settings): object {
   };
 }
 
-/** Returns the document of an experiment, compared with `baseline` if there is one. */
+/** Builds the JSON document of an experiment, including a comparison with `baseline` if one is given. */
 export function createDocument(
   experiment: Experiment,
   settings: Settings,

@@ -1,33 +1,41 @@
 /**
- * What happened to the cluster during a run, as marks on its timeline. Times are seconds since the measured part began.
+ * Defines the cluster events that are marked on the timeline of a run. Times are seconds since the start of
+ * the measured period.
  */
 
 /**
- * `kill`: a node was killed. `first success`: the first one on a partition that it led, after that was without. `all served`:
- * the last such partition has one too. `leader back`: all of them have an established leader again, as the router says.
- * `node back`: the node runs again.
+ * The kinds of event on a run's timeline:
+ * - `kill`: the benchmark killed a node.
+ * - `first success`: the first of the partitions that the node led served an operation again.
+ * - `all served`: the last of those partitions served an operation again.
+ * - `leader back`: the router reports an established leader for all of those partitions.
+ * - `node back`: a node was restarted.
+ * - `ended`: a server process other than the killed node exited.
  */
 export const EVENTS = ['kill', 'first success', 'all served', 'leader back', 'node back', 'ended'] as const;
 
 export interface RunEvent {
   readonly event: (typeof EVENTS)[number];
   readonly second: number;
-  /** For people. */
+  /** A human-readable description of the event. */
   readonly detail: string;
 }
 
-/** What a failover has cost. */
+/** The impact on clients of the failover after a node was killed. */
 export interface Failover {
   readonly node: string;
   readonly killSecond: number;
-  /** Partitions that the node led, and those of them that were in use. */
+  /** The number of partitions that the killed node led. `used` counts those that the workload used. */
   readonly led: number;
   readonly used: number;
-  /** After the kill, in ms; null if it did not happen in the run. */
+  /**
+   * The ms from the kill to the `first success` event. The next two fields likewise time their events. Null
+   * if the event did not occur during the run.
+   */
   readonly firstSuccessMs: number | null;
   readonly allServedMs: number | null;
   readonly leaderBackMs: number | null;
-  /** Longest time without a success on one of these partitions. */
+  /** The longest period without a successful operation on any partition that the killed node led. */
   readonly longestGapMs: number;
   readonly longestGapPartition: number | null;
 }

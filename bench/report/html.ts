@@ -1,10 +1,11 @@
 /**
- * Parts that the pages of measurements share: tables, charts, and what was measured with.
+ * Provides the HTML fragments that benchmark reports share: tables, charts and the description of the
+ * environment.
  */
 import { type Chart, drawChart, escapeHtml, formatNumber } from '#lab/report/index.ts';
 import type { Environment, Machine } from '../servers/machine.ts';
 
-/** Returns a table of figures. */
+/** Renders an HTML table of numeric results. */
 export function htmlTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const cells = (row: readonly string[]) =>
     row.map((cell) => `<td class="number">${escapeHtml(cell)}</td>`).join('');
@@ -13,7 +14,7 @@ export function htmlTable(head: readonly string[], rows: readonly (readonly stri
   return `<div class="scroll"><table><thead><tr>${header}</tr></thead><tbody>\n${body}\n</tbody></table></div>`;
 }
 
-/** Returns a paragraph, in the colour of its kind. */
+/** Renders an HTML paragraph. `kind` is the CSS class that sets its colour. */
 export function paragraph(kind: 'faint' | 'ok' | 'illegal' | 'unknown', text: string): string {
   return `<p class="${kind}">${escapeHtml(text)}</p>`;
 }
@@ -28,18 +29,18 @@ export function percentileChart(lines: Chart['lines'], title = 'Latency by perce
   };
 }
 
-/** Returns a chart with its title. */
+/** Renders a chart and its title as HTML. */
 export function htmlFigure(chart: Chart): string {
   return `<h3>${escapeHtml(chart.title)}</h3>\n<div class="scroll">${drawChart(chart)}</div>`;
 }
 
-/** Returns what the machine is. */
+/** Renders a description of the machine as an HTML paragraph. */
 export function machineHtml({ cpu, cores, memoryBytes, kernel, node }: Machine): string {
   const description = `${cpu}, ${cores} cores, ${formatNumber(memoryBytes / 1024 ** 3)} GiB; ${kernel}; Node.js ${node}`;
   return `<p class="faint">${escapeHtml(description)}; clients and servers share the machine</p>`;
 }
 
-/** Returns what was measured with; `pace` says how long and how. */
+/** Renders the version and environment of a measurement as HTML. `pace` describes its duration and load. */
 export function environmentHtml(
   { version, commit, startedAt, fileSystem, loadAverage }: Environment,
   pace: string,

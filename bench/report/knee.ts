@@ -1,39 +1,43 @@
 /**
- * The sweep to the knee of the throughput-latency curve: which rate comes next, and where the knee is. A rate is within the
- * limits while the cluster keeps up with it and its p99 is acceptable.
+ * Plans a rate sweep and finds the knee of the throughput-latency curve, which is the highest sustained rate.
+ * A rate is within the limits if the cluster keeps up with it and the p99 latency is acceptable.
  */
 
-/** What came of one rate. */
+/** The result of one rate in a sweep. */
 export interface SweepPoint {
-  /** Operations per second that were asked for. */
+  /** The target operations per second. */
   readonly rate: number;
-  /** Those that were due: a Poisson process has the rate on average only. */
+  /** The operations per second actually scheduled. Poisson arrivals match the target rate only on average. */
   readonly offered: number;
-  /** Those that were answered with success. */
+  /** The successful operations per second. */
   readonly achieved: number;
   readonly p99Ms: number;
 }
 
 export interface SweepLimits {
-  /** Share of what was offered that must be achieved. */
+  /** The minimum fraction of the offered rate that must succeed. */
   readonly achievedMin: number;
-  /** Infinite: none. */
+  /** The maximum acceptable p99 latency. Infinity if there is no limit. */
   readonly p99MsMax: number;
 }
 
 export interface SweepPlan extends SweepLimits {
-  /** The rates to try, rising; empty: from `from` on, each `factor` times the one before. */
+  /**
+   * The rates to try, in ascending order. If empty, the sweep starts at `from` and multiplies by `factor`.
+   */
   readonly rates: readonly number[];
   readonly from: number;
   readonly factor: number;
-  /** Rates to try between the last one within the limits and the first one beyond. */
+  /**
+   * The number of extra rates to try between the last one within the limits and the first one beyond them.
+   */
   readonly refinements: number;
 }
 
-/** A sweep ends after this many rates, wherever it is. */
+/** The maximum number of rates in a sweep, even if no knee has been found. */
 const POINTS_MAX = 60;
 
-/** Returns whether a rate was within the limits. */
+/** Returns whether a rate met the throughput and latency limits. */
 export function isWithin(point: SweepPoint, limits: SweepLimits): boolean {
   return point.achieved >= point.offered * limits.achievedMin && point.p99Ms <= limits.p99MsMax;
 }
@@ -43,7 +47,7 @@ function lowestBeyond(points: readonly SweepPoint[], limits: SweepLimits): numbe
   return Math.min(Number.POSITIVE_INFINITY, ...beyond);
 }
 
-/** Returns the knee: the highest rate within the limits below every rate beyond them; null if there is none. */
+/** Returns the knee: the highest rate below the lowest rate that missed the limits. Null if there is none. */
 export function findKnee(points: readonly SweepPoint[], limits: SweepLimits): SweepPoint | null {
   const bound = lowestBeyond(points, limits);
   const within = points.filter((point) => point.rate < bound);
@@ -53,7 +57,7 @@ export function findKnee(points: readonly SweepPoint[], limits: SweepLimits): Sw
   );
 }
 
-/** Returns the rate to try after `points`, in the order in which they were tried; null: the sweep is over. */
+/** Returns the next rate to try, or null if the sweep is finished. `points` must be in the order tried. */
 export function nextRate(points: readonly SweepPoint[], plan: SweepPlan): number | null {
   if (points.length >= POINTS_MAX) return null;
   const beyond = points.findIndex((point) => !isWithin(point, plan));

@@ -1,6 +1,6 @@
 /**
- * The part of a benchmark's document that a comparison needs, and so all that is asked of a file. Every document of format 1
- * has it; a field that is added to documents later must be optional here.
+ * Defines the subset of a benchmark document that a comparison needs, which is all that a baseline file must
+ * contain. Every format 1 document has these fields. A field added to documents later must be optional here.
  */
 import type { ClusterInfo } from '../experiment.ts';
 import type { Latency } from '../load/histogram.ts';
@@ -27,7 +27,7 @@ export interface MeasuredStep {
     };
   };
   readonly spread: Readonly<Record<'throughput' | Percentile, Spread>>;
-  /** At least one. */
+  /** The runs at this rate. Never empty. */
   readonly runs: readonly MeasuredRun[];
 }
 
@@ -38,7 +38,7 @@ export interface Measured {
   readonly machine: Pick<Machine, 'cpu' | 'cores' | 'node'>;
   readonly cluster: Omit<ClusterInfo, 'clusterId' | 'sampled'>;
   readonly options: object;
-  /** At least one. */
+  /** One step per target rate. Never empty. */
   readonly steps: readonly MeasuredStep[];
   readonly sweep: { readonly knee: { readonly rate: number } | null } | null;
 }
@@ -54,7 +54,10 @@ export function kneeStep({ steps, sweep }: Measured): MeasuredStep | undefined {
   return steps.find(({ rate }) => rate === sweep?.knee?.rate);
 }
 
-/** Returns text from a file without what a terminal would obey or turn a line at, cut to `lengthMax`. */
+/**
+ * Makes untrusted text safe to print: truncates it to `lengthMax` and replaces control characters, line
+ * separators, bidirectional controls and lone surrogates.
+ */
 export function printable(text: string, lengthMax = 100): string {
   const cut = text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text;
   return cut.replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}\p{Surrogate}]/gu, '\ufffd');

@@ -1,17 +1,17 @@
-/** Several runs as if they were one: sums of their counts, and histograms of all their operations. */
+/** Combines several runs into one result by summing their counts and merging their histograms. */
 import { type Histogram, mergeHistograms } from '../load/histogram.ts';
 import { KINDS, type Kind } from '../workload/workload.ts';
 import { type Counts, mergeFailures, type RunResult } from './run-result.ts';
 
-/** The runs at one rate. */
+/** The benchmark runs at one target rate. */
 export interface Step {
   readonly rate: number | null;
   readonly runs: readonly RunResult[];
 }
 
-/** All runs at one rate as if they were one. */
+/** The combined results of all runs at one target rate. */
 export interface Merged {
-  /** Operations per second that were due. */
+  /** The operations per second that were scheduled, whether or not they succeeded. */
   readonly offered: number;
   readonly throughput: number;
   readonly all: Histogram;
@@ -19,7 +19,7 @@ export interface Merged {
   readonly failed: Histogram;
 }
 
-/** Returns all runs of one rate together. */
+/** Combines the runs at one target rate into a single result. */
 export function mergeRuns(runs: readonly RunResult[]): Merged {
   const byKind = new Map<Kind, Histogram>();
   for (const kind of KINDS) {
@@ -37,7 +37,7 @@ export function mergeRuns(runs: readonly RunResult[]): Merged {
   };
 }
 
-/** Returns the sums over runs. */
+/** Sums the operation counts of several runs. */
 export function sumCounts(runs: readonly { readonly counts: Counts }[]): Counts {
   const sum = (name: keyof Counts) => runs.reduce((all, { counts }) => all + counts[name], 0);
   return {
@@ -46,7 +46,9 @@ export function sumCounts(runs: readonly { readonly counts: Counts }[]): Counts 
   };
 }
 
-/** Returns how many operations of the runs have failed or were never started, and the failures in words. */
+/**
+ * Returns the number of failed or abandoned operations in the runs, and a description of each failure type.
+ */
 export function errorsOf(runs: readonly RunResult[]): { errors: number; failures: string[] } {
   const { failed, abandoned } = sumCounts(runs);
   const failures = mergeFailures(runs.map((run) => run.failures));

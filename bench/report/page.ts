@@ -1,6 +1,6 @@
 /**
- * The result of a benchmark as a page: its answer first, then what changed since an earlier one, then figures and charts, and
- * what was measured with. The words are those of summary.ts, the charts those of charts.ts.
+ * Renders a benchmark result as an HTML page: the summary, the changes since a baseline, the tables and
+ * charts, and the environment. summary.ts provides the text and charts.ts the charts.
  */
 import { type Chart, drawChart, escapeHtml, formatNumber, renderPage } from '#lab/report/index.ts';
 import type { Latency } from '../load/histogram.ts';
@@ -13,7 +13,10 @@ import { changeRow, formatChanges, formatSummary, isBetter } from './summary.ts'
 
 const MEBIBYTE = 1024 * 1024;
 
-/** `classOf` names the classes of a cell; without it, all columns but the first are numbers. */
+/**
+ * Renders an HTML table. `classOf` returns a cell's CSS classes; by default every column but the first is
+ * numeric.
+ */
 function htmlTable(
   rows: readonly (readonly string[])[],
   head: readonly string[],
@@ -180,10 +183,10 @@ function comparisonHtml(
   ];
 }
 
-/** Returns a document as a page; `baseline` is the one that it was compared with. */
+/** Renders a benchmark document as an HTML page. `baseline` is the benchmark it was compared with, if any. */
 export function renderBenchmark(document: BenchmarkDocument, baseline: Baseline | null = null): string {
   const { steps, warnings, sweep, comparison } = document;
-  // Of a sweep, the rates themselves are the picture; a chart over time for each would hide it.
+  // For a sweep, only the knee gets time-series charts. Charts for every rate would bury the sweep's curve.
   const chartedSteps = sweep === null ? steps : steps.filter(({ rate }) => rate === sweep.knee?.rate);
   const headlines = [formatSummary(document), ...(comparison === null ? [] : [formatChanges(comparison)])];
   const body = [

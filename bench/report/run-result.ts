@@ -1,7 +1,8 @@
 /**
- * Puts together what the client processes of a run report: histograms are added up, so that percentiles are those of all
- * operations, never means of percentiles.
- * INVARIANT: every reported end is counted once, in its kind, in the sum of all kinds, and in its second.
+ * Combines the reports of all client processes into the result of a run. Histograms are merged, so
+ * percentiles cover all operations and are never averages of percentiles.
+ * INVARIANT: every reported operation is counted exactly once in each of: its kind, the total of all kinds,
+ * and the second in which it completed.
  */
 import { commonGaps, type Gap } from '../load/gaps.ts';
 import {
@@ -17,7 +18,7 @@ import type { ServerSample } from '../servers/sample.ts';
 import { KINDS, type Kind } from '../workload/workload.ts';
 import type { Failover, RunEvent } from './events.ts';
 
-/** One second of a run. Latencies in ms, of the successes that ended in it. */
+/** One second of a run. Latencies are in ms and cover the successful operations that completed in it. */
 export interface SeriesPoint {
   readonly second: number;
   readonly succeeded: number;
@@ -27,62 +28,69 @@ export interface SeriesPoint {
   readonly max: number;
 }
 
-/** Sums of the measured operations: started = succeeded + failed + abandoned. */
+/** Counts of the measured operations: started = succeeded + failed + abandoned. */
 export interface Counts {
   readonly started: number;
   readonly succeeded: number;
   readonly failed: number;
-  /** Due, and never started: an open loop could not work off its backlog within the drain. */
+  /**
+   * Scheduled operations that were never sent, because an open loop did not clear its backlog while draining.
+   */
   readonly abandoned: number;
-  /** Due, and not started at the end of the run. */
+  /** Operations that were due but had not started at the end of the run. */
   readonly backlog: number;
-  /** Successes after the end of the run; not part of the throughput. */
+  /** Operations that succeeded after the end of the run. They do not count towards the throughput. */
   readonly late: number;
-  /** Reads that found nothing. */
+  /** Successful reads that found no value. */
   readonly absent: number;
 }
 
-/** One client process in one run. */
+/** The CPU and memory usage of one client process in one run. */
 export interface ClientUsage {
   readonly cpuPercent: number;
-  /** Share of the time in which its event loop was busy. */
+  /** The fraction of time for which the process's event loop was busy. */
   readonly busy: number;
   readonly rssBytes: number;
 }
 
 export interface RunResult {
-  /** Operations per second that were asked for; null: a closed loop. */
+  /** The target operations per second. Null for a closed loop. */
   readonly rate: number | null;
   readonly elapsedMs: number;
-  /** Successes per second of the measured part. */
+  /** Successful operations per second in the measured period. */
   readonly throughput: number;
   readonly counts: Counts;
   readonly all: Histogram;
   readonly byKind: ReadonlyMap<Kind, Histogram>;
   readonly failed: Histogram;
   readonly failures: readonly FailureCount[];
-  /** How late operations were started; null in a closed loop. */
+  /** The delays between the scheduled and actual starts of operations. Null in a closed loop. */
   readonly startDelay: Histogram | null;
   readonly series: readonly SeriesPoint[];
   readonly clients: readonly ClientUsage[];
   readonly servers: readonly ServerSample[];
   readonly events: readonly RunEvent[];
   readonly failover: Failover | null;
-  /** Times without any success, by partition; none if they were not noted. Monotonic, in ms. */
+  /**
+   * Periods without a successful operation, by partition, in monotonic ms. Empty if they were not recorded.
+   */
   readonly gaps: ReadonlyMap<number, readonly Gap[]>;
 }
 
-/** What was asked of a run; times in ms. */
+/** The requested rate and length of a run. Times are in ms. */
 export interface RunParameters {
   readonly rate: number | null;
   readonly measureFrom: number;
-  /** Null: until the operations have ended. */
+  /** The duration of the measured period. Null if the run ends after `operations` operations. */
   readonly durationMs: number | null;
-  /** Over all processes; null: until the time is up. */
+  /** The total number of operations of all processes. Null if the run ends after `durationMs`. */
   readonly operations: number | null;
 }
 
-/** Returns the length of the measured part: the time that was asked for, unless the operations ended earlier. */
+/**
+ * Returns the length of the measured period: the requested duration, unless the operation count ended the run
+ * earlier.
+ */
 function elapsedOf(run: RunParameters, started: number, lastEnd: number): number {
   const { durationMs, operations, measureFrom } = run;
   const byCount = durationMs === null || (operations !== null && started >= operations);
@@ -90,7 +98,10 @@ function elapsedOf(run: RunParameters, started: number, lastEnd: number): number
   return Math.max(1, Math.min(durationMs ?? Number.POSITIVE_INFINITY, lastEnd - measureFrom));
 }
 
-/** Histograms of single seconds are kept for this long: they are large, and processes report at nearly the same time. */
+/**
+ * The number of recent seconds whose histograms are kept. Older ones are reduced to a series point, because
+ * histograms are large and all processes report a second at nearly the same time.
+ */
 const SECONDS_OPEN = 20;
 
 interface Second {
@@ -105,21 +116,24 @@ function addFailures(into: Map<string, FailureCount>, failures: readonly Failure
   }
 }
 
-/** Returns the sum of failures that differ in nothing but their number. */
+/** Sums failure counts with the same kind, code and outcome. The most frequent failure comes first. */
 export function mergeFailures(lists: readonly (readonly FailureCount[])[]): FailureCount[] {
   const merged = new Map<string, FailureCount>();
   for (const list of lists) addFailures(merged, list);
   return [...merged.values()].sort((a, b) => b.count - a.count);
 }
 
-/** Collects the reports of one run. */
+/** Collects the per-second reports of all client processes during one run. */
 export class RunCollector {
   readonly #byKind = new Map<Kind, Histogram>();
   readonly #failed = createHistogram();
   readonly #failures = new Map<string, FailureCount>();
+  /** The histograms of recent seconds, for which more reports may still arrive. */
   readonly #open = new Map<number, Second>();
+  /** The summaries of older seconds, whose histograms have been discarded. */
   readonly #points = new Map<number, SeriesPoint>();
   #absent = 0;
+  /** The latest second that was reported, or -1 before the first report. */
   #last = -1;
 
   add(interval: Interval): void {
@@ -139,12 +153,12 @@ export class RunCollector {
     for (const old of this.#open.keys()) if (old < second - SECONDS_OPEN) this.#close(old);
   }
 
-  /** Seconds of which something is known. */
+  /** The number of seconds up to and including the last one that was reported. */
   get seconds(): number {
     return this.#last + 1;
   }
 
-  /** Returns what is known of a second so far. */
+  /** Returns the statistics reported so far for one second of the run. */
   point(second: number): SeriesPoint {
     const open = this.#open.get(second);
     const closed = this.#points.get(second);
@@ -160,7 +174,7 @@ export class RunCollector {
     };
   }
 
-  /** Returns the result, given the last reports of all processes. */
+  /** Builds the result of the run from the collected data and the final report of each client process. */
   finish(
     run: RunParameters,
     reports: readonly ClientReport[],

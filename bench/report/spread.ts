@@ -1,5 +1,6 @@
 /**
- * How figures differ between repeated runs: no figure of a single run says how far it can be trusted.
+ * Summarizes the variation between repeated runs as median, minimum and maximum. A single run does not show
+ * how reliable its result is.
  */
 
 export interface Spread {
@@ -8,7 +9,7 @@ export interface Spread {
   readonly max: number;
 }
 
-/** Returns the spread of at least one number. */
+/** Returns the median, minimum and maximum of a non-empty list. */
 export function spreadOf(values: readonly number[]): Spread {
   const sorted = [...values].sort((a, b) => a - b);
   const middle = Math.floor(sorted.length / 2);
@@ -20,7 +21,7 @@ export function spreadOf(values: readonly number[]): Spread {
   };
 }
 
-/** Returns a spread as its median, with the lowest and the highest figure if they differ. */
+/** Formats a spread as its median, followed by the minimum and maximum if they differ. */
 export function formatSpread({ median, min, max }: Spread, format: (value: number) => string): string {
   const [middle, lowest, highest] = [median, min, max].map(format);
   return lowest === highest ? middle! : `${middle} (${lowest}–${highest})`;

@@ -1,13 +1,13 @@
 /**
- * What a benchmark found, in words: the sentences that its page begins with, and the changes since an earlier one as a line and
- * as the rows of a table. All of it is text, not HTML.
+ * Describes benchmark results in plain text, not HTML: the summary sentences at the top of the report, and
+ * the changes since a baseline, as one line and as table rows.
  */
 import { formatNumber } from '#lab/report/index.ts';
 import type { Change, Comparison } from './comparison.ts';
 import type { BenchmarkDocument, StepJson } from './document.ts';
 import { spreadOf } from './spread.ts';
 
-/** Two runs of the same code differ by this much on any machine. */
+/** Relative changes below this are treated as noise, because two runs of the same code can differ as much. */
 const CHANGE_MIN = 0.05;
 
 const METRICS: Readonly<Record<Change['name'], readonly [label: string, unit: string]>> = {
@@ -22,7 +22,7 @@ const METRICS: Readonly<Record<Change['name'], readonly [label: string, unit: st
   longestGap: ['longest gap', 'ms'],
 };
 
-/** Returns the lowest and the highest of at least one number, or one of them if they read the same. */
+/** Formats the range of a non-empty list as "min to max", or as one value if both format identically. */
 export function formatRange(values: readonly number[], format = formatNumber): string {
   const { min, max } = spreadOf(values);
   return format(min) === format(max) ? format(min) : `${format(min)} to ${format(max)}`;
@@ -54,7 +54,7 @@ function describeKill({ runs }: StepJson): string[] {
   return [`After ${kill}, all its partitions were served again in ${formatRange(served)} ms${exception}.`];
 }
 
-/** Returns the result of a benchmark in a sentence or two. */
+/** Summarizes the result of a benchmark in one or two sentences. */
 export function formatSummary({ steps, sweep }: BenchmarkDocument): string {
   const knee = steps.find(({ rate }) => rate === sweep?.knee?.rate);
   const step = knee ?? steps[0]!;
@@ -76,14 +76,17 @@ function formatRatio({ before, now, ratio }: Change): string {
   return size === '0.0' ? 'same' : `${percent > 0 ? '+' : '-'}${size} %`;
 }
 
-/** Returns whether a change is for the better; null if it is too small to tell, or the runs differ as much. */
+/**
+ * Returns whether a change is an improvement. Returns null if a value is missing, the change is too small, or
+ * the ranges of the runs overlap.
+ */
 export function isBetter({ name, before, now, ratio, withinSpread }: Change): boolean | null {
   if (before === null || now === null || before === now || withinSpread) return null;
   if (ratio !== null && Math.abs(ratio - 1) < CHANGE_MIN) return null;
   return now > before === (name === 'knee' || name === 'throughput');
 }
 
-/** Returns the cells of a change: figure, before, now, change, and what to make of it. */
+/** Returns the table cells of a change: metric, earlier value, current value, relative change and verdict. */
 export function changeRow(change: Change): string[] {
   const { name, before, now, withinSpread } = change;
   const better = isBetter(change);
@@ -97,7 +100,7 @@ export function changeRow(change: Change): string[] {
   ];
 }
 
-/** Returns the main changes as one line. */
+/** Formats the main changes since the baseline as one line. */
 export function formatChanges({ file, rates, changes }: Comparison): string {
   const areSweeps = changes.some(({ name }) => name === 'knee');
   const reported = changes.filter(({ name, before, now }) => {

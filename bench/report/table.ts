@@ -1,11 +1,9 @@
-/**
- * The result of a benchmark as text.
- */
+/** Formats the result of a benchmark as text tables for a terminal. */
 import type { Latency } from '../load/histogram.ts';
 import type { BenchmarkDocument, RunJson, StepJson } from './document.ts';
 import { formatChanges } from './summary.ts';
 
-/** Returns rows as a table: the first column to the left, the others to the right. */
+/** Formats rows as a text table. The first column is left-aligned and the others are right-aligned. */
 export function textTable(rows: readonly (readonly string[])[]): string {
   const columns = Math.max(0, ...rows.map((row) => row.length));
   const widths = Array.from({ length: columns }, (_, column) =>
@@ -64,7 +62,7 @@ function formatMebibytes(bytes: number): string {
   return `${(bytes / 1024 / 1024).toFixed(0)} MiB`;
 }
 
-/** One row per process: mean CPU, largest memory. */
+/** Returns one table row per process, with its mean CPU usage and peak memory. */
 function processRows(runs: readonly RunJson[]): string[][] {
   const samples = runs.flatMap(({ servers }) => servers);
   const servers = [...new Set(samples.map(({ server }) => server))].sort();
@@ -156,7 +154,7 @@ function formatSweep({ steps, sweep }: BenchmarkDocument): string[] {
   ];
 }
 
-/** Returns a document as lines for people. */
+/** Formats a benchmark document as human-readable text. */
 export function formatDocument(document: BenchmarkDocument): string {
   const { steps, sweep, warnings, machine, cluster, durability, comparison } = document;
   const head = [

@@ -1,5 +1,6 @@
 /**
- * Reasons to doubt a figure: what limited it may have been the client, the disk may be none, reads may have found nothing.
+ * Detects conditions that make benchmark results unreliable, such as a client bottleneck, data stored in
+ * memory instead of on disk, or reads that found no value.
  */
 import type { ClusterInfo } from '../experiment.ts';
 import { latencyOf } from '../load/histogram.ts';
@@ -8,13 +9,16 @@ import type { Settings } from '../settings.ts';
 import type { Step } from './merge.ts';
 import type { RunResult } from './run-result.ts';
 
-/** An event loop that is busier than that makes operations wait in the client. */
+/** The event loop utilization above which operations queue in the client, making it the bottleneck. */
 export const BUSY_MAX = 0.9;
-/** Operations that start later than that behind their time, at p99, were held up in the client. */
+/** The p99 delay between scheduled and actual starts above which the client is reported as lagging. */
 const START_DELAY_MS_MAX = 10;
-/** Part of the operations that may wait at the end by the grain of the timer. */
+/**
+ * The fraction of operations that may be waiting at the end of a run without a warning, which allows for
+ * timer granularity.
+ */
 const BACKLOG_SHARE_MAX = 0.01;
-/** Load average per core of a machine that does nothing else. */
+/** The highest load average per core at which the machine counts as idle. */
 const IDLE_LOAD_MAX = 0.25;
 
 function rateSuffix(rate: number | null): string {
@@ -48,7 +52,7 @@ function runWarnings(run: RunResult, rate: number | null, settings: Settings): s
   return warnings;
 }
 
-/** Returns the warnings of all runs, each text once. */
+/** Returns the warnings of all runs, without duplicates. */
 export function warningsOf(steps: readonly Step[], settings: Settings, cluster: ClusterInfo): string[] {
   const warnings = steps.flatMap(({ rate, runs }) => runs.flatMap((run) => runWarnings(run, rate, settings)));
   if (cluster.fileSystem === 'tmpfs') {
@@ -69,7 +73,9 @@ export function warningsOf(steps: readonly Step[], settings: Settings, cluster: 
   return [...new Set(warnings)];
 }
 
-/** Returns the reasons to doubt figures of clusters that were started for a measurement, on the machine of the load. */
+/**
+ * Returns warnings about the environment of a study whose clusters and load generators share this machine.
+ */
 export function machineWarnings({
   fileSystem,
   loadAverage,

@@ -1,7 +1,8 @@
 /**
- * How salts are measured: clusters of three and of five nodes under gets of one key, and under gets that are zipfian with
- * exponent 1.2, each with and without copies of the hottest keys, in turns, so that what ails the machine ails both. Besides, what a write of a
- * key costs that has copies. Nodes salt nothing by themselves here.
+ * Measures the effect of salting (key copies) on clusters of three and five nodes. The loads are gets of a
+ * single key and zipfian gets with exponent 1.2. Each runs alternately with and without copies of the hottest
+ * keys, so that changes in machine conditions affect both. The latency of writing a key that has copies is
+ * also measured. Automatic salting is disabled.
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
@@ -16,22 +17,22 @@ import { hottestRecord } from '../workload/choosers.ts';
 import { readParameters } from '../workload/parameters.ts';
 import { keyName } from '../workload/records.ts';
 
-/** Loads: all gets of one key, and gets of keys that are zipfian with this exponent. */
+/** The read loads: gets of a single key, and gets with a zipfian key distribution of exponent 1.2. */
 export const LOADS = ['single key', 'zipfian 1.2'] as const;
 export type Load = (typeof LOADS)[number];
 const EXPONENT = 1.2;
-/** Of the zipfian load, so many keys are salted. */
+/** The number of keys that are salted under the zipfian load. */
 const HOT_KEYS = 4;
 
-/** How everything is measured; `seconds` are those of a window. */
+/** The settings of the salting study. `seconds` is the duration of one measurement window. */
 export interface SaltsPace extends Pace {
   readonly records: number;
   readonly valueBytes: number;
   readonly partitions: number;
   readonly inFlight: number;
-  /** Windows of each load, with and without copies each. */
+  /** The number of windows measured for each load with key copies, and again without them. */
   readonly windows: number;
-  /** Writes of which the cost is told. */
+  /** The number of writes whose latency is measured. */
   readonly writes: number;
   readonly mode: 'routed' | 'direct';
 }
@@ -41,19 +42,19 @@ export interface CopiesCase extends NamedCase {
   readonly copies: number;
 }
 
-/** What one node did in a window. */
+/** The gets that one node served and the CPU time that it used in one measurement window. */
 export interface NodeShare {
   readonly node: string;
   readonly gets: number;
   readonly cpuMs: number;
 }
 
-/** Where the records are. */
+/** The keyspace that holds the benchmark's records. */
 const TABLE = { keyspace: 'usertable' };
 const ASK_MS = 5_000;
 const POLL_MS = 50;
 const HELD_MS = 20_000;
-/** Longer than a key has to be quiet until its copies are back. */
+/** The pause between writes. It exceeds the time without writes after which a key's copies are restored. */
 const WRITE_PAUSE_MS = 60;
 
 /** Returns the coefficient of variation: standard deviation divided by mean, or 0 if the mean is 0. */
@@ -101,7 +102,7 @@ export class HotKeyLoads {
     return this.#client.close();
   }
 
-  /** The hottest keys of a load. */
+  /** Returns the most frequently read keys of a load. */
   #keys(load: Load): string[] {
     const { records } = this.#size;
     const ranks = load === 'single key' ? [0] : Array.from({ length: HOT_KEYS }, (_, rank) => rank);
@@ -109,7 +110,7 @@ export class HotKeyLoads {
     return ordered.map((record) => keyName(record, 'hashed', 1));
   }
 
-  /** Gives the hottest keys of a load so many copies, and waits until these answer. */
+  /** Sets the number of copies of a load's hottest keys, and waits until all copies are installed. */
   async #salt(load: Load, copies: number): Promise<void> {
     const { admin } = this.#client;
     const keys = this.#keys(load);
@@ -150,7 +151,7 @@ export class HotKeyLoads {
     return summarizeWindow(name, run, byNode);
   }
 
-  /** Gets that each node has answered since its start. */
+  /** Returns the number of gets that each node has served since it started, by node name. */
   async #gets(): Promise<Map<string, number>> {
     const gets = new Map<string, number>();
     for (const { name, metricsUrl } of this.#testbed.cluster.servers()) {
@@ -163,7 +164,10 @@ export class HotKeyLoads {
     return gets;
   }
 
-  /** Writes of the one key, each with all copies in place, or with none. */
+  /**
+   * Measures the latency of sequential writes to one key, either with all of its copies installed or with
+   * none.
+   */
   async measureWrites({ copies }: CopiesCase): Promise<Measurement> {
     await this.#salt('single key', copies);
     const [key = ''] = this.#keys('single key');

@@ -32,7 +32,7 @@ interface Flags {
 
 const SIDES = ['open', 'secure'] as const;
 const SIZE: Size = { records: 10_000, valueBytes: 100, partitions: 48, nodes: 3, inFlight: 256 };
-/** Of every run: its clients are new, and have to connect. */
+/** The warm-up before each run. Every run creates new SDK clients, which need time to connect. */
 const WARM_UP_SECONDS = 0.3;
 
 type Side = (typeof SIDES)[number];
@@ -74,11 +74,14 @@ function cpuMsOf({ cluster }: Testbed): number {
   return each.reduce((sum: number, cpuMs) => sum + cpuMs!, 0);
 }
 
-/** Resolves with the result of one run. If no operation completes in it, as on a very busy machine, the run is made longer. */
+/**
+ * Measures one run. If no operation completes, as on a very busy machine, retries with twice the duration.
+ */
 async function measure(testbed: Testbed, load: SecureCase, durationMs: number): Promise<Measurement> {
   const { name, operation, mode, inFlight } = load;
   let serversPercent = 0;
-  // The samples of the harness are of whole seconds, which need not be those that are measured.
+  // Read the servers' CPU time directly, because the harness's one-second samples may not align with the
+  // measured period.
   const during = async ({ measureFrom, endAt }: { measureFrom: number; endAt: number }): Promise<void> => {
     await delay(measureFrom - monotonicMs());
     const [from, before] = [monotonicMs(), cpuMsOf(testbed)];
@@ -89,7 +92,7 @@ async function measure(testbed: Testbed, load: SecureCase, durationMs: number): 
   const run = await testbed.run({ ...SIZE, inFlight }, putShare, { mode, durationMs }, during);
   const [failure] = run.failures;
   if (failure !== undefined) throw new RingkeepError('UNAVAILABLE', `${name}: ${failure.code}`);
-  // This ends: an operation that never completes fails with its timeout.
+  // This recursion terminates, because an operation that never completes eventually fails with a timeout.
   if (run.throughput === 0) return measure(testbed, load, 2 * durationMs);
   if (inFlight === 1) return { values: { p50Ms: percentileMs(run.all, 50) } };
   const percent = run.clients.reduce((sum, { cpuPercent }) => sum + cpuPercent, serversPercent);

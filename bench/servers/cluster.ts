@@ -1,7 +1,8 @@
 /**
- * The cluster under test: one that runs already, or a throw-away one that the command starts as `ringkeep up --ephemeral` does
- * and ends again. Tells where its processes are, and kills or pauses a node of its own.
- * INVARIANT: only processes that were started here get signals.
+ * Represents the cluster under test: either an existing cluster, or a temporary one that the benchmark starts
+ * like `ringkeep up --ephemeral` and stops afterwards. It locates the server processes, and can kill or pause
+ * a node of a temporary cluster.
+ * INVARIANT: signals are sent only to processes that were started here.
  */
 import { readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
@@ -19,36 +20,44 @@ import type { Workload } from '../workload/workload.ts';
 import type { Server } from './sampler.ts';
 import { adminReach, createUser } from './user.ts';
 
-/** Something that a process of a spawned cluster did. */
+/** The exit or restart of a process in a spawned cluster. */
 export interface ProcessEvent {
   readonly node: string;
   readonly event: 'ended' | 'restarted';
-  /** Monotonic, in ms. */
+  /** The time of the event, in monotonic ms. */
   readonly at: number;
   readonly reason: string;
 }
 
 export type NodeSignal = 'SIGKILL' | 'SIGSTOP' | 'SIGCONT';
 
-/** A cluster as the benchmark sees it. */
+/** The interface through which the benchmark inspects and controls a cluster. */
 export interface ClusterUnderTest {
-  /** Without credentials. */
+  /** The cluster's URL, without credentials. */
   readonly url: string;
-  /** How it is asked about itself. */
+  /** The endpoint and credentials for status and administrative requests. */
   readonly reach: ClusterEndpoint;
-  /** Resolves with what the clients of a workload connect with. A spawned cluster makes a user for the first one. */
+  /**
+   * Resolves with the credentials for a workload's clients. A spawned secure cluster creates a user on the
+   * first call and reuses it afterwards.
+   */
   accessFor(workload: Workload): Promise<AccessOptions>;
-  /** Whether it ends with the command. */
+  /** Whether the benchmark started this cluster and will stop it. */
   readonly spawned: boolean;
-  /** Where a spawned cluster keeps its data; null for others. */
+  /** The data directory of a spawned cluster. Null for an existing cluster. */
   readonly dataDirectory: string | null;
   servers(): readonly Server[];
   status(): Promise<StatusSummary>;
-  /** What its processes did, oldest first. */
+  /** The exits and restarts of the cluster's processes, oldest first. */
   readonly events: readonly ProcessEvent[];
-  /** Kills, pauses or continues a node; returns the time. @throws RingkeepError INVALID_ARGUMENT if it is not of this cluster */
+  /**
+   * Kills, pauses or resumes a node, and returns the time of the signal in monotonic ms.
+   * @throws RingkeepError INVALID_ARGUMENT unless the node belongs to a spawned cluster
+   */
   signal(node: string, signal: NodeSignal): number;
-  /** Resolves when every node runs and every partition has a leader. Rejects with NOT_READY. */
+  /**
+   * Resolves when every node is alive and every partition has a leader. Rejects with NOT_READY on timeout.
+   */
   waitUntilHealthy(): Promise<void>;
   stop(): Promise<void>;
 }
@@ -57,7 +66,7 @@ const START_MS = 120_000;
 const POLL_MS = 100;
 const STATUS_MS = 3_000;
 
-/** Resolves with as much of a status as every user is told. */
+/** Resolves with a status that contains only the topology, which every user is allowed to read. */
 function topologyAt(address: string, connector: Connector): Promise<StatusReply> {
   return new Promise((resolve, reject) => {
     const watch = connector.watchTopology(address, makeHello({ role: 'client' }), {
@@ -70,7 +79,7 @@ function topologyAt(address: string, connector: Connector): Promise<StatusReply>
   });
 }
 
-/** Who measures need not be an administrator. */
+/** Fetches the cluster's status. Falls back to the topology if the user lacks administrator rights. */
 function fetchStatus(reach: ClusterEndpoint): Promise<StatusReply> {
   const options = { url: reach.url, reach, timeout: STATUS_MS, json: false };
   return callCluster(options, (address, timeoutMs, connector) =>
@@ -97,7 +106,10 @@ function isLocalAddress(address: string): boolean {
   return isLoopback(host) || own.some((candidate) => candidate.address === host);
 }
 
-/** A pid that another machine, or another container, has told is that of something else here. */
+/**
+ * Returns whether a local pid is a Ringkeep process. A pid reported from another machine or container may
+ * belong to an unrelated process here.
+ */
 function isRingkeep(pid: number): boolean {
   try {
     return /ringkeep/.test(readFileSync(`/proc/${pid}/cmdline`, 'utf8'));
@@ -106,7 +118,7 @@ function isRingkeep(pid: number): boolean {
   }
 }
 
-/** Returns the server processes of this machine, by what the cluster says of itself. */
+/** Returns the servers in the cluster's status that run on this machine. */
 export function localServers(status: StatusReply, url: string): Server[] {
   const nodes = (status.topology?.nodes ?? []).filter(
     ({ address, pid, alive }) => alive && isLocalAddress(address) && isRingkeep(pid),
@@ -120,7 +132,10 @@ export function localServers(status: StatusReply, url: string): Server[] {
   return servers;
 }
 
-/** Returns a cluster that runs already, whose clients connect with `access`. Rejects with RingkeepError UNAVAILABLE. */
+/**
+ * Attaches to an existing cluster. The workload's clients will connect with `access`. Rejects with
+ * RingkeepError UNAVAILABLE if the cluster cannot be reached.
+ */
 export async function attachCluster(
   reach: ClusterEndpoint,
   named: readonly Server[],
@@ -236,8 +251,8 @@ class SpawnedCluster implements ClusterUnderTest {
 }
 
 /**
- * Starts a throw-away cluster; resolves when it takes writes. Rejects with what prevents it, `stopped` included, and leaves
- * nothing then, but for a `directory` that is given: it is empty before, and its owner removes it.
+ * Starts a temporary cluster and resolves when it accepts writes. If the start fails or `stopped` is aborted,
+ * it cleans up and rejects. A given `directory` must be empty, and the caller must remove it.
  */
 export async function spawnCluster(
   shape: RequestedShape,

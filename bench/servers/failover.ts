@@ -1,6 +1,6 @@
 /**
- * A kill in the middle of a run: chooses the node, kills it at its time, watches until its partitions have leaders again, and
- * puts it together with the times without success that the clients saw.
+ * Implements `--kill`: chooses a node, kills it at the planned time during a run, and waits until its
+ * partitions have new leaders. It then combines these times with the outages that the clients observed.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { StatusSummary } from '#src/cli/admin/status-summary.ts';
@@ -10,29 +10,34 @@ import { monotonicMs } from '../load/monotonic.ts';
 import type { Failover, RunEvent } from '../report/events.ts';
 import type { ClusterUnderTest } from './cluster.ts';
 
-/** Whom to kill, and when. */
+/** Specifies which node to kill during a run, and when. */
 export interface KillPlan {
-  /** A node's id, or `leader`. */
+  /** The id of the node to kill, or `leader` to let `chooseVictim` pick a partition leader. */
   readonly who: string;
-  /** Since the measured part began. */
+  /** The time of the kill, in seconds since the start of the measured period. */
   readonly second: number;
 }
 
-/** What the kill has met and what was seen of it. Times are monotonic, in ms. */
+/** The record of a node kill and the recovery that followed. Times are in monotonic ms. */
 export interface Kill {
   readonly node: string;
   readonly at: number;
   /** Partitions that the node led. */
   readonly partitions: readonly number[];
-  /** When all of them had an established leader again; null: not before the watch ended. */
+  /**
+   * The time at which all the node's partitions had an established leader again. Null if polling ended first.
+   */
   readonly leaderBackAt: number | null;
 }
 
-/** The status is read this long before the kill, so that the kill is in time. */
+/** The status is fetched this long before the kill, so that the request does not delay the kill. */
 const STATUS_LEAD_MS = 300;
 const POLL_MS = 25;
 
-/** Returns whom to kill: `leader` is who leads `partition`, or, if that is null, the node that leads most partitions. */
+/**
+ * Returns the id of the node to kill. The target `leader` means the leader of `partition` or, if `partition`
+ * is null, the node that leads the most partitions.
+ */
 export function chooseVictim(status: StatusSummary, target: string, partition: number | null): string {
   const alive = status.nodes.filter((node) => node.alive);
   if (target === 'leader') {
@@ -47,7 +52,10 @@ export function chooseVictim(status: StatusSummary, target: string, partition: n
   );
 }
 
-/** Resolves with the time at which all of `led` have an established leader of a later epoch; null: not until `until`. */
+/**
+ * Resolves with the time at which every partition in `led` has an established leader of a later epoch, or
+ * with null if that has not happened by `until`.
+ */
 export async function waitForNewLeaders(
   cluster: Pick<ClusterUnderTest, 'status'>,
   led: StatusSummary['partitions'],
@@ -55,7 +63,7 @@ export async function waitForNewLeaders(
 ): Promise<number | null> {
   const epochs = new Map(led.map(({ partition, epoch }) => [partition, epoch]));
   while (monotonicMs() < until) {
-    // A cluster in trouble may not answer; it is asked again.
+    // A status request may fail during a failover. The next iteration retries it.
     const status = await cluster.status().catch(() => null);
     const back = (status?.partitions ?? []).filter(
       ({ partition, epoch, established }) => established && epoch > (epochs.get(partition) ?? Infinity),
@@ -66,7 +74,9 @@ export async function waitForNewLeaders(
   return null;
 }
 
-/** Waits for the time of the kill, kills, and watches until the partitions are led again, at most until `until`. */
+/**
+ * Kills a node at the planned time, then waits until its partitions have new leaders or `until` has passed.
+ */
 export async function killDuring(
   cluster: ClusterUnderTest,
   plan: KillPlan,
@@ -83,7 +93,7 @@ export async function killDuring(
   return { node, at, partitions: led.map(({ partition }) => partition), leaderBackAt };
 }
 
-/** Returns what a kill has cost, and the marks of the timeline. */
+/** Computes the outage that a kill caused, and the events to mark on the run's timeline. */
 export function analyzeFailover(
   kill: Kill,
   gaps: readonly (readonly Gap[])[],

@@ -1,18 +1,22 @@
 /**
- * What servers cost while nobody asks them anything. Read from Linux's /proc alone, since a question over the network would be
- * work; by the scheduler's nanoseconds, since an idle process uses only a few ticks of 10 ms in a whole measurement.
+ * Measures the CPU usage of idle servers. It reads only Linux's /proc, because a network request would itself
+ * cause work. It uses the scheduler's nanosecond counters, because an idle process consumes only a few 10 ms
+ * clock ticks in a whole measurement.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { monotonicMs } from '../load/monotonic.ts';
 import { readProcessStats, type Server } from './sampler.ts';
 
-/** CPU time so far in ms, by thread. */
+/** Cumulative CPU time in ms, by thread id. */
 export type ThreadTimes = ReadonlyMap<string, number>;
 
 const NS_PER_MS = 1e6;
 
-/** Returns the times of a process's threads, or its ticks as one thread where the kernel keeps none; null: it is not to be seen. */
+/**
+ * Returns the CPU time of each thread of a process. Without scheduler statistics, returns the process total
+ * as one entry. Returns null if the process cannot be read from /proc.
+ */
 export function readThreadTimes(pid: number): ThreadTimes | null {
   const ticks = readProcessStats(pid);
   if (ticks === null) return null;
@@ -22,20 +26,23 @@ export function readThreadTimes(pid: number): ThreadTimes | null {
       const ns = Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8'), 10);
       if (ns > 0) times.set(thread, ns / NS_PER_MS);
     } catch {
-      // The thread has ended, or the kernel has no such file.
+      // The thread has exited, or the kernel provides no schedstat file.
     }
   }
   return times.size > 0 ? times : new Map([['all', ticks.cpuMs]]);
 }
 
-/** Returns the CPU between two looks in ms. A thread that has ended takes nothing away; a new one counts whole. */
+/**
+ * Returns the CPU ms used between two readings. Exited threads are ignored, and new threads count in full.
+ */
 export function usedMs(before: ThreadTimes, after: ThreadTimes): number {
   return [...after].reduce((sum, [thread, ms]) => sum + ms - (before.get(thread) ?? 0), 0);
 }
 
 /**
- * Lets servers settle, then resolves with the CPU of all of them together in percent of one core; null if one of them cannot be
- * seen (not on Linux, or ended). The caller has disconnected its clients. Rejects when stopped.
+ * Waits for the servers to settle, then resolves with their total CPU usage in percent of one core. Resolves
+ * with null if a server cannot be read (outside Linux, or after it exited). The caller must disconnect its
+ * clients first. Rejects if `stopped` is aborted.
  */
 export async function measureIdle(
   servers: readonly Pick<Server, 'pid'>[],

@@ -1,6 +1,6 @@
 /**
- * What a measurement was made with: the machine, the version and commit, and the file system under the data. A figure without
- * these cannot be compared with another one.
+ * Describes the environment of a measurement: the machine, the Ringkeep version and commit, and the file
+ * system that holds the data. Results cannot be compared without this information.
  */
 
 import { execFileSync } from 'node:child_process';
@@ -18,14 +18,14 @@ export interface Machine {
   readonly node: string;
 }
 
-/** The checkout that the program runs from. */
+/** The git commit from which the benchmark runs. */
 export interface Commit {
   readonly hash: string;
-  /** Files differ from it. */
+  /** Whether the working tree has uncommitted changes. */
   readonly changed: boolean;
 }
 
-/** Returns what this machine is. */
+/** Returns this machine's CPU, memory, kernel and Node.js version. */
 export function describeMachine(): Machine {
   return {
     cpu: cpus()[0]?.model.trim() ?? 'unknown',
@@ -36,7 +36,7 @@ export function describeMachine(): Machine {
   };
 }
 
-/** Returns the folder of the package: the nearest one above with a package.json. */
+/** Returns the package root: the nearest ancestor directory that contains a package.json. */
 export function findRoot(): string {
   let folder = dirname(fileURLToPath(import.meta.url));
   while (!existsSync(join(folder, 'package.json'))) folder = dirname(folder);
@@ -61,7 +61,7 @@ export function readCommit(): Commit | null {
   }
 }
 
-/** File systems by their number in statfs(2). */
+/** File system names, by their magic number in statfs(2). */
 const FILE_SYSTEMS: Readonly<Record<number, string>> = {
   61267: 'ext4',
   16914836: 'tmpfs',
@@ -72,26 +72,29 @@ const FILE_SYSTEMS: Readonly<Record<number, string>> = {
   26985: 'nfs',
 };
 
-/** Returns the name of the file system of a folder, or its number. */
+/** Returns the file system type of a directory, or its magic number in hex if the type is unknown. */
 export function fileSystemOf(folder: string): string {
   const { type: number } = statfsSync(folder);
   return FILE_SYSTEMS[number] ?? `0x${number.toString(16)}`;
 }
 
-/** What something was measured with. */
+/** The software version, time and machine conditions of a measurement. */
 export interface Environment {
   readonly version: string;
   readonly commit: Commit | null;
-  /** ISO 8601. */
+  /** The start time of the measurement, in ISO 8601 format. */
   readonly startedAt: string;
   readonly elapsedSeconds: number;
-  /** Under the data of the clusters. */
+  /** The file system type of the clusters' data directory. */
   readonly fileSystem: string;
-  /** Of the machine, in the minute before the start. */
+  /** The machine's one-minute load average at the start of the measurement. */
   readonly loadAverage: number;
 }
 
-/** Notes what is measured with; the function that it returns ends the time. */
+/**
+ * Records the start time and load average. Returns a function that builds the `Environment`, with the time
+ * elapsed until it is called.
+ */
 export function captureEnvironment(directory: string): () => Environment {
   const startedAt = new Date().toISOString();
   const from = monotonicMs();

@@ -1,30 +1,34 @@
 /**
- * CPU and memory of a server process, from the text of Linux's /proc or of a Prometheus endpoint.
+ * Parses the CPU time and memory usage of a server process from Linux's /proc files or from Prometheus
+ * metrics.
  */
 
-/** What one process has used so far. */
+/** The cumulative CPU time and current memory usage of one process. */
 export interface ProcessStats {
-  /** CPU time, user and system. */
+  /** User plus system CPU time since the process started. */
   readonly cpuMs: number;
   readonly rssBytes: number;
-  /** Memory that is not of files; null where it is not told. */
+  /** Anonymous resident memory, which excludes mapped files. Null if the source does not report it. */
   readonly rssAnonBytes: number | null;
 }
 
-/** One process in one second. */
+/** The CPU and memory usage of one server process, sampled once per second. */
 export interface ServerSample {
-  /** Since the measured part began. */
+  /** The time of the sample, in seconds since the start of the measured period. */
   readonly second: number;
   readonly server: string;
-  /** Of one core, since the sample before. */
+  /** CPU usage since the previous sample, in percent of one core. */
   readonly cpuPercent: number;
   readonly rssBytes: number;
   readonly rssAnonBytes: number | null;
 }
 
-/** The unit of CPU times in /proc: 100 a second on every Linux that there is (USER_HZ). */
+/** The length of a clock tick, the unit of CPU times in /proc. Linux uses 100 ticks per second (USER_HZ). */
 const TICK_MS = 10;
-/** Places of user and system time behind the name of the program, which may hold anything. */
+/**
+ * The indexes of user and system time in /proc/PID/stat, counted after the program name, because the name may
+ * contain any character.
+ */
 const USER_FIELD = 11;
 const SYSTEM_FIELD = 12;
 
@@ -33,7 +37,7 @@ function kibibytes(status: string, name: string): number | null {
   return found === undefined ? null : Number(found) * 1024;
 }
 
-/** Returns the figures in /proc/PID/stat and /proc/PID/status; null if they are not those of a running process. */
+/** Parses the contents of /proc/PID/stat and /proc/PID/status. Returns null unless the process is running. */
 export function readProc(stat: string, status: string): ProcessStats | null {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const cpuMs = (Number(fields[USER_FIELD]) + Number(fields[SYSTEM_FIELD])) * TICK_MS;
@@ -48,7 +52,7 @@ function metric(text: string, name: string): number | null {
   return Number.isFinite(value) ? value : null;
 }
 
-/** Returns the figures of the process metrics of Prometheus clients; null if they are not there. */
+/** Parses the standard Prometheus process metrics for CPU and memory. Returns null if they are missing. */
 export function readMetrics(text: string): ProcessStats | null {
   const seconds = metric(text, 'process_cpu_seconds_total');
   const rssBytes = metric(text, 'process_resident_memory_bytes');

@@ -1,6 +1,6 @@
 /**
- * Samples the servers' CPU and memory every second: local processes by /proc, others by Prometheus. What cannot be read in a
- * second is left out of it.
+ * Samples the servers' CPU and memory every second, from /proc for local processes and from Prometheus
+ * endpoints for the others. A sample that cannot be read is skipped.
  */
 
 import { once } from 'node:events';
@@ -14,20 +14,20 @@ import type { Credentials } from '#src/wire/dial/index.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { type ProcessStats, readMetrics, readProc, type ServerSample } from './sample.ts';
 
-/** A server process; at least one of the two is known. */
+/** A server process to sample. At least one of `pid` and `metricsUrl` is set. */
 export interface Server {
   readonly name: string;
-  /** Of a process of this machine. */
+  /** The process id, if the server runs on this machine. Otherwise null. */
   readonly pid: number | null;
   readonly metricsUrl: string | null;
-  /** How a secure cluster is signed in to; it is used for https alone. */
+  /** The credentials for scraping the metrics of a secure cluster. They are used only with https URLs. */
   readonly access?: AccessOptions;
 }
 
 const PERIOD_MS = 1_000;
 const FETCH_MS = 900;
 
-/** Returns a local process's figures; null if there are none. */
+/** Reads the CPU time and memory of a local process from /proc. Returns null if that fails. */
 export function readProcessStats(pid: number): ProcessStats | null {
   try {
     return readProc(readFileSync(`/proc/${pid}/stat`, 'utf8'), readFileSync(`/proc/${pid}/status`, 'utf8'));
@@ -36,7 +36,7 @@ export function readProcessStats(pid: number): ProcessStats | null {
   }
 }
 
-/** `fetch` cannot be told whom to trust, nor show a certificate. */
+/** Scrapes metrics with `https.get`, because `fetch` accepts neither a custom CA nor a client certificate. */
 async function scrapeWithCredentials(url: string, credentials: Credentials): Promise<ProcessStats | null> {
   const { context, servername } = credentials;
   const authorization = await credentials.authorization?.();
@@ -65,11 +65,15 @@ async function readServerStats({ pid, metricsUrl, access = {} }: Server): Promis
 export class ServerSampler {
   readonly #servers: () => readonly Server[];
   readonly #from: number;
+  /** The previous CPU reading of each process, keyed by server name and pid. */
   readonly #before = new Map<string, { readonly at: number; readonly cpuMs: number }>();
   readonly #samples: ServerSample[] = [];
   readonly #timer: NodeJS.Timeout;
 
-  /** `servers` is asked every time: a process that is started again is another one. `from` is the time of second 0. */
+  /**
+   * Starts sampling. `servers` is called for every sample, because a restarted server has a new pid. `from`
+   * is the start of the measured period, in monotonic ms.
+   */
   constructor(servers: () => readonly Server[], from: number) {
     this.#servers = servers;
     this.#from = from;
@@ -78,7 +82,7 @@ export class ServerSampler {
     sampleAll();
   }
 
-  /** Ends the sampling and returns all samples of `from` and later. */
+  /** Stops sampling and returns the samples taken since the start of the measured period. */
   stop(): readonly ServerSample[] {
     clearInterval(this.#timer);
     return this.#samples.filter(({ second }) => second >= 0);

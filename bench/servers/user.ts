@@ -1,4 +1,7 @@
-/** The user whom the load of a spawned secure cluster signs in as: with no more rights than it needs, so that every request is checked. */
+/**
+ * Creates the user that the workload authenticates as on a spawned secure cluster. The user has only the
+ * rights that it needs, so that every request goes through an authorization check.
+ */
 
 import { type ClusterEndpoint, secureEndpoint } from '#src/cli/shared/index.ts';
 import { certsIn } from '#src/cli/up/secure.ts';
@@ -12,7 +15,7 @@ import type { Workload } from '../workload/workload.ts';
 
 const REQUEST_TIMEOUT_MS = 15_000;
 
-/** Returns how the first administrator gets into the cluster in a directory. */
+/** Returns an endpoint that authenticates with the initial administrator's certificate from `directory`. */
 export function adminReach(directory: string, url: string): ClusterEndpoint {
   const files = certificateFiles(certsIn(directory), 'user', ADMIN);
   return secureEndpoint(url, files, files);
@@ -20,11 +23,11 @@ export function adminReach(directory: string, url: string): ClusterEndpoint {
 
 function grantsOf({ table, proportions }: Workload): Grant[] {
   const records: Grant = { rights: ['read', 'write'], keyspace: table, prefix: KEY_PREFIX };
-  // A scan goes on to the end of its keyspace.
+  // A scan can read past the key prefix to the end of the keyspace, so it needs read access to all keys.
   return proportions.SCAN > 0 ? [records, { rights: ['read'], keyspace: table, prefix: '' }] : [records];
 }
 
-/** Gives an order about users and rights. Rejects with RingkeepError. */
+/** Sends a policy request, such as a change to users or rights. Rejects with RingkeepError. */
 export async function changeAccess(
   { url, connector }: ClusterEndpoint,
   change: PolicyRequest,
@@ -36,7 +39,10 @@ export async function changeAccess(
   );
 }
 
-/** Makes a user, once for a cluster; resolves with what its clients connect with. Rejects with RingkeepError. */
+/**
+ * Creates a role, user and token for a workload, and resolves with the credentials for its clients. Call it
+ * once per cluster and name. Rejects with RingkeepError.
+ */
 export async function createUser(
   reach: ClusterEndpoint,
   workload: Workload,

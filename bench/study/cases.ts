@@ -1,12 +1,12 @@
 /**
- * Runs a table of cases: each is given a cluster of its size, and a function measures it there.
- * INVARIANT: one cluster runs at a time, and none is left, whatever happens.
+ * Runs a list of study cases. Each case gets a cluster of its size, on which a callback measures it.
+ * INVARIANT: only one cluster runs at a time, and it is stopped even on failure.
  */
 import { type Host, type Size, Testbed } from './testbed.ts';
 
-/** A row of the table. */
+/** One case of a study: the cluster size and load at which to measure. */
 export interface Case extends Size {
-  /** It is measured on the cluster of the case before, if there is one. */
+  /** Whether this case reuses the previous case's cluster, if there is one. */
   readonly goesOn?: boolean;
 }
 
@@ -67,7 +67,7 @@ export async function runCases<C extends Case, R>(
   }
 }
 
-/** Returns what is compared in the order of a round, from 1: nothing is always first. */
+/** Rotates a list for a round (numbered from 1), so that no item is always measured first. */
 export function rotateForRound<T>(compared: readonly T[], round: number): T[] {
   const first = (round - 1) % Math.max(1, compared.length);
   return [...compared.slice(first), ...compared.slice(0, first)];

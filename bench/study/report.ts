@@ -14,7 +14,7 @@ export const FORMAT = 2;
 
 /** One entry in a study's list of cases. Studies add their own parameters, which must be plain data. */
 export interface NamedCase {
-  /** Unique within the section. */
+  /** The name of the case, unique within its section. */
   readonly name: string;
   /** The name of the case that this one is compared with. */
   readonly baseline?: string | undefined;
@@ -24,7 +24,7 @@ export interface NamedCase {
 
 /** The result of measuring one case once. */
 export interface Measurement {
-  /** By metric key. Null means that the value could not be measured. */
+  /** The measured values, by metric key. Null means that the value could not be measured. */
   readonly values: Readonly<Record<string, number | null>>;
   /** Remarks to print below the tables, such as the errors of failed operations. */
   readonly notes?: readonly string[];
@@ -35,7 +35,7 @@ export interface Measurement {
 }
 
 export interface Sample extends Measurement {
-  /** Counted from 1. */
+  /** The round in which the sample was taken, numbered from 1. */
   readonly round: number;
 }
 
@@ -57,9 +57,9 @@ export interface Table {
 
 /** Describes a section and how it is displayed. */
 export interface Layout {
-  /** Unique within the study. */
+  /** The name of the section, unique within the study. */
   readonly name: string;
-  /** The load and the cluster, in a sentence. */
+  /** A one-sentence description of the section's load and cluster. */
   readonly description: string;
   readonly tables: readonly Table[];
   readonly xAxis?: Chart['x'];
@@ -91,7 +91,7 @@ export interface Section extends SectionResults {
   /** Describes the invocation that measured this section, from its start to the end of the section. */
   readonly environment: Environment;
   readonly flags: { readonly quick: boolean };
-  /** Reasons to doubt the results. */
+  /** Warnings about conditions that may have distorted the results. */
   readonly warnings: readonly string[];
 }
 

@@ -1,8 +1,9 @@
 /**
- * Makes a study a program: the flags that all have, a directory for the data of its clusters, signals that end it, and its results.
- * Progress goes to stderr and tables to stdout; one JSON document is written, with a page beside it. docs/BENCHMARKS.md has the methods.
- * Exit status: 0 when all was measured, whatever the figures are; 1 when something failed to run.
- * INVARIANT: the directory is gone when the program ends by itself or by a signal that can be handled.
+ * Runs a benchmark study as a program. It provides the common flags, a temporary directory for cluster data,
+ * signal handling and the output. Progress goes to stderr and tables to stdout, and the results are written
+ * as a JSON document with an optional HTML page. docs/BENCHMARKS.md describes the methods. The exit status is
+ * 0 if everything was measured, regardless of the results, and 1 if something failed to run.
+ * INVARIANT: the temporary directory is removed when the program exits normally or on a handled signal.
  */
 import { setMaxListeners } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -20,36 +21,44 @@ import {
   type Machine,
 } from '../servers/machine.ts';
 
-/** What measurements run in and tell. */
+/** The directory, abort signal and reporting functions that a running study uses. */
 export interface Context {
-  /** Where the directories of the clusters are made. */
+  /** The temporary directory in which the clusters' data directories are created. */
   readonly directory: string;
-  /** Aborted when the program is to end. */
+  /** Aborted when the program receives a termination signal. */
   readonly stopped: AbortSignal;
   log(text: string): void;
-  /** Tells that something could not be measured, which the exit status will say too. Returns the error in words; throws when stopped. */
+  /**
+   * Logs a failed measurement, sets the exit status to failure, and returns the error message. Throws instead
+   * if `stopped` is aborted.
+   */
   failed(label: string, error: unknown): string;
 }
 
-/** Where the document `D` of a study goes. */
+/** Publishes the result document `D` of a study. */
 export interface Output<D> {
   readonly file: string;
-  /** What was measured with, from the start until now. */
+  /** Returns the environment of the measurement, with the time elapsed since the study started. */
   environment(): Environment & { readonly machine: Machine };
-  /** Writes the document and its page, and prints `text`. */
+  /** Writes the JSON document and its HTML page, if any, and prints `text` on stdout. */
   publish(document: D, text: string): Promise<void>;
 }
 
 /** A study with flags `F` and a document `D`. */
 export interface Study<F, D> {
   readonly name: string;
-  /** Its description and its own flags. */
+  /** The command-line definition, with the study's description and its own flags. */
   readonly command: Command;
-  /** The defaults under `--quick`: a try that all works. */
+  /** The flag defaults under `--quick`, a short run that only checks that the study works. */
   readonly quick?: Partial<F>;
-  /** Returns what the name of the document ends with: a try, or a part, does not replace the results of the whole. */
+  /**
+   * Returns the suffix of the output file name, so that a quick or partial run does not overwrite full
+   * results.
+   */
   suffix(flags: F): string;
-  /** Without a page the document is what people read, and is indented. */
+  /**
+   * Renders the document as an HTML page. If absent, the JSON is indented, because people read it directly.
+   */
   readonly page?: (document: D) => string;
   run(flags: F, context: Context, output: Output<D>): Promise<void>;
 }
@@ -97,7 +106,7 @@ function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** Resolves with the exit status. */
+/** Runs the study in a temporary directory and resolves with the exit status. */
 async function run<F, D>(study: Study<F, D>): Promise<number> {
   const flags = parseFlags(study);
   const stop = new AbortController();
@@ -126,9 +135,10 @@ async function run<F, D>(study: Study<F, D>): Promise<number> {
   }
 }
 
-/** Runs a study by the command line of this process, and ends the process. */
+/** Runs a study with the command line of this process, and then exits the process. */
 export async function runStudy<F, D>(study: Study<F, D>): Promise<void> {
   const status = await run(study).catch((error: unknown) => printError(error, false));
-  // A start that was broken off may leave timers behind. Pipes take what is written at their reader's pace.
+  // Exit explicitly, because an interrupted cluster start may leave timers running. Flush stdout first,
+  // because writes to a pipe can be asynchronous.
   process.stdout.write('', () => process.exit(status));
 }

@@ -25,7 +25,7 @@ import { type Context, type Output, runStudy } from './runner.ts';
 /** A list of cases, and how to measure them. */
 export interface SectionPlan<C extends NamedCase> extends Layout {
   readonly cases: readonly C[];
-  /** Default: 1. */
+  /** The number of times that each case is measured. Default: 1. */
   readonly rounds?: number;
   /** Cases to run before the first round. Their results are discarded. */
   readonly warmUp?: readonly C[];
@@ -47,7 +47,7 @@ export interface SectionStudy<F> {
   readonly title: string;
   /** The study's own flags. `--quick`, `--data` and `--output` are added. */
   readonly command: Command;
-  /** The defaults under `--quick`. */
+  /** The flag defaults that apply under `--quick`. */
   readonly quick: Partial<F>;
   run(flags: F, context: SectionContext): Promise<void>;
 }

@@ -1,7 +1,8 @@
 /**
- * A throw-away cluster with its client processes, for studies that measure one load after the other on it: started, loaded
- * with what it lacks, put under load, ended. What is measured, and why, is the studies' own.
- * INVARIANT: nothing is left of it after `close`, nor after an `open` that fails.
+ * Owns a temporary cluster and its client processes, for studies that measure several loads in sequence. It
+ * starts the cluster, writes missing records, runs loads and stops everything. The studies decide what to
+ * measure.
+ * INVARIANT: no process or data remains after `close`, or after a failed `open`.
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,54 +20,57 @@ import { readParameters } from '../workload/parameters.ts';
 import type { Workload } from '../workload/workload.ts';
 import type { Context } from './runner.ts';
 
-/** How everything is measured. */
+/** The duration, warm-up and number of client processes of each run in a study. */
 export interface Pace {
   readonly seconds: number;
   readonly warmUpSeconds: number;
   readonly processes: number;
 }
 
-/** The context of a study, with how it measures. */
+/** The context of a study, together with its run settings. */
 export interface Host<P extends Pace = Pace> extends Context {
   readonly pace: P;
 }
 
-/** A cluster and its load. */
+/** The size of a cluster, its data set and its load. */
 export interface Size {
-  /** Records that are there when it is measured. */
+  /** The number of records that must exist before measuring. */
   readonly records: number;
   readonly valueBytes: number;
-  /** Of the cluster; on three nodes with three copies, each node has as many replicas. */
+  /** The cluster's partition count. With three nodes, each node has a replica of every partition. */
   readonly partitions: number;
   readonly nodes: number;
-  /** Operations in flight over all client processes. */
+  /** The number of operations in flight across all client processes. */
   readonly inFlight: number;
   /** SDK clients in each client process. Default: 1. */
   readonly clients?: number;
-  /** How records are chosen. Default: uniformly. */
+  /** The distribution of requests over the records. Default: uniform. */
   readonly distribution?: Distribution;
-  /** With TLS, and a user with rights to the records. */
+  /** Whether the cluster uses TLS and a user whose rights are limited to the records. */
   readonly secure?: boolean;
-  /** Further flags of its nodes. */
+  /** Additional command-line flags for the nodes. */
   readonly nodeArgs?: readonly string[];
 }
 
-/** What a load has written. */
+/** The number of records that a loading phase wrote, and its duration. */
 export interface LoadStats {
   readonly records: number;
   readonly seconds: number;
 }
 
 const REQUEST_MS = 10_000;
-/** Of 100 bytes: enough to make large groups, far from what a client may hold. */
+/**
+ * Writes in flight while loading small (100-byte) records: enough to form large batches, and far below the
+ * client's limit.
+ */
 const LOAD_IN_FLIGHT = 1_024;
-/** Larger records are loaded with fewer at once. */
+/** Limits the bytes in flight while loading, so that larger records are written with lower concurrency. */
 const LOAD_BYTES_IN_FLIGHT = 8 * 1024 * 1024;
-/** Progress of a load is told this often. */
+/** The interval between progress messages while records are loaded. */
 const LOG_INTERVAL_MS = 10_000;
 const REPLICATION_FACTOR = 3;
 
-/** Returns a run at a size as settings of the harness; `putShare` of the operations are puts, the others gets. */
+/** Builds the harness settings for one run. `putShare` is the fraction of puts; the rest are gets. */
 export function settingsOf(
   { records, valueBytes, inFlight, clients = 1, distribution = 'uniform' }: Size,
   pace: Pace,
@@ -87,11 +91,11 @@ export function settingsOf(
   };
 }
 
-/** A cluster with its clients, and how many records it has. */
+/** A temporary cluster with its client processes. It tracks how many records have been loaded. */
 export class Testbed {
   readonly #host: Host;
   readonly cluster: ClusterUnderTest;
-  /** From the start of its processes until it took writes. */
+  /** The seconds from starting the cluster's processes until it accepted writes. */
   readonly startSeconds: number;
   readonly #directory: string;
   readonly #clients: Clients;
@@ -105,7 +109,7 @@ export class Testbed {
     this.#clients = new Clients(host.pace.processes);
   }
 
-  /** Starts a cluster of that size, without records. Rejects with what prevents it, and leaves nothing then. */
+  /** Starts an empty cluster of the given size. On failure, it cleans up and rejects. */
   static async open(
     { nodes, partitions, nodeArgs = [], secure = false }: Size,
     host: Host,
@@ -123,7 +127,10 @@ export class Testbed {
     }
   }
 
-  /** Writes the records that a size has and the cluster has not; resolves with what that took, null if it was nothing. */
+  /**
+   * Writes the records of `size` that the cluster still lacks. Resolves with their count and the duration, or
+   * with null if none were missing.
+   */
   async load(size: Size): Promise<LoadStats | null> {
     const from = this.#loaded;
     if (from >= size.records) return null;
@@ -144,7 +151,10 @@ export class Testbed {
     return { records, seconds: (monotonicMs() - startedAt) / 1_000 };
   }
 
-  /** Runs a load at a size; `putShare` of the operations are puts. `during` goes on beside it. Other `clients` may run beside its own. */
+  /**
+   * Performs one run in which `putShare` is the fraction of puts. `background` runs concurrently with it.
+   * Pass other `clients` to run a second load at the same time as the testbed's own.
+   */
   async run(
     size: Size,
     putShare: number,
@@ -157,25 +167,25 @@ export class Testbed {
     return steps[0]!.runs[0]!;
   }
 
-  /** Returns what its runs at a size read and write. */
+  /** Returns the workload that describes the records and keyspace used at `size`. */
   workloadOf(size: Size): Workload {
     return settingsOf(size, this.#host.pace, 1, this.cluster.url).workload;
   }
 
-  /** Ends its clients for good, and resolves with the CPU of the servers once they have settled, as `measureIdle` does. */
+  /** Closes the clients permanently and resolves with the servers' idle CPU usage, as `measureIdle` does. */
   async idle(settleSeconds: number): Promise<number | null> {
     const { pace, stopped } = this.#host;
     await this.#clients.close();
     return measureIdle(this.cluster.servers(), { settleSeconds, seconds: pace.seconds }, stopped);
   }
 
-  /** Asks the nodes what their storage has cost since they started. */
+  /** Fetches each node's storage statistics, such as write amplification, accumulated since it started. */
   async storage(): Promise<StorageByNode> {
     const { nodes } = await this.#unlessStopped(this.cluster.status());
     return queryStorage(nodes, REQUEST_MS, this.cluster.reach.connector);
   }
 
-  /** Ends the cluster and its clients, and removes its data. */
+  /** Stops the client processes and the cluster, and removes the cluster's data. */
   async close(): Promise<void> {
     try {
       await this.#clients.close();

@@ -1,7 +1,8 @@
 /**
- * `npm run bench:waits`: how long a person waits for the commands of a local cluster. Tells each time on stderr, prints a table on stdout,
- * and writes one JSON document. docs/BENCHMARKS.md has the method. Exit status: 0 when all was measured, whatever the figures are; 1 when
- * something failed to run.
+ * `npm run bench:waits`: measures how long a user waits for CLI commands on a local cluster. It logs each
+ * duration on stderr, prints a table on stdout, and writes one JSON document. docs/BENCHMARKS.md describes
+ * the method. The exit status is 0 if everything was measured, regardless of the results, and 1 if something
+ * failed to run.
  */
 import { join, resolve } from 'node:path';
 import { Command } from 'commander';

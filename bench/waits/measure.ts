@@ -1,6 +1,7 @@
 /**
- * One round of the waits, on one cluster: starts it, fills it, reads it, resizes it, and kills it.
- * INVARIANT: a time counts only if the result is right: every record is there after each step.
+ * Runs one round of the command-duration study on one cluster: it starts the cluster, imports and exports
+ * records, kills and restarts nodes, and resizes the cluster.
+ * INVARIANT: a duration counts only if the result is correct: no step may lose a record.
  */
 import { createWriteStream, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,17 +14,20 @@ import { createRandom, hexId } from '#src/common/random.ts';
 import { Operator } from './operator.ts';
 import type { Sample, Wait } from './table.ts';
 
-/** Of a record, without the end of its line. */
+/** The length of a generated JSON record, excluding its newline. */
 const RECORD_BYTES = 126;
 const CITIES = ['Lisbon', 'Nairobi', 'Osaka', 'Quito', 'Tallinn', 'Winnipeg'];
 const MEMORY_MS = 100;
-/** The writes that go on while a node is killed: 1,000 a second. */
+/** Writes started every `TURN_MS` while a node is killed and rejoins, which gives 1,000 per second. */
 const WRITES_PER_TURN = 10;
 const TURN_MS = 10;
 const WARM_UP_MS = 1_000;
 const REQUEST_MS = 120_000;
 
-/** Writes records as JSON Lines, in no order of their keys. Synced, so that the first `up` does not share the disk with them. */
+/**
+ * Writes a JSON Lines file of records with unsorted keys. The file is synced, so that its writeback does not
+ * compete with the first `up` for the disk.
+ */
 export function writeRecords(file: string, records: number): Promise<void> {
   const random = createRandom(1);
   const lineOf = (n: number): string => {
@@ -39,9 +43,9 @@ export function writeRecords(file: string, records: number): Promise<void> {
   return pipeline(Readable.from(chunks()), createWriteStream(file, { flush: true }));
 }
 
-/** What a round is given. */
+/** The inputs of one round of the study. */
 export interface Round {
-  /** `bin/ringkeep.js` of the build that is measured. */
+  /** The path of `bin/ringkeep.js` in the build that is measured. */
   readonly program: string;
   readonly directory: string;
   readonly file: string;
@@ -56,7 +60,7 @@ function requireSame(label: string, found: number, expected: number): void {
   if (found !== expected) throw new Error(`${label}: ${found} instead of ${expected}`);
 }
 
-/** Writes a key of every partition. */
+/** Writes one key in every partition. */
 async function writeEverywhere(client: RingkeepClient, ack: Ack): Promise<void> {
   const partitions = await client.partitions();
   const keys = new Map<number, string>();
@@ -65,14 +69,17 @@ async function writeEverywhere(client: RingkeepClient, ack: Ack): Promise<void> 
   await Promise.all([...keys.values()].map((key) => client.keyspace('load').put(key, 'value', { ack })));
 }
 
-/** Resolves when every partition has taken a write. */
+/** Starts the cluster and resolves when every partition has accepted a write. */
 async function start(operator: Operator): Promise<void> {
   await operator.up();
   const client = connect(operator.url, { requestTimeoutMs: REQUEST_MS });
   await writeEverywhere(client, 'quorum').finally(() => client.close());
 }
 
-/** Kills a node under writes. It is whole when every partition takes a write that all replicas have to acknowledge. */
+/**
+ * Kills a node under write load and times its recovery. The node has recovered when every partition completes
+ * a write that all replicas must acknowledge.
+ */
 async function rejoin(operator: Operator, timed: Timed): Promise<void> {
   const client = connect(operator.url, { mode: 'direct', requestTimeoutMs: REQUEST_MS });
   const keyspace = client.keyspace('load');
@@ -126,7 +133,7 @@ async function steps(operator: Operator, { directory, file, records }: Round, ti
   await count();
 }
 
-/** Measures every wait once. Rejects at the first step that fails. */
+/** Times every step in `WAITS` once. Rejects at the first step that fails. */
 export async function measureRound(round: Round): Promise<void> {
   const operator = new Operator(round.program, join(round.directory, 'cluster'), round.stopped);
   const timed: Timed = async (wait, step) => {

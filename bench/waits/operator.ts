@@ -1,6 +1,7 @@
 /**
- * A person at the command line, with one local cluster: runs `ringkeep` as a program, so that its start counts too.
- * INVARIANT: only processes that were started here, and their children, get signals; `close` leaves none.
+ * Simulates an operator who manages one local cluster from the command line. Each `ringkeep` command runs as
+ * a child process, so that its startup time is included.
+ * INVARIANT: signals are sent only to processes started here and their children; `close` stops all of them.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,24 +12,24 @@ import type { ReadyCluster } from '#src/cli/up/cluster.ts';
 import { WAL_DEFAULTS } from '#src/node/wal/index.ts';
 import { readProcessStats } from '../servers/sampler.ts';
 
-/** What `up --json` prints of its processes. */
+/** A process event that `up --json` prints, such as an exit or a restart. */
 interface ProcessLine {
   readonly event: string;
   readonly id: string;
   readonly pid: number;
 }
 
-/** A cluster is at rest when it takes less than that part of a core for so long, ms. */
+/** A cluster counts as idle when it uses at most `share` of a core for `ms`. Waiting fails after `msMax`. */
 const IDLE = { share: 0.25, ms: 1_000, msMax: 900_000 };
 
-/** See the head of this file. Everything rejects with what the command wrote to stderr. */
+/** Runs `ringkeep` commands on one local cluster. A failed command rejects with its stderr output. */
 export class Operator {
   url = '';
   readonly data: string;
   readonly #program: string;
   readonly #stopped: AbortSignal;
   readonly #children = new Set<ChildProcess>();
-  /** Of the nodes and the router that run, by id. */
+  /** The pids of the running nodes and router, by server id. */
   readonly #pids = new Map<string, number>();
   #up: ChildProcess | null = null;
 
@@ -53,13 +54,13 @@ export class Operator {
     return { child, succeeded };
   }
 
-  /** Runs a command to its end, and resolves with what it has printed. */
+  /** Runs a `ringkeep` command to completion and resolves with its stdout. */
   async run(...args: string[]): Promise<string> {
     const { child, succeeded } = this.#spawn(args);
     return (await Promise.all([text(child.stdout!), succeeded]))[0];
   }
 
-  /** Resolves when the cluster takes writes. */
+  /** Runs `ringkeep up` and resolves when the cluster accepts writes. */
   async up(): Promise<void> {
     const { child, succeeded } = this.#spawn(['up', '--data', this.data, '--port', '0']);
     this.#up = child;
@@ -83,12 +84,12 @@ export class Operator {
     this.#pids.clear();
   }
 
-  /** Kills a node, which `up` starts again. */
+  /** Kills a node with SIGKILL. The running `ringkeep up` then restarts it. */
   kill(id: string): void {
     process.kill(this.#pids.get(id)!, 'SIGKILL');
   }
 
-  /** Kills the cluster, and `up` with it. */
+  /** Kills all servers and the `ringkeep up` process with SIGKILL. */
   async killAll(): Promise<void> {
     for (const id of this.#pids.keys()) this.kill(id);
     this.#up!.kill('SIGKILL');
@@ -96,19 +97,22 @@ export class Operator {
     this.#pids.clear();
   }
 
-  /** The most anonymous memory that one of its processes has now; null where that is not told. */
+  /** Returns the highest current anonymous memory of any server or command process, or null without /proc. */
   memoryBytes(): number | null {
     const pids = [...this.#pids.values(), ...[...this.#children].flatMap(({ pid }) => pid ?? [])];
     const known = pids.flatMap((pid) => readProcessStats(pid)?.rssAnonBytes ?? []);
     return known.length === 0 ? null : Math.max(...known);
   }
 
-  /** Resolves when what earlier steps have left to do is done: compactions, checks, removals. */
+  /**
+   * Resolves when the background work of earlier steps has finished, such as compactions, checks and
+   * removals.
+   */
   async waitUntilIdle(): Promise<void> {
     const cpuMs = () =>
       [...this.#pids.values()].reduce((sum, pid) => sum + (readProcessStats(pid)?.cpuMs ?? 0), 0);
     const until = performance.now() + IDLE.msMax;
-    // So long after its start a node begins to check its log.
+    // Wait for the delay after which a newly started node begins to check its write-ahead log.
     await delay(WAL_DEFAULTS.startMs, undefined, { signal: this.#stopped });
     for (let before = Number.NEGATIVE_INFINITY; Math.abs(cpuMs() - before) > IDLE.share * IDLE.ms; ) {
       if (performance.now() > until) throw new Error(`the cluster is still busy after ${IDLE.msMax} ms`);

@@ -1,6 +1,7 @@
 /**
- * What people wait for, how long that may take, and the document and text of what was measured. Nothing here runs.
- * INVARIANT: what was not measured is never met.
+ * Defines the operations that the command-duration study times and their bounds, and summarizes and formats
+ * the results. This file performs no measurements.
+ * INVARIANT: an operation that was not measured never counts as meeting its bound.
  */
 
 import { formatTable } from '#src/cli/shared/index.ts';
@@ -8,20 +9,20 @@ import { formatBytes } from '#src/common/format.ts';
 import { formatSpread, type Spread, spreadOf } from '../report/spread.ts';
 import type { Environment, Machine } from '../servers/machine.ts';
 
-/** The bounds hold for so many records. */
+/** The number of records for which the bounds in `WAITS` are defined. */
 export const RECORDS = 2_000_000;
 
 interface Target {
   readonly title: string;
   readonly unit: 's' | 'records/s';
-  /** A time is at most that, a rate at least. */
+  /** The bound that must be met: a maximum for a duration, a minimum for a rate. */
   readonly required: number;
   readonly goal: number;
-  /** The time may grow with the records. */
+  /** Whether the bounds scale up in proportion when there are more than `RECORDS` records. */
   readonly grows?: true;
 }
 
-/** In the order in which they are shown. */
+/** The timed operations and their bounds, in display order. */
 export const WAITS = {
   up: { title: 'a fresh up', unit: 's', required: 2, goal: 1 },
   upAfterStop: { title: 'up after a clean stop', unit: 's', required: 3, goal: 1.5, grows: true },
@@ -50,15 +51,15 @@ export const WAITS = {
 
 export type Wait = keyof typeof WAITS;
 
-/** One wait in one round. */
+/** The duration of one timed operation in one round. */
 export interface Sample {
   readonly wait: Wait;
   readonly seconds: number;
-  /** The most anonymous memory that one process had meanwhile, servers and command alike; null without Linux's /proc. */
+  /** The peak anonymous memory of any server or command process during the operation. Null without /proc. */
   readonly memoryBytes: number | null;
 }
 
-/** One wait over all rounds. Bounds are for the records that were measured with. */
+/** The result of one timed operation over all rounds. Its bounds are scaled to the number of records used. */
 export interface Result extends Omit<Target, 'grows'> {
   readonly wait: Wait;
   readonly figure: Spread | null;
@@ -66,7 +67,7 @@ export interface Result extends Omit<Target, 'grows'> {
   readonly met: boolean;
 }
 
-/** The JSON document. */
+/** The JSON document that `npm run bench:waits` writes. */
 export interface WaitsDocument extends Environment {
   readonly machine: Machine;
   readonly records: number;
@@ -74,7 +75,7 @@ export interface WaitsDocument extends Environment {
   readonly results: readonly Result[];
 }
 
-/** Judges the medians. */
+/** Summarizes the samples of each timed operation and checks the median against its required bound. */
 export function resultsOf(samples: readonly Sample[], records: number): Result[] {
   return (Object.entries(WAITS) as [Wait, Target][]).map(([wait, { grows, ...target }]) => {
     const own = samples.filter((sample) => sample.wait === wait);

@@ -1,7 +1,8 @@
 /**
- * Which record an operation is about: YCSB's request distributions over the records that are there, those inserted meanwhile
- * included. A record is a number in [0, count()); which key it has is records.ts.
- * INVARIANT: a record that is not there yet is never chosen.
+ * Implements YCSB's request distributions, which choose the record for each operation from the existing
+ * records, including those inserted during the run. A record is a number in [0, count), and records.ts maps
+ * it to a key.
+ * INVARIANT: a record that does not exist yet is never chosen.
  */
 import type { Random } from '#src/common/random.ts';
 import { fnvModulo, ScrambledZipfian, ZIPFIAN_CONSTANT, Zipfian } from './zipfian.ts';
@@ -13,31 +14,39 @@ export type Distribution = (typeof DISTRIBUTIONS)[number];
 
 export interface ChooserOptions {
   readonly distribution: Distribution;
-  /** Records that will have been inserted at the end, about; a zipfian choice is spread over them from the beginning. */
+  /**
+   * The estimated number of records at the end of the run. The zipfian distribution spans this range from the
+   * start.
+   */
   readonly expected: number;
-  /** Of `zipfian`: the exponent. */
+  /** The exponent of the `zipfian` distribution. */
   readonly zipfianConstant?: number;
-  /** Of `hotspot`: the share of the records that is hot, and the share of the requests that they get. */
+  /** The fraction of records that are hot in `hotspot`. They get `hotspotRequestFraction` of the requests. */
   readonly hotspotDataFraction: number;
   readonly hotspotRequestFraction: number;
-  /** Of `hotkey`: the share of the requests that the first record gets. */
+  /** The fraction of requests that go to the first record in the `hotkey` distribution. */
   readonly hotKeyFraction: number;
 }
 
-/** Returns the next record, in [0, count), where `count` is at least 1 and never falls. */
+/**
+ * Returns the next record, in [0, count). `count` must be at least 1 and must never decrease between calls.
+ */
 export type Chooser = (count: number) => number;
 
 function zipfianChooser(expected: number, random: Random): Chooser {
   const zipfian = new ScrambledZipfian(Math.max(1, expected));
   return (count) => {
-    // As YCSB does: what is not inserted yet is drawn again, so that the popular records stay the same.
+    // As in YCSB, draw again if the record is not inserted yet, so that the popular records stay the same.
     let record = zipfian.next(random);
     while (record >= count) record = zipfian.next(random);
     return record;
   };
 }
 
-/** Another exponent than YCSB's: drawn from the records that are there, spread by the same hash. */
+/**
+ * Creates a zipfian chooser with an exponent other than YCSB's. It draws a rank from the existing records and
+ * scatters the ranks with the same hash as YCSB.
+ */
 function steepChooser(constant: number, random: Random): Chooser {
   let zipfian: Zipfian | null = null;
   return (count) => {
@@ -46,7 +55,7 @@ function steepChooser(constant: number, random: Random): Chooser {
   };
 }
 
-/** Returns the record of a rank, from 0 for the one that is chosen most, of a zipfian choice of `steepChooser`. */
+/** Returns the record that `steepChooser` uses for a popularity rank. Rank 0 is the most popular. */
 export function hottestRecord(rank: number, count: number): number {
   return fnvModulo(rank, count);
 }
@@ -68,7 +77,7 @@ function hotspotChooser(options: ChooserOptions, random: Random): Chooser {
   };
 }
 
-/** Creates a chooser; the same random numbers give the same choices. */
+/** Creates a record chooser. Its choices are deterministic for a given sequence of random numbers. */
 export function createChooser(options: ChooserOptions, random: Random): Chooser {
   switch (options.distribution) {
     case 'uniform':
@@ -96,12 +105,15 @@ export function createChooser(options: ChooserOptions, random: Random): Chooser 
   }
 }
 
-/** Ways to choose a number from a range. */
+/** The distributions available for field lengths and scan lengths. */
 export const LENGTH_DISTRIBUTIONS = ['constant', 'uniform', 'zipfian'] as const;
 
 export type LengthDistribution = (typeof LENGTH_DISTRIBUTIONS)[number];
 
-/** Creates a function that returns lengths in [min, max]; `constant` is always `max`, `zipfian` prefers small ones. */
+/**
+ * Creates a generator of lengths in [min, max]. `constant` always returns `max`, and `zipfian` favours small
+ * lengths.
+ */
 export function createLengths(
   distribution: LengthDistribution,
   min: number,

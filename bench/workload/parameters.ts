@@ -1,6 +1,7 @@
 /**
- * YCSB's parameters: their names, defaults and ranges, property files, and the workloads A to F as presets. What has no
- * meaning here is named and left out, what is unknown is refused, so that a misspelt name is not a silent default.
+ * Defines and parses the YCSB parameters: names, defaults, ranges, property files, and the presets for
+ * workloads A to F. Known parameters that have no effect on Ringkeep are ignored. Unknown names are rejected
+ * when given with `-p` and reported when found in a file, so that a typo does not silently select a default.
  */
 import { RingkeepError } from '#src/common/errors.ts';
 import { DISTRIBUTIONS, LENGTH_DISTRIBUTIONS } from './choosers.ts';
@@ -9,17 +10,22 @@ import { KINDS, valueBytesMax, type Workload } from './workload.ts';
 
 export type Properties = Readonly<Record<string, string>>;
 
-/** A workload, and the parameters that say how long and how hard it is run. Null: not said. */
+/**
+ * A workload with the parameters for its duration and intensity. Null means that a parameter was not given.
+ */
 export interface Parameters {
   readonly workload: Workload;
   readonly operationCount: number | null;
   readonly maxExecutionTimeS: number | null;
   readonly threadCount: number | null;
-  /** Operations per second. */
+  /** The target operations per second. Null for a closed loop. */
   readonly target: number | null;
 }
 
-/** What YCSB's workload files say, apart from their counts: those are small, and a run by time says more. */
+/**
+ * The parameters of YCSB's standard workload files. Their record and operation counts are omitted, because
+ * they are small and a timed run is more informative.
+ */
 export const PRESETS: Readonly<Record<string, Properties>> = {
   a: { readproportion: '0.5', updateproportion: '0.5', requestdistribution: 'zipfian' },
   b: { readproportion: '0.95', updateproportion: '0.05', requestdistribution: 'zipfian' },
@@ -38,10 +44,13 @@ export const PRESETS: Readonly<Record<string, Properties>> = {
   },
 };
 
-/** Every parameter that counts, with its default; empty: none. Those of YCSB's core workload unless noted. */
+/**
+ * Every supported parameter with its default; an empty string means no default. Names and defaults are those
+ * of YCSB's core workload unless noted.
+ */
 const DEFAULTS = {
   workload: '',
-  // YCSB has none.
+  // YCSB has no default for `recordcount`.
   recordcount: '10000',
   operationcount: '',
   maxexecutiontime: '',
@@ -55,7 +64,7 @@ const DEFAULTS = {
   requestdistribution: 'uniform',
   hotspotdatafraction: '0.2',
   hotspotopnfraction: '0.8',
-  // Not of YCSB.
+  // `zipfianconstant` and `hotkeyfraction` are Ringkeep extensions to YCSB's core workload.
   zipfianconstant: '0.99',
   hotkeyfraction: '1',
   fieldcount: '10',
@@ -73,24 +82,27 @@ const DEFAULTS = {
 
 type Name = keyof typeof DEFAULTS;
 
-/** Parameters of YCSB that change nothing here: a record is one value, and the output has options of its own. */
+/**
+ * YCSB parameters that are accepted but ignored, because a Ringkeep record is a single value and the output
+ * has its own options.
+ */
 const WITHOUT_EFFECT =
   /^(?:readallfields|writeallfields|measurementtype|measurement\..*|hdrhistogram\..*|histogram\..*|status.*|exporter.*|exportfile|reportlatencyforeacherror|latencytrackederrors)$/;
 
-/** Values that `-p workload=` may have besides the presets: the class that YCSB's files name. */
+/** Matches the Java class name in YCSB's workload files, which `workload=` accepts besides the presets. */
 const CORE_WORKLOAD = /^(?:site\.ycsb|com\.yahoo\.ycsb)\.workloads\.CoreWorkload$/;
 
 const BOOLEANS = ['true', 'false'] as const;
 const FIELD_COUNT_MAX = 1_000;
 const COUNT_MAX = 1e12;
-/** A value is at most this long in any cluster. */
+/** The largest value size that any cluster accepts. */
 const VALUE_BYTES_MAX = 8 * 1024 * 1024;
 
 function invalid(text: string): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', text);
 }
 
-/** Returns the properties of a file in the form of Java's property files. */
+/** Parses text in the format of a Java properties file. */
 export function parseProperties(text: string): Properties {
   const properties: Record<string, string> = {};
   for (const line of text.replaceAll(/\\\r?\n[ \t]*/g, '').split(/\r?\n/)) {
@@ -101,7 +113,7 @@ export function parseProperties(text: string): Properties {
   return properties;
 }
 
-/** Returns the one property of `name=value`. */
+/** Parses a single `name=value` property. */
 export function parseProperty(text: string): Properties {
   const at = text.indexOf('=');
   if (at < 1) throw invalid(`-p takes name=value, not "${text}"`);
@@ -112,7 +124,7 @@ function isName(name: string): name is Name {
   return Object.hasOwn(DEFAULTS, name);
 }
 
-/** Returns what is known of `properties` and the names of the rest. */
+/** Splits `properties` into the supported parameters and the names of all others. */
 export function splitKnown(properties: Properties): { readonly known: Properties; readonly other: string[] } {
   const names = Object.keys(properties);
   return {
@@ -121,7 +133,11 @@ export function splitKnown(properties: Properties): { readonly known: Properties
   };
 }
 
-/** @throws RingkeepError INVALID_ARGUMENT for a name that no parameter has, with those that there are. */
+/**
+ * Checks the names that `splitKnown` did not recognize.
+ * @throws RingkeepError INVALID_ARGUMENT, listing the supported parameters, unless every name is a YCSB
+ * parameter that is deliberately ignored
+ */
 export function checkNames(names: readonly string[]): void {
   for (const name of names) {
     if (WITHOUT_EFFECT.test(name)) continue;
@@ -129,7 +145,9 @@ export function checkNames(names: readonly string[]): void {
   }
 }
 
-/** Returns the name of the preset that is meant by `a`, `workloada` and the like, or null for YCSB's core workload. */
+/**
+ * Resolves a name such as `a` or `workloada` to a preset. Returns null for YCSB's CoreWorkload class name.
+ */
 export function presetName(text: string): string | null {
   if (CORE_WORKLOAD.test(text)) return null;
   const name = text.toLowerCase().replace(/^.*workload/, '');
@@ -161,7 +179,7 @@ class Reader {
     throw invalid(`${name} must be a whole number, not "${this.text(name)}"`);
   }
 
-  /** Null if it is not said; in YCSB, 0 says the same. */
+  /** Reads an optional parameter. Returns null if it is unset or 0, which means the same in YCSB. */
   optional(name: Name, read: () => number): number | null {
     return this.text(name) === '' || Number(this.text(name)) === 0 ? null : read();
   }
@@ -220,8 +238,8 @@ function readWorkload(reader: Reader): Workload {
 }
 
 /**
- * Returns what properties say, those that are not named by their defaults.
- * @throws RingkeepError INVALID_ARGUMENT for a value out of its range, or an unknown name
+ * Parses and validates YCSB properties, using defaults for those that are not given.
+ * @throws RingkeepError INVALID_ARGUMENT for an out-of-range value or an unknown name
  */
 export function readParameters(properties: Properties): Parameters {
   checkNames(splitKnown(properties).other);

@@ -1,11 +1,12 @@
 /**
- * The records of one client process: their keys, as YCSB names them, and which of them are there. The loaded ones belong to
- * all processes; each process inserts records of its own behind them, taking every `parts`-th number.
- * INVARIANT: `count` covers a record only once its insert, and all of this process before it, are acknowledged.
+ * Tracks which records exist for one client process, and maps them to YCSB keys. All processes share the
+ * initially loaded records. Each process inserts its own records after them, using every `parts`-th number.
+ * INVARIANT: `count` includes a record only after its insert and all earlier inserts of this process have
+ * completed, successfully or not.
  */
 import { fnvHash, type Halves } from './zipfian.ts';
 
-/** How keys are made. `hashed`: from a hash of the record's number; `ordered`: from the number. */
+/** The ways to derive a key: `hashed` uses a hash of the record number, and `ordered` the number itself. */
 export const INSERT_ORDERS = ['hashed', 'ordered'] as const;
 
 export type InsertOrder = (typeof INSERT_ORDERS)[number];
@@ -13,22 +14,22 @@ export type InsertOrder = (typeof INSERT_ORDERS)[number];
 export interface RecordsOptions {
   readonly recordCount: number;
   readonly insertOrder: InsertOrder;
-  /** Digits that a number in a key has at least. */
+  /** The minimum number of digits in a key. Shorter numbers are padded with zeros. */
   readonly zeroPadding: number;
-  /** This process's number, in [0, parts). */
+  /** The index of this client process, in [0, parts). */
   readonly part: number;
   readonly parts: number;
 }
 
-/** What every key begins with. */
+/** The prefix of every record's key. */
 export const KEY_PREFIX = 'user';
 
 const TWO_32 = 2 ** 32;
 const MILLION = 1_000_000;
 
-/** Returns the decimal digits of a 63-bit number. Without big integers, which would cost more than all else of a key. */
+/** Formats a 63-bit number in decimal. It avoids BigInt, which would dominate the cost of building a key. */
 function decimal({ high, low }: Halves): string {
-  // Below 2^53 throughout: `rest` has a million times 2^32 at the most.
+  // The arithmetic is exact: `rest` is below a million times 2^32, which is less than 2^53.
   const rest = (high % MILLION) * TWO_32 + low;
   const whole = Math.floor(rest / MILLION);
   const millions = Math.floor(high / MILLION) * TWO_32 + whole;
@@ -45,21 +46,21 @@ export function keyName(number: number, order: InsertOrder, zeroPadding: number)
 export class Records {
   readonly #options: RecordsOptions;
   #inserted = 0;
-  /** Inserts of this process that are acknowledged without a gap. */
+  /** The number of this process's inserts that have completed, counted up to the first incomplete one. */
   #acknowledged = 0;
-  /** Acknowledged ones behind a gap. */
+  /** Inserts that completed out of order, while an earlier insert was still in flight. */
   readonly #ahead = new Set<number>();
 
   constructor(options: RecordsOptions) {
     this.#options = options;
   }
 
-  /** Records that this process can count on. */
+  /** The number of records that this process may choose: those loaded plus its own completed inserts. */
   get count(): number {
     return this.#options.recordCount + this.#acknowledged;
   }
 
-  /** Returns the key of a record, in [0, count), or of one that `beginInsert` has named. */
+  /** Returns the key of a record, which must be in [0, count) or have been returned by `beginInsert`. */
   key(record: number): string {
     const { recordCount, part, parts, insertOrder, zeroPadding } = this.#options;
     const behind = record - recordCount;
@@ -67,13 +68,16 @@ export class Records {
     return keyName(number, insertOrder, zeroPadding);
   }
 
-  /** Returns a new record, which is not counted yet. */
+  /** Allocates the number of a new record. `count` excludes it until `endInsert` is called. */
   beginInsert(): number {
     this.#inserted += 1;
     return this.#options.recordCount + this.#inserted - 1;
   }
 
-  /** Notes that the insert of a record has ended. One that failed would be a gap for ever: it counts too, as in YCSB. */
+  /**
+   * Marks the insert of a record as completed. As in YCSB, a failed insert also counts, because it would
+   * otherwise stop `count` from ever advancing.
+   */
   endInsert(record: number): void {
     this.#ahead.add(record - this.#options.recordCount);
     while (this.#ahead.delete(this.#acknowledged)) this.#acknowledged += 1;

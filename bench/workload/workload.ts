@@ -1,7 +1,7 @@
 /**
- * A workload's settings, its operations, and what comes next: which kind of operation, about which record, how long. The
- * names are YCSB's.
- * INVARIANT: the same seed and the same ends of inserts give the same operations.
+ * Defines a YCSB workload and generates its operations: the kind of each operation, its record, and the
+ * length of its value or scan. The names follow YCSB.
+ * INVARIANT: the same seed and the same sequence of insert completions produce the same operations.
  */
 import { hashBytes } from '#src/common/native-hash.ts';
 import { createRandom, type Random } from '#src/common/random.ts';
@@ -14,15 +14,15 @@ import {
 } from './choosers.ts';
 import { type InsertOrder, Records } from './records.ts';
 
-/** Kinds of operations, in YCSB's words. */
+/** The kinds of operation, named as in YCSB. */
 export const KINDS = ['READ', 'UPDATE', 'INSERT', 'SCAN', 'READ-MODIFY-WRITE'] as const;
 
 export type Kind = (typeof KINDS)[number];
 
-/** What is asked of the cluster, apart from how fast. */
+/** The operation mix and data set of a benchmark, independent of its rate and duration. */
 export interface Workload {
   readonly recordCount: number;
-  /** By kind, in the order of KINDS; they need not add up to 1. */
+  /** The relative weight of each operation kind. The weights need not add up to 1. */
   readonly proportions: Readonly<Record<Kind, number>>;
   readonly requestDistribution: Distribution;
   readonly hotspotDataFraction: number;
@@ -36,31 +36,31 @@ export interface Workload {
   readonly minScanLength: number;
   readonly maxScanLength: number;
   readonly scanLengthDistribution: LengthDistribution;
-  /** Whether a value is a function of its key, so that reads can be checked. */
+  /** Whether each value is derived from its key, so that reads can be verified. */
   readonly dataIntegrity: boolean;
   readonly insertOrder: InsertOrder;
   readonly zeroPadding: number;
-  /** The keyspace. */
+  /** The name of the keyspace that holds the records. */
   readonly table: string;
 }
 
-/** One operation. Reused by its owner: nobody else keeps it. */
+/** The description of one operation. Its owner reuses the object, so other code must not retain it. */
 export interface PlannedOperation {
   kind: Kind;
   record: number;
-  /** Records to read; of SCAN only. */
+  /** The number of records to read. Used only by SCAN. */
   scanLength: number;
 }
 
-/** Returns the mean length of a value in bytes, for what a scan may need. */
+/** Returns the maximum length of a value in bytes. */
 export function valueBytesMax(workload: Workload): number {
   return workload.fieldCount * workload.fieldLength;
 }
 
-/** YCSB's allowance for records to come: twice what is expected. */
+/** The safety factor for the expected number of inserts, as in YCSB. */
 const EXPECTED_INSERTS_FACTOR = 2;
 
-/** Returns how many records there may be at the end, given how many operations are expected of one process. */
+/** Estimates an upper bound on the final record count, given the operations expected of one process. */
 export function expectedRecords(workload: Workload, operations: number): number {
   const share = workload.proportions.INSERT / totalProportion(workload);
   return workload.recordCount + Math.ceil(operations * share * EXPECTED_INSERTS_FACTOR);
@@ -87,9 +87,12 @@ function kindChooser(workload: Workload, random: Random): () => Kind {
   };
 }
 
-/** Random bytes that values are cut from: enough that compression finds nothing. */
+/** The size of the random byte pool that values are sliced from. It is large enough to defeat compression. */
 const POOL_BYTES = 1024 * 1024;
-/** Values that are functions of keys are cut from the same bytes by all processes of all runs. */
+/**
+ * The fixed seed of the byte pool with `dataIntegrity`, so that all processes and runs derive the same
+ * values.
+ */
 const POOL_SEED = 1;
 
 function createPool(bytes: number, random: Random): Uint8Array {
@@ -98,10 +101,10 @@ function createPool(bytes: number, random: Random): Uint8Array {
   return new Uint8Array(words.buffer);
 }
 
-/** The operations of one client process. */
+/** Generates the operations and values of one client process. */
 export class OperationGenerator {
   readonly records: Records;
-  /** Whether values are functions of their keys. */
+  /** Whether each value is derived from its key, so that reads can be verified. */
   readonly dataIntegrity: boolean;
   readonly #random: Random;
   readonly #kind: () => Kind;
@@ -139,7 +142,7 @@ export class OperationGenerator {
     this.#pool = createPool(POOL_BYTES + valueBytesMax(workload), poolRandom);
   }
 
-  /** Fills in the next operation. */
+  /** Writes the next operation into `planned`. */
   next(planned: PlannedOperation): void {
     planned.kind = this.#kind();
     planned.scanLength = planned.kind === 'SCAN' ? this.#scanLength() : 0;
@@ -148,8 +151,8 @@ export class OperationGenerator {
   }
 
   /**
-   * Returns the bytes of a new value of a key, a view that is valid for ever but shared with others: not to be written to.
-   * With `dataIntegrity` it is the same one for the same key, always and in every process.
+   * Returns a value to write for a key. The bytes are a shared view that stays valid and must not be
+   * modified. With `dataIntegrity`, a key always gets the same value in every process.
    */
   value(key: string): Uint8Array {
     if (this.dataIntegrity) return this.#valueOf(key);
@@ -160,12 +163,15 @@ export class OperationGenerator {
     return this.#pool.subarray(from, from + length);
   }
 
-  /** Returns whether a value that was read is the one of its key. Only with `dataIntegrity`. */
+  /** Returns whether `value` is the expected value of `key`. Valid only with `dataIntegrity`. */
   isValueOf(key: string, value: Uint8Array | undefined): boolean {
     return value !== undefined && Buffer.compare(this.#valueOf(key), value) === 0;
   }
 
-  /** Two keys have the same value about once in a million pairs: what is mixed up does not stay unseen. */
+  /**
+   * Derives a key's value from its hash. Only about one in a million pairs of keys share a value, so a read
+   * that returns another key's value is almost always detected.
+   */
   #valueOf(key: string): Uint8Array {
     const from = Number(hashBytes(Buffer.from(key)) % BigInt(POOL_BYTES));
     return this.#pool.subarray(from, from + this.#constantLength!);

@@ -1,15 +1,19 @@
 /**
- * Zipf-distributed choices as YCSB makes them: item k, from 0, is chosen with probability proportional to 1 / (k + 1)^constant.
- * The scrambled form spreads the popular items over all of a key space by a hash.
- * Source: Gray et al., Quickly Generating Billion-Record Synthetic Databases, SIGMOD 1994; YCSB, ZipfianGenerator,
- * ScrambledZipfianGenerator and Utils.fnvhash64.
+ * Generates Zipf-distributed numbers as YCSB does: item k, counted from 0, is chosen with probability
+ * proportional to 1 / (k + 1)^constant. The scrambled variant uses a hash to scatter the popular items across
+ * the key space.
+ * Source: Gray et al., Quickly Generating Billion-Record Synthetic Databases, SIGMOD 1994; YCSB,
+ * ZipfianGenerator, ScrambledZipfianGenerator and Utils.fnvhash64.
  */
 import { assert } from '#src/common/errors.ts';
 import type { Random } from '#src/common/random.ts';
 
 export const ZIPFIAN_CONSTANT = 0.99;
 
-/** The scrambled form always draws from this many items, whose zeta is known, so that nothing is summed up at its start. */
+/**
+ * The scrambled generator always draws from this many items. Their zeta sum is precomputed, which avoids a
+ * long summation at startup.
+ */
 const SCRAMBLED_ITEMS = 10_000_000_000;
 const SCRAMBLED_ZETA = 26.46902820178302;
 
@@ -19,14 +23,14 @@ const FNV_OFFSET_LOW = 0x84222325;
 const FNV_PRIME_LOW = 435;
 const TWO_32 = 2 ** 32;
 
-/** Returns the sum of 1 / k^constant for k in (from, to], on top of `sum`, which is that of [1, from]. */
+/** Returns `sum` plus the sum of 1 / k^constant for k in (from, to]. `sum` is the result for [1, from]. */
 export function zeta(from: number, to: number, constant: number, sum = 0): number {
   let result = sum;
   for (let k = from + 1; k <= to; k += 1) result += 1 / k ** constant;
   return result;
 }
 
-/** Chooses from [0, items); `items` may grow from one choice to the next. */
+/** Draws Zipf-distributed integers from [0, items). `items` may grow between draws. */
 export class Zipfian {
   readonly #constant: number;
   readonly #alpha: number;
@@ -47,7 +51,7 @@ export class Zipfian {
     this.#eta = this.#etaNow();
   }
 
-  /** Returns the next item, in [0, items). `items` is at least as large as it was before. */
+  /** Returns the next item, in [0, items). `items` must not be smaller than in the previous call. */
   next(random: Random, items: number = this.#items): number {
     if (items !== this.#items) this.#grow(items);
     const u = random.next();
@@ -76,7 +80,10 @@ export interface Halves {
   readonly low: number;
 }
 
-/** Returns YCSB's fnvhash64: FNV-1a of the eight octets of `value`, lowest first, without its sign. `value` is in [0, 2^53). */
+/**
+ * Returns YCSB's fnvhash64: the absolute value of the signed FNV-1a hash of the eight bytes of `value`, least
+ * significant first. `value` must be in [0, 2^53).
+ */
 export function fnvHash(value: number): Halves {
   let high = FNV_OFFSET_HIGH;
   let low = FNV_OFFSET_LOW;
@@ -85,13 +92,14 @@ export function fnvHash(value: number): Halves {
     if (octet === 4) octets = Math.floor(value / TWO_32);
     low = (low ^ (octets & 0xff)) >>> 0;
     octets >>>= 8;
-    // Below 2^41, so exact; the shifts take what is above 2^32 off.
+    // The product is below 2^41 and therefore exact. The `>>> 0` operations truncate each half to 32 bits.
     const product = low * FNV_PRIME_LOW;
     high = (Math.imul(high, FNV_PRIME_LOW) + Math.floor(product / TWO_32) + (low << 8)) >>> 0;
     low = product >>> 0;
   }
   if (high < 0x80000000) return { high, low };
-  // Math.abs of a negative number of two's complement.
+  // The hash is negative as a signed 64-bit number, so negate it in two's complement, as Java's Math.abs
+  // does.
   const negated = (TWO_32 - low) % TWO_32;
   return { high: (TWO_32 - high - (low === 0 ? 0 : 1)) % TWO_32, low: negated };
 }
@@ -99,11 +107,12 @@ export function fnvHash(value: number): Halves {
 /** Returns the hash of a number modulo `n`; `n` is below 2^53. */
 export function fnvModulo(value: number, n: number): number {
   const { high, low } = fnvHash(value);
-  // Exact: a product with a power of two, and remainders of doubles are.
+  // The result is exact, because neither multiplying a double by a power of two nor taking a remainder
+  // rounds.
   return (((high * TWO_32) % n) + (low % n)) % n;
 }
 
-/** Chooses from [0, items) with the frequencies of a zipf distribution, the popular items being spread by a hash. */
+/** Draws from [0, items) with Zipf-distributed frequencies, using a hash to scatter the popular items. */
 export class ScrambledZipfian {
   readonly #items: number;
   readonly #zipfian = new Zipfian(SCRAMBLED_ITEMS, ZIPFIAN_CONSTANT, SCRAMBLED_ZETA);

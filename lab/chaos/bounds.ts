@@ -1,32 +1,35 @@
 /**
- * Holds a run to what its faults demand (faults/fault.ts): each demand becomes a bound with a figure.
- * Times are those of the clock: a lease runs out also while this program stands still, so taking its standstills away would flatter.
- * But it carries all links, and holds the cluster up then: a time that is too long by no more than these is undecided.
- * INVARIANT: what never came about, or cannot be measured for want of operations, is missed.
+ * Checks a chaos run against the availability requirements of its faults (faults/fault.ts). Each requirement
+ * becomes a bound: a limit with a measured value.
+ * Durations are elapsed time, including stalls of the test runner. Leases also expire during a stall, so
+ * subtracting stalls would flatter the cluster. However, the runner proxies all links, so its stalls do delay
+ * the cluster. A duration that exceeds its limit by no more than the stall time is therefore undecided.
+ * INVARIANT: a bound is missed if the awaited event never happened, or if there were no operations to
+ * measure.
  */
 import type { HistoryEvent } from '#src/common/history.ts';
 import type { Requirement } from './faults/index.ts';
 import { longestGapMs, SHORT_TIMEOUT_PREFIX, type Window } from './stats.ts';
 import type { GuaranteeVerdict } from './verdict.ts';
 
-/** A demand of one fault, measured and judged. */
+/** One requirement of a fault, with its measured value and its result. */
 export interface Bound {
   readonly round: number;
   readonly kind: string;
   readonly what: string;
   readonly unit: 'ms' | 'count';
-  /** The most that is allowed. */
+  /** The highest allowed value, in `unit`. */
   readonly limit: number;
-  /** Null: it never came about. */
+  /** The measured value, in `unit`. Null if the awaited event never happened. */
   readonly measured: number | null;
-  /** How much of that time this program itself stood still, ms. */
+  /** How long the test runner itself was stalled during the measured time, in ms. */
   readonly standstillMs: number;
   readonly result: 'met' | 'missed' | 'undecided';
-  /** The worst case, or the first. */
+  /** Describes the longest wait, or the first violation if the bound is a count. */
   readonly detail: string;
 }
 
-/** A fault with its demands. */
+/** An injected fault with its time window and its availability requirements. */
 export interface FaultRequirements {
   readonly round: number;
   readonly kind: string;
@@ -34,19 +37,19 @@ export interface FaultRequirements {
   readonly requirements: readonly Requirement[];
 }
 
-/** What demands are measured in. */
+/** The data of a run from which bounds are measured. */
 export interface BoundInputs {
   readonly history: readonly HistoryEvent[];
   readonly harnessStalls: readonly Window[];
-  /** Whether one lane alone writes a key, again and again. */
+  /** Returns whether the key is written repeatedly by a single sequential writer. */
   isProbed(key: string): boolean;
-  /** Keys that have lost an acknowledged write, or whose history is illegal, in all of the run. */
+  /** The keys that lost an acknowledged write or have an illegal history, over the entire run. */
   readonly lost: readonly string[];
 }
 
 type Measurement = Pick<Bound, 'unit' | 'limit' | 'measured' | 'standstillMs' | 'detail'>;
 
-/** A time in which somebody waited. */
+/** An interval during which a client waited for an operation or an event. */
 interface Wait extends Window {
   readonly detail: string;
 }
@@ -62,7 +65,7 @@ function resultOf({ measured, standstillMs, limit }: Measurement): Bound['result
   return measured > limit ? 'undecided' : 'met';
 }
 
-/** The longest of the waits that miss the limit, or else of all. */
+/** Measures the longest wait that misses the limit or, if no wait misses it, the longest wait overall. */
 function measureLongestWait(
   waits: readonly Wait[],
   limit: number,
@@ -80,7 +83,10 @@ function measureLongestWait(
   return measureWait(missed ?? sorted[0] ?? { from: 0, to: NEVER, detail: 'no operation' });
 }
 
-/** From the call of a write to the acknowledgement of that one, or of the next of its key that has one. */
+/**
+ * Returns the waits from the call of a write to its acknowledgement. If a write is not acknowledged, its wait
+ * lasts until the next acknowledged write of the same key.
+ */
 function findWriteWaits(events: readonly HistoryEvent[], { to }: Window): Wait[] {
   const waits: Wait[] = [];
   const firstCallByKey = new Map<string, number>();
@@ -127,7 +133,7 @@ function measure(requirement: Requirement, window: Window, inputs: BoundInputs):
   return measureLongestWait(waits, requirement.limitMs, harnessStalls);
 }
 
-/** Returns the bounds of these faults, in their order. */
+/** Measures every requirement of the given faults, and returns the bounds in the order of the faults. */
 export function measureBounds(faults: readonly FaultRequirements[], inputs: BoundInputs): Bound[] {
   return faults.flatMap(({ round, kind, window, requirements }) =>
     requirements.map((requirement) => {
@@ -137,10 +143,10 @@ export function measureBounds(faults: readonly FaultRequirements[], inputs: Boun
   );
 }
 
-/** What the result of a bound amounts to. */
+/** Maps the result of a bound to the corresponding verdict. */
 export const VERDICT_OF_RESULT = { met: 'held', missed: 'broken', undecided: 'not exercised' } as const;
 
-/** Returns a bound as the cells of a table, for people: what, measured, required, result, remarks. */
+/** Formats a bound as table cells: description, measured value, required value, result and remarks. */
 export function formatBoundCells(bound: Bound): [string, string, string, string, string] {
   const { what, unit, limit, measured, standstillMs, result, detail } = bound;
   const formatValue = (value: number): string =>
@@ -151,7 +157,10 @@ export function formatBoundCells(bound: Bound): [string, string, string, string,
   return [what, measured === null ? 'never' : formatValue(measured), required, result, remarks];
 }
 
-/** Returns the ruling on all bounds. `open`: kinds of faults that have bounds, and could not be injected or confirmed. */
+/**
+ * Returns the overall verdict on all bounds. `unconfirmedKinds` lists the fault kinds that have bounds but
+ * could not be injected or confirmed.
+ */
 export function judgeBounds(bounds: readonly Bound[], unconfirmedKinds: readonly string[]): GuaranteeVerdict {
   const heading = { guarantee: 'bounds', title: 'Availability' } as const;
   const violations = bounds

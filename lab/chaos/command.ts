@@ -1,13 +1,15 @@
 /**
- * The command `chaos`: its options and its help. What it does (main.ts) is loaded only when it runs.
- * INVARIANT: a cluster that runs already is worked on only if it is named by --url: no environment variable is enough.
+ * Defines the options and the help of the `chaos` command. The implementation (main.ts) is loaded only when
+ * the command runs.
+ * INVARIANT: an already running cluster is used only if --url names it. An environment variable is never
+ * enough.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { EXIT, integerParser, printError, withCredentials, withJson } from '#src/cli/shared/index.ts';
 import type { ChaosFlags } from './main.ts';
 import { CONCURRENT_FAULTS_MAX, SCENARIOS } from './plan.ts';
 
-/** Flags that say how a cluster is made. */
+/** The flags that configure a cluster started by the run. They conflict with --url. */
 const MANAGED_CLUSTER_FLAGS = ['nodes', 'partitions', 'replicationFactor', 'keep', 'etcd', 'secure'] as const;
 
 const SECONDS_MAX = 24 * 3_600;
@@ -101,7 +103,7 @@ function addOptions(command: Command): Command {
     .option('--list', 'print all faults and scenarios', false);
 }
 
-/** Adds the command `chaos`. `done` is told its exit status. */
+/** Adds the `chaos` command to the program. `done` is called with the command's exit status. */
 export function addChaosCommand(program: Command, done: (status: number) => void): void {
   const command = program
     .command('chaos')

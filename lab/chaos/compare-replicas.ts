@@ -1,11 +1,17 @@
-/** Whether all replicas hold the same: the hashes of their rows at equal applied index; and where they do not, which keys show it. */
+/**
+ * Checks that all replicas hold the same data, by comparing the hashes of their rows at the same applied
+ * index. If the hashes differ, it searches for the keys that differ.
+ */
 import { RingkeepError } from '#src/common/errors.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import type { HashReply } from '#src/wire/protocol/index.ts';
 import { type Difference, eventually, type ProcessCluster } from './cluster/index.ts';
 import { describeReplicaValue, readFromNodes } from './workload/index.ts';
 
-/** Returns the hashes of a partition on the nodes of its voters, at one applied index. The cluster must be at rest. */
+/**
+ * Returns the hashes of a partition from all of its voters, at the same applied index. The cluster must be
+ * idle.
+ */
 async function fetchAlignedHashes(
   cluster: ProcessCluster,
   partition: number,
@@ -29,7 +35,10 @@ async function fetchAlignedHashes(
   );
 }
 
-/** Asks the nodes of a partition what they hold of each of its keys in the default keyspace. */
+/**
+ * Reads `keys` of the default keyspace from each node of a partition, and returns the keys whose values
+ * differ.
+ */
 async function findDifferingKeys(
   cluster: ProcessCluster,
   nodes: readonly string[],
@@ -70,7 +79,10 @@ async function comparePartition(
   }
 }
 
-/** Returns what is different between replicas, or does not become level within the time; empty: nothing. `keys`: to look for. */
+/**
+ * Returns the differences between replicas, including partitions whose replicas do not reach the same applied
+ * index in time. If replicas differ, `keys` are searched for an example.
+ */
 export async function compareReplicas(
   cluster: ProcessCluster,
   partitions: number,

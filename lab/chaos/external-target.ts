@@ -1,7 +1,8 @@
 /**
- * What a run does with a cluster that runs already (external-cluster.ts): it waits until others have put right what its faults did,
- * works in a keyspace of its own, and deletes that at the end.
- * INVARIANT: nothing is done to a cluster that is not whole before.
+ * Adapts an already running cluster (external-cluster.ts) as the target of a chaos run. The run relies on the
+ * cluster's supervisor to recover from faults, writes to its own keyspace, and deletes that keyspace at the
+ * end.
+ * INVARIANT: the run does nothing to a cluster that is not healthy at the start.
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -18,16 +19,19 @@ import {
 } from './cluster/index.ts';
 import { emptyKeyspace } from './workload/index.ts';
 
-/** A cluster that is not whole within this at the beginning is left alone, and at the end not compared, ms. */
+/**
+ * How long to wait for a healthy cluster, in ms. After a timeout at the start no fault is injected; after one
+ * at the end the replicas are not compared.
+ */
 const HEALTHY_TIMEOUT_MS = 15_000;
-/** The replicas are compared for no longer, ms: others' data may be large. */
+/** The time limit for comparing replicas, in ms. The cluster may hold a lot of other users' data. */
 const COMPARE_TIMEOUT_MS = 60_000;
 const POLL_MS = 100;
 
-/** Waits for others. */
+/** Recovers an external cluster by waiting for its supervisor to restart the processes. */
 class ExternalRecovery implements Recovery {
   readonly #cluster: ExternalCluster;
-  /** The lives that are accounted for. */
+  /** The last seen start id of each member. A different id reveals a restart. */
   readonly #startIds = new Map<ExternalMember, string>();
 
   constructor(cluster: ExternalCluster) {
@@ -35,7 +39,7 @@ class ExternalRecovery implements Recovery {
     this.takeUnexplainedExits();
   }
 
-  /** Which processes a fault has ended is known to the cluster. */
+  /** Does nothing, because ExternalCluster already records which processes a fault has terminated. */
   onFault(): void {}
 
   takeUnexplainedExits(): string[] {
@@ -64,13 +68,13 @@ class ExternalRecovery implements Recovery {
     return performance.now() - start;
   }
 
-  /** Nothing is damaged in a cluster that is somebody else's, and so nothing is looked for. */
+  /** Must never be called: no fault damages the data of an external cluster. */
   async scrub(): Promise<number> {
     assert(false, 'no fault destroys data of an external cluster');
   }
 }
 
-/** Returns what a scrub has found of a partition; null: nothing is wrong. */
+/** Returns the problem that a scrub found in a partition, or null if it found none. */
 function problemOf(scrub: PartitionScrub): string | null {
   const { partition, state } = scrub;
   const bad = badReplicas(scrub).map(({ node }) => node);
@@ -79,8 +83,8 @@ function problemOf(scrub: PartitionScrub): string | null {
 }
 
 /**
- * Compares all replicas by a scrub, each partition as of one entry of its log: others may write meanwhile. What could not be decided
- * is tried again as long as there is time.
+ * Compares all replicas with a scrub. Each partition is compared at a single log index, so other clients may
+ * keep writing. Undecided partitions are retried until the timeout.
  */
 async function compareAll(cluster: ExternalCluster): Promise<Comparison> {
   const until = performance.now() + COMPARE_TIMEOUT_MS;
@@ -134,7 +138,7 @@ class ExternalTarget implements Target<ExternalCluster> {
     this.#isStarted = true;
   }
 
-  /** There is nothing of this run between the processes. */
+  /** Does nothing, because the run has no proxies between the processes of an external cluster. */
   heal(): void {}
 
   async compare(): Promise<Comparison> {
@@ -142,7 +146,7 @@ class ExternalTarget implements Target<ExternalCluster> {
       await this.recovery.waitUntilHealthy(HEALTHY_TIMEOUT_MS);
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      // Of replicas that are away nothing is said; that they are was found before.
+      // Unavailable replicas cannot be compared. Their unavailability has already been reported.
       return { problems: [], uncompared: this.size.partitions };
     }
     return compareAll(this.cluster);
@@ -166,7 +170,7 @@ class ExternalTarget implements Target<ExternalCluster> {
   }
 }
 
-/** Makes a cluster that runs already ready for a run. */
+/** Creates the target of a chaos run from an already running cluster. */
 export async function createExternalTarget(cluster: ExternalCluster): Promise<Target<ExternalCluster>> {
   const { nodes, partitions, replicationFactor } = await cluster.topology();
   return new ExternalTarget(cluster, { nodes: nodes.length, partitions, replicationFactor });

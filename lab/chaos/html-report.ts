@@ -1,6 +1,7 @@
 /**
- * The report of a run as one page that needs nothing else: the verdict, throughput and latency with the faults behind them,
- * what each kind of fault has cost, every fault in turn, and the operations of every key whose history is illegal.
+ * Renders the report of a chaos run as a self-contained HTML page. It shows the verdict, throughput and
+ * latency charts with the faults shaded, the impact of each fault kind, every injected fault, and the
+ * operations on each key whose history is illegal.
  */
 import { type CheckReport, renderIllegal, renderOperations } from '../check/index.ts';
 import { type Band, drawChart, escapeHtml, type Mark, renderPage } from '../report/index.ts';
@@ -18,9 +19,9 @@ const COLOURS: Readonly<Record<string, number>> = {
   availability: 2,
 };
 const CLASSES = { held: 'ok', broken: 'illegal', 'not exercised': 'faint' } as const;
-/** More marks than that hide the lines. */
+/** The maximum number of leader change marks in a chart. More would hide the lines. */
 const MARKS_MAX = 60;
-/** Changes of leaders that are one mark, µs. */
+/** Leader changes within one interval of this length are drawn as a single mark. In µs. */
 const MARK_BUCKET_US = 1_000_000;
 const VIOLATIONS_MAX = 20;
 
@@ -89,7 +90,10 @@ function bandsOf({ faults, from }: ChaosSummary): Band[] {
   }));
 }
 
-/** What has changed at about the same time is one mark. None if they would hide the lines, which show how many there were. */
+/**
+ * Returns the chart marks for leader changes, merging nearly simultaneous ones. Returns none if there are too
+ * many, in which case the throughput chart still shows their rate.
+ */
 function leaderMarks({ leaderChanges, from }: ChaosSummary): Mark[] {
   const marks = new Map<number, { x: number; labels: string[] }>();
   for (const { at, partition, node } of leaderChanges) {
@@ -105,7 +109,7 @@ function leaderMarks({ leaderChanges, from }: ChaosSummary): Mark[] {
   }));
 }
 
-/** How many partitions got another leader in each slice, per second. */
+/** Returns the number of leader changes per second in each time slice. */
 function leaderRates({ leaderChanges, from, slices }: ChaosSummary): [number, number][] {
   const seconds = slices.length > 1 ? slices[1]!.at - slices[0]!.at : 1;
   const counts = slices.map(() => 0);

@@ -1,7 +1,7 @@
 /**
- * What `ringkeep chaos` does: chooses the cluster and the faults by its flags, runs them (run.ts), and writes the verdict as text,
- * as JSON and as a page.
- * INVARIANT: the status is 0 only if nothing was broken and something was shown to hold.
+ * Implements `ringkeep chaos`. It selects the cluster and the faults from the flags, runs them (run.ts), and
+ * writes the verdict as text, JSON or HTML.
+ * INVARIANT: the exit status is 0 only if no guarantee was broken and at least one was shown to hold.
  */
 import { writeFile } from 'node:fs/promises';
 import {
@@ -34,7 +34,7 @@ import type { ChaosEvent, ChaosRun } from './run-result.ts';
 import { type ChaosSummary, summarize } from './summary.ts';
 import { formatEvent, formatVerdict } from './text-report.ts';
 
-/** The flags of the command (command.ts). */
+/** The parsed flags of `ringkeep chaos`, which command.ts defines. */
 export interface ChaosFlags extends Omit<AccessFlags, 'url'> {
   readonly scenario: string;
   readonly faults?: string;
@@ -47,7 +47,7 @@ export interface ChaosFlags extends Omit<AccessFlags, 'url'> {
   readonly partitions: number;
   readonly replicationFactor: number;
   readonly clients: number;
-  /** A cluster in zones, and how the times of its faults are changed. */
+  /** `etcd` selects a zoned cluster. `outageSeconds` and `slack` adjust the timing of its faults. */
   readonly etcd: boolean;
   readonly outageSeconds?: number;
   readonly slack?: number;
@@ -57,24 +57,28 @@ export interface ChaosFlags extends Omit<AccessFlags, 'url'> {
   readonly keep: boolean;
   readonly list: boolean;
   readonly json: boolean;
-  /** A cluster that runs already. */
+  /** The URL of an already running cluster to use instead of starting one. */
   readonly url?: string;
   /** Whether --scenario was given. */
   readonly scenarioNamed: boolean;
 }
 
-/** Mean pause of a lane between two operations, ms: some hundred operations a second, which leaves room for the faults. */
+/**
+ * The mean pause between two operations of a workload loop, in ms. It gives a few hundred operations per
+ * second, which leaves capacity for the faults.
+ */
 const PACE_MS = 12;
 
 /**
- * In zones this program also carries every byte of etcd, and often of the clients. It takes one new connection for each turn of its loop,
- * so the more clients have to dial at once, the shorter its turns have to be.
+ * Returns the pause between a workload loop's operations in a zoned cluster, in ms. There the test runner
+ * also proxies all traffic of etcd, and often of the clients. It accepts one connection per event loop turn,
+ * so the more clients reconnect at once, the lighter the load must be to keep the turns short.
  */
 function zonesPaceMs(clients: number): number {
   return Math.max(100, 2 * clients);
 }
 
-/** Returns the command that draws the same rounds, on a machine with the same programs. */
+/** Returns the command line that repeats the same rounds on a machine with the same programs installed. */
 function formatRepeatCommand(flags: ChaosFlags, { seed }: ChaosSummary): string {
   const { url, faults, scenario, mixed, together, seconds, rounds } = flags;
   const { nodes, partitions, replicationFactor, clients } = flags;
@@ -99,26 +103,31 @@ function formatRepeatCommand(flags: ChaosFlags, { seed }: ChaosSummary): string 
     );
 }
 
-/** A fault of the list, and why it is not possible; empty: it is. */
+/** An entry of the fault list. `lack` is the reason why the fault cannot be injected, or empty if it can. */
 interface FaultEntry<C extends ChaosCluster> {
   readonly kind: string;
   readonly family: FaultFamily;
   readonly text: string;
   readonly lack: string;
-  /** Of what is possible. */
+  /** The fault's driver. Null if the fault cannot be injected. */
   readonly driver: SupportedFault<C> | null;
 }
 
-/** What faults there are, where they may be made, and where they are. */
+/** The faults available for one type of cluster, and the functions that prepare and release that cluster. */
 interface ChaosEnvironment<C extends ChaosCluster> {
   readonly entries: readonly FaultEntry<C>[];
   readonly prepare: (seed: number, drivers: readonly SupportedFault<C>[]) => Promise<Target<C>>;
-  /** Faults where none are named. */
+  /**
+   * The faults to inject if the user names neither faults nor a scenario. Null selects the default scenario.
+   */
   readonly defaultFaults: readonly string[] | null;
   readonly release: () => void;
 }
 
-/** What is in brackets behind a fault that is not possible. */
+/**
+ * Returns the bracketed reason that is printed after an unavailable fault, or an empty string for an
+ * available one.
+ */
 function formatUnsupported({ lack }: { readonly lack: string }): string {
   return lack === '' ? '' : ` [unavailable: ${lack}]`;
 }
@@ -133,7 +142,7 @@ function selectFaults<C extends ChaosCluster>(
   }
   const matching = entries.filter((entry) => names.some((name) => matchesName(entry, name)));
   const possible = matching.flatMap(({ driver }) => (driver === null ? [] : [driver]));
-  // One that is named by its own name is not left out in silence.
+  // An unavailable fault that the user named explicitly is an error, instead of being skipped silently.
   const refused = matching.filter(({ driver, kind }) => driver === null && names.includes(kind));
   if (possible.length > 0 && refused.length === 0) return possible;
   const reasons = (refused.length > 0 ? refused : matching).map(
@@ -155,7 +164,7 @@ async function printFaults(entries: readonly FaultEntry<never>[]): Promise<void>
   );
 }
 
-/** A cluster of the run's own. */
+/** Returns the environment for a cluster that the run starts itself. */
 async function managedEnvironment(flags: ChaosFlags): Promise<ChaosEnvironment<ProcessCluster>> {
   const { nodes, partitions, keep, etcd, secure } = flags;
   const size = { nodes, partitions, replicationFactor: Math.min(flags.replicationFactor, nodes) };
@@ -179,7 +188,7 @@ async function managedEnvironment(flags: ChaosFlags): Promise<ChaosEnvironment<P
   return { entries, prepare, defaultFaults: null, release: () => {} };
 }
 
-/** Somebody else's cluster. */
+/** Connects to an already running cluster and returns the environment for it. */
 async function externalEnvironment(reach: ClusterEndpoint): Promise<ChaosEnvironment<ExternalCluster>> {
   const cluster = await ExternalCluster.attach(reach).catch((error: unknown) => {
     throw error instanceof RingkeepError ? connectionError(reach, error) : error;
@@ -190,7 +199,7 @@ async function externalEnvironment(reach: ClusterEndpoint): Promise<ChaosEnviron
     const lack = driver.missing(cluster) ?? '';
     return { kind, family, text: driver.text, lack, driver: lack === '' ? driver : null };
   });
-  // What hits processes of others is done only if it was asked for.
+  // Faults that signal the processes of an external cluster are injected only on request.
   const defaultFaults = ['clients'];
   return {
     entries,
@@ -207,7 +216,7 @@ async function runFaults<C extends ChaosCluster>(
   const scenario = SCENARIOS.find(({ name }) => name === flags.scenario)!;
   const defaultFaults = flags.scenarioNamed ? null : environment.defaultFaults;
   const named = flags.faults?.split(',').map((name) => name.trim()) ?? defaultFaults;
-  // Faults that are named are on alone, unless it is said how often they are not.
+  // Explicitly named faults run one at a time, unless --mixed is given.
   const mixed = named === null ? scenario.mixed : 0;
   const drivers = selectFaults(environment.entries, named ?? scenario.faults);
   const seed = flags.seed ?? Math.floor(Math.random() * 2 ** 32);
@@ -260,7 +269,7 @@ async function runCommand<C extends ChaosCluster>(
   return { held: EXIT.OK, broken: EXIT.FAILED, 'not exercised': EXIT.UNDECIDED }[summary.verdict];
 }
 
-/** Does what the flags say; resolves with the exit status. */
+/** Runs the `chaos` command with the given flags, and resolves with the exit status. */
 export async function chaos(flags: ChaosFlags): Promise<number> {
   requireWritable(flags.html);
   requireWritable(flags.history);

@@ -1,5 +1,6 @@
 /**
- * A cluster of the run's own: it is started, its processes are ended and started again by the run alone, and nothing of it is left.
+ * The target for a cluster that the chaos run manages itself. The run starts the cluster, is the only one to
+ * stop and restart its processes, and removes it at the end.
  */
 import type { Grant } from '#src/common/access/index.ts';
 import {
@@ -17,22 +18,25 @@ import { compareReplicas } from './compare-replicas.ts';
 import { STALL_HOOK } from './faults/index.ts';
 import { HOT_PREFIX, SALTED_COUNTER_PREFIX } from './workload/index.ts';
 
-/** Nodes that may join. */
+/** The number of spare nodes that can join during membership faults. */
 const SPARES = 2;
-/** All replicas have to be equal within this after the load has ended, ms. */
+/** All replicas must converge within this time after the load has ended, in ms. */
 const CONVERGE_TIMEOUT_MS = 60_000;
 
 const MIB = 1024 * 1024;
 /**
- * A run writes little: what else comes with GiB of data comes in it all the time, checkpoints, tables, and snapshots for who has been
- * away for longer than the log reaches back.
+ * A run writes little data. These small limits make checkpoints, table files and snapshots for lagging
+ * replicas happen constantly, as they otherwise would only with GiB of data.
  */
 const NODE_FLAGS = [
   ...['--checkpoint-bytes', `${MIB}`, '--wal-segment-bytes', `${MIB}`, '--wal-retention-bytes', `${2 * MIB}`],
   ...['--scrub-bytes-per-second', `${64 * MIB}`],
 ];
 
-/** All that the workloads need: the keys of one keyspace, and to salt some of them. */
+/**
+ * The minimal grants of the workloads: access to the keys of one keyspace, and the right to salt some of
+ * them.
+ */
 const GRANTS: readonly Grant[] = [
   { rights: ['read', 'write', 'watch'], keyspace: '', prefix: '' },
   ...[HOT_PREFIX, SALTED_COUNTER_PREFIX].map(
@@ -40,16 +44,18 @@ const GRANTS: readonly Grant[] = [
   ),
 ];
 
-/** What of a run's own cluster may be chosen. */
+/** The options of a cluster that the chaos run starts itself. */
 export interface ManagedTargetOptions extends ClusterSize {
   readonly seed: number;
-  /** Keeps the data and the logs. */
+  /** If true, the data directories and logs are kept after the run. */
   readonly keep: boolean;
-  /** In three zones, with two routers and etcd. */
+  /** If true, the cluster has three zones, two routers and etcd. */
   readonly etcd?: boolean;
-  /** There, a fault is to cut clients off. */
+  /**
+   * True if a fault will cut clients off, so that they must connect through proxies. Used only with `etcd`.
+   */
   readonly cutsClients?: boolean;
-  /** With TLS, a user for the workloads, and certificates that are renewed. */
+  /** If true, the cluster uses TLS, a dedicated user for the workloads, and certificate renewal. */
   readonly secure?: boolean;
 }
 
@@ -96,7 +102,7 @@ class ManagedTarget implements Target<ProcessCluster> {
   }
 
   async tearDown(broken: boolean): Promise<string> {
-    // They write into the directory that is about to go.
+    // Stop the renewals first, because they write into the directory that is about to be removed.
     await this.stopRenewals().catch(() => {});
     await this.cluster.stop({ keep: this.#keep || broken });
     if (this.#keep || !broken) return '';
@@ -105,7 +111,9 @@ class ManagedTarget implements Target<ProcessCluster> {
   }
 }
 
-/** Prepares a cluster of the run's own, with a proxy in the place of every link. `end` of what it resolves with stops it. */
+/**
+ * Prepares a managed cluster with a proxy on every link. Call `tearDown` on the returned target to stop it.
+ */
 export async function createManagedTarget(options: ManagedTargetOptions): Promise<Target<ProcessCluster>> {
   const { nodes, partitions, replicationFactor, seed } = options;
   const { keep, cutsClients = false, secure = false } = options;

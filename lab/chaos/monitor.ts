@@ -1,6 +1,7 @@
 /**
- * What the processes of a run tell of themselves: resident memory, changes of leaders, losses that nodes have counted, planned
- * changes that became others. From their metrics, their logs and the system; never from what clients saw.
+ * Collects the servers' side of a chaos run: resident memory, leader changes, lost writes that nodes have
+ * counted, and planned changes that became unplanned. The data comes from the servers' status and logs and
+ * from the operating system, never from client observations.
  */
 import { readFileSync } from 'node:fs';
 import type { ChaosCluster } from './cluster/index.ts';
@@ -8,25 +9,28 @@ import { StallDetector } from './stall-detector.ts';
 import type { Window } from './stats.ts';
 import { nowUs } from './workload/index.ts';
 
-/** A partition has another leader. */
+/** An observed change of a partition's leader. */
 export interface LeaderChange {
-  /** µs of the history's clock. */
+  /** When the change was observed, in µs on the history's clock. */
   readonly at: number;
   readonly partition: number;
   readonly node: string;
   readonly epoch: number;
 }
 
-/** What was seen. */
+/** The monitor's observations over an entire run. */
 export interface MonitorReport {
-  /** The most resident memory of any process, bytes; null: not all of them can be seen. */
+  /** The peak resident memory of any process, in bytes. Null if some processes run on other machines. */
   readonly residentMax: number | null;
   readonly leaderChanges: readonly LeaderChange[];
-  /** While the router did not answer: from the first time that it was asked in vain to the last. */
+  /** The intervals in which the router did not respond, each from the first failed request to the last. */
   readonly routerOutages: readonly Window[];
-  /** Writes at `leader` that replicas have found lost in their own logs; null: nobody can read what they log. */
+  /**
+   * The number of writes acknowledged at level `leader` that replicas logged as lost. Null if the logs are
+   * not accessible.
+   */
   readonly earlyCounted: number | null;
-  /** When this program itself stood still. */
+  /** The intervals in which the test runner itself was stalled. */
   readonly harnessStalls: readonly Window[];
 }
 
@@ -42,7 +46,7 @@ function readResidentBytes(pid: number): number {
   }
 }
 
-/** Looks at a cluster several times a second. */
+/** Polls a cluster's topology and memory use several times per second. */
 export class Monitor {
   readonly #cluster: ChaosCluster;
   readonly #epochs = new Map<number, number>();
@@ -92,7 +96,10 @@ export class Monitor {
     return (await Promise.all(lines)).flat().length;
   }
 
-  /** Whether a planned change has become another since this was asked last; null: nobody can read what processes log. */
+  /**
+   * Resolves with whether a planned change has become unplanned since the last call, or with null if the logs
+   * are not accessible.
+   */
   async unplannedSinceLast(): Promise<boolean | null> {
     if (this.#cluster.logs === null) return null;
     const before = this.#unplanned;
@@ -100,7 +107,7 @@ export class Monitor {
     return this.#unplanned > before;
   }
 
-  /** Looks no more. */
+  /** Stops polling and stall detection. */
   stopTimers(): void {
     if (this.#timer !== null) clearInterval(this.#timer);
     this.#stallDetector?.stop();

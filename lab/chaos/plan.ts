@@ -1,11 +1,12 @@
 /**
- * Which faults a run injects, in which order and for how long: rounds, each after a calm while, drawn from one seed. Every kind
- * comes as often as every other. Real processes take the time they take, so a plan has no clock: the same seed gives the same
- * rounds, and on another machine they come at other times.
+ * Plans which faults a run injects, in which order and for how long. The plan is a sequence of rounds drawn
+ * from one seed, each preceded by a fault-free period. All fault kinds occur equally often. Real processes
+ * take unpredictable time, so the plan has no absolute times: the same seed gives the same rounds, but their
+ * timing differs between machines.
  */
 import { createRandom, type Random } from '#src/common/random.ts';
 
-/** What of a kind of fault matters to a plan. */
+/** The properties of a fault kind that the planner needs. */
 export interface PlannedKind {
   readonly kind: string;
   readonly destroys?: boolean;
@@ -13,28 +14,31 @@ export interface PlannedKind {
   readonly alone?: boolean;
 }
 
-/** Faults that are on at the same time. */
+/** One round of a run: a set of faults that are active at the same time. */
 export interface Round {
-  /** Without faults, before them, ms. */
+  /** The fault-free time before the round, in ms. */
   readonly idleMs: number;
-  /** The first of them is on for so long, ms; the others begin and end within. */
+  /**
+   * How long the faults stay active after the last one is injected, in ms. Each further fault is injected up
+   * to half this time after the previous one.
+   */
   readonly holdMs: number;
   readonly kinds: readonly string[];
-  /** Seed of what the faults draw. */
+  /** The seed for the random choices of the round's faults. */
   readonly seed: number;
 }
 
-/** A run that has a name. */
+/** A named selection of faults, chosen with --scenario. */
 export interface Scenario {
   readonly name: string;
   readonly text: string;
-  /** Kinds of faults, or families of them. */
+  /** The fault kinds or fault families in the scenario. */
   readonly faults: readonly string[];
-  /** Part of the rounds with several faults at once. */
+  /** The fraction of rounds that have several concurrent faults. */
   readonly mixed: number;
 }
 
-/** Every run that has a name; the first is the default. */
+/** All scenarios. The first is the default. */
 export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'all',
@@ -83,25 +87,28 @@ export const SCENARIOS: readonly Scenario[] = [
   },
 ];
 
-/** How long things take, ms: the least, and how much more. */
+/** The ranges of a round's durations, in ms. Each is a minimum and the largest random addition to it. */
 export interface RoundTiming {
   readonly idleMs: readonly [least: number, more: number];
   readonly holdMs: readonly [least: number, more: number];
 }
 
-/** Long enough for a failover within a fault, and for its end before the next. */
+/** The default durations allow a failover to happen during a fault, and to finish before the next round. */
 export const DEFAULT_TIMING: RoundTiming = { idleMs: [1_500, 1_500], holdMs: [2_500, 3_500] };
 
-/** Faults at once, where several are. */
+/** The default maximum number of concurrent faults in a mixed round. */
 export const CONCURRENT_FAULTS_MAX = 3;
 
-/** Whether a kind is meant by one of the names: itself, its family, `*`, or a beginning with `*`. */
+/**
+ * Returns whether `name` selects a fault kind. It may be the kind, its family, `*`, or a prefix followed by
+ * `*`.
+ */
 export function matchesName(kind: { readonly kind: string; readonly family: string }, name: string): boolean {
   if (name === '*' || name === kind.kind || name === kind.family) return true;
   return name.endsWith('*') && kind.kind.startsWith(name.slice(0, -1));
 }
 
-/** Gives out the kinds in an order of its own, all of them before any comes again. */
+/** Deals fault kinds in random order, and deals every kind once before repeating any. */
 class Deck {
   readonly #kinds: readonly PlannedKind[];
   readonly #random: Random;
@@ -128,7 +135,10 @@ function excludes(one: PlannedKind, other: PlannedKind): boolean {
   return one.group !== undefined && one.group === other.group;
 }
 
-/** Yields the rounds of a run, without end: of one fault, or of two to `together`. At most one of the faults of a round destroys data. */
+/**
+ * Yields an endless sequence of rounds. Each has one fault or, with probability `mixed`, from two to
+ * `together` faults. At most one fault of a round destroys data.
+ */
 export function* planRounds(
   seed: number,
   kinds: readonly PlannedKind[],

@@ -21,17 +21,23 @@ import type { ChaosOptions } from './run-options.ts';
 import type { ChaosEvent, FaultRecord } from './run-result.ts';
 import { type LeaderAckWrites, MinorityProbes, nowUs, type WorkloadHarness } from './workload/index.ts';
 
-/** A round is given up as not recovered from after this, ms. */
+/** The cluster must recover from a round within this time, in ms. Otherwise the run reports a violation. */
 const RECOVERY_TIMEOUT_MS = 60_000;
-/** What has not shown its effect so long after its time has none, ms: what it waits for may be held by another fault. */
+/**
+ * How long to wait for evidence of a fault's effect after its hold time, in ms. Another fault may block that
+ * evidence forever, in which case the fault is unconfirmed.
+ */
 const PROOF_TIMEOUT_MS = 75_000;
-/** Load before the first round in zones, for each client, ms: while all processes still compile, a bound would measure that. */
+/**
+ * The warm-up time per client before the first round in a zoned cluster, in ms. Without it, the first bounds
+ * would measure JIT compilation.
+ */
 const WARM_UP_MS = 100;
 
-/** What a driver is known by when its fault is on. */
+/** The driver properties that are still needed once a fault has been injected. */
 type FaultKind = Pick<FaultDriver, 'kind' | 'family' | 'planned' | 'destroys' | 'damages'>;
 
-/** A fault of the present round. */
+/** A fault that was injected in the current round. */
 interface InjectedFault {
   readonly driver: FaultKind;
   readonly active: ActiveFault;
@@ -39,7 +45,10 @@ interface InjectedFault {
   probes: MinorityProbes | null;
 }
 
-/** What a scrub after a fault has found. */
+/**
+ * The result of the scrub after a round: the number of bad replicas, and a text to append to the fault's
+ * proof.
+ */
 interface ScrubResult {
   readonly bad: number;
   readonly text: string;
@@ -47,7 +56,10 @@ interface ScrubResult {
 
 const NOT_SCRUBBED: ScrubResult = { bad: 0, text: '' };
 
-/** Resolves with what shows that a fault took effect, or why nothing does. */
+/**
+ * Resolves with the evidence that a fault took effect (`proof`), or with the reason why there is none
+ * (`problem`).
+ */
 async function waitForProof({
   confirmed,
   lastsMs = 0,
@@ -66,7 +78,9 @@ async function waitForProof({
   }
 }
 
-/** What does not come to an answer is a breach, and no reason to end without a verdict. */
+/**
+ * Runs `act` and records a RingkeepError as a recovery violation, so that the run still ends with a verdict.
+ */
 export async function reportIfFails(
   harness: WorkloadHarness,
   description: string,
@@ -103,7 +117,7 @@ export class Rounds<C extends ChaosCluster> {
   floodRequests = 0;
   floodRefused = 0;
   readonly skipped: Record<string, number> = {};
-  /** Of floods: nobody may have written them. */
+  /** The keys of flood writes that were refused. None of them may exist at the end. */
   readonly refusedKeys: string[] = [];
   #injected: InjectedFault[] = [];
 
@@ -123,7 +137,7 @@ export class Rounds<C extends ChaosCluster> {
     this.#options.on?.(event);
   }
 
-  /** Ends early when the run is interrupted. */
+  /** Sleeps for `ms`, but returns early if the run is interrupted. */
   async #sleep(ms: number): Promise<void> {
     const { signal } = this.#options;
     await delay(ms, undefined, signal ? { signal } : {}).catch(() => {});
@@ -139,13 +153,14 @@ export class Rounds<C extends ChaosCluster> {
       number += 1;
       await this.#sleep(round.idleMs);
       if (this.#aborted) return;
-      // Also what ended by itself since the last round: one fault begins where all is well.
+      // Every round must start in a healthy cluster, so also recover from any process exit since the last
+      // round.
       if ((await this.#recover('the fault-free phase')) === null) return;
       if (!(await this.#runRound(number, round))) return;
     }
   }
 
-  /** Returns whether the cluster is whole again. */
+  /** Runs one round, and resolves with whether the cluster is healthy again afterwards. */
   async #runRound(number: number, { kinds, holdMs, seed }: Round): Promise<boolean> {
     const { cluster, size, keyspace } = this.#target;
     const random = createRandom(seed);
@@ -173,9 +188,10 @@ export class Rounds<C extends ChaosCluster> {
       from = nowUs();
       active = await driver.inject(context);
     } catch (error) {
-      // Beside another fault it may not be possible: the node that it would hit is down.
+      // A concurrent fault can make the injection impossible, for example if the target node is down.
       if (!(error instanceof RingkeepError)) throw error;
-      // It may have hit its node already. Nothing is damaged yet: nobody may be emptied.
+      // The failed injection may already have hit a node, so allow any node to exit. No data is damaged yet,
+      // so no node is marked as damaged.
       const { nodes } = this.#target.cluster;
       this.#target.recovery.onFault(nodes.map(({ name }) => name).join(' '), { family: driver.family });
       this.skipped[driver.kind] = (this.skipped[driver.kind] ?? 0) + 1;
@@ -188,7 +204,8 @@ export class Rounds<C extends ChaosCluster> {
     this.#target.recovery.onFault(active.target, driver);
     const isolated = this.#target.cluster.nodes.filter(({ name }) => active.cutOff.includes(name));
     if (isolated.length === 0) return;
-    // Once the cut is known to be there: what was under way before may still arrive.
+    // Start the probes only after the cut is confirmed, because messages sent before the cut may still
+    // arrive.
     const isCut = await active.confirmed.then(
       () => true,
       () => false,
@@ -196,7 +213,10 @@ export class Rounds<C extends ChaosCluster> {
     if (isCut) injected.probes = new MinorityProbes(this.#harness, isolated);
   }
 
-  /** Ends all faults of the round, and waits until the cluster is whole, and no damage is left in it. Returns whether it is. */
+  /**
+   * Undoes all faults of the round, and waits until the cluster is healthy and free of damage. Resolves with
+   * whether the cluster recovered.
+   */
   async #endRound(number: number): Promise<boolean> {
     const injected = this.#injected.splice(0);
     if (injected.length === 0) return true;
@@ -244,7 +264,10 @@ export class Rounds<C extends ChaosCluster> {
     return wholeMs !== null;
   }
 
-  /** Waits until every replica is whole. Returns how long that took, ms; null: it is not, which is a breach. */
+  /**
+   * Waits until every replica is healthy, and resolves with the time taken, in ms. On timeout, records a
+   * violation and resolves with null.
+   */
   async #recover(after: string): Promise<number | null> {
     try {
       const ms = await this.#target.recovery.waitUntilHealthy(RECOVERY_TIMEOUT_MS);
@@ -260,7 +283,7 @@ export class Rounds<C extends ChaosCluster> {
     }
   }
 
-  /** Undoes a fault. A process that does not start again is for the recovery, which reports it. */
+  /** Undoes a fault. A failure to restart a process is ignored here, because the recovery step reports it. */
   async #undoFault({ active }: InjectedFault): Promise<void> {
     try {
       await active.undo();
@@ -269,7 +292,10 @@ export class Rounds<C extends ChaosCluster> {
     }
   }
 
-  /** Looks for damage that nobody has met, where a fault has done some. Returns what it found, to be added to a proof. */
+  /**
+   * Scrubs the cluster for undetected damage if a fault of the round destroyed data. Resolves with the
+   * findings, which are appended to the fault's proof.
+   */
   async #scrub(injected: readonly InjectedFault[], after: string): Promise<ScrubResult> {
     if (!injected.some(({ driver }) => driver.destroys === true)) return NOT_SCRUBBED;
     let found = NOT_SCRUBBED;
@@ -281,7 +307,7 @@ export class Rounds<C extends ChaosCluster> {
     return found;
   }
 
-  /** What was refused must be so truthfully. */
+  /** Records an abusive client's statistics, and reports malformed refusals as a violation of G9. */
   #judgeAbuse(stats: AbuseStats): void {
     this.floodRequests += stats.sent;
     this.floodRefused += stats.refused;
@@ -294,11 +320,14 @@ export class Rounds<C extends ChaosCluster> {
       );
   }
 
-  /** What planned changes alone may not lose; anything else may, at `leader`. */
+  /**
+   * Checks for lost writes that were acknowledged at level `leader`. A loss is a violation only if all faults
+   * of the round were planned changes.
+   */
   async #checkLeaderAckWrites(injected: readonly InjectedFault[]): Promise<void> {
     const lostKeys = await this.#leaderAckWrites.findLost(this.#harness);
     if (!injected.every(({ driver }) => driver.planned === true)) return;
-    // Reported as what it became: the old leader did not answer.
+    // Skip the round if a planned change was reported as unplanned because the old leader did not respond.
     if ((await this.#monitor.unplannedSinceLast()) !== false) return;
     this.plannedRounds += 1;
     this.#harness.markExercised('G7');
@@ -310,7 +339,7 @@ export class Rounds<C extends ChaosCluster> {
       );
   }
 
-  /** Undoes what may be on. */
+  /** Undoes all faults that may still be active. */
   async undoAll(): Promise<void> {
     for (const { active, probes } of this.#injected.splice(0)) {
       await probes?.stop();

@@ -4,17 +4,17 @@ import type { SupportedFault, Tuning } from './faults/index.ts';
 import type { RoundTiming } from './plan.ts';
 import type { ChaosEvent, ReportedOptions } from './run-result.ts';
 
-/** What a run is made of. */
+/** The configuration of a chaos run. */
 export interface ChaosOptions<C extends ChaosCluster> extends ReportedOptions {
-  /** At most so many rounds; default: as many as there is time for. */
+  /** The maximum number of rounds. By default, rounds continue until the time is up. */
   readonly rounds?: number;
   readonly drivers: readonly SupportedFault<C>[];
-  /** Faults at once at most, two at least; default: TOGETHER_MAX. */
+  /** The maximum number of concurrent faults, at least two. The default is CONCURRENT_FAULTS_MAX. */
   readonly together?: number;
   readonly paces?: RoundTiming;
   readonly tuning?: Tuning;
-  /** Ends the run early, in good order. */
+  /** Aborting this signal ends the run early but gracefully. */
   readonly signal?: AbortSignal;
-  /** Told about what happens, as it does. */
+  /** Called with each progress event as it happens. */
   readonly on?: (event: ChaosEvent) => void;
 }

@@ -7,63 +7,69 @@ import type { MonitorReport } from './monitor.ts';
 import type { Window } from './stats.ts';
 import type { LeaderAckWrites, WorkloadHarness } from './workload/index.ts';
 
-/** The options of a run that its result repeats. */
+/** The options of a run that are included in its result. */
 export interface ReportedOptions {
   readonly seed: number;
-  /** Time for rounds; a round that has begun is ended. */
+  /** How long new rounds are started, in seconds. A round that has begun runs to completion. */
   readonly seconds: number;
-  /** Part of the rounds with several faults at once. */
+  /** The fraction of rounds that have several concurrent faults. */
   readonly mixed: number;
   readonly clients: number;
   readonly paceMs: number;
-  /** The cluster is in zones: every client is kept at work, and bounds are judged. */
+  /** True if the cluster is zoned. Then every client is kept busy, and availability bounds are checked. */
   readonly zones?: boolean;
 }
 
-/** Something that happened in a run. */
+/** A progress event of a chaos run. */
 export type ChaosEvent =
   | {
       readonly event: 'started';
       readonly url: string;
-      /** Of data and logs; empty: they are somebody else's. */
+      /** The directory of the cluster's data and logs. Empty for an external cluster. */
       readonly directory: string;
-      /** Where the run writes; empty: in the default keyspace. */
+      /** The keyspace that the run writes to. Empty for the default keyspace. */
       readonly keyspace: string;
     }
   | { readonly event: 'fault'; readonly round: number; readonly kind: string; readonly target: string }
   | { readonly event: 'skipped'; readonly round: number; readonly kind: string; readonly reason: string }
   | { readonly event: 'over'; readonly round: number; readonly fault: FaultRecord }
-  /** Something of the run is left: in a cluster that is not its own, or the logs of one in which something was broken. */
+  /**
+   * The run left something behind: keys in an external cluster, or the logs of a managed cluster after a
+   * violation.
+   */
   | { readonly event: 'left'; readonly text: string }
   | { readonly event: 'checking'; readonly operations: number };
 
-/** One fault of a run. */
+/** The record of one injected fault and its measured impact. */
 export interface FaultRecord {
   readonly round: number;
   readonly kind: string;
   readonly family: string;
   readonly planned: boolean;
   readonly destroys: boolean;
-  /** It has damaged bytes, and a node or the scrub has found that out. */
+  /** True if the fault corrupted data and a node or the scrub detected the damage. */
   readonly damaged: boolean;
   readonly target: string;
-  /** From the injection to the end of its undoing, µs of the history's clock. */
+  /** The time from the injection until the fault was fully undone, in µs on the history's clock. */
   readonly window: Window;
-  /** What showed that it took effect; empty: nothing did. */
+  /** The evidence that the fault took effect. Empty if the fault was not confirmed. */
   readonly proof: string;
-  /** Why nothing did. */
+  /** The reason why the fault was not confirmed. Empty if it was. */
   readonly problem: string;
-  /** From its end until every replica was whole again, ms. */
+  /** The time from the end of the fault until every replica was healthy again, in ms. */
   readonly wholeMs: number;
-  /** The longest time that a partition acknowledged no write, and answered no quorum read of a key that nobody writes, ms. */
+  /**
+   * The longest time, in ms, in which some partition acknowledged no write (`writeGapMs`), or answered no
+   * quorum read of a key that is not being written (`readGapMs`).
+   */
   readonly writeGapMs: number;
   readonly readGapMs: number;
 }
 
-/** All that a run has shown. */
+/** The complete result of a chaos run. */
 export interface ChaosRun {
   readonly options: ReportedOptions & ClusterSize;
-  /** µs of the history's clock. */
+  /** The time span of the entire run, in µs on the history's clock. */
   readonly whole: Window;
   readonly faults: readonly FaultRecord[];
   readonly history: readonly HistoryEvent[];
@@ -72,20 +78,23 @@ export interface ChaosRun {
   readonly monitor: MonitorReport;
   readonly leaderAckWrites: LeaderAckWrites;
   readonly minorityProbes: number;
-  /** Rounds of planned changes alone in which nothing was lost. */
+  /** The number of rounds that had only planned changes, and were therefore checked for lost writes (G7). */
   readonly plannedRounds: number;
-  /** Requests of abusive clients, and those of them that were refused with OVERLOADED. */
+  /** The number of requests from abusive clients, and how many of them were refused with OVERLOADED. */
   readonly floodRequests: number;
   readonly floodRefused: number;
-  /** Partitions whose replicas could not be compared at the end. */
+  /** The number of partitions whose replicas could not be compared at the end. */
   readonly uncompared: number;
-  /** Faults that could not be injected, by kind. */
+  /** The number of failed injections, by fault kind. */
   readonly skipped: Readonly<Record<string, number>>;
-  /** Faults that have demanded something, and kinds of those that have bounds and could not be injected or confirmed. */
+  /**
+   * `faultRequirements` lists the faults that have availability requirements. `unconfirmedKinds` lists the
+   * kinds that have bounds but could not be injected or confirmed.
+   */
   readonly faultRequirements: readonly FaultRequirements[];
   readonly unconfirmedKinds: readonly string[];
-  /** Null: it has renewed no certificates. */
+  /** The results of certificate renewals. Null if the run renewed no certificates. */
   readonly certificates: RenewalStats | null;
-  /** Whether one lane alone writes a key, again and again. */
+  /** Returns whether the key is written repeatedly by a single sequential writer. */
   isProbed(key: string): boolean;
 }

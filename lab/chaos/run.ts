@@ -1,9 +1,9 @@
 /**
  * Runs chaos from start to finish: starts the workloads on a managed or external cluster (cluster/target.ts),
- * runs the rounds of faults (rounds.ts), verifies the data, and checks the history.
- * INVARIANT: whatever happens, all faults are undone and nothing of the run is left in the cluster when `runChaos` has ended.
- * Not here: the result types (run-result.ts), the verdict (verdict.ts), and the reports (html-report.ts,
- * text-report.ts).
+ * runs the rounds of faults (rounds.ts), verifies the data, and checks the history. The result types are in
+ * run-result.ts, the verdict in verdict.ts, and the reports in html-report.ts and text-report.ts.
+ * INVARIANT: when `runChaos` ends, for whatever reason, all faults are undone and nothing of the run is left
+ * in the cluster.
  */
 import type { HistoryEvent } from '#src/common/history.ts';
 import { createRandom } from '#src/common/random.ts';
@@ -43,9 +43,11 @@ import {
 } from './workload/index.ts';
 
 const GAP_MS = 50;
-/** For the check of all histories, ms: of a run of half an hour these are millions of operations. */
+/** The timeout for checking all histories, in ms. A half-hour run has millions of operations. */
 const CHECK_TIMEOUT_MS = 900_000;
-/** Time of one operation: long enough for a failover, so that probes show it as one gap. */
+/**
+ * The timeout of one operation. It outlasts a failover, so that the probes show a failover as a single gap.
+ */
 const OPERATION_TIMEOUT_MS = 10_000;
 
 class Run<C extends ChaosCluster> {
@@ -94,7 +96,7 @@ class Run<C extends ChaosCluster> {
     this.rounds = new Rounds(this);
   }
 
-  /** Reads what floods were refused. */
+  /** Verifies that the keys of refused flood writes do not exist. */
   async #verifyRefused(): Promise<void> {
     const values = await this.harness.client(0).getMany(this.rounds.refusedKeys, { timeoutMs: 60_000 });
     for (const [at, key] of this.rounds.refusedKeys.entries())
@@ -102,7 +104,7 @@ class Run<C extends ChaosCluster> {
         this.harness.addViolation('G9', key, 'was rejected with OVERLOADED but exists');
   }
 
-  /** Writes what slow readers ask for. */
+  /** Writes the large value that slow readers request. */
   async prepare(): Promise<void> {
     await this.harness.client(0).put(LONG_KEY, Buffer.alloc(LONG_BYTES, 'x').toString());
   }
@@ -121,10 +123,12 @@ class Run<C extends ChaosCluster> {
   }
 }
 
-/** The value that a slow reader asks for. */
+/** The size of the large value that slow readers request. */
 const LONG_BYTES = 256 * 1024;
 
-/** Gives each fault its gaps, which only the whole history tells. */
+/**
+ * Adds the read and write outages to each fault record. They can be computed only from the complete history.
+ */
 function addGaps(
   faults: readonly FaultRecord[],
   history: readonly HistoryEvent[],
@@ -140,7 +144,10 @@ function addGaps(
   }));
 }
 
-/** Works on a cluster until the run is over. Resolves with when that was, and with what processes tell of themselves. */
+/**
+ * Runs the workloads and the fault rounds, then verifies the data. Resolves with the run's time span, the
+ * monitor's report and the certificate renewal results.
+ */
 async function executeRun<C extends ChaosCluster>(
   run: Run<C>,
 ): Promise<Pick<ChaosRun, 'whole' | 'monitor' | 'certificates'>> {
@@ -161,8 +168,8 @@ async function executeRun<C extends ChaosCluster>(
 }
 
 /**
- * Runs chaos on a cluster, and ends with it as its target says. Resolves with what it has shown, also when something was broken.
- * Rejects with RingkeepError if the run cannot begin at all.
+ * Runs a chaos test on `target` and tears the target down afterwards. Resolves with the result, even if a
+ * guarantee was broken. Rejects with RingkeepError if the run cannot start.
  */
 export async function runChaos<C extends ChaosCluster>(
   options: ChaosOptions<C>,

@@ -1,17 +1,17 @@
 /**
- * When this program itself stood still: its event loop was busy, or the machine gave it no core. What it did not see answered
- * then says nothing about the cluster.
+ * Detects when the test runner itself was stalled, because its event loop was busy or it got no CPU time. A
+ * lack of responses during such a stall says nothing about the cluster.
  */
 import type { Window } from './stats.ts';
 import { nowUs } from './workload/index.ts';
 
 const INTERVAL_MS = 10;
-/** A timer that is late by less is as usual, ms. */
+/** A timer that fires at least this late counts as a stall, in ms. */
 const LATE_MS = 15;
 
-/** Looks at the clock all the time. */
+/** Detects stalls of the test runner by measuring how late a frequent timer fires. */
 export class StallDetector {
-  /** In order, µs of the history's clock. */
+  /** The detected stalls in chronological order, in µs on the history's clock. */
   readonly windows: Window[] = [];
   readonly #timer: NodeJS.Timeout;
   #last = nowUs();

@@ -1,54 +1,62 @@
 /**
- * What the operations of a run say about its faults: throughput and latency over time, availability and p99 of each phase, and how
- * long each partition was away. All of it comes from the history, whose times are microseconds of one monotonic clock.
- * INVARIANT: a time without an answer is one gap, from the last answer before it to the first after it.
+ * Computes statistics from the operations of a chaos run: throughput and latency over time, availability and
+ * p99 latency for each phase, and the outages of each partition. All of them come from the history, whose
+ * timestamps are microseconds on one monotonic clock.
+ * INVARIANT: a period without a response is a single gap, from the last response before it to the first
+ * response after it.
  */
 import type { HistoryEvent } from '#src/common/history.ts';
 
-/** When a fault was on, in microseconds of the history's clock. */
+/** A time interval, such as that of a fault, in microseconds on the history's clock. */
 export interface Window {
   readonly from: number;
   readonly to: number;
 }
 
-/** A stretch in which a partition answered nothing. */
+/** An interval in which no operation on a partition succeeded. */
 export interface Gap extends Window {
   readonly partition: number;
 }
 
-/** Operations that were called in a phase. */
+/** Statistics of the operations that were called during one phase of a run. */
 export interface PhaseStats {
   readonly operations: number;
-  /** Part that succeeded, in [0, 1]; a condition that did not hold is a success. */
+  /**
+   * The fraction of operations that succeeded, in [0, 1]. An operation whose condition did not hold counts as
+   * a success.
+   */
   readonly availability: number;
-  /** Of those that succeeded, ms. */
+  /** The median and p99 latency of the successful operations, in ms. */
   readonly p50Ms: number;
   readonly p99Ms: number;
 }
 
-/** One point of the run's course. */
+/** The throughput and latency in one time slice of a run. */
 export interface Slice {
-  /** Seconds since the beginning, of its middle. */
+  /** The midpoint of the slice, in seconds since the start of the run. */
   readonly at: number;
   readonly readsPerSecond: number;
   readonly writesPerSecond: number;
   readonly failedPerSecond: number;
-  /** Of what succeeded in it, ms; NaN: nothing did. */
+  /** The p99 latency of the slice's successful operations, in ms. NaN if there were none. */
   readonly p99Ms: number;
 }
 
-/** What the names of keys begin with whose operations have less time than a failover takes: they do not tell what is available. */
+/**
+ * The key prefix of operations whose timeout is shorter than a failover. They are excluded from availability
+ * statistics.
+ */
 export const SHORT_TIMEOUT_PREFIX = 'hasty-';
 
 const US_PER_MS = 1_000;
 
-/** Returns the value below which a part of the sorted ones are; NaN of none. */
+/** Returns the quantile `fraction` of the sorted values, or NaN if there are no values. */
 export function quantile(sorted: readonly number[], fraction: number): number {
   if (sorted.length === 0) return Number.NaN;
   return sorted[Math.min(sorted.length - 1, Math.max(0, Math.ceil(fraction * sorted.length) - 1))]!;
 }
 
-/** Returns the two quantiles that are told of times. */
+/** Returns the median, the 99th percentile and the maximum of `times`. */
 export function computeQuantiles(times: readonly number[]): { p50: number; p99: number; max: number } {
   const sorted = [...times].sort((a, b) => a - b);
   return { p50: quantile(sorted, 0.5), p99: quantile(sorted, 0.99), max: sorted.at(-1) ?? Number.NaN };
@@ -58,7 +66,7 @@ function succeeded({ output }: HistoryEvent): boolean {
   return output?.result === 'ok';
 }
 
-/** Returns what the operations that were called in these windows came to, but for hasty ones. */
+/** Computes the statistics of the operations called within `windows`, excluding those with short timeouts. */
 export function computePhaseStats(history: readonly HistoryEvent[], windows: readonly Window[]): PhaseStats {
   const inside = history.filter(
     ({ call, key }) =>
@@ -72,7 +80,7 @@ export function computePhaseStats(history: readonly HistoryEvent[], windows: rea
   return { operations: inside.length, availability, p50Ms: p50, p99Ms: p99 };
 }
 
-/** Returns what was between windows, in order. */
+/** Returns the parts of `runWindow` that none of `windows` covers, in chronological order. */
 export function windowsOutside(windows: readonly Window[], runWindow: Window): Window[] {
   const faultFree: Window[] = [];
   let at = runWindow.from;
@@ -85,8 +93,8 @@ export function windowsOutside(windows: readonly Window[], runWindow: Window): W
 }
 
 /**
- * Returns when each partition answered nothing for at least `leastMs`, by the operations on keys `PREFIX-PARTITION-…` alone: one
- * that is asked all the time shows every pause.
+ * Returns the intervals of at least `minimumMs` in which no operation on a partition succeeded. It considers
+ * only the probe keys `PREFIX-PARTITION-…`, which are accessed continuously and so reveal every outage.
  */
 export function findGaps(
   history: readonly HistoryEvent[],
@@ -114,8 +122,9 @@ export function findGaps(
 }
 
 /**
- * Returns the longest of the gaps that a window touches, ms; 0: none. What of a gap lies in `standstills`, when nobody looked, does not
- * count; these are in order and apart.
+ * Returns the length of the longest gap that overlaps the window, in ms, or 0 if none does. Time within
+ * `harnessStalls` is subtracted, because the test runner observed nothing then. The stalls must be sorted and
+ * disjoint.
  */
 export function longestGapMs(
   gaps: readonly Gap[],
@@ -131,7 +140,7 @@ export function longestGapMs(
   return touching.reduce((most, gap) => Math.max(most, observedUs(gap) / US_PER_MS), 0);
 }
 
-/** Cuts a run into slices. */
+/** Divides a run into slices of `sliceMs`, and computes the throughput and latency of each. */
 export function slicesOf(history: readonly HistoryEvent[], runWindow: Window, sliceMs: number): Slice[] {
   const count = Math.max(1, Math.ceil((runWindow.to - runWindow.from) / (sliceMs * US_PER_MS)));
   const slices = Array.from({ length: count }, () => ({
@@ -162,8 +171,9 @@ export function slicesOf(history: readonly HistoryEvent[], runWindow: Window, sl
 }
 
 /**
- * Returns a history as it has to be judged after these faults. Values with a time to live end by the wall clocks of leaders: where
- * one of them was set, or they are not one machine's, they may have ended as soon as they were written (docs/HISTORIES.md).
+ * Returns the history to check, with every TTL reduced to 1 ms if the clocks may differ. Values expire by the
+ * leaders' wall clocks. After a clock fault, or across several machines, a value may therefore expire as soon
+ * as it is written (docs/HISTORIES.md).
  */
 export function relaxTtlsIfClocksDiffer(
   history: readonly HistoryEvent[],

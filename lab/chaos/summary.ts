@@ -1,6 +1,6 @@
 /**
- * A run in figures: what `--json` prints, the page shows and the command says. Everything in it comes from the run; nothing is
- * rounded but for show.
+ * Summarizes a chaos run. The summary is what `--json` prints, and the source of the HTML and text reports.
+ * All values are measured in the run, and are rounded only for display.
  */
 
 import type { HistoryEvent } from '#src/common/history.ts';
@@ -28,23 +28,26 @@ import {
 } from './violations.ts';
 import type { Violation } from './workload/index.ts';
 
-/** What the faults of one kind have done. */
+/** The combined impact of all faults of one kind. */
 export interface KindSummary {
   readonly kind: string;
   readonly family: string;
   readonly times: number;
-  /** Those that have shown that they took effect. */
+  /** The number of these faults that were confirmed to have taken effect. */
   readonly confirmed: number;
-  /** Over its faults that were on alone, ms: until every partition took writes, and answered quorum reads, again. */
+  /**
+   * The time until every partition accepted writes, and answered quorum reads, again. In ms, over the faults
+   * that ran alone.
+   */
   readonly writeGapMs: Quantiles;
   readonly readGapMs: Quantiles;
-  /** From its end until every replica was whole. */
+  /** The time from the end of each fault until every replica was healthy, in ms. */
   readonly wholeMs: Quantiles;
-  /** Operations that were called while it was on. */
+  /** Statistics of the operations that were called while a fault of this kind was active. */
   readonly phase: PhaseStats;
 }
 
-/** NaN, in JSON null, of none. */
+/** The distribution of a set of values. Without values, the quantiles are NaN, which is null in JSON. */
 export interface Quantiles {
   readonly count: number;
   readonly p50: number;
@@ -52,13 +55,13 @@ export interface Quantiles {
   readonly max: number;
 }
 
-/** A key without an order of its operations, and a small history that proves it. */
+/** A key whose operations have no legal order, with a small history that proves it. */
 export interface IllegalKey extends Counterexample {
   readonly keyspace: string;
   readonly key: string;
 }
 
-/** A run in figures. */
+/** The verdict and the measurements of a chaos run. */
 export interface ChaosSummary {
   readonly verdict: 'held' | 'broken' | 'not exercised';
   readonly seed: number;
@@ -67,9 +70,9 @@ export interface ChaosSummary {
   readonly partitions: number;
   readonly replicationFactor: number;
   readonly rulings: readonly GuaranteeVerdict[];
-  /** What faults have demanded, measured; only of a cluster in zones. */
+  /** The measured availability bounds of the faults. Present only for a zoned cluster. */
   readonly bounds?: readonly Bound[];
-  /** Only of a secure cluster of the run's own. */
+  /** The results of certificate renewals. Present only for a secure cluster that the run started. */
   readonly certificates?: RenewalStats;
   readonly totals: {
     readonly operations: number;
@@ -79,7 +82,7 @@ export interface ChaosSummary {
     readonly histories: number;
     readonly faults: number;
     readonly unconfirmed: number;
-    /** Faults that could not be injected, by kind. */
+    /** The number of failed injections, by fault kind. */
     readonly skipped: Readonly<Record<string, number>>;
     readonly rounds: number;
     readonly leaderChanges: number;
@@ -87,35 +90,37 @@ export interface ChaosSummary {
   readonly calm: PhaseStats;
   readonly kinds: readonly KindSummary[];
   readonly faults: readonly FaultRecord[];
-  /** Of each key whose history is illegal the smallest part that no order of operations explains, of the first ones. */
+  /**
+   * The first few keys with an illegal history, each with the smallest part of it that has no legal order.
+   */
   readonly illegal: readonly IllegalKey[];
-  /** Of the first other keys that a breach names the last operations. */
+  /** The last operations on the first few other keys that a violation names. */
   readonly failing: readonly KeyOperations[];
   readonly slices: readonly Slice[];
   readonly leaderChanges: readonly LeaderChange[];
-  /** How long this program itself stood still, ms: times without answers do not count it. */
+  /** The durations of the test runner's own stalls, in ms. They are not counted in outages. */
   readonly standstillMs: Quantiles;
-  /** Beginning of the run, µs of the history's clock. */
+  /** The start of the run, in µs on the history's clock. */
   readonly from: number;
 }
 
 const SLICE_MS = 500;
 const FAILING_MAX = 10;
 const OPERATIONS_MAX = 60;
-/** Memory that a process may take, docs/GUARANTEES.md (G9), bytes. */
+/** The limit on a process's resident memory, in bytes, from docs/GUARANTEES.md (G9). */
 const RESIDENT_BYTES_MAX = 1024 * 1024 * 1024;
 
-/** Returns how values are spread. */
+/** Returns the count, the median, the 99th percentile and the maximum of `values`. */
 export function quantiles(values: readonly number[]): Quantiles {
   return { count: values.length, ...computeQuantiles(values) };
 }
 
-/** The time that two windows share; one that ends before it begins: none. */
+/** Returns the overlap of two windows. If they do not overlap, the result ends before it begins. */
 function intersect(one: Window, other: Window): Window {
   return { from: Math.max(one.from, other.from), to: Math.min(one.to, other.to) };
 }
 
-/** All that is wrong. */
+/** Collects all guarantee violations of a run. */
 function findViolations({
   harness,
   check,
@@ -127,7 +132,8 @@ function findViolations({
 }: ChaosRun): Violation[] {
   const alone = faults.filter(({ round }) => faults.filter((other) => other.round === round).length === 1);
   const kills = alone.filter(({ kind }) => kind === 'kill-router').map(({ window }) => window);
-  // Whoever watches over it may have started it again before the fault was over.
+  // Count only the time in which the router was really down. A supervisor may have restarted it before the
+  // fault ended.
   const windows = kills.flatMap((kill) => monitor.routerOutages.map((outage) => intersect(kill, outage)));
   const { directClients: direct } = harness;
   const { leaderChanges } = monitor;
@@ -159,7 +165,7 @@ function collectEvidence(run: ChaosRun): Evidence {
         output?.result === 'ok' &&
         end !== null &&
         harness.directClients.has(client) &&
-        // It may have been started again before the fault was over.
+        // Also require an observed outage, because the router may have been restarted before the fault ended.
         within(kills, call, end) &&
         within(monitor.routerOutages, call, end),
     ).length,
@@ -196,7 +202,10 @@ function summarizeKinds({ faults, history }: ChaosRun): KindSummary[] {
   });
 }
 
-/** The operations on keys that breaches name, and that the checker has not shown to be illegal by themselves. */
+/**
+ * Returns the last operations on the keys that violations name, except keys that the checker already reports
+ * as illegal.
+ */
 function collectFailingKeys(
   rulings: readonly GuaranteeVerdict[],
   history: readonly HistoryEvent[],
@@ -215,7 +224,10 @@ function collectFailingKeys(
   });
 }
 
-/** Measures what faults demand. `rulings`: on the guarantees. */
+/**
+ * Measures the availability bounds of a run's faults. `rulings` are the verdicts on the guarantees, which
+ * name the keys with lost writes.
+ */
 function measureRunBounds(
   { faultRequirements, history, monitor, isProbed }: ChaosRun,
   rulings: readonly GuaranteeVerdict[],
@@ -226,17 +238,18 @@ function measureRunBounds(
   return measureBounds(faultRequirements, { history, harnessStalls: monitor.harnessStalls, isProbed, lost });
 }
 
-/** Returns a run in figures. */
+/** Computes the verdict and the statistics of a run. */
 export function summarize(run: ChaosRun): ChaosSummary {
   const { options, whole, faults, history, check, monitor, certificates } = run;
   const rulings = judgeGuarantees(collectEvidence(run));
   const bounds = options.zones === true ? measureRunBounds(run, rulings) : null;
   if (bounds !== null) rulings.push(judgeBounds(bounds, run.unconfirmedKinds));
-  // Renewals alone do not make a run pass.
+  // Evaluate this before adding the security verdict, because certificate renewals alone must not make a run
+  // pass.
   const isAnyHeld = rulings.some(({ result }) => result === 'held');
   if (certificates !== null) rulings.push(judgeSecurity(certificates, history));
   const broken = rulings.some(({ result }) => result === 'broken');
-  // What the checker could not decide is not a pass, and neither is a bound that was not tried or decided.
+  // A run does not pass if the history check was undecided, or if a bound was not exercised or was undecided.
   const hasUndecidedBounds =
     run.unconfirmedKinds.length > 0 || bounds?.some(({ result }) => result === 'undecided');
   const isDecided = check.result !== 'unknown' && hasUndecidedBounds !== true;

@@ -1,4 +1,4 @@
-/** A run as text for a terminal: a line for each event while it goes on, and the verdict at its end. */
+/** Formats a chaos run for a terminal: one line for each progress event, and the verdict at the end. */
 import { alignColumns } from '../report/index.ts';
 import { formatBoundCells, VERDICT_OF_RESULT } from './bounds.ts';
 import type { ChaosEvent } from './run-result.ts';
@@ -19,7 +19,10 @@ function formatMedianAndMax({ p50, max }: Quantiles): string {
   return `${formatMs(p50)} / ${formatMs(max)}`;
 }
 
-/** What the times without answers leave out, where that is worth knowing. */
+/**
+ * Returns a note on the test runner's stalls, which the reported outages exclude, or nothing if there were
+ * none.
+ */
 function formatStalls({ standstillMs: { count, max } }: ChaosSummary): string[] {
   if (count === 0) return [];
   return [
@@ -36,7 +39,7 @@ function formatBounds({ bounds: all = [] }: ChaosSummary): string[] {
   return [...alignColumns([['fault', 'bound', 'measured', 'required', '', ''], ...rows]), ''];
 }
 
-/** Returns the verdict as lines for people. */
+/** Formats the verdict of a run as human-readable lines. */
 export function formatVerdict(summary: ChaosSummary, repeat: string): string[] {
   const { rulings, kinds, totals, calm, seed, seconds, verdict } = summary;
   const head = [
@@ -83,7 +86,7 @@ export function formatVerdict(summary: ChaosSummary, repeat: string): string[] {
   ];
 }
 
-/** Returns what has happened in a run as a line. */
+/** Formats a progress event as one line. */
 export function formatEvent(event: ChaosEvent): string {
   if (event.event === 'started') {
     const location = event.directory === '' ? `keyspace ${event.keyspace}` : `data in ${event.directory}`;

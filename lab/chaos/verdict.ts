@@ -1,64 +1,74 @@
 /**
- * What a run has shown, guarantee by guarantee: *held*, *broken*, or *not exercised*, which is said of everything that nothing
- * in the run could have broken, and of what could not be decided. Never a pass by silence.
- * INVARIANT: `broken` exactly if there is a breach of that guarantee.
+ * Judges each guarantee of a chaos run as *held*, *broken* or *not exercised*. A guarantee is not exercised
+ * if nothing in the run could have broken it, or if its check was undecided. The mere absence of violations
+ * is never a pass.
+ * INVARIANT: a guarantee is `broken` if and only if there is a violation of it.
  */
 import type { HistoryEvent } from '#src/common/history.ts';
 import type { CheckReport } from '../check/index.ts';
 import type { RenewalStats } from './cluster/index.ts';
 import type { Guarantee, Violation } from './workload/index.ts';
 
-/** What is known of one injected fault. */
+/** The facts about one injected fault that the verdict depends on. */
 export interface FaultEvidence {
   readonly kind: string;
   readonly family: string;
   readonly planned: boolean;
   readonly destroys: boolean;
-  /** It has shown that it took effect. */
+  /** True if there is evidence that the fault took effect. */
   readonly confirmed: boolean;
-  /** It has damaged bytes, and a node or the scrub has found that out. */
+  /** True if the fault corrupted data and a node or the scrub detected the damage. */
   readonly damaged: boolean;
 }
 
-/** All that a verdict rests on. */
+/** All observations of a run on which its verdict is based. */
 export interface Evidence {
   readonly faults: readonly FaultEvidence[];
   readonly violations: readonly Violation[];
-  /** What workloads have held against guarantees. */
+  /** The number of checks that the workloads made of each guarantee. */
   readonly exercised: ReadonlyMap<Guarantee, number>;
   readonly check: Pick<CheckReport, 'result' | 'operations' | 'keys'>;
-  /** Writes that ended with an error, by outcome. */
+  /** The number of writes that ended with an error, whatever their outcome. */
   readonly failedWrites: number;
-  /** Increments that were acknowledged. */
+  /** The number of acknowledged increments. */
   readonly increments: number;
-  /** Answers to clients in mode direct while there was no router. */
+  /** The number of successful responses to clients in `direct` mode while the router was down. */
   readonly answersWithoutRouter: number;
-  /** Acknowledged writes at `leader` that are gone, and such losses as the nodes have counted; null: nobody can read their logs. */
+  /**
+   * `earlyLost` counts the lost writes that were acknowledged at level `leader`. `earlyCounted` is the number
+   * of such losses that the nodes logged, or null if their logs are not accessible.
+   */
   readonly earlyLost: number;
   readonly earlyCounted: number | null;
-  /** Questions to nodes that were cut off. */
+  /** The number of requests sent to nodes that were cut off from a quorum. */
   readonly minorityProbes: number;
-  /** Requests of abusive clients, and those of them that were refused with OVERLOADED. */
+  /** The number of requests from abusive clients, and how many of them were refused with OVERLOADED. */
   readonly floodRequests: number;
   readonly floodRefused: number;
-  /** Partitions whose replicas could not be compared at the end. */
+  /** The number of partitions whose replicas could not be compared at the end. */
   readonly uncompared: number;
-  /** The most resident memory of a node, null: it cannot be seen; and its bound, bytes. */
+  /**
+   * The peak resident memory of any process (null if it could not be measured), and its limit. Both are in
+   * bytes.
+   */
   readonly residentMax: number | null;
   readonly residentBound: number;
 }
 
-/** What is said of one guarantee. */
+/** The verdict on one guarantee. */
 export interface GuaranteeVerdict {
   readonly guarantee: Guarantee;
   readonly title: string;
   readonly result: 'held' | 'broken' | 'not exercised';
-  /** What it rests on, or why it is not exercised. */
+  /** The evidence for the verdict, or the reason why the guarantee was not exercised. */
   readonly reason: string;
   readonly breaches: readonly Violation[];
 }
 
-/** Bounds are ruled on in bounds.ts, and only where the cluster has some; security only where it is secure. */
+/**
+ * The guarantees that every run judges. `bounds` is judged in bounds.ts, only for zoned clusters, and
+ * `secure` only for secure clusters.
+ */
 export type GeneralGuarantee = Exclude<Guarantee, 'bounds' | 'secure'>;
 
 const TITLES: Readonly<Record<GeneralGuarantee, string>> = {
@@ -78,7 +88,7 @@ const TITLES: Readonly<Record<GeneralGuarantee, string>> = {
   recovery: 'Recovery',
 };
 
-/** What an evidence shows of one guarantee: what it was held against, or why nothing was. */
+/** Describes how a run exercised a guarantee (`by`), or why it did not (`not`). */
 type Coverage = { readonly by: string } | { readonly not: string };
 
 const formatCount = (count: number, noun: string): string => `${count.toLocaleString('en')} ${noun}`;
@@ -214,7 +224,10 @@ const COVERAGE: Readonly<Record<GeneralGuarantee, (evidence: Evidence) => Covera
   },
 };
 
-/** Returns the ruling on every guarantee, in their order. A fault that has not shown its effect counts for nothing. */
+/**
+ * Returns the verdict on each general guarantee, in display order. Faults that were not confirmed are
+ * ignored.
+ */
 export function judgeGuarantees(all: Evidence): GuaranteeVerdict[] {
   const evidence = { ...all, faults: all.faults.filter(({ confirmed }) => confirmed) };
   const none = evidence.faults.length === 0 ? { not: 'no fault was confirmed to have taken effect' } : null;
@@ -245,10 +258,13 @@ export function judgeGuarantees(all: Evidence): GuaranteeVerdict[] {
   });
 }
 
-/** What the user of the workloads must never be told, whatever fault is on. */
+/** The error codes that the workloads' user must never receive, whichever fault is active. */
 const AUTH_ERROR_CODES: readonly string[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'TLS_FAILED'];
 
-/** Returns the ruling on a secure cluster: every process has taken up every renewal, and no operation was turned away. */
+/**
+ * Returns the security verdict of a secure cluster. It holds if every process loaded every renewed
+ * certificate, and no operation failed with an authentication, permission or TLS error.
+ */
 export function judgeSecurity(
   stats: RenewalStats,
   history: readonly Pick<HistoryEvent, 'key' | 'output'>[],

@@ -1,6 +1,7 @@
 /**
- * What the record of a run shows to be wrong, besides what workloads find themselves: illegal histories, values that nobody wrote,
- * losses that nobody counted, partitions that were away because the router was. Each names the key that shows it.
+ * Finds the violations that the workloads cannot detect themselves, from the records of a run: illegal
+ * histories, values that were never written, lost writes that no node counted, and partitions that were
+ * unavailable because the router was down. Each violation names a key that demonstrates it.
  */
 
 import { partitionOf } from '#src/common/hash.ts';
@@ -10,7 +11,9 @@ import type { CheckReport } from '../check/index.ts';
 import type { Window } from './stats.ts';
 import type { Violation } from './workload/index.ts';
 
-/** Returns the breaches that a check has found: of linearizability, or of what watches tell. */
+/**
+ * Converts the illegal keys of a history check into violations of linearizability or of the watch guarantees.
+ */
 export function findIllegalHistories({ keys }: Pick<CheckReport, 'keys'>): Violation[] {
   return keys
     .filter(({ result }) => result === 'illegal')
@@ -21,10 +24,13 @@ export function findIllegalHistories({ keys }: Pick<CheckReport, 'keys'>): Viola
     }));
 }
 
-/** Returns a breach for every key of which a value was read, at any level, that nobody wrote to it. */
+/**
+ * Returns a violation for every key from which a read, at any level, returned a value that was never written
+ * to it.
+ */
 export function findUnwrittenValues(history: readonly HistoryEvent[]): Violation[] {
   const written = new Map<string, Set<string>>();
-  // What counters show is the sum of what was written.
+  // Counters are excluded, because a read returns the sum of the increments and not a written value.
   const counterKeys = new Set<string>();
   for (const { op, key, input } of history) {
     if (op === 'increment') counterKeys.add(key);
@@ -37,22 +43,25 @@ export function findUnwrittenValues(history: readonly HistoryEvent[]): Violation
   for (const { op, key, output } of history) {
     if (op !== 'get' || output?.found !== true || counterKeys.has(key) || violations.has(key)) continue;
     const value = toJson(output.value);
-    // Who writes without a record, as abusive clients do, has keys that no recorded write names.
+    // Skip keys without any recorded put. They belong to unrecorded writers, such as abusive clients.
     if (written.get(key)?.has(value) ?? true) continue;
     violations.set(key, { guarantee: 'G8', key, text: `${value} was read but never written` });
   }
   return [...violations.values()];
 }
 
-/** What is known of writes at `leader`. */
+/** The losses among writes that were acknowledged at level `leader`. */
 export interface LeaderAckLosses {
-  /** Keys that were acknowledged and are gone. */
+  /** The keys whose write was acknowledged but which no longer exist. */
   readonly lost: readonly string[];
-  /** Losses that nodes have counted; null: nobody can read what they log. */
+  /** The number of lost writes that the nodes logged. Null if their logs are not accessible. */
   readonly counted: number | null;
 }
 
-/** Returns a breach if more is lost than nodes have counted. Who has lost its log, or part of it, cannot count. */
+/**
+ * Returns a violation if more writes were lost than the nodes counted. Runs with disk faults or destroyed
+ * data are exempt, because a node that has lost part of its log cannot count the losses.
+ */
 export function findUncountedLosses(
   { lost, counted }: LeaderAckLosses,
   faults: readonly { readonly family: string; readonly destroys: boolean }[],
@@ -64,24 +73,33 @@ export function findUncountedLosses(
   return [{ guarantee: 'G3', key, text }];
 }
 
-/** From when to when a router that was killed is certainly away, and the leaders are those that were there before, µs. */
+/**
+ * The interval after a router is killed, in µs, during which it is certainly down and the previous leaders
+ * are still in place.
+ */
 const ROUTER_DOWN_US = { from: 500_000, to: 2_500_000 } as const;
-/** An operation is answered within that while nothing else is wrong, µs. */
+/** The time within which an operation gets a response if there is no other fault, in µs. */
 const RESPONSE_US = 1_000_000;
-/** A leadership that was being handed over when the router went is taken up again after its return: within that, µs. */
+/**
+ * A leadership handover that the router's death interrupted completes within this time after the router
+ * returns, in µs.
+ */
 const HANDOVER_US = 10_000_000;
 
-/** What there was while the router, and nothing else, was away. */
+/** The data needed to judge the periods in which the router was down and no other fault was active. */
 export interface RouterOutages {
   readonly windows: readonly Window[];
   readonly history: readonly HistoryEvent[];
-  /** Clients that go to leaders directly. */
+  /** The names of the clients that connect directly to leaders. */
   readonly direct: ReadonlySet<string>;
   readonly partitions: number;
   readonly leaderChanges: readonly { readonly at: number; readonly partition: number }[];
 }
 
-/** Returns a breach for every partition that answered direct clients nothing while the router was away, though it had a leader. */
+/**
+ * Returns a violation for every partition that had a leader but did not respond to direct clients while the
+ * router was down.
+ */
 export function findUnservedPartitions(outages: RouterOutages): Violation[] {
   return outages.windows
     .filter(({ from, to }) => to - from >= ROUTER_DOWN_US.to)
@@ -98,7 +116,8 @@ function findUnservedInWindow(
   const answered = new Set<number>();
   for (const { client, call, return: end, output, key } of history) {
     const until = end ?? Number.POSITIVE_INFINITY;
-    // Open at some time of it, and soon enough to be answered in it: who gets no answer asks only once.
+    // Count operations that were pending during the interval and were called early enough to complete in it.
+    // Those called before the interval count too, because a blocked client sends no further request.
     if (!direct.has(client) || until < from || call > to - RESPONSE_US) continue;
     const partition = partitionOf(Buffer.from(key), partitions);
     const before = requested.get(partition);
@@ -117,7 +136,10 @@ function findUnservedInWindow(
   });
 }
 
-/** Returns a breach if a process has taken more memory than it may, bytes; null: it cannot be seen. */
+/**
+ * Returns a violation if the peak resident memory exceeds `bound`, both in bytes. A null `residentMax` means
+ * that memory could not be measured.
+ */
 export function findMemoryViolations(residentMax: number | null, bound: number): Violation[] {
   if (residentMax === null || residentMax <= bound) return [];
   const mib = (bytes: number): string => `${Math.round(bytes / 1024 / 1024)} MiB`;

@@ -1,21 +1,25 @@
 /**
- * Linearizability of one key's history by trying everything: every order that respects real time, with every subset of the
- * writes that may never have happened. For a handful of operations only; the search is tested against it. It shares no
- * code with the search, the model or the interpretation of events, on purpose: read it beside docs/HISTORIES.md.
+ * A reference linearizability checker for one key. It tries every order that respects real time, with every
+ * subset of the writes that may never have happened. It handles only a few operations, and serves as the
+ * oracle in tests of the real search. It deliberately shares no code with the search, the model or the
+ * interpretation of events; compare it with docs/HISTORIES.md.
  */
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 
-/** What the key holds while an order is tried: value as JSON text, and whether it is a counter. */
+/** The key's value while an order is tried: its JSON text, and whether it is a counter. */
 interface StoredValue {
   readonly text: string;
   readonly counter: boolean;
 }
 
-/** Versions as far as they are told: `writes` by place in the order, `told` by later operations. */
+/**
+ * The known versions of an order. `writes` holds each write's version by position, or null if unknown.
+ * `observed` holds the versions that later operations reported.
+ */
 interface VersionConstraints {
   readonly writes: readonly (number | null)[];
-  /** Place of the write that is spoken of, and its version. */
+  /** Each entry gives the position of a write and the version that a later operation observed for it. */
   readonly observed: readonly { readonly write: number; readonly version: number }[];
 }
 
@@ -24,7 +28,10 @@ function mayBeMissing(event: HistoryEvent): boolean {
   return output === null || output.result === 'unknown' || output.durability === 'leader';
 }
 
-/** Whether versions can be given to all writes, growing by at least one from each to the next. */
+/**
+ * Returns whether versions can be assigned to all writes so that each is at least one higher than the
+ * previous.
+ */
 function versionsExist({ writes, observed }: VersionConstraints): boolean {
   const known = [...writes];
   for (const { write, version } of observed) {
@@ -88,7 +95,7 @@ function executeIncrement(
   return applyWrite(state, { text: `${sum}`, counter: true }, version);
 }
 
-/** Executes an event that takes effect; null if its answer cannot be. */
+/** Applies an event to the state. Returns null if the event's result is impossible in that state. */
 function execute(event: HistoryEvent, state: Configuration): Configuration | null {
   if (event.op === 'get') return executeRead(event, state);
   if (event.output?.applied === false) return executeRefused(event, state);
@@ -131,7 +138,10 @@ function explore(
   return false;
 }
 
-/** Whether the events of one key are linearizable. Exponential: for about ten events at most. */
+/**
+ * Returns whether the events of one key are linearizable. It takes exponential time, so use at most about ten
+ * events.
+ */
 export function isLinearizable(events: readonly HistoryEvent[]): boolean {
   const weak = (event: HistoryEvent) => event.level === 'session' || event.level === 'stale';
   const counted = events.filter((event) => {

@@ -1,7 +1,8 @@
 /**
- * The linearizability checker: splits a history by key, checks every key in a small pool of threads, and says what came
- * of it. The order of the report does not depend on threads.
- * INVARIANT: `ok` only if every key is; `illegal` if any key is; else `unknown`.
+ * The entry point of the linearizability checker. It splits a history by key, checks the keys in a small pool
+ * of worker threads, and builds the report. The order of the report does not depend on thread scheduling.
+ * INVARIANT: the result is `ok` only if every key is `ok`. It is `illegal` if any key is illegal, and
+ * otherwise `unknown`.
  */
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
@@ -12,34 +13,48 @@ import { SEARCH_LIMITS } from './search.ts';
 
 /** Options of a check. */
 export interface CheckOptions {
-  /** Time for the whole check, in ms; what is not decided by then is `unknown`. Default 60,000. */
+  /**
+   * The timeout of the entire check, in ms. Keys that are undecided by then are `unknown`. The default is
+   * 60,000.
+   */
   readonly timeoutMs?: number;
-  /** Actions that the search of one key may try. Default 20 million. */
+  /** The maximum number of actions that the search may try for one key. The default is 20 million. */
   readonly stepsMax?: number;
-  /** Threads; default as many as there are cores. Without a build, as in tests, there are none. */
+  /**
+   * The number of worker threads, by default one per core. No threads are used when running from the sources,
+   * as in tests.
+   */
   readonly workers?: number;
-  /** Time to make the illegal history of one key small, in ms. Default 5,000. */
+  /** The time allowed for minimizing the illegal history of one key, in ms. The default is 5,000. */
   readonly minimizeMs?: number;
 }
 
-/** What a check found. */
+/** The result of checking a history. */
 export interface CheckReport {
   readonly result: CheckResult;
   readonly operations: number;
   readonly elapsedMs: number;
-  /** One per key: illegal ones first, then undecided ones, then the others, each by keyspace and key. */
+  /**
+   * One report per key: illegal keys first, then undecided ones, then the rest. Each group is sorted by
+   * keyspace and key.
+   */
   readonly keys: readonly KeyReport[];
 }
 
 /** Default time for a check, in ms. */
 export const CHECK_TIMEOUT_MS = 60_000;
 const MINIMIZE_MS = 5_000;
-/** Illegal keys that are made small; the first ones tell what is wrong. */
+/**
+ * The number of illegal keys whose histories are minimized. The first few are enough to diagnose a problem.
+ */
 const MINIMIZED_MAX = 20;
-/** Operations that one message to a thread carries, about; and what is not worth starting threads for. */
+/**
+ * The approximate number of operations in one job for a worker thread. A history that fits in one job is
+ * checked without threads.
+ */
 const JOB_OPERATIONS = 4_000;
 
-/** What is still to do and what is done, shared by the threads' conversations. */
+/** The pending jobs and the finished reports of a check, shared by the handlers of all worker threads. */
 interface Work {
   readonly jobs: (readonly (readonly HistoryEvent[])[])[];
   readonly reports: KeyReport[];
@@ -58,7 +73,10 @@ function splitByKey(events: Iterable<HistoryEvent>): HistoryEvent[][] {
   return [...keys.values()];
 }
 
-/** Long keys first, so that none of them is left for the end; short ones together. */
+/**
+ * Groups keys into jobs. Long histories come first, so that none delays the end of the check, and short ones
+ * are batched.
+ */
 function makeJobs(keys: readonly HistoryEvent[][]): HistoryEvent[][][] {
   const jobs: HistoryEvent[][][] = [];
   let capacity = 0;
@@ -85,7 +103,7 @@ function finish(work: Work, reports: JobResult): void {
   work.illegal += reports.filter(({ result }) => result === 'illegal').length;
 }
 
-/** What a thread had that ran out of memory is not decided. */
+/** Reports the keys of a job as undecided, after its worker thread ran out of memory. */
 function reportUndecided({ keys }: Job): JobResult {
   const unknown = 'the worker thread ran out of memory';
   return keys.map((events) => {
@@ -109,7 +127,7 @@ function runWorker(work: Work): Promise<void> {
       proceed();
     });
     worker.once('error', (error: NodeJS.ErrnoException) => {
-      // Anything else is a bug.
+      // Any worker error other than running out of memory is a bug.
       if (error.code !== 'ERR_WORKER_OUT_OF_MEMORY') return reject(error);
       finish(work, reportUndecided(job!));
       resolve(runWorker(work));
@@ -135,10 +153,10 @@ function compareReports(a: KeyReport, b: KeyReport): number {
 }
 
 /**
- * Checks that a history is linearizable, key by key. Events may come in any order; what they mean is docs/HISTORIES.md.
- * Short histories are checked in this thread, and block it.
+ * Checks that a history is linearizable, key by key. Events may be in any order; docs/HISTORIES.md defines
+ * their meaning. Short histories are checked in the calling thread, and block it.
  *
- * Resolves with the report; never rejects because of what is in the history.
+ * Resolves with the report. Never rejects because of the history's content.
  *
  * @example
  * const { result, keys } = await checkHistory(events, { timeoutMs: 10_000 });

@@ -1,7 +1,7 @@
 /**
- * The command `check-history`: reads a history, lets check.ts judge it, and says what came of it: as text, as JSON, and as
- * a page. What a history is stands in docs/HISTORIES.md.
- * INVARIANT: the status is 0 only if every key was decided and is linearizable.
+ * The `check-history` command. It reads a history, checks it with check.ts, and prints the result as text or
+ * JSON, and optionally writes an HTML page. docs/HISTORIES.md describes the history format.
+ * INVARIANT: the exit status is 0 only if every key was decided and is linearizable.
  */
 import { createReadStream } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
@@ -22,7 +22,9 @@ interface CheckFlags {
   readonly json: boolean;
 }
 
-/** Keys of each result that are named; the page and --json have more. */
+/**
+ * The maximum number of keys that the text report lists for each result. The HTML page and --json list more.
+ */
 const NAMED_MAX = 20;
 const SECONDS_MAX = 86_400;
 
@@ -57,7 +59,7 @@ function formatKeyReport({ keyspace, key, result, operations, elapsedMs, unknown
   return `${describeKey(keyspace, key)}: ${result}, ${describeCount(operations, 'operation')}, ${elapsedMs.toFixed(1)} ms${why}`;
 }
 
-/** Returns a report as lines for people. */
+/** Formats a check report as human-readable lines. */
 export function formatReport({ result, keys, operations, elapsedMs }: CheckReport): string[] {
   const lines: string[] = [];
   for (const kind of ['illegal', 'unknown', 'ok'] as const) {
@@ -86,7 +88,7 @@ async function check(file: string, flags: CheckFlags): Promise<number> {
   return { ok: EXIT.OK, illegal: EXIT.FAILED, unknown: EXIT.UNDECIDED }[report.result];
 }
 
-/** Adds the command `check-history`. `done` is told its exit status. */
+/** Adds the `check-history` command to the program. `done` is called with the command's exit status. */
 export function addCheckHistoryCommand(program: Command, done: (status: number) => void): void {
   const command = program
     .command('check-history')

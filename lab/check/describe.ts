@@ -1,15 +1,15 @@
-/** An operation in words, on one line: the same ones in the text report and in the timeline. */
+/** Formats history operations as one-line descriptions, shared by the text report and the HTML timeline. */
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 
 const VALUE_LENGTH_MAX = 60;
 
-/** Shortens a value's JSON for people. */
+/** Truncates text to `length` characters for display, ending it with an ellipsis. */
 export function shorten(text: string, length = VALUE_LENGTH_MAX): string {
   return text.length <= length ? text : `${text.slice(0, length - 1)}…`;
 }
 
-/** Returns what was asked: `put "a" if version 3`. */
+/** Describes an operation's request, such as `put "a" if version 3`. */
 export function describeCall(event: HistoryEvent): string {
   const { op, input, condition, ttlMs } = event;
   const ttl = ttlMs === undefined ? '' : ` for ${ttlMs} ms`;
@@ -19,7 +19,7 @@ export function describeCall(event: HistoryEvent): string {
   return `${op}${value} if ${condition.ifAbsent ? 'absent' : 'present'}`;
 }
 
-/** Returns what was told: `ok, version 3`. */
+/** Describes an operation's result, such as `ok, version 3`. */
 export function describeAnswer(event: HistoryEvent): string {
   const { output, op } = event;
   if (output === null) return 'open';
@@ -34,18 +34,18 @@ export function describeAnswer(event: HistoryEvent): string {
   return `${op === 'increment' ? toJson(output.value) : 'ok'}${version}${level}`;
 }
 
-/** Returns when it ran, in milliseconds after `start`. */
+/** Describes an operation's call and return times, in milliseconds after `start`. */
 export function describeTimes({ call, return: end }: HistoryEvent, start: number): string {
   const since = (time: number) => ((time - start) / 1_000).toFixed(3);
   return `${since(call)} to ${end === null ? 'the end' : `${since(end)} ms`}`;
 }
 
-/** Returns a key for people. */
+/** Formats a key for display, prefixed with its keyspace unless that is the default one. */
 export function describeKey(keyspace: string, key: string): string {
   return keyspace === '' ? key : `${keyspace}/${key}`;
 }
 
-/** Returns a number of things: `1 key`, `2,000 keys`. */
+/** Formats a count with its noun, such as `1 key` or `2,000 keys`. */
 export function describeCount(count: number, noun: string): string {
   return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 }

@@ -1,24 +1,29 @@
 /**
- * Histories as JSON Lines, as docs/HISTORIES.md has them: one event per line, in any order. Fields that are not known are
- * ignored, so that recordings may say more; a line that has `event` instead of `op` is a remark and is skipped.
- * INVARIANT: a line that is not understood is an error that names it. What is skipped silently would be a hole in the proof.
+ * Parses histories in the JSON Lines format of docs/HISTORIES.md: one event per line, in any order. Unknown
+ * fields are ignored, so that recorders can add information. A line that has `event` instead of `op` is a
+ * remark and is skipped.
+ * INVARIANT: a line that cannot be parsed causes an error with its line number. Skipping it silently would
+ * make the check unsound.
  */
 import { ERROR_CODES, RingkeepError } from '#src/common/errors.ts';
 import type { HistoryCondition, HistoryEvent, HistoryOutput } from '#src/common/history.ts';
 import { type Fields, isFields, isTooDeep, JSON_DEPTH_MAX } from '#src/common/json-shape.ts';
 import { detectEncoding } from '#src/common/text-encoding.ts';
 
-/** More than the JSON of the largest value; a file without line ends is refused before it fills the memory. */
+/**
+ * The maximum line length, which exceeds the JSON of the largest value. It rejects a file without line breaks
+ * before that file fills the memory.
+ */
 const LINE_LENGTH_MAX = 64 * 1024 * 1024;
 
 const OPERATIONS: readonly unknown[] = ['get', 'put', 'delete', 'increment', 'touch', 'expire', 'watch'];
-/** They may have a condition. */
+/** The operations that may have a condition. */
 const CONDITIONAL: readonly unknown[] = ['put', 'delete', 'touch'];
 const RESULTS: readonly unknown[] = ['ok', 'applied', 'not_applied', 'unknown'];
 const LEVELS: readonly unknown[] = ['linearizable', 'quorum', 'session', 'stale'];
 const ACKS: readonly unknown[] = ['leader', 'quorum', 'all'];
 
-/** What a line says against the format; caught where the line's number is known. */
+/** A format error in an event. `parseEvent` catches it and adds the line number. */
 class Malformed extends Error {}
 
 function ensure(condition: boolean, message: string): asserts condition {
@@ -71,7 +76,7 @@ function checkOutput(event: Fields, output: unknown): asserts output is HistoryO
   if (output.result !== 'ok') return;
   if (event.op !== 'get' && event.op !== 'watch') return checkWriteAnswer(event, output);
   ensure(typeof output.found === 'boolean', 'a successful read must have output.found');
-  // A value that has another time to live alone is not told again.
+  // A watch event may lack a value, because a change of only the TTL does not repeat the value.
   const isWatch = event.op === 'watch';
   ensure(
     isWatch || !output.found || output.value !== undefined,
@@ -98,7 +103,7 @@ function isOk(output: unknown): boolean {
   return isFields(output) && output.result === 'ok';
 }
 
-/** Checks that a value is an event. Throws Malformed. */
+/** Validates a parsed JSON value as a history event. Throws Malformed. */
 function checkEvent(event: unknown): HistoryEvent {
   ensure(isFields(event), 'the event must be an object');
   ensure(!isTooDeep(event), `it is nested deeper than ${JSON_DEPTH_MAX} levels`);
@@ -146,11 +151,12 @@ function explainInvalidJson(text: string): string {
 }
 
 /**
- * Returns the event of a line, or null for an empty line or a remark. `line` is its number from 1.
+ * Parses one line into an event, or returns null for an empty line or a remark. `line` is the 1-based line
+ * number.
  * @throws RingkeepError INVALID_ARGUMENT that names the line
  */
 export function parseEvent(text: string, line: number): HistoryEvent | null {
-  // This takes byte-order marks away too: files that were joined have them in the middle.
+  // `trim` also removes byte-order marks, which appear in the middle of concatenated files.
   const json = text.trim();
   if (json === '') return null;
   let value: unknown;
@@ -168,7 +174,7 @@ export function parseEvent(text: string, line: number): HistoryEvent | null {
   }
 }
 
-/** Yields the text of bytes, piece by piece. `line` tells where the reader is, for an error. */
+/** Decodes a byte stream into chunks of text. `line` returns the current line number for error messages. */
 async function* decodeChunks(chunks: AsyncIterable<Uint8Array>, line: () => number): AsyncGenerator<string> {
   let decoder: InstanceType<typeof TextDecoder> | undefined;
   const decode = (bytes: Uint8Array, stream: boolean): string => {

@@ -1,33 +1,34 @@
 /**
- * What an event of a history means to the checker: when it can have taken effect, whether it must have, and what of its
- * answer has to be explained. docs/HISTORIES.md has the same as a table.
- * INVARIANT: nothing is demanded that the project does not promise (docs/GUARANTEES.md, G2 to G5), and nothing that it
- * promises is let go: a write that was told `not_applied` has no effect, so a read that shows it is illegal.
+ * Interprets history events for the checker: when an event can have taken effect, whether it must have, and
+ * which parts of its result a linearization must explain. docs/HISTORIES.md has the same rules as a table.
+ * INVARIANT: the checker requires exactly what the project guarantees (docs/GUARANTEES.md, G2 to G5), no more
+ * and no less. For example, a write reported as `not_applied` has no effect, so a read that returns its value
+ * is illegal.
  */
 import { assert } from '#src/common/errors.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 import type { Action, Condition } from './model.ts';
 
-/** An action with the time in which it takes effect. */
+/** An action with the time interval in which it can take effect. */
 export interface TimedAction extends Action {
   readonly call: number;
-  /** Infinity: any time after the call. */
+  /** The latest time at which the action can take effect. Infinity if that can be any time after the call. */
   readonly end: number;
-  /** It may have taken effect once, or never. Else it has. */
+  /** True if the action may have taken effect once or never. False if it certainly took effect. */
   readonly open: boolean;
 }
 
-/** An event with its meaning. */
+/** A history event together with the action that the checker derives from it. */
 export interface InterpretedEvent {
   readonly event: HistoryEvent;
   readonly action: TimedAction;
 }
 
-/** Returns an event of a key whose versions mean nothing; null: nothing is left of it. */
+/** Removes the version information from an event. Returns null if nothing checkable remains. */
 function stripVersion(event: HistoryEvent): HistoryEvent | null {
   const { condition, output } = event;
-  // It wrote nothing, and what it told was a version.
+  // This write failed its condition, so the only information in its result is a version.
   if (output?.applied === false && output.version !== 0) return null;
   const weakened = condition?.ifVersion === undefined ? {} : { condition: { ifExists: true as const } };
   if (output === null || output.applied === false) return { ...event, ...weakened };
@@ -36,8 +37,9 @@ function stripVersion(event: HistoryEvent): HistoryEvent | null {
 }
 
 /**
- * Returns the events of one key as far as they can be judged. Salting and unsalting a counter write it anew, as it is, under a new version, and
- * that is in no history: where there are increments that may be spread, no version is held against anybody.
+ * Removes all versions from one key's events if any increment may have gone to a salted counter, and
+ * otherwise returns the events unchanged. Salting and unsalting rewrite a counter under a new version, and
+ * those writes are not in the history.
  */
 export function stripUnreliableVersions(events: readonly HistoryEvent[]): readonly HistoryEvent[] {
   if (!events.some(({ spread }) => spread)) return events;
@@ -45,7 +47,7 @@ export function stripUnreliableVersions(events: readonly HistoryEvent[]): readon
 }
 
 function conditionOf({ condition, op }: HistoryEvent): Condition | null {
-  // Of an absent key there is nothing that could get another time, or end.
+  // Touch and expire implicitly require the key to exist.
   if (condition === undefined) return op === 'touch' || op === 'expire' ? { kind: 'exists' } : null;
   if (condition.ifVersion !== undefined) return { kind: 'version', version: condition.ifVersion };
   return { kind: condition.ifAbsent ? 'absent' : 'exists' };
@@ -53,7 +55,7 @@ function conditionOf({ condition, op }: HistoryEvent): Condition | null {
 
 function interpretRead(event: HistoryEvent): TimedAction | null {
   const { output, call } = event;
-  // A failed read has shown nothing, and weaker levels promise no order.
+  // A failed read observed nothing, and the weaker read levels guarantee no order.
   if (output === null || output.result !== 'ok') return null;
   if (event.level === 'session' || event.level === 'stale') return null;
   assert(event.return !== null, 'an operation with an output has returned');
@@ -65,12 +67,13 @@ function interpretRead(event: HistoryEvent): TimedAction | null {
 }
 
 /**
- * Returns what an event means, or null if it explains nothing and need not be explained: failed reads, reads at weaker
- * levels, what watches told, and writes that were told `not_applied`, of which nothing may ever be seen.
+ * Returns the action for an event, or null if the event does not take part in the search. That applies to
+ * failed reads, reads at weaker levels, watch events, and writes reported as `not_applied`, which must never
+ * be visible.
  */
 export function interpret(event: HistoryEvent): TimedAction | null {
   if (event.op === 'get') return interpretRead(event);
-  // It names its version, and needs no order (watch-check.ts).
+  // Watch events carry their versions, so watch-check.ts checks them without searching for an order.
   if (event.op === 'watch') return null;
   const { output, call, op } = event;
   if (output?.result === 'not_applied') return null;
@@ -81,24 +84,26 @@ export function interpret(event: HistoryEvent): TimedAction | null {
     condition: conditionOf(event),
     call,
   };
-  // A `leader` acknowledgement is an unknown outcome (G2). Its version is not demanded either: if the entry is lost, a late
-  // attempt of the same request may still be appended, at another index.
+  // A `leader` acknowledgement counts as an unknown outcome (G2). Its version is not checked either: if the
+  // entry is lost, a late attempt of the same request may still be appended at another index.
   const open = output === null || output.result === 'unknown' || output.durability === 'leader';
   if (open)
     return { ...request, sum: null, refused: false, version: null, end: Number.POSITIVE_INFINITY, open };
   assert(event.return !== null, 'an operation with an output has returned');
-  // Outcome `applied` with an error says that it is in effect, and no more.
+  // An error with outcome `applied` says only that the write took effect, so its value and version may be
+  // absent.
   const sum = op === 'increment' && output.value !== undefined ? (output.value as number) : null;
   const refused = output.applied === false;
   return { ...request, sum, refused, version: output.version ?? null, end: event.return, open };
 }
 
-/** Name of the client of an expiry. */
+/** The client name given to synthetic expiry events. */
 const EXPIRY_CLIENT = 'expiry';
 
 /**
- * Returns the end of the value that a write may have given a time to live, as an event of its own, or null. It may come at any
- * time after that, by the caller's clock, or never: nobody is told.
+ * Returns a synthetic `expire` event for a write that may have set a TTL, or null for any other event. The
+ * expiry may happen at any time after the TTL has passed on the caller's clock, or never, because no client
+ * observes it directly.
  */
 export function expiryOf(event: HistoryEvent): HistoryEvent | null {
   const { op, ttlMs, output, keyspace, key, input, call } = event;

@@ -1,11 +1,12 @@
 /**
- * What travels between the checker and its threads, and how a job is done: in a worker (worker.ts) or in the caller's thread.
- * The clock is the system's, so that deadlines mean the same in every thread.
+ * Defines the messages between the checker and its worker threads, and runs a job, either in a worker
+ * (worker.ts) or in the caller's thread. Deadlines use the system's monotonic clock, so that they mean the
+ * same in every thread.
  */
 import type { HistoryEvent } from '#src/common/history.ts';
 import { checkKey, type KeyReport } from './key-check.ts';
 
-/** Limits as they travel between threads; the deadline is on `clockMs`. */
+/** The search limits in a form that can be sent to a worker thread. `deadline` is a time of `clockMs`. */
 export interface JobLimits {
   readonly stepsMax: number;
   readonly configurationsMax: number;
@@ -13,16 +14,16 @@ export interface JobLimits {
   readonly minimizeMs: number;
 }
 
-/** Keys for a worker, each with all of its events. */
+/** A batch of keys for a worker to check, each with all of its events. */
 export interface Job {
   readonly keys: readonly (readonly HistoryEvent[])[];
   readonly limits: JobLimits;
 }
 
-/** Reports in the order of the keys. */
+/** The reports of a job, in the order of its keys. */
 export type JobResult = readonly KeyReport[];
 
-/** Milliseconds of the system's monotonic clock, the same in all threads. */
+/** Returns the system's monotonic time in milliseconds, which is the same in all threads. */
 export function clockMs(): number {
   return Number(process.hrtime.bigint() / 1_000n) / 1_000;
 }

@@ -1,7 +1,8 @@
 /**
- * The check of one key from its events to its report: what watches told, interpretation, search, and for an illegal one the smallest illegal
- * sub-history with the place where it gets stuck. Keys are independent of each other: a history is linearizable if the part
- * of every key is (Herlihy and Wing, locality).
+ * Checks the history of one key. It verifies the watch events, interprets the operations, and searches for a
+ * linearization. For an illegal history it also finds a minimal illegal sub-history and the operation at
+ * which ordering fails. Keys can be checked independently, because a history is linearizable if each key's
+ * part of it is (Herlihy and Wing, locality).
  */
 import { assert } from '#src/common/errors.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
@@ -12,51 +13,59 @@ import { minimize } from './minimize.ts';
 import { type SearchLimits, search, searchWithoutPruning } from './search.ts';
 import { findWatchAnomaly } from './watch-check.ts';
 
-/** `unknown`: the check ran out of time or steps. Never a pass. */
+/** The result of a check. `unknown` means that it ran out of time or steps, and never counts as a pass. */
 export type CheckResult = 'ok' | 'illegal' | 'unknown';
 
-/** A small illegal history that proves the whole one illegal. */
+/** A small illegal sub-history, which proves that the key's entire history is illegal. */
 export interface Counterexample {
-  /** In the order of their calls. A history of its own, which can be checked again. */
+  /**
+   * The events, in the order of their calls. They form a valid history that can be checked again by itself.
+   */
   readonly events: readonly HistoryEvent[];
-  /** Longest beginning of an order that explains them, as positions in `events`. */
+  /** The longest legal prefix of a linearization, as positions in `events`. */
   readonly order: readonly number[];
-  /** Position of the operation at which that order gets stuck. */
+  /** The position in `events` of the operation that cannot be placed after `order`. */
   readonly stuck: number;
-  /** One sentence. */
+  /** A one-sentence explanation of why the history is illegal. */
   readonly reason: string;
 }
 
-/** What the check of one key found. */
+/** The result of checking one key. */
 export interface KeyReport {
   readonly keyspace: string;
   readonly key: string;
   readonly result: CheckResult;
-  /** Operations of the key in the history. */
+  /** The number of the key's operations in the history. */
   readonly operations: number;
-  /** Actions tried. */
+  /** The number of actions that the search tried. */
   readonly steps: number;
   readonly elapsedMs: number;
-  /** Why it is unknown. */
+  /** The reason why the key is undecided. Present only if `result` is `unknown`. */
   readonly unknown?: string;
   readonly illegal?: Counterexample;
 }
 
-/** Time for a key, as the caller's clock has it. */
+/** The step, memory and time limits for checking one key. */
 export interface KeyLimits {
   readonly stepsMax: number;
   readonly configurationsMax: number;
-  /** Monotonic, in ms. */
+  /** Returns the current monotonic time, in ms. */
   readonly now: () => number;
-  /** When the search must end, and how long minimizing may take, in ms; 0: none. */
+  /**
+   * `deadline` is the time, by `now`, at which the search must stop. `minimizeMs` is the time allowed for
+   * minimizing an illegal history; 0 disables minimizing.
+   */
   readonly deadline: number;
   readonly minimizeMs: number;
 }
 
-/** Steps of one search while minimizing: one that takes longer than that is not worth waiting for. */
+/** The step limit of each search during minimization. A longer search is not worth waiting for. */
 const MINIMIZE_STEPS_MAX = 200_000;
 
-/** Writes that were told `not_applied` and are shown all the same: they have no place in an order, but explain much. */
+/**
+ * Returns the puts that were reported as `not_applied` but whose value was read. They are not part of any
+ * order, but they explain the violation to the reader.
+ */
 function findVisibleUnappliedPuts(
   events: readonly HistoryEvent[],
   all: readonly HistoryEvent[],
@@ -128,7 +137,7 @@ export function checkKey(recorded: readonly HistoryEvent[], limits: KeyLimits): 
     };
   }
   const events = stripUnreliableVersions(recorded);
-  // Of a counter that may be salted versions mean nothing.
+  // Skip the watch check for a counter that may be salted, because its versions are unreliable.
   const anomaly = events === recorded ? findWatchAnomaly(recorded) : null;
   if (anomaly !== null) {
     const illegal = { ...anomaly, order: [], stuck: anomaly.events.length - 1 };

@@ -1,41 +1,50 @@
 /**
- * From an illegal history of one key to a small illegal one, which explains itself. Three reductions, in this order:
+ * Reduces an illegal history of one key to a small illegal history that is easy to understand. It applies
+ * three reductions, in this order:
  *
- *   prefix  What was called after a time is cut off; what had not returned then is open, or, if it is a read, dropped.
- *   base    Only with conditions or increments, whose writes are rarely dropped: a required operation that overlaps no other
- *           required one, and whose answer tells the state, stands for everything that returned before it. Those are
- *           dropped, and it becomes a write of that state, which stays, since it says what was there.
- *   drop    Reads are dropped. Writes are dropped together with the reads that show them: see `mayDrop`.
+ *   prefix  Removes the operations called after some time. An operation that had not returned by then
+ *           becomes open or, if it is a read, is dropped.
+ *   base    Used only with conditions or increments, where writes can rarely be dropped. A required
+ *           operation that overlaps no other required one, and whose result reveals the state, replaces
+ *           all operations that returned before it. It becomes a write of that state, which is never
+ *           dropped, because it defines the initial state.
+ *   drop    Drops reads, and drops writes together with the reads that observe them. See `mayDrop`.
  *
- * INVARIANT: a reduced history is linearizable if the whole one is. So an illegal one proves the whole one illegal, and no
- * reduction can make up a fault. Of a linearization of the whole history:
- *   prefix  its beginning up to the last operation that returned in time is one of the prefix: nothing called later can
- *           precede an operation that had returned.
- *   base    the part behind the base is one of the rest. What is open stays in, since it may come after the base; if it
- *           came before, it now never happens.
- *   drop    reads change nothing. Of a write that is dropped, what follows it up to the next write are reads that show it.
- *           If there are none, the next write follows at once. Without conditions, a put or delete does not look at the
- *           state. An increment does, so with increments left no delete is dropped, and an increment never is; a put may
- *           be, since no increment can follow it. Versions only get more room.
- * The result is minimal in that no single further drop leaves it illegal, if time was enough.
+ * INVARIANT: if the full history is linearizable, so is every reduced history. An illegal reduced history
+ * therefore proves the full one illegal, and no reduction can invent a violation. Given a linearization of
+ * the full history:
+ *   prefix  Its beginning, up to the last operation that returned in time, linearizes the prefix, because
+ *           no operation called later can precede one that had already returned.
+ *   base    Its part after the base linearizes the remaining history. Open operations are kept, because
+ *           they may come after the base. One that came before the base now never happens.
+ *   drop    Reads do not change the state. Only reads that observe a dropped write lie between it and the
+ *           next write. Once those are gone, the next write follows directly. Without conditions, a put
+ *           or delete does not depend on the state. An increment does, so no delete is dropped while
+ *           increments remain, and no increment is ever dropped. A put may be dropped, because no
+ *           increment can follow it. Dropping a write only loosens the constraints on versions.
+ *
+ * Given enough time, the result is minimal: no single further drop leaves it illegal.
  */
 import type { HistoryEvent } from '#src/common/history.ts';
 import { type InterpretedEvent, interpret } from './interpret.ts';
 import { isRead } from './model.ts';
 import { SEARCH_LIMITS, type SearchLimits, search } from './search.ts';
 
-/** Name of the client of a base. */
+/** The client name of the synthetic write that stands for all earlier operations in a minimized history. */
 export const BASE_CLIENT = 'before';
 
 type History = readonly InterpretedEvent[];
 
 function isIllegal(history: History, limits: SearchLimits): boolean {
-  // A search that ran out of steps has shown nothing.
+  // A search that ran out of steps proves nothing, so `unknown` does not count as illegal.
   const actions = history.map(({ action }) => action);
   return search(actions, limits).result === 'illegal';
 }
 
-/** Returns the least n in [low, high] with `holds(n)`, which is true at `high` and never becomes false again. */
+/**
+ * Returns the least n in [low, high] for which `predicate` is true. The predicate must be true at `high` and
+ * stay true as n grows.
+ */
 function binarySearch(low: number, high: number, predicate: (n: number) => boolean): number {
   let from = low;
   let to = high;
@@ -54,7 +63,7 @@ function markOpen({ event }: InterpretedEvent): InterpretedEvent {
   return { event: open, action: interpret(open)! };
 }
 
-/** The history as it was at a time. */
+/** Returns the history as it would have been recorded at `time`. */
 export function cutAt(history: History, time: number): History {
   const called = history.filter(({ action }) => action.call <= time);
   const kept = called.filter(({ action }) => action.end <= time || !isRead(action));
@@ -70,10 +79,14 @@ function shortestPrefix(history: History, limits: SearchLimits): History {
 
 // ------------------------------------------------------------ base
 
-/** Returns what an operation becomes as a base: a write, or nothing for absence; null if its answer tells no state. */
+/**
+ * Converts an operation into a base that sets the initial state: one write, or no events if the key was
+ * absent. Returns null if the operation's result does not reveal the state.
+ */
 function baseOf({ event, action }: InterpretedEvent, counters: boolean, puts: boolean): History | null {
   if (action.refused || action.kind === 'touch' || (counters && puts)) return null;
-  // Absent is how a history begins. A delete instead would claim a version, and there may have been no write at all.
+  // Every history starts with the key absent. A synthetic delete would use up a version, although there may
+  // have been no write at all.
   if (action.kind === 'get' && action.text === null) return [];
   const { call, return: end, keyspace, key } = event;
   const version = action.version === null ? {} : { version: action.version };
@@ -96,7 +109,10 @@ function baseOf({ event, action }: InterpretedEvent, counters: boolean, puts: bo
   return [{ event: base, action: interpret(base)! }];
 }
 
-/** Returns what may replace the history, the shortest last: each a base and what it leaves. */
+/**
+ * Returns the candidate reductions of a history, each a base followed by the remaining operations. The
+ * shortest comes last.
+ */
 export function basesOf(history: History): History[] {
   const counters = history.some(({ action }) => action.kind === 'increment');
   const puts = history.some(({ action }) => action.kind === 'put' || action.kind === 'delete');
@@ -115,7 +131,10 @@ export function basesOf(history: History): History[] {
   return found;
 }
 
-/** The latest base that leaves it illegal. What it leaves is part of what earlier ones leave, so they do then, too. */
+/**
+ * Returns the history reduced to the latest base that keeps it illegal. Binary search works because every
+ * earlier base keeps a superset of the operations, and so is illegal too.
+ */
 function latestBase(history: History, limits: SearchLimits): History {
   if (history.every(({ action }) => action.condition === null && action.kind !== 'increment')) return history;
   const bases = [history, ...basesOf(history)].reverse();
@@ -124,7 +143,10 @@ function latestBase(history: History, limits: SearchLimits): History {
 
 // ------------------------------------------------------------ drop
 
-/** Whether a write may be dropped from `history`, which includes it and no read that shows it. */
+/**
+ * Returns whether a write may be dropped from `history`, which must contain the write but no read that
+ * observes it.
+ */
 function mayDrop(history: ReadonlySet<InterpretedEvent>, { action, event }: InterpretedEvent): boolean {
   if (action.kind === 'increment' || event.client === BASE_CLIENT) return false;
   for (const { action: other } of history) {
@@ -135,7 +157,7 @@ function mayDrop(history: ReadonlySet<InterpretedEvent>, { action, event }: Inte
   return true;
 }
 
-/** Drops what may be dropped of `part`, with the reads that show its writes. */
+/** Removes the operations of `part` that may be dropped, together with the reads that observe its writes. */
 export function dropEvents(history: History, part: History): History {
   const left = new Set(history);
   const texts = new Set<string | null>();
@@ -153,7 +175,10 @@ export function dropEvents(history: History, part: History): History {
   return history.filter((one) => left.has(one));
 }
 
-/** Drops halves, quarters, and so on down to single operations, as long as it stays illegal. */
+/**
+ * Tries to drop halves, then quarters, and so on down to single operations, keeping each drop that leaves the
+ * history illegal.
+ */
 function dropAll(history: History, limits: SearchLimits): History {
   let current = history;
   for (let size = Math.ceil(current.length / 2); size >= 1; size = Math.floor(size / 2)) {
@@ -174,8 +199,8 @@ function dropAll(history: History, limits: SearchLimits): History {
 }
 
 /**
- * Returns a small illegal history that proves `history` illegal, in the order of calls. `limits.stop` ends it early with
- * what it has come to; `history` itself must have been found illegal.
+ * Returns a small illegal history, sorted by call time, that proves `history` illegal. `history` must already
+ * have been found illegal. If `limits.stop` returns true, the best result so far is returned.
  */
 export function minimize(history: History, limits: SearchLimits = SEARCH_LIMITS): History {
   let current = shortestPrefix(history, limits);

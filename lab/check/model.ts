@@ -1,63 +1,73 @@
 /**
- * The specification of one key: a pure step from a state and an action to the next state, or to none. It knows nothing of
- * time, concurrency or histories; those are the search's (as in Porcupine). One key is a register with deletes, conditions
- * and versions, and a counter; which of it a history uses is up to its operations.
+ * The sequential specification of one key: a pure function from a state and an action to the next state, or
+ * to null if the action is impossible. As in Porcupine, time, concurrency and histories are left to the
+ * search. A key is both a register, with deletes, conditions and versions, and a counter. The operations of a
+ * history decide which of these it uses.
  *
- * Versions grow with every effective write, by at least 1. A write whose version nobody told has some version; the state
- * then holds the least one that it can have, until a read tells it:
+ * Every effective write increases the version by at least 1. If a write's version was not reported, the state
+ * holds the lowest possible version until a read reveals the real one:
  *
- *   exact   the last effective write has version `low`
- *   else    it has some version >= `low`
+ *   exact       the last effective write has version `low`
+ *   not exact   the last effective write has some version >= `low`
  *
- * INVARIANT: a state stands for exactly the set of concrete states that the actions so far allow.
+ * INVARIANT: a state represents exactly the set of concrete states that the actions so far allow.
  */
 
-/** What a key holds: JSON text of a value that was put, a counter, or null for nothing. */
+/**
+ * The content of a key: the JSON text of a value that was put, a counter's number, or null if the key is
+ * absent.
+ */
 export type Content = string | number | null;
 
-/** State of one key. */
+/** The state of one key. Its version is `low` if `exact` is true, and otherwise at least `low`. */
 export interface State {
   readonly content: Content;
   readonly low: number;
   readonly exact: boolean;
 }
 
-/** What a write demands of the key. */
+/** The precondition of a conditional write. */
 export type Condition =
   | { readonly kind: 'absent' }
   | { readonly kind: 'exists' }
   | { readonly kind: 'version'; readonly version: number };
 
-/** What an operation asks and, as far as it is known, was told. */
+/** An operation's request and, as far as it is known, its result. */
 export interface Action {
   readonly kind: 'get' | 'put' | 'delete' | 'increment' | 'touch' | 'expire';
-  /** JSON text of the value put, shown or expired; null: nothing was shown, any value expires, or it is another kind. */
+  /**
+   * The JSON text of the value that was put, read or expired. Null if a get found no value, if an expire
+   * applies to any value, and for all other kinds.
+   */
   readonly text: string | null;
-  /** Of increments, else 0. */
+  /** The amount of an increment. 0 for other kinds. */
   readonly delta: number;
-  /** The counter after an increment; null: not told. */
+  /** The counter's value after an increment. Null if it was not reported. */
   readonly sum: number | null;
   readonly condition: Condition | null;
-  /** The condition was found not to hold: a read, in effect. `version` is then that of the value there, 0 for none. */
+  /**
+   * True if the write's condition failed, which makes it effectively a read. `version` is then the key's
+   * current version, or 0 if the key was absent.
+   */
   readonly refused: boolean;
-  /** Version written or shown; null: not told. */
+  /** The version that was written or read. Null if it was not reported. */
   readonly version: number | null;
 }
 
-/** An absent key that was never written. */
+/** The initial state: the key is absent and has never been written. */
 export const INITIAL: State = { content: null, low: 0, exact: true };
 
-/** Returns what a read shows of a content: its JSON text, null for nothing. */
+/** Returns what a read of `content` would return: its JSON text, or null if the key is absent. */
 export function observedValueOf(content: Content): string | null {
   return typeof content === 'number' ? String(content) : content;
 }
 
-/** Whether the action changes no state but what is known of it. */
+/** Returns whether the action only observes the key. It may still narrow down the key's version. */
 export function isRead(action: Action): boolean {
   return action.kind === 'get' || action.refused;
 }
 
-/** The version of the last write is told to be `version`. */
+/** Narrows the state to an observed version. Returns null if the last write cannot have had that version. */
 function pin(state: State, version: number | null): State | null {
   if (version === null) return state;
   if (state.exact) return version === state.low ? state : null;
@@ -69,7 +79,7 @@ function write(state: State, content: Content, version: number | null): State | 
   return version > state.low ? { content, low: version, exact: true } : null;
 }
 
-/** The condition held; returns what is known of the state then. */
+/** Returns the state narrowed by the fact that `condition` held, or null if it cannot have held. */
 function applyCondition(state: State, condition: Condition | null): State | null {
   if (condition === null) return state;
   if (condition.kind === 'absent') return state.content === null ? state : null;
@@ -77,7 +87,9 @@ function applyCondition(state: State, condition: Condition | null): State | null
   return condition.kind === 'exists' ? state : pin(state, condition.version);
 }
 
-/** The condition did not hold, and `version` was there. */
+/**
+ * Returns the state narrowed by the fact that `condition` failed at `version`, or null if that is impossible.
+ */
 function applyFailedCondition(state: State, condition: Condition, version: number): State | null {
   if (version === 0) return state.content === null && condition.kind !== 'absent' ? state : null;
   if (state.content === null || condition.kind === 'exists') return null;
@@ -91,7 +103,7 @@ function increment(state: State, action: Action): State | null {
   return action.sum === null || action.sum === sum ? write(state, sum, action.version) : null;
 }
 
-/** Returns the state after the action, or null if the action cannot have been answered so in this state. */
+/** Returns the state after the action, or null if the action's result is impossible in this state. */
 export function step(state: State, action: Action): State | null {
   if (action.kind === 'get') {
     if (observedValueOf(state.content) !== action.text) return null;
@@ -108,7 +120,8 @@ export function step(state: State, action: Action): State | null {
       return matched.content === null ? null : write(matched, matched.content, action.version);
     case 'expire':
       if (action.text !== null && observedValueOf(matched.content) !== action.text) return null;
-      // It uses up no version: a write can find the key expired, and replace it, in a single log entry.
+      // An expiry uses up no version, because a write can find the key expired and replace it in a single log
+      // entry.
       return { content: null, low: matched.low, exact: false };
     case 'delete':
       return write(matched, null, action.version);

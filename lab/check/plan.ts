@@ -1,55 +1,78 @@
 /**
- * One key's history made ready for the search: entries in time order, open writes in classes, and indexes that tell early
- * that a path leads nowhere. Built once per search, changed by nobody but it.
+ * Prepares one key's history for the linearizability search: calls and returns in time order, open writes
+ * (those with an unknown outcome) grouped into classes, and indexes that detect dead ends early. A plan is
+ * built for one search, and only that search modifies it.
  *
- *   faces      what reads show. `needs` counts the actions left that demand a face before them, `supply` the actions left
- *              that write it. Once a face is left for another one, with needs and without supply, nothing can mend that.
- *   ceilings   the state's `low` never falls. An action that demands a version bounds it from above for as long as it is
- *              left: a read of version v by v, a write of version v by v - 1. The least bound of those left counts.
- *   classes    open writes that do the same. Only the earliest called one of a class that is left need be tried: if a
- *              linearization uses another one, the two can be exchanged, since neither has an end nor an answer.
+ *   faces      The distinct values that reads can observe. For each value, `needs` counts the remaining
+ *              actions that require it and `supply` counts those that write it. Overwriting a value that
+ *              has needs but no supply is a dead end.
+ *   ceilings   Upper bounds on the state's version `low`, which never decreases. A remaining read of
+ *              version v bounds it by v, and a remaining write of version v by v - 1. The lowest bound
+ *              of the remaining actions applies.
+ *   classes    Groups of identical open writes. Only the earliest remaining member of a class needs to be
+ *              tried. If a linearization uses another member, the two can be swapped, because neither
+ *              has a return time or a result.
  */
 import { assert } from '#src/common/errors.ts';
 import type { TimedAction } from './interpret.ts';
 import { isRead } from './model.ts';
 
-/** Open writes that do the same, earliest call first. */
+/** A class of identical writes with an unknown outcome, ordered by call time. */
 export interface OpenClass {
   readonly action: TimedAction;
-  /** Positions in the history. */
+  /** The positions of the class's writes in the history. */
   readonly members: readonly number[];
-  /** Face that it writes; -1 if that depends on the state. */
+  /** The id of the value that these writes store, or -1 if that value depends on the state. */
   readonly gives: number;
 }
 
-/** The plan of a search. Required actions are numbered from 0 by their calls. */
+/**
+ * The precomputed data for one search. The required actions, which certainly took effect, are numbered from 0
+ * in call order.
+ */
 export interface Plan {
   readonly actions: readonly TimedAction[];
-  /** Positions in the history by number. */
+  /** The history position of each required action, indexed by action number. */
   readonly positions: readonly number[];
   readonly classes: readonly OpenClass[];
-  /** Times of the calls by position in the history. */
+  /** The call time of each action, indexed by history position. */
   readonly calls: Float64Array;
-  /** Calls are nodes [0, n), returns [n, 2n), 2n is the head of the list. */
+  /**
+   * A doubly linked list of calls and returns in time order. With n required actions, nodes [0, n) are calls,
+   * nodes [n, 2n) are returns, and node 2n is the list head.
+   */
   readonly next: Int32Array;
   readonly previous: Int32Array;
+  /** Maps each value's JSON text to its value id. Null, meaning an absent key, has id 0. */
   readonly faces: ReadonlyMap<string | null, number>;
+  /** By value id: the number of remaining actions that require the value. */
   readonly needs: Int32Array;
+  /** By value id: the number of remaining actions that write the value. */
   readonly supply: Int32Array;
-  /** By number: face demanded before it, face written; -1 for none. */
+  /**
+   * By action number: the id of the value that the action requires (`demands`) and of the value that it
+   * writes (`gives`), or -1 for none.
+   */
   readonly demands: Int32Array;
   readonly gives: Int32Array;
-  /** By face: the only class of open writes that writes it without a condition; -1 for none. */
+  /**
+   * By value id: the only class of open writes that stores the value unconditionally, or -1 if there is none.
+   */
   readonly classOfFace: Int32Array;
-  /** By face: a read that shows it shows one certain write. */
+  /** By value id: 1 if only one write can produce the value, so that a read of it identifies that write. */
   readonly unique: Uint8Array;
-  /** Distinct bounds, least first; `rank` is each action's, -1 for none; `left` counts the actions of a rank. */
+  /**
+   * `ceilings` lists the distinct upper bounds on the version, ascending. `rank` gives each action's index in
+   * that list, or -1 for none. `left` counts the remaining actions of each rank.
+   */
   readonly ceilings: readonly number[];
   readonly rank: Int32Array;
   readonly left: Int32Array;
-  /** Open writes need be tried only right before a read that shows them (search.ts). */
+  /** True if an open write needs to be tried only directly before a read that observes it (search.ts). */
   readonly lazy: boolean;
-  /** Number of an action that nothing can explain, or -1. */
+  /**
+   * The number of an action that requires a value which no write produces, or -1 if there is no such action.
+   */
   readonly unexplained: number;
 }
 
@@ -64,7 +87,8 @@ function ceilingOf(action: TimedAction): number | null {
 function linkEntries(actions: readonly TimedAction[]): Pick<Plan, 'next' | 'previous'> {
   const count = actions.length;
   const timeOf = (node: number) => (node < count ? actions[node]!.call : actions[node - count]!.end);
-  // At equal times calls go first: then the two operations overlap, which demands less.
+  // At equal times, calls sort before returns. The two operations then overlap, which is the weaker
+  // constraint.
   const order = Array.from({ length: 2 * count }, (_, node) => node);
   order.sort((a, b) => timeOf(a) - timeOf(b) || a - b);
   const next = new Int32Array(2 * count + 1);
@@ -93,8 +117,9 @@ function classify(open: readonly { action: TimedAction; position: number }[]) {
 }
 
 /**
- * How the keys of a history may be treated. `register`: no increments. `monotone`: nothing but reads and increments of one
- * sign, so that a counter never comes back to a value. `mixed`: neither.
+ * Classifies a key by its operations, which decides the pruning that is valid. A `register` has no
+ * increments. A `monotone` key has only reads and increments of one sign, so it never returns to a value. Any
+ * other key is `mixed`.
  */
 type KeyKind = 'register' | 'monotone' | 'mixed';
 
@@ -112,7 +137,7 @@ function requiredValueOf(action: TimedAction, keyKind: KeyKind): string | null |
   if (action.kind === 'get') return action.text;
   if (action.kind === 'increment') {
     if (action.sum === null) return undefined;
-    // A monotone counter is 0 only while it is absent.
+    // A monotone counter is 0 only while it is absent, so an increment from 0 requires an absent key.
     return action.sum === action.delta ? null : String(action.sum - action.delta);
   }
   if (action.refused) return action.version === 0 ? null : undefined;
@@ -150,8 +175,8 @@ function indexValues(
     supply[valueId]! += members.length;
     if (action.condition === null) classOfFace[valueId] = index;
   }
-  // The state before any write is absent too, so absence is never one certain write.
-  // A touch writes the face that was there: then a read that shows it may mean either write.
+  // A key is also absent before any write, so reading absence never identifies a single write. A touch
+  // rewrites the existing value, so with touches a read of that value could refer to either write.
   const touched = [...actions, ...classes.map(({ action }) => action)].some(({ kind }) => kind === 'touch');
   const hasSingleWriter = (valueId: number) =>
     valueId !== 0 && keyKind !== 'mixed' && !touched && supply[valueId]! <= 1;
@@ -173,7 +198,7 @@ function indexCeilings(actions: readonly TimedAction[]) {
   return { ceilings, rank, left };
 }
 
-/** Makes the plan of one key's history. */
+/** Builds the search plan for one key's history. */
 export function makePlan(history: readonly TimedAction[]): Plan {
   const numbered = history.map((action, position) => ({ action, position }));
   const required = numbered.filter(({ action }) => !action.open);

@@ -1,51 +1,57 @@
 /**
- * The search for a linearization of one key: Wing and Gong's tree of orders, with the memo of Lowe ("Testing for
- * linearizability", 2017): a configuration, which is the set of linearized actions and the state, is explored once. Deep
- * histories are usual, so there is no recursion.
+ * Searches for a linearization of one key. It explores Wing and Gong's tree of orders with Lowe's memoization
+ * ("Testing for linearizability", 2017): each configuration, meaning the set of linearized actions plus the
+ * state, is explored once. The search is iterative because histories are often very long.
  *
- * An action is enabled when it was called before the first return among the required actions left. The search succeeds when
- * no required action is left; open writes may be left for ever. Of a configuration that can be completed, some completion
- * obeys all of these rules, so the others are not tried:
+ * An action is enabled if it was called before the earliest return of the remaining required actions. The
+ * search succeeds when no required action remains; open writes, whose outcome is unknown, may remain unused.
+ * If a configuration can be completed at all, some completion obeys all of the following rules, so no others
+ * are tried:
  *
- *   reads first   An enabled read that fits the state, and pins no version that another write might have, comes at once:
- *                 moving it from its place to here disturbs nothing, since reads change nothing.
- *   lazy opens    Without conditions and increments, an open write comes right before an enabled read that shows it. Take a
- *                 completion with the fewest open writes. Between an open write and the next write are reads only, and they
- *                 show it. If there are none, the completion is as good without it: the next write does not look at the
- *                 state, and versions only get more room. That contradicts the choice. Nor does the read fit the state
- *                 already: it would leave the same state without the open write.
- *   no idle opens  An open write is never right before a write that does not look at the state: a completion with the fewest
- *                 open writes would do without it, and versions only get more room.
- *   needs, ceilings, classes   see plan.ts.
+ *   reads first     An enabled read is taken immediately if it fits the state and pins no version that
+ *                   another write might have. Moving a read earlier is harmless, since it changes nothing.
+ *   lazy opens      Without conditions and increments, an open write is tried only directly before an
+ *                   enabled read that observes it. Proof: take a completion with the fewest open writes.
+ *                   Only reads that observe an open write lie between it and the next write. If there were
+ *                   none, the open write could be removed, because the next write ignores the state and
+ *                   the version constraints only loosen. That contradicts minimality. For the same reason,
+ *                   the read does not fit the state already: the open write would then be unnecessary.
+ *   no idle opens   An open write never directly precedes a write that ignores the state. A completion with
+ *                   the fewest open writes would omit it, which only loosens the version constraints.
+ *   needs, ceilings, classes   These rules are described in plan.ts.
  *
- * INVARIANT: `illegal` only after every completion was ruled out; running out of steps or time is `unknown`.
- * INVARIANT: the same history and limits give the same answer, except where time ran out.
+ * INVARIANT: the result is `illegal` only after every completion has been ruled out. Running out of steps or
+ * time gives `unknown`.
+ * INVARIANT: the same history and limits give the same result, unless time ran out.
  */
 import type { TimedAction } from './interpret.ts';
 import { type Content, INITIAL, isRead, observedValueOf, type State, step } from './model.ts';
 import { makePlan, type Plan } from './plan.ts';
 
-/** Bounds of one search. */
+/** The resource limits of one search. */
 export interface SearchLimits {
-  /** Actions that may be tried. */
+  /** The maximum number of actions that the search may try. */
   readonly stepsMax: number;
-  /** Configurations that may be remembered; they are what takes memory. */
+  /** The maximum number of memoized configurations, which account for most of the memory use. */
   readonly configurationsMax: number;
-  /** Asked now and then; true ends the search. */
+  /** Polled periodically during the search. Returning true aborts the search. */
   readonly stop: () => boolean;
 }
 
-/** What a search found. Numbers are positions in the history it was given. */
+/** The result of a search. `order` and `stuck` hold positions in the input history. */
 export interface SearchResult {
   readonly result: 'ok' | 'illegal' | 'unknown';
   readonly steps: number;
-  /** The linearization found; if there is none, the longest beginning of one. */
+  /** The linearization that was found or, if there is none, the longest legal prefix of one. */
   readonly order: readonly number[];
-  /** Where the longest beginning got stuck: the first required action to return that it could not place; else -1. */
+  /**
+   * The earliest-returning required action that could not be placed after the longest prefix. -1 if the
+   * result is `ok`.
+   */
   readonly stuck: number;
 }
 
-/** Limits for short histories; a few seconds and some hundred MB at the worst. */
+/** The default limits, meant for short histories. At worst they allow a few seconds and a few hundred MB. */
 export const SEARCH_LIMITS: SearchLimits = {
   stepsMax: 20_000_000,
   configurationsMax: 1_000_000,
@@ -55,15 +61,25 @@ export const SEARCH_LIMITS: SearchLimits = {
 const STOP_STEPS = 512;
 const BITS = 16;
 
-/** A configuration on the path. A choice >= 0 is a required action, -1 - c the next member of class c. */
+/**
+ * One configuration on the search path. A choice >= 0 is the number of a required action, and a choice of -1
+ * - c is the next open write of class c.
+ */
 interface Frame {
   readonly state: State;
   readonly choices: readonly number[];
+  /** The state after each of `choices`. */
   readonly states: readonly State[];
-  /** Taken because nothing else need be tried: its dead end is not worth remembering. */
+  /**
+   * True if this frame's only choice was forced by the "reads first" rule. Such a dead end is not worth
+   * memoizing.
+   */
   readonly forced: boolean;
+  /** The index in `choices` of the next choice to try. */
   at: number;
+  /** The memoization key of the configuration. Null if it has not been computed. */
   key: string | null;
+  /** The choice that the search path currently follows from this frame. */
   taken: number;
 }
 
@@ -74,28 +90,34 @@ function isBlind({ kind, condition, refused }: TimedAction): number {
 class Search {
   readonly #plan: Plan;
   readonly #limits: SearchLimits;
-  /** Whether paths that lead nowhere are left early. */
+  /** True if the search abandons dead-end paths early by looking ahead. */
   readonly #prune: boolean;
   readonly #count: number;
+  /** By action number: 1 if the required action is linearized on the current path. */
   readonly #linearized: Uint8Array;
   #linearizedCount = 0;
-  /** All required actions below are linearized. */
+  /** All required actions with a lower number than this are linearized. */
   #base = 0;
-  /** Members of each class that are linearized, always the first ones; and the classes with any, in order of use. */
+  /** The number of linearized open writes in each class. They are always the class's earliest members. */
   readonly #used: Int32Array;
-  /** By number, and by class: writes that do not look at the state. */
+  /** Marks the writes that ignore the current state, by action number and by class of open writes. */
   readonly #blind: Uint8Array;
   readonly #blindClass: Uint8Array;
+  /** The classes that have at least one linearized open write, in order of first use. */
   readonly #usedClasses: number[] = [];
-  /** No rank below has actions left. */
+  /** The lowest version ceiling rank that may still have remaining actions. */
   #lowestRank = 0;
+  /** Assigns each content a short id for use in memoization keys. */
   readonly #contents = new Map<Content, number>();
-  /** Configurations that cannot be completed, by how many required actions are linearized in them. */
+  /** The configurations that cannot be completed, grouped by their number of linearized required actions. */
   readonly #failed = new Map<number, Set<string>>();
   #failedCount = 0;
   readonly #path: Frame[] = [];
   #steps = 0;
-  /** Choices of the longest beginning; the first `agreeing` ones are those of the path. */
+  /**
+   * The choices of the longest prefix found so far. Its first `#agreeing` choices equal those of the current
+   * path.
+   */
   readonly #best: number[] = [];
   #bestCount = -1;
   #agreeing = 0;
@@ -174,7 +196,7 @@ class Search {
 
   // ------------------------------------------------------------ choices
 
-  /** Finds what may come next in a configuration. */
+  /** Builds the frame for a configuration, listing the actions that may be linearized next. */
   #enter(state: State): Frame {
     const { actions, next, lazy, classes, classOfFace } = this.#plan;
     const head = 2 * this.#count;
@@ -202,7 +224,8 @@ class Search {
       choices.push(node);
       states.push(after);
     }
-    // The list always has a return here: of the required action left that returns first.
+    // The loop always stops at a return node, which belongs to the remaining required action that returns
+    // first.
     const firstEnd = actions[node - this.#count]!.end;
     const classCount = lazy ? observedClasses.length : classes.length;
     for (let at = 0; at < classCount; at++) {
@@ -228,7 +251,7 @@ class Search {
     return { state, choices, states, forced, at: 0, key: null, taken: 0 };
   }
 
-  /** The last choice was an open write: what follows has to look at the state. */
+  /** True if the last choice was an open write, so that the next action must depend on the state. */
   get #followsOpenWrite(): boolean {
     const last = this.#path.at(-1)?.taken ?? 0;
     return this.#prune && last < 0;
@@ -249,7 +272,10 @@ class Search {
     return this.#keepsRequiredValues(state, after, node, this.#plan.gives[node]!);
   }
 
-  /** Whether every action left that demands the state's face can still have it. `node` is the action taken, or -1. */
+  /**
+   * Returns whether the remaining actions that require the current value can still get it after this step.
+   * `node` is the required action being taken, or -1 for an open write.
+   */
   #keepsRequiredValues(state: State, after: State, node: number, gives: number): boolean {
     const { faces, needs, supply, demands } = this.#plan;
     if (!this.#prune) return true;
@@ -260,7 +286,9 @@ class Search {
     return faces.get(observedValueOf(after.content)) === valueId;
   }
 
-  /** Whether an action left, other than `node`, demands a version below what the state has. */
+  /**
+   * Returns whether a remaining action other than `node` requires a version below that of the state `after`.
+   */
   #isAboveCeiling(after: State, node: number): boolean {
     const { ceilings, left, rank } = this.#plan;
     if (!this.#prune) return false;
@@ -296,7 +324,10 @@ class Search {
     while (this.#lowestRank < left.length && left[this.#lowestRank] === 0) this.#lowestRank++;
   }
 
-  /** Takes the last choice back. The list is mended in the reverse order, so its neighbours are as they were. */
+  /**
+   * Reverts the last choice. List nodes are relinked in reverse order of their removal, so their neighbours
+   * are unchanged.
+   */
   #undo(choice: number): void {
     const { supply } = this.#plan;
     if (choice < 0) {
@@ -323,8 +354,8 @@ class Search {
   }
 
   /**
-   * Returns the configuration as text. Required actions are given from the first one that is left; which open writes are
-   * linearized, by how many of each class.
+   * Encodes the configuration as a memoization key. Required actions are a bitmap that starts at the first
+   * remaining one. Open writes are a count of linearized members for each class.
    */
   #keyOf(state: State): string {
     let bits = '';
@@ -361,7 +392,7 @@ class Search {
   #noteStuck(): void {
     if (this.#linearizedCount <= this.#bestCount) return;
     this.#bestCount = this.#linearizedCount;
-    // Only what differs: copying whole paths would be quadratic in a long history.
+    // Copy only the part of the path that differs, because copying entire paths would take quadratic time.
     for (let at = this.#agreeing; at < this.#path.length; at++) this.#best[at] = this.#path[at]!.taken;
     this.#best.length = this.#path.length;
     this.#agreeing = this.#path.length;
@@ -371,7 +402,10 @@ class Search {
   }
 }
 
-/** Searches a linearization of one key's history. An action that nothing can explain ends it at once, with no order. */
+/**
+ * Searches for a linearization of one key's history. If an action requires a value that no write produces, it
+ * returns `illegal` immediately, with an empty order.
+ */
 export function search(history: readonly TimedAction[], limits: SearchLimits = SEARCH_LIMITS): SearchResult {
   const plan = makePlan(history);
   if (plan.unexplained >= 0) {
@@ -381,8 +415,8 @@ export function search(history: readonly TimedAction[], limits: SearchLimits = S
 }
 
 /**
- * The same search without looking ahead, for short histories. It gets stuck where a person does who follows the order: at
- * the answer that does not fit, not before the write that makes it so.
+ * Runs the search without look-ahead pruning, for explaining short histories. It gets stuck where a human
+ * reader would: at the result that does not fit, instead of before the write that causes the mismatch.
  */
 export function searchWithoutPruning(
   history: readonly TimedAction[],

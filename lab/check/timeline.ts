@@ -1,7 +1,8 @@
 /**
- * The report of a check as a page: for every illegal key a drawing with one lane per client and one bar per operation, from
- * its call to its return, and the same operations as a table. Times are drawn by their order, not to scale: what matters
- * is what overlaps, and real gaps differ by orders of magnitude. The details are in the tooltips and in the table.
+ * Renders a check report as HTML. Each illegal key gets a drawing with one lane per client and one bar per
+ * operation, from call to return, and a table of the same operations. Times are drawn by rank, not to scale,
+ * because only the overlaps matter and real intervals differ by orders of magnitude. The tooltips and the
+ * table have the details.
  */
 import type { HistoryEvent } from '#src/common/history.ts';
 import { escapeHtml, renderPage } from '../report/index.ts';
@@ -17,15 +18,15 @@ import {
 import { interpret } from './interpret.ts';
 import type { Counterexample, KeyReport } from './key-check.ts';
 
-/** Drawings with more operations than that say nothing to anybody. */
+/** The maximum number of operations in a drawing. A larger drawing would be unreadable. */
 const DRAWN_MAX = 400;
 const OTHERS_MAX = 200;
 
-/** In the place of what an order gets stuck at. */
+/** The value of `stuck` for operations that are shown without any linearization order. */
 const UNORDERED = -1;
 
 const LEFT = 150;
-/** Widths of a column: few columns get more room, as much as fits on a page. */
+/** The range of column widths, in pixels. With few columns, each is widened as far as the page allows. */
 const COLUMN_MIN = 64;
 const COLUMN_MAX = 140;
 const PAGE = 960;
@@ -34,7 +35,7 @@ const BAR = 24;
 const TOP = 14;
 const CHARACTER_WIDTH = 7.3;
 
-/** Where an operation is drawn, in columns and rows. */
+/** The position of an operation's bar, in columns and rows. */
 interface Bar {
   readonly event: HistoryEvent;
   readonly position: number;
@@ -54,11 +55,13 @@ interface Drawing {
   readonly lanes: readonly Lane[];
   readonly columns: number;
   readonly rows: number;
-  /** Of a column, in pixels. */
+  /** The width of a column, in pixels. */
   readonly column: number;
 }
 
-/** Whether it may take effect at any time after its call. */
+/**
+ * Returns whether an operation's outcome is unknown, so that it may take effect at any time after its call.
+ */
 function isOpen(event: HistoryEvent): boolean {
   return event.return === null || interpret(event)?.open === true;
 }
@@ -101,7 +104,10 @@ function colourOf(event: HistoryEvent): string {
   return isRead(event) ? 'var(--read)' : 'var(--write)';
 }
 
-/** Of a write, what was asked; of a read, what was told. The rest is in the tooltip. */
+/**
+ * Returns a bar's label: the request, followed by the result for reads, increments and unsuccessful writes.
+ * The tooltip has the rest.
+ */
 function labelOf(event: HistoryEvent): string {
   const showsAnswer =
     event.output?.result !== 'ok' || event.output.applied === false || event.op === 'increment';
@@ -110,7 +116,10 @@ function labelOf(event: HistoryEvent): string {
     : describeCall(event);
 }
 
-/** Where an operation is in the order that was found; nothing of operations that were not ordered. */
+/**
+ * Describes an operation's position in the order that was found. Returns nothing if the operations were not
+ * ordered.
+ */
 function describeRank({ stuck }: Counterexample, isStuck: boolean, rank: number): string[] {
   if (isStuck) return ['no valid order continues from here'];
   if (stuck === UNORDERED) return [];
@@ -201,25 +210,25 @@ const LEGEND =
   'Bars run from call to return; dashed bars never completed. Numbers show the longest valid order; ' +
   '✗ marks the operation at which it gets stuck. Times are drawn in order, not to scale.';
 
-/** Returns what is illegal as HTML, drawn; empty: nothing is. */
+/** Renders the illegal histories of a report as HTML drawings. Returns an empty string if there are none. */
 export function renderIllegal({ keys }: Pick<CheckReport, 'keys'>): string {
   const illegal = keys.filter((key) => key.illegal !== undefined);
   if (illegal.length === 0) return '';
   return [`<p class="faint">${LEGEND}</p>`, ...illegal.map(renderIllegalSection)].join('\n');
 }
 
-/** The operations on a key that something else than their order shows to be wrong, in the order of their calls. */
+/** The operations on a key that has a violation other than an illegal order, sorted by call time. */
 export interface KeyOperations {
   readonly keyspace: string;
   readonly key: string;
-  /** What is wrong. */
+  /** A description of the violation. */
   readonly reason: string;
   readonly events: readonly HistoryEvent[];
-  /** How many more there were before them. */
+  /** The number of earlier operations that are omitted from `events`. */
   readonly earlier: number;
 }
 
-/** Returns the operations on a key as HTML, drawn. */
+/** Renders the operations on a key as an HTML drawing and table. */
 export function renderOperations({ keyspace, key, reason, events, earlier }: KeyOperations): string {
   const drawn: Counterexample = { events, order: [], stuck: UNORDERED, reason };
   const start = Math.min(...events.map(({ call }) => call));

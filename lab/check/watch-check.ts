@@ -1,14 +1,18 @@
 /**
- * What watches have told of one key, held against its operations: every committed write once, in order, and none that is not. No order has to be
- * searched for, since changes name the versions of their writes.
- * INVARIANT: nothing is held against a watch that the project does not promise (docs/SCANS-AND-WATCHES.md); what it told before its first
- * change of the key, and after its last, is not known.
+ * Checks the changes that watches received for one key against the key's operations. A watch must receive
+ * every committed write once and in order, and no uncommitted write. No search is needed, because each change
+ * carries the version of its write.
+ * INVARIANT: a watch is checked only for what the project guarantees (docs/SCANS-AND-WATCHES.md). Writes
+ * before its first recorded change of the key, or after its last, are not required.
  */
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 import { type InterpretedEvent, interpret } from './interpret.ts';
 
-/** Events of a key that cannot all be true; the last one is what a watch told, or has left out. */
+/**
+ * A set of contradictory events of one key. The last is the watch event that is wrong or that reveals an
+ * omission.
+ */
 export interface Anomaly {
   readonly events: readonly HistoryEvent[];
   readonly reason: string;
@@ -17,7 +21,7 @@ export interface Anomaly {
 interface WatchedChange {
   readonly event: HistoryEvent;
   readonly version: number;
-  /** JSON of the value; null: the key is gone; undefined: what it holds has another time to go. */
+  /** The JSON of the new value. Null if the key was removed, and undefined if only its TTL changed. */
   readonly text: string | null | undefined;
 }
 
@@ -38,7 +42,7 @@ function toWatchedChange(event: HistoryEvent): WatchedChange {
   return { event, version, text };
 }
 
-/** Each write once, and in order; the lists of watches are in the order in which they were told. */
+/** Finds a change that one watch received twice or out of order. `changes` must be in order of delivery. */
 function findOutOfOrder(changes: readonly WatchedChange[]): Anomaly | null {
   for (const [at, { event, version }] of changes.entries()) {
     const before = changes[at - 1];
@@ -51,7 +55,7 @@ function findOutOfOrder(changes: readonly WatchedChange[]): Anomaly | null {
   return null;
 }
 
-/** Returns an acknowledged write between the first and the last change of a watch that it was not told of. */
+/** Finds an acknowledged write that a watch did not receive, between the watch's first and last change. */
 function findSkippedWrite(
   changes: readonly WatchedChange[],
   written: readonly InterpretedEvent[],
@@ -68,14 +72,19 @@ function findSkippedWrite(
   };
 }
 
-/** What a write has left there; undefined: it is not known, or what was there. */
+/**
+ * Returns the key's value after an operation: null if it is absent, and undefined if it is unknown or
+ * unchanged.
+ */
 function valueAfter({ action: { kind, text, sum } }: InterpretedEvent): string | null | undefined {
   if (kind === 'put' || kind === 'get') return text;
   if (kind === 'delete') return null;
   return kind === 'increment' && sum !== null ? toJson(sum) : undefined;
 }
 
-/** Compares changes with what others know of the same versions. */
+/**
+ * Finds a change whose value differs from the value that another operation or watch saw for the same version.
+ */
 function findContradiction(
   changes: readonly WatchedChange[],
   known: readonly InterpretedEvent[],
@@ -84,7 +93,8 @@ function findContradiction(
   for (const interpreted of known) {
     const text = valueAfter(interpreted);
     const { version } = interpreted.action;
-    // A touch has a version of its own, under which reads show the value of another one.
+    // Skip operations without a known value. A touch, for example, has its own version but keeps an earlier
+    // write's value.
     if (version !== null && text !== undefined) byVersion.set(version, { event: interpreted.event, text });
   }
   for (const { event, version, text } of changes) {
@@ -102,7 +112,7 @@ function findContradiction(
   return null;
 }
 
-/** Returns a value that was told, and that no write can have written. */
+/** Finds a value that a watch received but that no put can have written. */
 function findUnwrittenValue(
   changes: readonly WatchedChange[],
   events: readonly HistoryEvent[],
@@ -124,7 +134,10 @@ function findUnwrittenValue(
   return null;
 }
 
-/** Returns an operation that was called after a change had been told, and shows or makes an earlier version. */
+/**
+ * Finds an operation that was called after a watch received a change, but that read or wrote an earlier
+ * version.
+ */
 function findVersionRegression(
   changes: readonly WatchedChange[],
   known: readonly InterpretedEvent[],
@@ -151,7 +164,10 @@ function findVersionRegression(
   return null;
 }
 
-/** Returns what is wrong with the changes that a history has of a key, or null. `events` are all of the key, in any order. */
+/**
+ * Returns the first anomaly in a key's watch events, or null if there is none. `events` are all events of the
+ * key, in any order.
+ */
 export function findWatchAnomaly(events: readonly HistoryEvent[]): Anomaly | null {
   const changes = events.filter(({ op }) => op === 'watch').map(toWatchedChange);
   if (changes.length === 0) return null;

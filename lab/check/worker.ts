@@ -1,6 +1,6 @@
 /**
- * The entry of a worker thread of the checker: one job after the other. Apart from job.ts because importing it listens to
- * whoever started the thread; nothing imports it.
+ * The entry point of a checker worker thread, which runs one job at a time. It is separate from job.ts
+ * because loading it starts listening to the parent thread. No module imports it.
  */
 import { parentPort } from 'node:worker_threads';
 import { assert } from '#src/common/errors.ts';

@@ -1,8 +1,9 @@
 /**
- * Line charts as SVG text for report pages: axes, lines, marks and a legend. Colours are the variables of page.ts, so that a
- * chart follows the scheme of its reader.
- * INVARIANT: no two labels of marks lie over each other.
- * INVARIANT: whatever the points, the SVG is well-formed and holds finite numbers only; points that are not finite are gaps.
+ * Draws line charts as SVG text for report pages, with axes, lines, marks and a legend. Colours are the CSS
+ * variables of page.ts, so that charts follow the reader's light or dark scheme.
+ * INVARIANT: the labels of marks never overlap.
+ * INVARIANT: for any input points, the SVG is well-formed and contains only finite numbers. Non-finite points
+ * become gaps in the line.
  */
 import { escapeHtml } from './page.ts';
 import { createScale, type Scale, type ScaleKind } from './scale.ts';
@@ -10,20 +11,20 @@ import { createScale, type Scale, type ScaleKind } from './scale.ts';
 export interface Axis {
   readonly label: string;
   readonly kind: ScaleKind;
-  /** Returns the text of a tick; default: the number. */
+  /** Formats the label of a tick. The default is `formatNumber`. */
   readonly format?: (value: number) => string;
 }
 
 export type Point = readonly [x: number, y: number];
 
 export interface Line {
-  /** Lines that are alike in name, colour and dashes have one entry in the legend. */
+  /** The name in the legend. Lines with the same name, colour and dash style share one legend entry. */
   readonly name: string;
   readonly points: readonly Point[];
   readonly dashed?: boolean;
-  /** Lines with the same number have the same colour; default: its place among the lines. */
+  /** The index of the line's colour in the palette. The default is the line's index in the chart. */
   readonly colour?: number;
-  /** Draws the points themselves too. */
+  /** If true, each point is also drawn as a dot. */
   readonly dots?: boolean;
 }
 
@@ -31,16 +32,16 @@ export interface Line {
 export interface Mark {
   readonly x: number;
   readonly label: string;
-  /** Number of a line's colour; default: that of a fault. */
+  /** The index of the mark's colour in the line palette. The default is the error colour. */
   readonly colour?: number;
 }
 
-/** A stretch of the x axis that is shaded over the whole height. */
+/** An interval of the x axis that is shaded over the chart's full height. */
 export interface Band {
   readonly from: number;
   readonly to: number;
   readonly label: string;
-  /** Number of a line's colour. */
+  /** The index of the band's colour in the line palette. */
   readonly colour: number;
 }
 
@@ -53,7 +54,7 @@ export interface Chart {
   readonly bands?: readonly Band[];
 }
 
-/** Colours that page.ts has for lines, in turn. */
+/** The number of line colours that page.ts defines. Higher colour indexes wrap around. */
 export const LINE_COLOURS = 8;
 
 const WIDTH = 960;
@@ -64,11 +65,13 @@ const TOP = 22;
 const BOTTOM = 46;
 const LEGEND_ROW = 20;
 const MARK_ROW = 15;
-/** A mark that finds no room in so many rows has its label as a tooltip only. */
+/**
+ * The maximum number of rows for mark labels. A label that fits in none of them is shown only as a tooltip.
+ */
 const MARK_ROWS_MAX = 8;
 const CHARACTER_WIDTH = 7.3;
 
-/** Returns a number with its thousands apart and no more digits than its size calls for. */
+/** Formats a number with thousands separators, and with fewer decimals the larger it is. */
 export function formatNumber(value: number): string {
   if (!Number.isFinite(value)) return '–';
   const digits = Math.abs(value) >= 100 ? 0 : Math.abs(value) >= 10 ? 1 : Math.abs(value) >= 1 ? 2 : 4;
@@ -82,7 +85,7 @@ interface Frame {
   readonly bottom: number;
 }
 
-/** Pixels with one decimal: more would only make pages large. */
+/** Formats a pixel coordinate with one decimal. More precision would only enlarge the page. */
 function px(value: number): string {
   return String(Math.round(value * 10) / 10);
 }
@@ -150,7 +153,7 @@ function drawAxes({ x, y }: Chart, scales: { readonly x: Scale; readonly y: Scal
   return svg;
 }
 
-/** The drawable runs of a line: a point that cannot be drawn ends one. */
+/** Splits a line into segments of consecutive drawable points. */
 function splitIntoSegments({ points }: Line, isDrawable: (point: Point) => boolean): Point[][] {
   const segments: Point[][] = [];
   let open: Point[] | null = null;
@@ -174,7 +177,7 @@ function drawLine(line: Line, index: number, frame: Frame, isDrawable: (point: P
   return splitIntoSegments(line, isDrawable).flatMap((segment) => {
     const path = segment.map(([x, y]) => `${px(frame.x(x))},${px(frame.y(y))}`).join(' ');
     const drawn = `<polyline points="${path}" fill="none" ${stroke(line, index)}/>`;
-    // A run of one point has no line.
+    // A segment with a single point has no line, so it is drawn as a dot.
     return [
       ...(segment.length > 1 ? [drawn] : []),
       ...(line.dots || segment.length === 1 ? segment.map(dot) : []),
@@ -183,15 +186,20 @@ function drawLine(line: Line, index: number, frame: Frame, isDrawable: (point: P
 }
 
 interface PlacedMark extends Mark {
-  /** Pixels of its line, and the stretch that line and label take. */
+  /**
+   * In pixels: `at` is the x position of the mark's line, and `from` and `to` enclose the line and its label.
+   */
   readonly at: number;
   readonly from: number;
   readonly to: number;
-  /** Counted upwards from the plot; null: there is no room for its label. */
+  /** The label's row, counted upwards from the plot. Null if there is no space for the label. */
   readonly row: number | null;
 }
 
-/** Gives labels rows in which they touch no other; from the right, so that close ones form stairs that no line crosses. */
+/**
+ * Assigns each mark's label to a row in which it overlaps no other. Marks are placed from right to left, so
+ * that nearby labels form a staircase that no mark's line crosses.
+ */
 function placeMarks(marks: readonly Mark[], place: (x: number) => number): PlacedMark[] {
   const placed: PlacedMark[] = [];
   const labelled: PlacedMark[] = [];
@@ -209,7 +217,7 @@ function placeMarks(marks: readonly Mark[], place: (x: number) => number): Place
   return placed;
 }
 
-/** Labels come last, so that no line is drawn over one. */
+/** Draws the marks. Labels are emitted after all lines, so that no line covers a label. */
 function drawMarks(marks: readonly PlacedMark[], frame: Frame): string[] {
   const paint = (mark: Mark) =>
     mark.colour === undefined ? 'var(--bad)' : `var(--line-${mark.colour % LINE_COLOURS})`;

@@ -1,4 +1,7 @@
-/** Pages of HTML that need nothing else, charts in SVG for them, and tables for a terminal. Pure. */
+/**
+ * Pure rendering functions for reports: self-contained HTML pages, SVG charts for those pages, and terminal
+ * tables.
+ */
 export {
   type Band,
   type Chart,

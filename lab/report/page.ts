@@ -1,7 +1,7 @@
 /**
- * The frame of every report page: one self-contained HTML file, readable in light and in dark, with nothing loaded from
- * anywhere. What is on the page is its caller's.
- * INVARIANT: everything that comes from outside goes through `escapeHtml`.
+ * The template of every report page: a single self-contained HTML file that supports light and dark mode and
+ * loads no external resources. The caller supplies the content.
+ * INVARIANT: all external text passes through `escapeHtml`.
  */
 
 const ESCAPES: Readonly<Record<string, string>> = {
@@ -12,13 +12,16 @@ const ESCAPES: Readonly<Record<string, string>> = {
   "'": '&#39;',
 };
 
-/** Escapes text for elements and quoted attributes. Control characters, which HTML cannot hold, become U+FFFD. */
+/**
+ * Escapes text for HTML elements and quoted attributes. Control characters, which HTML cannot hold, become
+ * U+FFFD, or a space if they are whitespace.
+ */
 export function escapeHtml(text: string): string {
   const printable = text.replaceAll(/[\p{Cc}\p{Surrogate}]/gu, (c) => (/\s/.test(c) ? ' ' : '\ufffd'));
   return printable.replaceAll(/[&<>"']/g, (c) => ESCAPES[c]!);
 }
 
-/** Colours are variables, so that drawings follow the scheme as well. */
+/** The page's CSS. Colours are variables, so that SVG drawings also follow the light or dark scheme. */
 const STYLE = `
 :root { color-scheme: light dark; --page: #fbfbfa; --ink: #1d2126; --faint: #6a7178; --line: #d9dcdf; --card: #fff;
   --ok: #1a7f4b; --bad: #c22b2b; --open: #b7791f; --read: #2f6db5; --write: #6b4fb3;
@@ -48,7 +51,7 @@ svg { display: block; } svg text { font: 12px ui-monospace, monospace; fill: var
 svg text.faint { fill: var(--faint); } svg text.mark { stroke: var(--card); stroke-width: 3px; paint-order: stroke; }
 `;
 
-/** Returns a page. `title` is text, `body` is HTML. */
+/** Returns a complete HTML page. `title` is plain text, and `body` is HTML. */
 export function renderPage(title: string, body: string): string {
   const head = [
     '<meta charset="utf-8">',

@@ -1,29 +1,33 @@
 /**
- * The scales of a chart's axes: values to places in [0, 1], and round numbers for the ticks. Three kinds: `linear`, `log`
- * (powers of ten), and `percentile`, on which 90, 99 and 99.9 are equally far apart, as HdrHistogram plots them.
- * INVARIANT: places and ticks are finite for any finite values.
+ * The scales of chart axes, which map values to positions in [0, 1] and choose round numbers for ticks. There
+ * are three kinds: `linear`, `log` (powers of ten), and `percentile`, on which 90, 99 and 99.9 are evenly
+ * spaced, as in HdrHistogram plots.
+ * INVARIANT: positions and ticks are finite for all finite values.
  */
 
 export type ScaleKind = 'linear' | 'log' | 'percentile';
 
 export interface Tick {
   readonly value: number;
-  /** In [0, 1]. */
+  /** The tick's position along the axis, in [0, 1]. */
   readonly position: number;
 }
 
 export interface Scale {
-  /** Returns the place of a value, limited to [0, 1]. */
+  /** Returns a value's position along the axis, clamped to [0, 1]. */
   position(value: number): number;
   readonly ticks: readonly Tick[];
 }
 
-/** Numbers of an axis that leave room for their labels. */
+/** The approximate maximum number of ticks on an axis, which leaves enough space for their labels. */
 const TICKS_MAX = 8;
-/** Beyond this, a percentile is one operation in a hundred million. */
+/** The highest percentile that an axis shows. It corresponds to one operation in a hundred million. */
 const PERCENTILE_MAX = 99.999_999;
 const PERCENTILES = [0, 50, 90, 99, 99.9, 99.99, 99.999, 99.9999, 99.99999, 99.999999];
-/** What is closer together is one value, and a `log` axis reaches no further down: no drawing could tell it apart. */
+/**
+ * Values closer together than this are treated as equal, and a `log` axis extends no lower. No drawing could
+ * show such differences.
+ */
 const RESOLUTION = 1e-12;
 const FACTORS = [1, 2, 5];
 
@@ -43,7 +47,10 @@ function scaleOf(
   return { position, ticks: values.map((value) => ({ value, position: position(value) })) };
 }
 
-/** Returns the largest of 1, 2 and 5 times a power of ten that gives at most TICKS_MAX steps over `span`. */
+/**
+ * Returns the smallest step of 1, 2 or 5 times a power of ten that divides `span` into at most TICKS_MAX
+ * steps.
+ */
 function roundStep(span: number): number {
   const power = 10 ** Math.floor(Math.log10(span / TICKS_MAX));
   const factor = [...FACTORS, 10].find((candidate) => span / (candidate * power) <= TICKS_MAX);
@@ -56,7 +63,7 @@ function linearScale(low: number, high: number): Scale {
   const step = roundStep(top - low);
   const from = Math.floor(low / step) * step;
   const count = Math.ceil((top - from) / step - 1e-9);
-  // Rounded, because 3 * 0.1 is not 0.3.
+  // Round the ticks to remove floating-point error: 3 * 0.1 is not exactly 0.3.
   const values = Array.from({ length: count + 1 }, (_, n) => Number((from + n * step).toPrecision(12)));
   return scaleOf(values[0]!, values[count]!, (value) => value, values);
 }
@@ -83,8 +90,8 @@ function percentileScale(high: number): Scale {
 }
 
 /**
- * Returns a scale that shows all of `values`; those that are not finite, and on a `log` scale those not above 0, do not count.
- * `fromZero` makes a linear one begin at 0.
+ * Returns a scale that covers all `values`. Non-finite values are ignored, as are values <= 0 on a `log`
+ * scale. `fromZero` makes a linear scale start at 0.
  */
 export function createScale(kind: ScaleKind, values: readonly number[], fromZero = false): Scale {
   let low = Number.POSITIVE_INFINITY;

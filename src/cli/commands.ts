@@ -1,13 +1,18 @@
 /**
- * The table of commands: which file has which, in the order of the help. A call loads the one file that it needs.
- * INVARIANT: a row names exactly what its function adds, aliases too; commands.test.ts holds it.
+ * Lists all commands and the files that implement them, in the order of the help output. An invocation loads
+ * only the file of its command.
+ * INVARIANT: Each row lists exactly the command names and aliases that its function registers.
+ * commands.test.ts checks this.
  */
 import type { AddCommands } from './shared/index.ts';
 
 interface CommandRow {
   readonly names: readonly string[];
   readonly load: () => Promise<AddCommands>;
-  /** The file of dist/quick that has it (scripts/package/commands.mjs); null: it runs from the modules in dist. */
+  /**
+   * The bundle in dist/quick that contains the commands (see scripts/package/commands.mjs). Null if they run
+   * from the unbundled modules in dist.
+   */
   readonly bundle: 'main' | 'servers' | null;
 }
 
@@ -24,17 +29,26 @@ function unbundled(names: string, load: CommandRow['load']): CommandRow {
   return { names: names.split(' '), load, bundle: null };
 }
 
-/** Short commands. They import no library but commander and those of the SDK. */
+/**
+ * Creates a row for short-lived commands, which go into the `main` bundle. They may import no libraries other
+ * than commander and the SDK's dependencies.
+ */
 function quick(names: string, load: CommandRow['load']): CommandRow {
   return { names: names.split(' '), load, bundle: 'main' };
 }
 
-/** The processes of a cluster, of which `up` waits for five, and who resizes it. */
+/**
+ * Creates a row for the `servers` bundle, which holds the commands that run or resize a cluster. Their
+ * startup time matters because `up` waits for five such processes.
+ */
 function server(names: string, load: CommandRow['load']): CommandRow {
   return { names: names.split(' '), load, bundle: 'servers' };
 }
 
-/** Loads a command of lab/ or bench/. They build on src/ and are compiled after it, so the compiler is not shown the way there. */
+/**
+ * Returns a loader for a command in lab/ or bench/. Those folders depend on src/ and are compiled after it,
+ * so the module name is passed as a variable that the compiler does not resolve.
+ */
 function loadExternal(module: string, name: string): CommandRow['load'] {
   return async () => (await import(module))[name];
 }
@@ -92,7 +106,10 @@ export const COMMANDS: readonly GroupedRow[] = [
   ]),
 ];
 
-/** Returns the rows that a call needs: that of its command; all for the help, for completion, and to suggest one for a mistyped name. */
+/**
+ * Returns the rows to load for an invocation, normally only the row of the invoked command. All rows are
+ * needed for the general help, for completion, and to suggest a command when the name is mistyped.
+ */
 export function rowsFor(args: readonly string[]): readonly GroupedRow[] {
   const name = (args[0] === 'help' ? args[1] : args[0]) ?? '';
   const row = COMMANDS.find(({ names }) => names.includes(name));

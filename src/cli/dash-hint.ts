@@ -1,11 +1,12 @@
 /**
- * What to say when a key, a value or a file's name begins with a dash and was taken for an option: the same call with `--` in it.
- * INVARIANT: a call is shown only if the command takes its arguments.
+ * Builds the hint for a key, value or file name that begins with a dash and was parsed as an option. The hint
+ * shows the same command line with `--` inserted.
+ * INVARIANT: A corrected command line is suggested only if the command would accept its arguments.
  */
 import { type Argument, type Command, InvalidArgumentError } from 'commander';
 import { shellQuote } from './shared/index.ts';
 
-/** Parts the options that the command knows, each with its value, from all other words. */
+/** Separates the options that the command knows, each with its value, from all other words in `args`. */
 function splitOptions(command: Command, args: readonly string[]): { options: string[][]; others: string[] } {
   const find = (flag: string | undefined) =>
     command.options.find(({ long, short }) => flag === long || flag === short);
@@ -32,14 +33,18 @@ function accepts(argument: Argument | undefined, word: string): boolean {
   }
 }
 
-/** Returns lines to add to commander's `message` about `args`, the words behind the command's name; empty if `--` would not help. */
+/**
+ * Returns the lines to append to commander's error `message`, or an empty string if `--` would not help.
+ * `args` are the words after the command name.
+ */
 export function dashHint(command: Command, args: readonly string[], message: string): string {
   if (!/^error: (unknown option|missing required argument|option .* argument missing)/.test(message))
     return '';
   const declared = command.registeredArguments;
   const needed = declared.filter(({ required }) => required).length;
   const { options, others } = splitOptions(command, args);
-  // As in `put flag --if-absent`: what is missing may be the last option that has no value.
+  // If one argument is missing, the last option without a value may be meant as that argument, as in
+  // `put flag --if-absent`.
   const flag = options.findLastIndex((words) => words.length === 1 && !words[0]!.includes('='));
   if (others.length > 0 && others.length === needed - 1 && flag >= 0) {
     const [word = ''] = options.splice(flag, 1).flat();
@@ -49,7 +54,8 @@ export function dashHint(command: Command, args: readonly string[], message: str
   const dashed = others.findIndex((word) => /^-./s.test(word));
   if (dashed < 0 || others.length < needed || !others.every((word, at) => accepts(argumentAt(at), word)))
     return '';
-  // Among any number of arguments, a mistyped option and its value would pass for two more.
+  // Give no hint if commander suspects a typo: a variadic command would accept the mistyped option and its
+  // value as two more arguments.
   if (others.length > declared.length && message.includes('(Did you mean')) return '';
   const call = ['ringkeep', command.name(), ...options.flat(), '--', ...others].map(shellQuote).join(' ');
   return `If '${others[dashed]}' is the ${argumentAt(dashed)!.name()}, write -- before the arguments:\n  ${call}\n`;

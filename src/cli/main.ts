@@ -1,6 +1,6 @@
 /**
- * The command line: loads the command that is called, turns every way they can end into an exit status, and exits. What a command
- * does is in its own file.
+ * The entry point of the command line. It loads the invoked command, converts the command's result or error
+ * into an exit status, and exits. Each command is implemented in its own file.
  */
 import { readFileSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';
@@ -14,12 +14,17 @@ function version(): string {
   return (JSON.parse(readFileSync(file, 'utf8')) as { version: string }).version;
 }
 
-/** Behind `--`, `--json` is a key or a value. */
+/**
+ * Returns true if the `--json` option is present. After `--`, the word `--json` is a key or a value instead.
+ */
 function wantsJson(argv: readonly string[]): boolean {
   return argv.find((word) => word === '--json' || word === '--') === '--json';
 }
 
-/** Returns the program with the commands that `argv` (as `process.argv`) needs. */
+/**
+ * Builds the commander program, loading only the commands that `argv` needs. `argv` has the format of
+ * `process.argv`.
+ */
 export async function buildProgram(argv: readonly string[], setStatus: SetStatus): Promise<Command> {
   const json = wantsJson(argv);
   const [name = '', ...args] = argv.slice(2);
@@ -56,7 +61,7 @@ export async function buildProgram(argv: readonly string[], setStatus: SetStatus
     );
     if ([command.name(), ...command.aliases()].includes(name)) invoked = command;
   }
-  // Else `put flag --version` prints the version, writes nothing, and ends with 0.
+  // Without positional options, `put flag --version` would print the version, write nothing, and exit with 0.
   if (invoked !== undefined && !/^(-V|--version)$/.test(args.join(' '))) program.enablePositionalOptions();
   return program;
 }
@@ -71,7 +76,7 @@ async function run(argv: readonly string[]): Promise<number> {
     await program.parseAsync([...argv]);
     return status;
   } catch (error) {
-    // Commander throws after the help and the version too.
+    // Commander also throws after printing the help or the version, with exit code 0.
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.OK : EXIT.USAGE;
     return printError(error, json);
   }
@@ -84,6 +89,7 @@ export async function main(argv: readonly string[]): Promise<void> {
     process.exit(printError(error, wantsJson(argv)));
   });
   const status = await run(argv);
-  // Pipes take what is written at their reader's pace; an exit before would cut it off.
+  // Exit only after stdout has been flushed. Writes to a pipe are asynchronous, so exiting earlier would
+  // truncate the output.
   process.stdout.write('', () => process.exit(status));
 }

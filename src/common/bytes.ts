@@ -1,6 +1,7 @@
 /**
- * Byte strings: their order, equality and hash, and integers in them. These are little endian, and 64-bit fields hold safe
- * integers only (below 2^53), written as two 32-bit halves: indexes, epochs, times and lsns all are.
+ * Compares and hashes byte strings, and reads and writes integers in them. Integers are little-endian. 64-bit
+ * fields are written as two 32-bit halves and hold only safe integers (below 2^53), which covers all indexes,
+ * epochs, times and LSNs.
  */
 import { assert } from './errors.ts';
 
@@ -9,7 +10,7 @@ export const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 /** Writes a safe non-negative integer as 8 bytes. */
 export function writeU64(buffer: Buffer, offset: number, value: number): void {
-  // The text is made only where it is needed: a put comes here a dozen times.
+  // Build the assertion message only on failure, because each put calls this function about a dozen times.
   if (!Number.isSafeInteger(value) || value < 0) assert(false, `not a safe non-negative integer: ${value}`);
   const high = Math.floor(value / 0x1_0000_0000);
   assert(offset >= 0 && offset + 8 <= buffer.length, 'a number is written within its buffer');
@@ -19,7 +20,10 @@ export function writeU64(buffer: Buffer, offset: number, value: number): void {
   }
 }
 
-/** Reads 8 bytes; larger than a safe integer is NaN, so that checks on it fail. */
+/**
+ * Reads an 8-byte unsigned integer. Returns NaN if it exceeds the safe integer range, so that later checks on
+ * it fail.
+ */
 export function readU64(buffer: Buffer, offset: number): number {
   const high = buffer.readUInt32LE(offset + 4);
   return high > 0x1f_ffff ? Number.NaN : high * 0x1_0000_0000 + buffer.readUInt32LE(offset);
@@ -40,7 +44,10 @@ export function bytesEqual(a: Uint8Array, b: Uint8Array): boolean {
   return a.byteLength === b.byteLength && asBuffer(a).equals(b);
 }
 
-/** Orders `length` bytes at `at` against a key. Keys are short: a call of `Buffer.compare` takes longer than this loop. */
+/**
+ * Compares the `length` bytes at offset `at` to a key. Keys are short, so this loop is faster than calling
+ * `Buffer.compare`.
+ */
 export function compareAt(bytes: Uint8Array, at: number, length: number, key: Uint8Array): number {
   const common = Math.min(length, key.length);
   for (let i = 0; i < common; i++) {
@@ -53,7 +60,7 @@ export function compareAt(bytes: Uint8Array, at: number, length: number, key: Ui
 const HASH_SEED = 0xbc9f1d34;
 const HASH_FACTOR = 0xc6a4a793;
 
-/** Returns LevelDB's hash of a row key, which its filters are made with, as a signed 32-bit integer. */
+/** Returns the hash of a row key that LevelDB uses for its Bloom filters, as a signed 32-bit integer. */
 export function hashOfKey(key: Uint8Array): number {
   const { length } = key;
   let hash = HASH_SEED ^ Math.imul(length, HASH_FACTOR);
@@ -69,7 +76,7 @@ export function hashOfKey(key: Uint8Array): number {
   return hash ^ (hash >>> 24);
 }
 
-/** Returns the first key behind `key`. */
+/** Returns the smallest key that sorts after `key`, which is `key` followed by a zero byte. */
 export function keyAfter(key: Uint8Array): Uint8Array {
   return Buffer.concat([key], key.length + 1);
 }

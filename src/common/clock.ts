@@ -1,17 +1,18 @@
 /**
- * Time and chance for code that needs timers of its own: the process's in production, virtual ones in the simulation, where
- * the same seed must give the same run. What needs no timers is told the time instead, as everywhere else.
- * INVARIANT: whatever takes a clock reads no other.
+ * Provides time, timers and randomness to code that needs its own timers. Production uses the process's
+ * clock. The simulation uses a virtual one, so that the same seed gives the same run. Code that needs no
+ * timers receives the time as an argument instead.
+ * INVARIANT: code that is given a `Clock` reads no other clock.
  */
 
 export interface Clock {
-  /** Monotonic ms. */
+  /** Returns the monotonic time in ms. */
   now(): number;
   /** Returns a number in [0, 1). */
   random(): number;
-  /** Runs something once, `delayMs` from now. The function that it returns prevents that. */
+  /** Calls `run` once, `delayMs` from now. Returns a function that cancels the timer. */
   after(delayMs: number, run: () => void): () => void;
-  /** Runs something as soon as the present event has been handled, before any other. */
+  /** Calls `run` as soon as the current event has been handled, before any other event. */
   soon(run: () => void): void;
 }
 
@@ -25,7 +26,7 @@ export const systemClock: Clock = {
   soon: (run) => process.nextTick(run),
 };
 
-/** Runs something every `periodMs`, until the function that it returns is called. */
+/** Calls `run` every `periodMs`. Returns a function that stops the timer. */
 export function every(clock: Clock, periodMs: number, run: () => void): () => void {
   const next = (): void => {
     cancel = clock.after(periodMs, next);

@@ -1,28 +1,32 @@
 /**
- * CRC-32C (Castagnoli), the checksum of every stored byte: WAL records, store values, snapshot chunks,
- * FORMAT. The one import of the native library; headers and short rows are summed here. It
- * detects accidents, not attacks: every flip of one to three bits and every burst up to 32 bits is found in
- * the lengths used here. Source: RFC 3720 appendix B.4 (test vectors).
+ * Computes CRC-32C (Castagnoli), the checksum of all stored data: WAL records, store values, snapshot chunks
+ * and the FORMAT file. This is the only module that imports the native CRC library; short inputs such as
+ * headers are computed in JavaScript. The checksum detects accidental corruption, not tampering: at the
+ * lengths used here, it finds every error of one to three bits and every burst of up to 32 bits. Source: RFC
+ * 3720 appendix B.4 (test vectors).
  */
 import { crc32c as native } from '@node-rs/crc32';
 
-/** Up to so many bytes are summed up sooner than the library is called. */
+/** Inputs up to this size are faster to checksum in JavaScript than through a call to the native library. */
 const SHORT_BYTES = 192;
-/** At `256 * n + byte`: the remainder of that byte with `n` zeroes behind it. */
+/**
+ * Slicing-by-4 lookup table. Entry `256 * n + byte` is the CRC remainder of that byte followed by `n` zero
+ * bytes.
+ */
 const TABLE = Int32Array.from(
   { length: 1024 },
   (_, at) => ~native(Buffer.concat([Buffer.of(at)], 1 + (at >> 8)), 0xffff_ffff),
 );
 
 /**
- * Returns the CRC-32C of `bytes` as an unsigned 32-bit integer. `initial` is the result for the bytes before
- * these, so that `crc32c(b, crc32c(a))` is the checksum of `a` followed by `b`; 0 starts anew.
+ * Returns the CRC-32C of `bytes` as an unsigned 32-bit integer. `initial` is the checksum of the preceding
+ * bytes, so `crc32c(b, crc32c(a))` is the checksum of `a` followed by `b`. Pass 0 to start a new checksum.
  */
 export function crc32c(bytes: Uint8Array, initial = 0): number {
   return crc32cBetween(bytes, 0, bytes.length, initial);
 }
 
-/** The same of the bytes in `[from, to)`, which must be there. */
+/** Returns the CRC-32C of the bytes in `[from, to)`. The range must lie within `bytes`. */
 export function crc32cBetween(bytes: Uint8Array, from: number, to: number, initial = 0): number {
   if (to - from > SHORT_BYTES)
     return native(to - from === bytes.length ? bytes : bytes.subarray(from, to), initial);

@@ -1,54 +1,68 @@
-/** What a node tells of damage: in the JSON of its status under `damage`, from where `ringkeep status` and `ringkeep damage` show it. */
+/**
+ * Defines a node's report of damaged data. The report is the `damage` field of the node's status JSON, which
+ * `ringkeep status` and `ringkeep damage` display.
+ */
 
-/** The kinds of files; the label of the metric. */
+/** The kinds of data that can be found damaged. They are also the label values of the damage metric. */
 export const DAMAGE_KINDS = ['table', 'manifest', 'store', 'wal', 'format', 'topology', 'replica'] as const;
 
-/** One thing that was found damaged since the process began. Never a key or a value in it. */
+/** One instance of damage found since the process started. It never contains user keys or values. */
 export interface Finding {
-  /** When, ms since 1970. */
+  /** Time at which the damage was found, in ms since the Unix epoch. */
   readonly at: number;
   readonly kind: (typeof DAMAGE_KINDS)[number];
-  /** Below the node's data directory; empty where no single file is known. */
+  /** Path of the damaged file, relative to the node's data directory. Empty if no single file is known. */
   readonly file: string;
-  /** What was wrong, and what was done about it, for people. */
+  /** Human-readable description of the damage. `action` describes what the node did about it. */
   readonly problem: string;
   readonly action: string;
-  /** Those whose replicas have lost something by it. */
+  /** The partitions whose replicas lost data because of this damage. */
   readonly partitions: readonly number[];
 }
 
-/** A place among the keys of a partition, which are ordered by the length of their keyspace's name, that name, and their bytes. */
+/**
+ * A position in a partition's key order. Keys are sorted by the length of the keyspace name, then by that
+ * name, then by their bytes.
+ */
 export interface KeyPosition {
   readonly keyspace: string;
-  /** Base64. */
+  /** The key's bytes, in base64. */
   readonly key: string;
 }
 
-/** Keys of a partition, `from <= key < to`, of which its only replica does not know what they hold. */
+/** A range of keys, `from <= key < to`, whose values the partition's only replica has lost. */
 export interface LostRange {
   readonly partition: number;
-  /** Null: from the first key on. */
+  /** Start of the range, inclusive. Null if the range starts at the partition's first key. */
   readonly from: KeyPosition | null;
-  /** Null: to the last key. */
+  /** End of the range, exclusive. Null if the range extends through the partition's last key. */
   readonly to: KeyPosition | null;
-  /** It has no keys of clients, only records of idempotency keys and parts of salted counters; `from` and `to` are null. */
+  /**
+   * True if the range contains no client keys, only idempotency records and sub-counters. `from` and `to` are
+   * then null.
+   */
   readonly internal: boolean;
 }
 
-/** All that a node knows of damage. */
+/** A node's complete report of damaged data. */
 export interface DamageReport {
-  /** The newest ones, oldest first. */
+  /** The most recent findings, oldest first. */
   readonly findings: readonly Finding[];
-  /** Partitions whose replicas here were given up, and are not replaced by voters yet. */
+  /**
+   * Partitions under repair: their replicas on this node were discarded and have not been replaced by new
+   * voters yet.
+   */
   readonly mending: readonly number[];
-  /** What is refused until it is given up. */
+  /** Lost key ranges. Requests for their keys are refused until the loss is accepted. */
   readonly lost: readonly LostRange[];
-  /** Paths of stores that were set aside, and are still there. */
+  /** Paths of damaged stores that were moved aside and still exist on disk. */
   readonly setAside: readonly string[];
 }
 
 /**
- * Told to controllers as the end of a WAL, by a node whose replicas have no others: it knows that the end is lost, and refuses all their keys.
- * Under another incarnation, as an old copy gets, their partitions would have no replica at all.
+ * The value that a node reports to the controller as its last LSN when it has lost the end of its WAL and its
+ * partitions have no other replicas. The node knows about the loss and refuses all keys of these partitions.
+ * If it were given a new incarnation instead, as an old copy of a data directory is, the partitions would
+ * have no replica at all.
  */
 export const LOG_END_LOST = Number.MAX_SAFE_INTEGER;

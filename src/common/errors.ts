@@ -1,8 +1,8 @@
 /**
- * Operating errors and assertions. Three kinds of trouble are kept apart (docs/ERRORS.md):
- * bugs (`assert`, the process exits), fail-stop (`FailStop`, the process exits and recovers from its WAL), and
- * operating errors (`RingkeepError`, a code and an outcome, handed to the caller).
- * No code matches on message text: `code` and `outcome` are the contract.
+ * Defines errors and assertions. There are three kinds of failure (docs/ERRORS.md): bugs (`assert`; the
+ * process exits), fail-stop errors (`FailStop`; the process exits and recovers from its WAL), and operating
+ * errors (`RingkeepError`, returned to the caller with a code and an outcome). Code must never match on
+ * message text: `code` and `outcome` are the contract.
  */
 
 /** What is known about the effect of a failed write. Reads are always `not_applied`. */
@@ -62,36 +62,43 @@ export const ERROR_CODES = {
 /** One of the codes in {@link ERROR_CODES}. Later versions may add some. */
 export type ErrorCode = keyof typeof ERROR_CODES;
 
-/** Everything that can be said besides code, outcome and message. What is not known is left out. */
+/**
+ * Optional details of an error, in addition to its code, outcome and message. Unknown details are omitted.
+ */
 export interface ErrorDetails {
-  /** Another attempt makes sense after this time, in ms, and not before. */
+  /** Minimum time to wait before retrying, in ms. */
   readonly retryAfterMs?: number | undefined;
-  /** The error below this one, for logs. */
+  /** The underlying error, for logging. */
   readonly cause?: unknown;
   /** Node id of the partition's leader, when the refusing node knows it. */
   readonly leader?: string | undefined;
-  /** Where it happened, from 0. */
+  /** The partition in which the error occurred, numbered from 0. */
   readonly partition?: number | undefined;
-  /** Epoch of the partition where it happened; with WRITE_LOST that of the write that is lost. */
+  /** The partition's epoch when the error occurred. For WRITE_LOST, the epoch of the lost write. */
   readonly epoch?: number | undefined;
-  /** Log time in ms, told with SESSION_TIME. */
+  /** For SESSION_TIME, the leader's log time in ms. */
   readonly logTime?: number | undefined;
-  /** Told with ACK_NOT_REACHED: the version of the write, which is in effect; 0 where a sub-counter has taken it. */
+  /**
+   * For ACK_NOT_REACHED, the version of the write, which has been applied. 0 if the write went to a
+   * sub-counter.
+   */
   readonly version?: number | undefined;
-  /** Told with ACK_NOT_REACHED where it is known: as many of the `voters` had the write on their disks. */
+  /** For ACK_NOT_REACHED, the number of voters that had the write on disk, if known. */
   readonly reached?: number | undefined;
-  /** Told with `reached`: voters of the partition. */
+  /** The partition's number of voters. Set together with `reached`. */
   readonly voters?: number | undefined;
 }
 
 /**
- * The one class of operating errors: what calls reject with. Rely on `code` and `outcome`, never on the text; docs/ERRORS.md says what
- * to do about each.
+ * The class of all operating errors, with which calls reject. Rely on `code` and `outcome`, never on the
+ * message text. docs/ERRORS.md explains how to handle each code.
  */
 export class RingkeepError extends Error implements ErrorDetails {
-  /** What went wrong. */
+  /** The error code, which identifies what went wrong. */
   readonly code: ErrorCode;
-  /** What is known about the effect of the write, over all of its attempts; of a read `not_applied`. */
+  /**
+   * What is known about the effect of the write, across all its attempts. Always `not_applied` for a read.
+   */
   readonly outcome: Outcome;
   readonly retryAfterMs: number | undefined;
   readonly leader: string | undefined;
@@ -103,7 +110,8 @@ export class RingkeepError extends Error implements ErrorDetails {
   readonly voters: number | undefined;
 
   /**
-   * The SDK makes these; a program does in its tests, or to pass one on. `code` is put in front of `message`.
+   * Creates an error whose message is prefixed with `code`. Normally the SDK creates these errors;
+   * applications need this only in tests or to pass an error on.
    */
   constructor(
     code: ErrorCode,
@@ -134,7 +142,10 @@ export class AssertionError extends Error {
   }
 }
 
-/** A failure after which the process must not go on (fsync failed, acknowledged bytes are damaged node-wide). */
+/**
+ * A failure after which the process must stop, such as a failed fsync or node-wide damage to acknowledged
+ * data.
+ */
 export class FailStop extends Error {
   constructor(message: string, cause?: unknown) {
     super(message, cause === undefined ? undefined : { cause });

@@ -1,6 +1,6 @@
-/** How figures are written for people. */
+/** Formats quantities for human-readable output. */
 
-/** Returns a number of bytes for people, in binary units. */
+/** Formats a byte count in binary units, for example `1.5 MiB`. */
 export function formatBytes(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
   let unit = 0;

@@ -1,7 +1,8 @@
 /**
- * Key to partition: the wire contract that clients in any language repeat. xxHash64, seed 0, of the hash tag or of the
- * whole key; modulo the number of partitions. Golden vectors in hash.test.ts.
- * INVARIANT: never changes for an existing cluster; a change is a new protocol version.
+ * Maps keys to partitions. This is a wire contract that clients in every language must reproduce: xxHash64
+ * with seed 0 of the hash tag, or of the whole key, modulo the number of partitions. hash.test.ts has the
+ * golden vectors.
+ * INVARIANT: the mapping never changes for an existing cluster. Changing it requires a new protocol version.
  */
 import { assert } from './errors.ts';
 import { PARTITIONS_MAX } from './limits.ts';
@@ -10,8 +11,8 @@ const OPEN = 0x7b;
 const CLOSE = 0x7d;
 
 /**
- * Returns the part of `key` that is hashed, as a view: what stands between the first `{` and the next `}` after it, if
- * that is not empty, else all of the key (the rule of Redis Cluster).
+ * Returns the part of `key` that is hashed, as a view: the bytes between the first `{` and the next `}`, or
+ * the whole key if there are no such bytes. This is the hash tag rule of Redis Cluster.
  */
 export function hashTag(key: Uint8Array): Uint8Array {
   const open = key.indexOf(OPEN);
@@ -35,10 +36,11 @@ export function partitionOf(key: Uint8Array, partitions: number): number {
 }
 
 /*
- * xxHash64 with seed 0 in plain JavaScript, so that a client needs no native add-on and can be bundled. Up to 64 bytes it is
- * about as fast as a call of the add-on, since every step is cut to 64 bits at once, which lets V8 keep it in a register.
- * Source: the xxHash specification, "XXH64 algorithm description".
- * INVARIANT: gives what the native library gives; xxh64.test.ts compares them.
+ * Implements xxHash64 with seed 0 in plain JavaScript, so that a client needs no native add-on and can be
+ * bundled. For inputs up to 64 bytes it is about as fast as calling the add-on, because every step is
+ * truncated to 64 bits immediately, which lets V8 keep the value in a register. Source: the xxHash
+ * specification, "XXH64 algorithm description".
+ * INVARIANT: the result equals that of the native library; xxh64.test.ts compares them.
  */
 
 const PRIME_1 = 0x9e3779b185ebca87n;
@@ -48,14 +50,17 @@ const PRIME_4 = 0x85ebca77c2b2ae63n;
 const PRIME_5 = 0x27d4eb2f165667c5n;
 const STRIPE_BYTES = 32;
 
-// V8 allocates for a bigint that is a variable of a loop, and not for one in a typed array.
+// Keep the state in typed arrays: V8 allocates memory for a bigint held in a loop variable, but not for one
+// in a typed array.
 const primes = BigUint64Array.of(0n, PRIME_1, PRIME_2, PRIME_3, PRIME_4, PRIME_5);
 const LANES_AT_START = BigUint64Array.of(PRIME_1 + PRIME_2, PRIME_2, 0n, -PRIME_1);
 const lanes = new BigUint64Array(4);
 const sum = new BigUint64Array(1);
 const word = new BigUint64Array(1);
 const wordBytes = new Uint8Array(word.buffer);
-/** Where the lowest byte of a word lies on this machine: 0 or 7. */
+/**
+ * Offset of the least significant byte in a 64-bit word on this machine: 0 if little-endian, 7 if big-endian.
+ */
 const LOWEST = new Uint8Array(BigUint64Array.of(1n).buffer).indexOf(1);
 
 /** Reads `count` bytes, little-endian, into `word`. */

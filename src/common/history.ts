@@ -1,7 +1,8 @@
 /**
- * What a history holds: one event per operation, with what its caller asked and was told. The client records events, the
- * checker judges them, and a file has one per line (docs/HISTORIES.md). Types only; `toJson` (text.ts) writes an event.
- * INVARIANT: every write that may ever have been sent is in the history; reads may be missing.
+ * Defines the events of an operation history: one per operation, with the caller's request and the result it
+ * received. The client records the events, the consistency checker verifies them, and a history file has one
+ * per line (docs/HISTORIES.md). This file has only types; `toJson` (text.ts) serializes an event.
+ * INVARIANT: the history contains every write that may ever have been sent. Reads may be missing.
  */
 import type { ErrorCode, Outcome } from './errors.ts';
 
@@ -15,57 +16,72 @@ export interface HistoryCondition {
   readonly ifVersion?: number;
 }
 
-/** What an operation came to. */
+/** The result of an operation in a history. */
 export interface HistoryOutput {
-  /** `ok`: it succeeded, which includes a condition that did not hold; else the outcome of its error. */
+  /**
+   * `ok` if the operation succeeded, even if its condition did not hold. Otherwise the outcome of its error.
+   */
   readonly result: 'ok' | Outcome;
-  /** Of the error. */
+  /** The error code, if the operation failed. */
   readonly code?: ErrorCode;
-  /** False: the condition did not hold, so nothing was written. Writes with a condition only. */
+  /** Set only for conditional writes. False if the condition did not hold, so nothing was written. */
   readonly applied?: boolean;
-  /** Version written, or of the value read; if `applied` is false, of the value that was there, 0 for none. */
+  /**
+   * The version that was written or read. If `applied` is false, the version of the existing value, or 0 if
+   * there was none.
+   */
   readonly version?: number;
-  /** What a read returned (none if `found` is false), or a counter after its increment. */
+  /** The value that a read returned (absent if `found` is false), or a counter's value after an increment. */
   readonly value?: unknown;
-  /** Reads, and what watches told: whether the key is there. */
+  /** For reads and watch events, whether the key exists. */
   readonly found?: boolean;
-  /** Writes only: what it was acknowledged at. */
+  /** For writes, the durability level at which the write was acknowledged. */
   readonly durability?: 'leader' | 'quorum' | 'all';
 }
 
 /**
- * Kinds of operations in a history. `touch` gives what is there another time to live. `expire` is nobody's call: what the
- * checker makes of a time to live, the end of a value (`input`, or any if there is none) at some time after `call`, or never. `watch` is a change
- * that a watch has told: its version, and its value, if it has not got another time to live alone.
+ * The kinds of operations in a history. `touch` changes the time to live of an existing value. `expire` is
+ * not a client call: the checker derives it from a time to live, and it removes the value `input` (or any
+ * value, if `input` is absent) at some time after `call`, or never. `watch` is a change delivered by a watch,
+ * with its version and, unless only the time to live changed, its value.
  */
 export type HistoryOperation = 'get' | 'put' | 'delete' | 'increment' | 'touch' | 'expire' | 'watch';
 
-/** One operation of a history. Times in microseconds of one monotonic clock for the whole history. */
+/** One operation of a history. Times are in microseconds, on one monotonic clock for the whole history. */
 export interface HistoryEvent {
-  /** Who called; hexadecimal client id in recordings of the SDK, with `/` and a number behind it for each watch. */
+  /**
+   * The caller. In SDK recordings this is the hexadecimal client id, followed by `/` and a number for each
+   * watch.
+   */
   readonly client: string;
-  /** Empty: the default keyspace. */
+  /** The key's keyspace. Empty for the default keyspace. */
   readonly keyspace: string;
-  /** UTF-8 text of the key; hexadecimal after `0x` if it is not UTF-8 or begins so. */
+  /**
+   * The key as UTF-8 text. It is written as `0x` plus hexadecimal if it is not valid UTF-8 or itself starts
+   * with `0x`.
+   */
   readonly key: string;
-  /** What was asked for. */
+  /** The kind of operation. */
   readonly op: HistoryOperation;
   /** The value of a put as a reader would get it, or the delta of an increment. */
   readonly input?: unknown;
-  /** Increments without a result (`add`), whose counter may be salted: versions of such a key mean nothing. */
+  /**
+   * Set for increments that return no result (`add`). Their counter may be salted, so the key's versions are
+   * meaningless.
+   */
   readonly spread?: true;
-  /** Writes: what they depended on. None: nothing. */
+  /** The condition of a write. Absent if the write was unconditional. */
   readonly condition?: HistoryCondition;
-  /** Writes: the time to live that they gave, ms. None: the value stays. */
+  /** The time to live that a write set, in ms. Absent if the value does not expire. */
   readonly ttlMs?: number;
-  /** Acknowledgement level that was asked for; writes only, none if the default counted. */
+  /** The acknowledgement level that a write requested. Absent if the default applied. */
   readonly ack?: 'leader' | 'quorum' | 'all';
-  /** Read level; none is `linearizable`. */
+  /** The consistency level of a read. Absent means `linearizable`. */
   readonly level?: 'linearizable' | 'quorum' | 'session' | 'stale';
-  /** Taken before anything was sent. */
+  /** Time at which the operation was invoked, recorded before anything was sent. */
   readonly call: number;
-  /** Null: it had not ended when the recording did. */
+  /** Time at which the operation returned. Null if it was still running when the recording ended. */
   readonly return: number | null;
-  /** Null exactly if `return` is. */
+  /** The operation's result. Null if and only if `return` is null. */
   readonly output: HistoryOutput | null;
 }

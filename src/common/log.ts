@@ -1,8 +1,9 @@
 /**
- * The log: one JSON line per event, `{level, time, process, node, event, ...}`, made for machines and readable by people.
- * It does not rotate, ship or sample.
- * INVARIANT: keys and values of users never appear in it; say partition, index, epoch, byte counts instead.
- * INVARIANT: passwords and tokens in a text, such as a URL, are masked.
+ * Writes the structured log: one JSON line per event, `{level, time, process, node, event, ...}`, designed
+ * for machines but readable by people. It does not rotate, ship or sample logs.
+ * INVARIANT: user keys and values never appear in the log. Log the partition, index, epoch or byte counts
+ * instead.
+ * INVARIANT: passwords and tokens within a text, such as a URL, are masked.
  */
 import { type DestinationStream, pino } from 'pino';
 import { RingkeepError } from './errors.ts';
@@ -11,7 +12,10 @@ import { maskSecrets } from './secrets.ts';
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
 
-/** What may stand beside an event: small things. An error is written with code, outcome and stack. */
+/**
+ * The fields that can accompany a log event; keep them small. A RingkeepError is logged with its code and
+ * outcome, any other error with its stack.
+ */
 export type LogFields = Readonly<
   Record<string, string | number | boolean | null | undefined | readonly (string | number)[] | Error>
 >;
@@ -28,13 +32,16 @@ export interface Log {
 }
 
 export interface LogOptions {
-  /** node, router, up, chaos, ... */
+  /** The kind of process that writes the log, such as `node`, `router`, `up` or `chaos`. */
   readonly process: string;
-  /** Node or router id; may become known later, by `with`. */
+  /** The id of the node or router. If it is not known yet, add it later with `Log.with`. */
   readonly node?: string;
-  /** Default: RINGKEEP_LOG, else `info`. */
+  /** The lowest level that is logged. Defaults to the RINGKEEP_LOG environment variable, or to `info`. */
   readonly level?: LogLevel;
-  /** Default: standard output, written synchronously, so that the last line before an exit is not lost. */
+  /**
+   * Where log lines go. Defaults to standard output, written synchronously so that the last line before an
+   * exit is not lost.
+   */
   readonly destination?: DestinationStream;
 }
 

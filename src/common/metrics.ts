@@ -11,7 +11,10 @@ import { watchLateness } from './slow-tick.ts';
 export type { Registry } from 'prom-client';
 export { Counter, Gauge } from 'prom-client';
 
-/** Made once: they watch the process for good, and would keep every node that it has opened before. */
+/**
+ * The process metrics, created only once. Their collectors can never be stopped, so creating them per node
+ * would keep every previously opened node in memory.
+ */
 let processRegistry: Registry | undefined;
 
 const NEVER_MS = 2 ** 31 - 1;
@@ -26,8 +29,9 @@ const LAGS: Readonly<Record<string, (lags: Histogram) => number>> = {
 };
 
 /**
- * Replaces the library's figures of event-loop lag by how late the process's own ticks are. Its monitor has a timer of 10 ms,
- * which costs an idle process twice as much as all the rest.
+ * Replaces prom-client's event-loop lag metrics with the measured lateness of the process's own ticks. The
+ * library's monitor uses a 10 ms timer, which costs an idle process twice as much as everything else
+ * together.
  */
 function exposeLag(registry: Registry): void {
   const lags = createHistogram();
@@ -56,12 +60,12 @@ export function createRegistry(labels: { readonly process: string; readonly node
   return registry;
 }
 
-/** What a label says once it has taken as many values as it may. */
+/** The label value used for all new values once a label has reached its limit of distinct values. */
 export const OTHER_LABEL = 'other';
 
 /**
- * Returns a function that lets the first `max` distinct values of a label through and turns the rest into `other`, so
- * that what strangers send (keyspaces, addresses) cannot grow the registry.
+ * Returns a function that passes the first `max` distinct values of a label through and maps the rest to
+ * `other`, so that untrusted input (keyspaces, addresses) cannot grow the registry without bound.
  */
 export function boundedLabel(max: number): (value: string) => string {
   assert(Number.isInteger(max) && max > 0, 'a label takes at least one value');
@@ -74,7 +78,7 @@ export function boundedLabel(max: number): (value: string) => string {
   };
 }
 
-/** The labels of a series, and what is added to it. */
+/** The labels and the value of one metric series. */
 export type Row = readonly [labels: Record<string, string>, value: number];
 
 /** Registers a metric that is kept elsewhere and read at each scrape: a counter if its name ends in `_total`, else a gauge. */
@@ -100,7 +104,7 @@ export function expose(
   });
 }
 
-/** Returns counts by name as the series of one label. */
+/** Converts named counts to metric series, using each name as the value of `label`. */
 export function byLabel(label: string, counts: Iterable<readonly [string, number]>): Row[] {
   return Array.from(counts, ([name, count]) => [{ [label]: name }, count]);
 }

@@ -1,4 +1,7 @@
-/** xxHash64 by the native library, for values, which it sums ten times as fast as hash.ts. A file of its own, so that clients do without it. */
+/**
+ * Computes xxHash64 with the native library, which hashes values ten times as fast as hash.ts. It is a
+ * separate file so that clients do not depend on the native add-on.
+ */
 import { xxh64 } from '@node-rs/xxhash';
 
 /** Returns xxHash64 (seed 0) of `bytes`, in [0, 2^64). */

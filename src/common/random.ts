@@ -1,6 +1,7 @@
 /**
- * The one source of randomness of the pure parts: a small seeded generator (sfc32), injected, never ambient, so that
- * the same seed gives the same trace. Not for secrets. It does not read a seed from anywhere: shells do.
+ * Provides the only source of randomness for pure code: a small seeded generator (sfc32). It is always passed
+ * in, never global, so that the same seed gives the same trace. It is not suitable for secrets. The I/O
+ * shells supply the seed.
  * Source: Chris Doty-Humphrey, PractRand, sfc32; seeded through splitmix32.
  */
 import { assert } from './errors.ts';
@@ -15,7 +16,7 @@ export interface Random {
   id(): string;
 }
 
-/** Spreads a 32-bit seed over as many independent 32-bit words as are asked for (splitmix32). */
+/** Returns a function that expands a 32-bit seed into any number of independent 32-bit words (splitmix32). */
 function splitmix(seed: number): () => number {
   let state = seed | 0;
   return () => {
@@ -28,7 +29,7 @@ function splitmix(seed: number): () => number {
   };
 }
 
-/** Creates a generator. `seed` is a safe integer; both of its halves count, so 53-bit seeds are told apart. */
+/** Creates a random generator. `seed` must be a safe integer. All 53 bits are used, not only the low 32. */
 export function createRandom(seed: number): Random {
   assert(Number.isSafeInteger(seed), 'a random seed is a safe integer');
   const low = splitmix(seed);
@@ -57,7 +58,7 @@ export function createRandom(seed: number): Random {
   };
 }
 
-/** Returns 16 hexadecimal characters of what draws numbers in [0, 1). */
+/** Returns 16 random hexadecimal characters, using a function that returns random numbers in [0, 1). */
 export function hexId(random: () => number): string {
   const word = (): string =>
     Math.floor(random() * 0x1_0000_0000)

@@ -1,7 +1,8 @@
 /**
- * Which replica to read from: the less loaded of two random ones (Mitzenmacher, "The power of two choices in randomized load
- * balancing", 1996). Load is what is unanswered there, so one that is slow or paused is left alone by itself. A reader in a zone
- * chooses among the replicas there, for as long as these keep up.
+ * Chooses the replica to read from: the less loaded of two random candidates (Mitzenmacher, "The power of two
+ * choices in randomized load balancing", 1996). Load is the number of unanswered requests, so a slow or
+ * paused replica is avoided automatically. A reader in a zone prefers the replicas in that zone, as long as
+ * they keep up.
  */
 
 /** Returns the less loaded of two different candidates drawn at random; undefined if there is none. */
@@ -18,15 +19,20 @@ export function lessLoaded<T>(
   return loadOf(other) < loadOf(one) ? other : one;
 }
 
-/** Whether an attempt of a read that any voter may answer goes to the leader: every second one, from 1. */
+/**
+ * Returns whether this attempt of a read that any voter may answer should go to the leader. Attempts count
+ * from 1, and the even ones go to the leader.
+ */
 export function goesToLeader(attempt: number): boolean {
   return attempt % 2 === 0;
 }
 
-/** A node that has been slow to answer a read, or has refused one, counts as no nearer than others for so long, ms. */
+/** A node that has answered a read slowly or refused one loses its same-zone preference for this long. */
 export const SLOW_FOR_MS = 250;
 
-/** Returns one of the candidates that are near, if any is, else one of all; by `lessLoaded`. */
+/**
+ * Chooses a candidate with `lessLoaded`, from the near candidates if there are any, and otherwise from all.
+ */
 export function nearest<T>(
   candidates: readonly T[],
   isNear: (candidate: T) => boolean,

@@ -1,28 +1,30 @@
 /**
- * Replica ids: `node.incarnation.boot.random`. They name the one process run that may create the replica.
- * Why: an id that was in use and whose directory (or drop) made the node forget it must never come back as an empty
- * replica, whatever stale record is pushed: it would acknowledge to a leader that counts on its lost promise.
- * INVARIANT: a node creates an empty replica for an id only in the boot that the id names, and at most once in it; so
- * an id is never reused (docs/internals/protocol.md, invariant 9). Controllers mint an id for a node's present boot only.
- * Node ids, incarnations and random parts have no dot, save that a node id may: the last three dots count.
+ * Creates and parses replica ids, which have the form `node.incarnation.boot.random`. An id names the only
+ * process start that may create the replica. A node can forget a replica by losing its directory or dropping
+ * it. That id must never return as an empty replica, whatever stale record is pushed, because it would send
+ * acknowledgements to a leader that relies on its lost promise.
+ * INVARIANT: a node creates an empty replica for an id only in the boot that the id names, and at most once,
+ * so an id is never reused (docs/internals/protocol.md, invariant 9). Controllers create ids only for a
+ * node's current boot.
+ * Only the node id may contain dots, so an id is split at its last three dots.
  */
 import { assert } from './errors.ts';
 
-/** One run of a node's process on one data directory. */
+/** Identifies one start of a node's process on one data directory. */
 export interface ProcessStart {
   readonly node: string;
   readonly incarnation: string;
   readonly boot: number;
 }
 
-/** Returns a new replica id for `run`; `unique` is fresh random text without a dot. */
+/** Returns a new replica id for a process start. `unique` must be fresh random text without a dot. */
 export function makeReplicaId(start: ProcessStart, unique: string): string {
   assert(start.node !== '' && start.incarnation !== '' && unique !== '', 'replica id parts are not empty');
   assert(!start.incarnation.includes('.') && !unique.includes('.'), 'replica id parts have no dot');
   return `${start.node}.${start.incarnation}.${start.boot}.${unique}`;
 }
 
-/** Returns the run that a replica id was made for, or null when the id is not of this format. */
+/** Returns the process start that a replica id was created for, or null if the id is malformed. */
 export function parseReplicaId(id: string): ProcessStart | null {
   const parts = id.split('.');
   if (parts.length < 4) return null;
@@ -34,8 +36,8 @@ export function parseReplicaId(id: string): ProcessStart | null {
 }
 
 /**
- * Returns whether the process `run` may create an empty replica under `id`. The caller still has to refuse an id that
- * it has already held since it started.
+ * Returns whether the process `start` may create an empty replica with this id. The caller must still refuse
+ * an id that it has already held since it started.
  */
 export function mayCreateReplica(id: string, start: ProcessStart): boolean {
   const parsed = parseReplicaId(id);

@@ -1,18 +1,24 @@
-/** Keeps what URLs may carry of passwords and tokens out of logs and messages. */
+/** Masks passwords and tokens, such as those in URLs, so that they do not appear in logs and messages. */
 
-/** A password may have been typed with its slashes and at signs as they are: all up to the last one of these goes. */
+/**
+ * Matches a URL's credentials up to the last `@`, because a password may contain unescaped slashes and at
+ * signs.
+ */
 const USER = /(?<=:\/\/)\S*@/g;
 const PARAMETER = /(?<=[?&;#][\w-]{0,20}(?:token|password|secret)=)[^\s&"']+/gi;
-/** Ours, and JSON Web Tokens, wherever they stand. */
+/** Matches Ringkeep tokens and JSON Web Tokens anywhere in a text. */
 const TOKEN = /\brk_[0-9a-f]{16}_[\w-]+|\beyJ[\w-]+\.[\w-]+\.[\w-]*/g;
 
-/** Returns the text with `***` in the place of credentials. */
+/** Returns the text with credentials replaced by `***`. */
 export function maskSecrets(text: string): string {
   const rest = text.includes('@') ? text.replace(USER, '***@') : text;
   return rest.replace(PARAMETER, '***').replace(TOKEN, '***');
 }
 
-/** The same for a text that is one URL, whose password may have spaces, and whose scheme may be missing. */
+/**
+ * Masks the credentials in a text that is a single URL. The password may contain spaces, and the scheme may
+ * be missing.
+ */
 export function maskUrl(url: string): string {
   return maskSecrets(url.replace(/^(\w+:\/\/)?.*@/s, '$1***@'));
 }

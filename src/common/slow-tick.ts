@@ -1,14 +1,18 @@
 /**
- * The one slow timer of a process. An idle process costs what its wake-ups cost, whatever it does in them: so all that has to be
- * done now and then is done in the same one. Pulses fall on the same moments of the clock in all processes, so that messages
- * find their receivers awake. It keeps no process alive, and is gone with its last listener.
+ * Provides the single slow timer of a process. The cost of an idle process is dominated by its number of
+ * wake-ups, so all periodic work shares one. Slow ticks are aligned to the wall clock in all processes, so
+ * that messages arrive while their receivers are awake. The timer does not keep the process alive, and stops
+ * when its last listener is removed.
  */
 import { SLOW_TICK_MS } from './limits.ts';
 
 const listeners = new Set<() => void>();
 let timer: NodeJS.Timeout | undefined;
 
-/** `leastMs`: a timer that comes a little early must not meet the same moment again. */
+/**
+ * Schedules the next aligned slow tick. `minDelayMs` keeps a timer that fired slightly early from firing
+ * again for the same tick.
+ */
 function scheduleSlowTick(minDelayMs: number): NodeJS.Timeout {
   const phaseMs = (performance.timeOrigin + performance.now() + minDelayMs) % SLOW_TICK_MS;
   return setTimeout(fireSlowTick, minDelayMs + SLOW_TICK_MS - phaseMs).unref();
@@ -19,7 +23,7 @@ function fireSlowTick(): void {
   for (const each of listeners) each();
 }
 
-/** Runs something with every pulse, or every so many, until the function that it returns is called. */
+/** Calls `run` on every slow tick, or on every `every`-th one. Returns a function that unsubscribes. */
 export function onSlowTick(run: () => void, every = 1): () => void {
   let ticks = 0;
   const listener = (): void => {
@@ -36,21 +40,24 @@ export function onSlowTick(run: () => void, every = 1): () => void {
 
 let onLate: (lateMs: number) => void = () => {};
 
-/** Has `note` told how late each tick of every `Ticker` is. */
+/** Sets the callback that receives the lateness, in ms, of each tick of every `Ticker`. */
 export function watchLateness(callback: typeof onLate): void {
   onLate = callback;
 }
 
-/** Ticks quickly while its owner is awake, and with the pulse while it rests. It begins awake. */
+/**
+ * A timer that ticks every `fastMs` while its owner is awake, and on the shared slow tick while its owner is
+ * quiescent. It starts awake.
+ */
 export class Ticker {
   readonly #fastMs: number;
   readonly #run: (lateMs: number) => void;
-  /** Of the next tick, at the latest. */
+  /** Latest time at which the next tick is expected, in monotonic ms. */
   #dueAt = Number.POSITIVE_INFINITY;
   #stop: (() => void) | null = null;
   #isQuiescent = false;
 
-  /** `run` is told how much later than due each tick is. */
+  /** Starts ticking. `run` receives the lateness of each tick, in ms. */
   constructor(fastMs: number, run: (lateMs: number) => void) {
     this.#fastMs = fastMs;
     this.#run = run;
@@ -61,7 +68,7 @@ export class Ticker {
     return this.#isQuiescent;
   }
 
-  /** Takes effect from now on, unless it is stopped. */
+  /** Switches between slow and fast ticks immediately. Has no effect after `stop`. */
   setQuiescent(isQuiescent: boolean): void {
     if (isQuiescent === this.#isQuiescent || this.#stop === null) return;
     this.#isQuiescent = isQuiescent;
@@ -78,7 +85,7 @@ export class Ticker {
     this.#run(this.#updateDueTime());
   };
 
-  /** Notes when the next tick is due. Returns by how much the last one is overdue. */
+  /** Records when the next tick is due, and returns how late the current one is, in ms. */
   #updateDueTime(): number {
     const now = performance.now();
     const lateMs = Math.max(0, now - this.#dueAt);

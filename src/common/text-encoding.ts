@@ -1,4 +1,4 @@
-/** Text as editors and shells save it: with a byte order mark, or in UTF-16. */
+/** Decodes text files as editors and shells save them, including with a byte order mark or in UTF-16. */
 
 const BYTE_ORDER_MARKS = [
   ['efbbbf', 'utf-8'],
@@ -8,19 +8,25 @@ const BYTE_ORDER_MARKS = [
   ['feff', 'utf-16be'],
 ] as const;
 
-/** Returns the encoding that a byte order mark names; null without one. */
+/** Returns the encoding indicated by a byte order mark, or null if there is no mark. */
 export function encodingFromBom(bytes: Uint8Array): string | null {
   const head = Buffer.from(bytes.subarray(0, 4)).toString('hex');
   return BYTE_ORDER_MARKS.find(([mark]) => head.startsWith(mark))?.[1] ?? null;
 }
 
-/** Returns the encoding that the first four bytes show, by a mark or by the zeroes of two Latin letters; else null. */
+/**
+ * Detects the encoding from the first four bytes: by a byte order mark, or by the zero bytes of two Latin
+ * letters in UTF-16. Returns null if neither is present.
+ */
 export function detectEncoding(bytes: Uint8Array): string | null {
   const zeroes = Array.from(bytes.subarray(0, 4), (byte) => (byte === 0 ? '0' : 'x')).join('');
   return encodingFromBom(bytes) ?? { x0x0: 'utf-16le', '0x0x': 'utf-16be' }[zeroes] ?? null;
 }
 
-/** Returns the text without its mark; null if it is neither UTF-8 nor UTF-16. */
+/**
+ * Decodes text and removes any byte order mark. Returns null if the bytes are neither valid UTF-8 nor valid
+ * UTF-16.
+ */
 export function decodeText(bytes: Uint8Array): string | null {
   try {
     return new TextDecoder(detectEncoding(bytes) ?? 'utf-8', { fatal: true }).decode(bytes);

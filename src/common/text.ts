@@ -1,28 +1,31 @@
 /**
- * Stored keys and values as text. JSON has no bytes and no big integers of JavaScript: bytes become
- * `{"$base64":"..."}`, big integers plain digits. The command line prints values so, and histories hold them so.
+ * Converts stored keys and values to text, for command-line output and histories. JSON supports neither bytes
+ * nor bigints, so bytes become `{"$base64":"..."}` and bigints become plain digits.
  */
 import { RingkeepError } from './errors.ts';
 
-/** Tag of the codec that shows counters: decimal digits. A put with this tag sets a counter. */
+/** Tag of the codec that represents counters as decimal digits. A put with this tag sets a counter. */
 export const CODEC_COUNTER = 5;
 
 const INT64_MAX = 2n ** 63n - 1n;
 const INT64_MIN = -(2n ** 63n);
 const DECIMAL = /^(0|-?[1-9]\d{0,18})$/;
 
-/** Whether a whole number fits into the 64 bits of a counter. */
+/** Returns whether an integer fits into a counter's signed 64-bit range. */
 export function isInt64(value: bigint): boolean {
   return value >= INT64_MIN && value <= INT64_MAX;
 }
 
-/** Returns the number of the same value if it is exact, else the bigint. */
+/** Converts a bigint to a number if it is a safe integer, and otherwise returns it unchanged. */
 export function narrowBigInt(value: bigint): number | bigint {
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : value;
 }
 
-/** Returns the counter that decimal digits stand for, or null if they are none. */
+/**
+ * Parses decimal digits as a counter value. Returns null if the bytes are not a decimal integer in the signed
+ * 64-bit range.
+ */
 export function parseCounter(bytes: Uint8Array): bigint | null {
   const text = textOf(bytes);
   if (text === null || !DECIMAL.test(text)) return null;
@@ -57,8 +60,8 @@ function jsonOf(value: unknown): string {
 }
 
 /**
- * Returns JSON of any decoded value, on one line.
- * @throws RingkeepError INVALID_ARGUMENT for one of thousands of levels
+ * Returns any decoded value as single-line JSON.
+ * @throws RingkeepError INVALID_ARGUMENT if the value is nested thousands of levels deep, or is too long
  */
 export function toJson(value: unknown): string {
   try {
@@ -70,13 +73,16 @@ export function toJson(value: unknown): string {
   }
 }
 
-/** Returns a key as JSON: its text, or as bytes if it is not UTF-8. */
+/** Returns a key as JSON: a string if the key is valid UTF-8, otherwise a `$base64` object. */
 export function keyJson(key: Uint8Array): string {
   const text = textOf(key);
   return text === null ? toJson(key) : JSON.stringify(text);
 }
 
-/** Returns a key as it stands in a history: its text; hexadecimal after `0x` if it is not UTF-8 or looks like that. */
+/**
+ * Formats a key for a history: as text, or as `0x` plus hexadecimal if it is not valid UTF-8 or itself starts
+ * with `0x`.
+ */
 export function keyText(key: Uint8Array): string {
   const text = textOf(key);
   return text === null || text.startsWith('0x') ? `0x${Buffer.from(key).toString('hex')}` : text;

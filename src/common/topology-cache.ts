@@ -1,7 +1,9 @@
 /**
- * The newest topology that a node or a router has heard of: records by partition, nodes by id. Served and pushed to clients, so that
- * the data path needs no controller (G10).
- * INVARIANT: a record is replaced only by a newer one: a higher epoch, or the same epoch and a higher revision.
+ * Caches the newest topology that a node or router has received: partition records by partition, and node
+ * records by id. The cache is served and pushed to clients, so that the data path works without a controller
+ * (guarantee G10).
+ * INVARIANT: a partition record is replaced only by a newer one: one with a higher epoch, or with the same
+ * epoch and a higher revision.
  */
 
 import { UNGATED_PROTOCOL } from './limits.ts';
@@ -18,14 +20,17 @@ import {
   type Topology,
 } from './topology.ts';
 
-/** Tells whether `candidate` is newer than `known`. A rebuilt topology store starts revisions again, at a higher epoch. */
+/**
+ * Returns whether `candidate` is newer than `known`. Epochs are compared first, because a rebuilt topology
+ * store restarts its revisions at a higher epoch.
+ */
 export function isNewer(candidate: PartitionRecord, known: PartitionRecord | undefined): boolean {
   if (known === undefined) return true;
   if (candidate.epoch !== known.epoch) return candidate.epoch > known.epoch;
   return candidate.revision > known.revision;
 }
 
-/** One change that says what two say, the later one last. */
+/** Merges two topology changes into one. `change` is the later one and takes precedence over `before`. */
 export function mergeChanges(before: Topology | null, change: Topology): Topology {
   if (before === null) return change;
   const access = laterAccess(before.access, change.access);
@@ -44,17 +49,17 @@ export function mergeChanges(before: Topology | null, change: Topology): Topolog
 /** Merges pushed topologies by record. */
 export class TopologyCache {
   #clusterId = '';
-  /** The highest that was told. */
+  /** The highest topology revision received so far. */
   revision = 0;
-  /** 0: no topology is known yet. */
+  /** Number of partitions in the cluster, or 0 if no topology is known yet. */
   partitionCount = 0;
   #replicationFactor = 0;
   #acks = ACK_DEFAULTS;
-  /** How replicas are moved. */
+  /** The cluster's settings for replica moves. */
   moves = MOVE_SETTINGS;
-  /** Empty: there is only one. */
+  /** The cluster's routers. Empty if the cluster has only one router. */
   routers: readonly RouterRecord[] = [];
-  /** The latest that was told. */
+  /** The access policy with the highest revision received so far. Null if none was received. */
   access: StoredAccess | null = null;
   /** The highest protocol version whose log entries leaders may append. */
   protocolGate = UNGATED_PROTOCOL;
@@ -70,12 +75,15 @@ export class TopologyCache {
     return this.#records.values();
   }
 
-  /** The level at which writes to a keyspace are acknowledged that name none. */
+  /** Returns the acknowledgement level for writes to a keyspace that do not specify one. */
   defaultAck(keyspace: string): AckLevel {
     return this.#keyspaceAcks.get(keyspace) ?? this.#acks.cluster;
   }
 
-  /** Takes a full topology or a change. Returns the records that are news. */
+  /**
+   * Merges a full topology or a change into the cache. Returns the partition records that were newer than the
+   * cached ones.
+   */
   merge(topology: Topology): PartitionRecord[] {
     if (topology.partitions > 0) {
       this.#clusterId = topology.clusterId;
@@ -101,7 +109,7 @@ export class TopologyCache {
     return updated;
   }
 
-  /** The whole topology, or null before there is one. */
+  /** Returns the full cached topology, or null if none has been received yet. */
   snapshot(): Topology | null {
     if (this.partitionCount === 0) return null;
     return {

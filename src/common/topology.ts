@@ -1,24 +1,36 @@
 /**
- * The topology: which replicas vote on a partition, who leads it in which epoch, and where the nodes are.
- * It is written by the controller alone, by compare-and-swap on a record's revision, and pushed to everybody.
- * INVARIANT: `leader` is written once per epoch and never cleared within it (docs/internals/protocol.md, "The record").
- * These shapes are also the wire messages of proto/ringkeep.proto (`Topology`, `PartitionRecord`, `NodeRecord`).
+ * Defines the cluster topology: which replicas vote in each partition, which replica leads it in which epoch,
+ * and the addresses of the nodes. Only the controller writes the topology, by compare-and-swap on a record's
+ * revision, and it is pushed to all nodes, routers and clients.
+ * INVARIANT: `leader` is written once per epoch and never cleared within that epoch
+ * (docs/internals/protocol.md, "The record").
+ * These types are also the wire messages of proto/ringkeep.proto (`Topology`, `PartitionRecord`,
+ * `NodeRecord`).
  */
 
-/** A replica: `id` is fresh for every join, wipe or damage and never reused; `node` is where it lives. */
+/**
+ * Identifies a replica. `id` is new after every join, wipe or damage and is never reused. `node` is the id of
+ * the node that hosts the replica.
+ */
 export interface Replica {
   readonly id: string;
   readonly node: string;
 }
 
-/** The process run that leads: a restarted process (another `boot`) is another leader. */
+/**
+ * Identifies a partition's leader, including its process start: a restarted process has a new `boot` and
+ * counts as a different leader.
+ */
 export interface Leader {
   readonly replica: string;
   readonly node: string;
   readonly boot: number;
 }
 
-/** The configuration record of one partition. `configuration` names `voters`; see docs/internals/protocol.md for the rules. */
+/**
+ * The configuration record of one partition. `configuration` is a number that identifies the set of `voters`;
+ * see docs/internals/protocol.md for the rules.
+ */
 export interface PartitionRecord {
   readonly partition: number;
   /** Compare-and-swap version, from 1. */
@@ -27,13 +39,13 @@ export interface PartitionRecord {
   readonly reservationId: string;
   readonly configuration: number;
   readonly voters: readonly Replica[];
-  /** Empty when there are none. */
+  /** The voters of the previous configuration, while a change of voters is in progress. Otherwise empty. */
   readonly previousVoters: readonly Replica[];
   /** Whether a leader was ever recorded for `voters`. */
   readonly led: boolean;
   readonly learners: readonly Replica[];
   readonly leader: Leader | null;
-  /** The recorded leader has committed an entry of `epoch`. */
+  /** True once the recorded leader has committed an entry of `epoch`. */
   readonly established: boolean;
 }
 
@@ -42,47 +54,62 @@ export interface NodeRecord {
   readonly id: string;
   readonly incarnation: string;
   readonly boot: number;
-  /** HOST:PORT for other nodes and routers. */
+  /** The HOST:PORT at which other nodes and routers reach this node. */
   readonly address: string;
-  /** HOST:PORT for clients. */
+  /** The HOST:PORT at which clients reach this node. */
   readonly clientAddress: string;
   readonly zone: string;
   readonly alive: boolean;
-  /** Why the failure detector thinks so; empty while alive. */
+  /** The failure detector's reason for considering the node dead. Empty while the node is alive. */
   readonly reason: string;
   readonly pid: number;
-  /** Random id of the process run: no two share one, also where an old copy of a directory counts its boots again. */
+  /**
+   * Random id of the node's process start. It is unique even if an old copy of a data directory repeats a
+   * boot number.
+   */
   readonly run: string;
-  /** The last runs of other data directories that this node has used, newest first; FORMER_RUNS_MAX at most. */
+  /**
+   * The last process start on each of the other data directories that this node has used, newest first. At
+   * most FORMER_RUNS_MAX are kept.
+   */
   readonly formerRuns: readonly FormerRun[];
-  /** Absent: NODE_MEMBER. */
+  /** The node's membership state. Absent means `NODE_MEMBER`. */
   readonly membership?: Membership;
-  /** The highest protocol version that this run speaks. Absent or 0: it was admitted by a router that does not record it. */
+  /**
+   * The highest protocol version that the node's process supports. Absent or 0 if the node was admitted by a
+   * router that does not record the version.
+   */
   readonly protocol?: number;
 }
 
-/** Whether a node is given replicas: a member is, a leaving one gives all of its own away, one that is gone was forgotten. */
+/**
+ * A node's membership state. A member is assigned replicas, a leaving node hands all its replicas over, and a
+ * gone node has been removed from the cluster.
+ */
 export type Membership = 'NODE_MEMBER' | 'NODE_LEAVING' | 'NODE_GONE';
 
-/** Takes a node's record over into what is known of nodes; one that was forgotten is dropped. */
+/** Stores a node's record in a map of nodes, or deletes the node from the map if it is `NODE_GONE`. */
 export function applyNodeRecord(nodes: Map<string, NodeRecord>, node: NodeRecord): void {
   if (node.membership === 'NODE_GONE') nodes.delete(node.id);
   else nodes.set(node.id, node);
 }
 
-/** A router, as long as it runs. Not stored: the controller tells who is there. */
+/**
+ * A running router. Router records are not stored; the controller announces the routers that are currently
+ * present.
+ */
 export interface RouterRecord {
   readonly id: string;
-  /** HOST:PORT for nodes and other routers. */
+  /** The HOST:PORT at which nodes and other routers reach this router. */
   readonly address: string;
-  /** HOST:PORT for clients. */
+  /** The HOST:PORT at which clients reach this router. */
   readonly clientAddress: string;
   readonly zone: string;
   readonly pid: number;
   readonly controller: boolean;
-  /** Where it has the topology from, as `--topology` says it. */
+  /** The location of the router's topology store, in the syntax of `--topology`. */
   readonly store: string;
-  /** The highest protocol version that it speaks. */
+  /** The highest protocol version that the router supports. */
   readonly protocol: number;
 }
 
@@ -91,30 +118,43 @@ export function usesEtcd({ store }: Pick<RouterRecord, 'store'>): boolean {
   return store.startsWith('etcd');
 }
 
-/** How replicas are moved: part of the cluster's configuration, changeable at any time. */
+/**
+ * The settings for replica moves. They are part of the cluster's configuration and can be changed at any
+ * time.
+ */
 export interface MoveSettings {
-  /** What a node sends, and what it takes, for copies of replicas at most. */
+  /** Maximum rate at which a node sends, and separately receives, data for replica moves. */
   readonly bytesPerSecond: number;
-  /** Moves that a node takes part in at a time, as the one that sends a replica, its partition's leader, or the one that gets it. */
+  /**
+   * Maximum number of moves that a node takes part in at a time, either as the sender (the partition's
+   * leader) or as the receiver.
+   */
   readonly perNode: number;
-  /** A node that was not heard of for so long is lost: others take its replicas over, s; 0: never. */
+  /**
+   * A node that has been unresponsive for this many seconds counts as lost, and other nodes take over its
+   * replicas. 0 means never.
+   */
   readonly lostAfterSeconds: number;
-  /** Whether moves begin by themselves once nodes have come, leave or are lost. */
+  /** Whether moves start automatically when nodes join, leave or are lost. */
   readonly automatic: boolean;
-  /** Partitions are led from this zone wherever a voter is there; absent or empty: from anywhere. */
+  /**
+   * The preferred zone for leaders, used for each partition that has a voter there. Absent or empty if there
+   * is no preference.
+   */
   readonly leaderZone?: string;
 }
 
-/** What holds where nobody has set anything. */
+/** The default settings for replica moves. */
 export const MOVE_SETTINGS: MoveSettings = {
-  // More than a node copies: what holds moves back is that they give way to clients.
+  // This is more than a node can transfer. In practice, moves are limited by slowing down when clients are
+  // delayed.
   bytesPerSecond: 256 * 1024 * 1024,
   perNode: 2,
   lostAfterSeconds: 300,
   automatic: true,
 };
 
-/** The last run of a data directory that its node does not use at present. */
+/** The last process start on a data directory that the node no longer uses. */
 export interface FormerRun {
   readonly incarnation: string;
   readonly boot: number;
@@ -124,41 +164,50 @@ export interface FormerRun {
 /** An acknowledgement level by its wire name (`Ack`). */
 export type AckLevel = 'ACK_QUORUM' | 'ACK_LEADER' | 'ACK_ALL';
 
-/** Part of the cluster's configuration: at which level writes are acknowledged that name none. */
+/**
+ * The acknowledgement levels for writes that do not specify one. They are part of the cluster's
+ * configuration.
+ */
 export interface AckDefaults {
   readonly cluster: AckLevel;
-  /** Keyspaces with a default of their own, sorted by name; ACK_KEYSPACES_MAX at most. */
+  /**
+   * The keyspaces that override the cluster's default level, sorted by name. There are at most
+   * ACK_KEYSPACES_MAX.
+   */
   readonly keyspaces: readonly KeyspaceAck[];
 }
 
-/** The default of one keyspace. */
+/** The default acknowledgement level of one keyspace. */
 export interface KeyspaceAck {
   readonly keyspace: string;
   readonly ack: AckLevel;
 }
 
-/** What holds where nobody has set anything. */
+/** The default acknowledgement levels of a cluster in which none have been configured. */
 export const ACK_DEFAULTS: AckDefaults = { cluster: 'ACK_QUORUM', keyspaces: [] };
 
-/** Users, roles, tokens and rates of a secure cluster. */
+/** The stored access policy of a secure cluster: its users, roles, tokens and rate limits. */
 export interface StoredAccess {
-  /** The higher one counts. It is at least the time of the change, so that it also grows beyond what a restored store has forgotten. */
+  /**
+   * The policy's revision; the higher one wins. It is at least the timestamp of the change, so a new revision
+   * also exceeds any that were lost when the store was restored.
+   */
   readonly revision: number;
   /** A `Policy` of access/policy.ts, as JSON. */
   readonly policy: string;
 }
 
-/** Returns the later of two; null if there is neither. */
+/** Returns the access policy with the higher revision, or null if both are missing. */
 export function laterAccess(one?: StoredAccess | null, other?: StoredAccess | null): StoredAccess | null {
   return ((other?.revision ?? 0) > (one?.revision ?? 0) ? other : one) ?? null;
 }
 
-/** Returns a topology as it may be told to anybody. */
+/** Returns a topology without its access policy, so that it can be sent to any client. */
 export function stripAccess<T extends Topology | null | undefined>(topology: T): T {
   return topology?.access ? { ...topology, access: null } : topology;
 }
 
-/** Returns a change that tells nothing but `news`. */
+/** Returns a topology change that contains only the fields in `update`. */
 export function makeTopologyChange(
   topology: Topology,
   update: Pick<Topology, 'routers' | 'access'>,
@@ -167,7 +216,10 @@ export function makeTopologyChange(
   return { ...stripAccess(topology), full: false, ...nothing, ...update };
 }
 
-/** A whole topology (`full`) or the records that changed. `revision` grows with every change of any record. */
+/**
+ * A complete topology (if `full` is true) or only the records that changed. `revision` increases with every
+ * change to any record.
+ */
 export interface Topology {
   readonly clusterId: string;
   readonly revision: number;
@@ -176,17 +228,29 @@ export interface Topology {
   readonly full: boolean;
   readonly nodes: readonly NodeRecord[];
   readonly records: readonly PartitionRecord[];
-  /** None: in a change, as before; in a full topology, those of `ACK_DEFAULTS`. */
+  /**
+   * The default acknowledgement levels. If absent, they are unchanged in a change, and `ACK_DEFAULTS` in a
+   * full topology.
+   */
   readonly acks?: AckDefaults | null;
-  /** None: in a change, as before; in a full topology, `MOVE_SETTINGS`. */
+  /**
+   * The settings for replica moves. If absent, they are unchanged in a change, and `MOVE_SETTINGS` in a full
+   * topology.
+   */
   readonly moves?: MoveSettings | null;
-  /** All of them. None: in a change, as before; in a full topology, there is only one. */
+  /**
+   * The complete list of routers. Absent or empty means unchanged in a change, and a single router in a full
+   * topology.
+   */
   readonly routers?: readonly RouterRecord[];
-  /** None: as before. It has hashes of secrets: only nodes and routers are told it, and only by TLS. */
+  /**
+   * The access policy; absent means unchanged. It contains hashes of secrets, so it is sent only to nodes and
+   * routers, and only over TLS.
+   */
   readonly access?: StoredAccess | null;
   /**
-   * The highest protocol version whose log entries leaders may append, because every node speaks it. None or 0: in a change, as before; in
-   * a full topology, `UNGATED_PROTOCOL`.
+   * The highest protocol version whose log entries leaders may append, because every node supports it. Absent
+   * or 0 means unchanged in a change, and `UNGATED_PROTOCOL` in a full topology.
    */
   readonly protocolGate?: number;
 }

@@ -1,2 +1,5 @@
-/** The version of the package. It is repeated here because a bundled server has no package.json beside it; a test holds them together. */
+/**
+ * The version of the package. It is duplicated here because a bundled server has no package.json; a test
+ * checks that the two match.
+ */
 export const VERSION = '0.2.0';

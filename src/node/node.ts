@@ -1,7 +1,9 @@
 /**
- * A storage node as a process part: opens the directory, recovers, listens, connects, and stops in
- * good order. What the node does is decided in `core/` and `damage/`; this file puts the parts together.
- * INVARIANT: nothing is answered before the WAL's tail has been made durable again (`openWal` does that first).
+ * Runs a storage node within a process: opens the data directory, recovers, listens, connects to the cluster
+ * and shuts down cleanly. The node's decisions are made in `core/` and `damage/`. This file wires the
+ * components together.
+ * INVARIANT: no request is answered before the WAL's last segment has been made durable again (`openWal` does
+ * that first).
  */
 
 import { DiskError } from '../common/disk/disk.ts';
@@ -65,9 +67,12 @@ import { computeStorageStats, type StorageStats } from './store/index.ts';
 export type { RunningNode };
 
 const SPACE_CHECK_MS = 500;
-/** Between two looks at how large replicas are. */
+/** The interval between samples of the replicas' sizes. */
 const STATS_SAMPLE_MS = 5_000;
-/** Between two looks at whether a controller tells of the policy. */
+/**
+ * The interval between checks of whether a controller is connected. Without one, the node exchanges the
+ * access policy with the other nodes.
+ */
 const RELAY_CHECK_MS = 500;
 
 class NodeShell {
@@ -86,7 +91,7 @@ class NodeShell {
   #peers!: PeerLinks;
   #controllers: ControllerLinks | null = null;
   #watchers!: TopologyWatchers;
-  /** Null where nobody can ask for them. */
+  /** The node's metrics. Null if the node has no HTTP listener to serve them. */
   #metrics: NodeMetrics | null = null;
   #topologyFile!: TopologyFile;
   #formatUpgrader!: FormatUpgrader;
@@ -230,21 +235,30 @@ class NodeShell {
     );
   }
 
-  /** Replicas are copied before what they have left is removed, unless the disk needs the room. */
+  /**
+   * Checks whether deleting the data of removed replicas should wait, so that other nodes can finish copying
+   * replicas first. Deletion never waits if the disk is short of space.
+   */
   #shouldDeferRemovals(): boolean {
     const { core } = this.#runner;
     if (core.diskFull || core.diskHeadroom.isExhausted) return false;
     return areOnlyOthersCopying(core.topology(), this.options.id);
   }
 
-  /** An end without a good-bye: what was acknowledged is on disk, everything else is for recovery. */
+  /**
+   * Stops the node immediately after a fatal error, without draining. All acknowledged writes are already on
+   * disk, and the next recovery handles the rest.
+   */
   #failStop(error: Error): void {
     this.log.fatal('node_failed', { error });
     this.#halt();
     this.#fail(error);
   }
 
-  /** Nothing more is answered from these files before they have been opened again, which mends them. */
+  /**
+   * Halts the node after damage is detected and requests a reopen of the data directory, which repairs the
+   * files. No requests are served until then.
+   */
   #onDamage(damage: Error): void {
     if (this.#isHalted) return;
     this.log.warn('node_reopening', { reason: damage.message });
@@ -380,7 +394,10 @@ class NodeShell {
     this.#stopTimers.push(() => relay.setActive(false));
   }
 
-  /** Takes a policy that has not come from the controller. Returns whether the node goes by it, or by a later one. */
+  /**
+   * Applies an access policy that came from a source other than the controller. Returns true if the node now
+   * uses this policy or a newer one, and false if it has no topology yet.
+   */
   #applyAccess(access: StoredAccess): boolean {
     const known = this.#runner.core.topology();
     if (known === null) return false;
@@ -476,7 +493,11 @@ class NodeShell {
     return clusterId === '' || welcome.clusterId === '' || clusterId === welcome.clusterId;
   }
 
-  /** Keeps the list of runs short. It can wait for disk space; a failed fsync ends the node. */
+  /**
+   * Records in the FORMAT file that the controller has admitted this start, which keeps the file's list of
+   * start ids short. A full disk only postpones this. Any other error, such as a failed fsync, stops the
+   * node.
+   */
   #recordAdmission(): void {
     try {
       this.#format.markAdmitted();
@@ -491,7 +512,10 @@ class NodeShell {
     if (error.code === 'ROLLED_BACK') this.#onRollback(error);
   }
 
-  /** Carries out the decision of `decideRollback`: the node reopens its directory, or the process ends. */
+  /**
+   * Handles the controller's ROLLED_BACK refusal as `decideRollback` decides: the node either reopens its
+   * data directory or fails, which ends the process.
+   */
   #onRollback(error: RingkeepError): void {
     try {
       const action = decideRollback({
@@ -504,7 +528,7 @@ class NodeShell {
       }
       this.#format.renewIncarnation(randomId());
     } catch (cause) {
-      // It will be found out again at the next start.
+      // The rollback could not be recorded, but it will be detected again at the next start.
       return this.#runner.fail(cause);
     }
     this.#runner.fail(error);
@@ -583,8 +607,8 @@ class NodeShell {
 }
 
 /**
- * Starts a node. Rejects with RingkeepError DIRECTORY_IN_USE, FORMAT_TOO_NEW, WRONG_NODE, WRONG_CLUSTER, DAMAGED,
- * ADDRESS_IN_USE, INSECURE_LISTEN, INVALID_ARGUMENT; with DiskError when the disk refuses.
+ * Starts a node. Rejects with RingkeepError DIRECTORY_IN_USE, FORMAT_TOO_NEW, WRONG_NODE, WRONG_CLUSTER,
+ * DAMAGED, ADDRESS_IN_USE, INSECURE_LISTEN or INVALID_ARGUMENT, or with DiskError if a disk operation fails.
  */
 export async function startNode(options: NodeOptions): Promise<RunningNode> {
   checkOwnAddresses(options, true);

@@ -1,7 +1,8 @@
 /**
- * What a router offers to the command line and to tests that start a cluster in one process.
- * The rest of this folder is its inside: proxy/ forwards requests, controller/ decides about leaders and replicas, store/ keeps
- * what it decides, shell/ does its I/O, seat/ says which router runs it, and router.ts puts them together.
+ * The router's interface for the command line and for tests that run a cluster in one process. The rest of
+ * this folder is internal: proxy/ forwards requests, controller/ decides on leaders and replicas, store/
+ * persists those decisions, shell/ does the controller's I/O, election/ determines which router is the
+ * controller, and router.ts assembles them.
  */
 export { type RunningRouter, startRouter } from './router.ts';
 export type { RouterStats } from './router-admin.ts';

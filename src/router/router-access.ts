@@ -1,18 +1,24 @@
-/** The calls about users and rights at a router of a secure cluster: the way of a new policy to the controller, and from there to everybody. */
+/**
+ * Implements a router's RPCs for users and permissions in a secure cluster. A new access policy is stored
+ * through the controller and then pushed to all nodes and routers.
+ */
 import { RingkeepError } from '../common/errors.ts';
 import type { NodeRecord, StoredAccess } from '../common/topology.ts';
 import { AccessService, type ClusterGuard } from '../wire/auth/index.ts';
 import type { AdminHandler, Peer } from '../wire/protocol/index.ts';
 import { type AdminSources, COMMAND_TIMEOUT_MS, runOnController } from './router-admin.ts';
 
-/** What the calls work with, beside that of the others. */
+/** The dependencies of the access handlers, in addition to those of the admin handlers. */
 export interface AccessSources extends AdminSources {
   addressOf(process: Pick<NodeRecord, 'id' | 'address'>): string;
-  /** Has this router go by a policy. */
+  /** Makes this router enforce the given access policy. */
   applyAccess(access: StoredAccess): void;
 }
 
-/** Who has not confirmed a policy by then is named to the caller. */
+/**
+ * The timeout for pushing a policy to a node or router. Those that have not confirmed it in time are reported
+ * to the caller.
+ */
 const PUSH_TIMEOUT_MS = 1_500;
 
 function requireAccess(access: StoredAccess | null): StoredAccess {
@@ -20,7 +26,7 @@ function requireAccess(access: StoredAccess | null): StoredAccess {
   return access;
 }
 
-/** Returns the handlers. */
+/** Creates the router's handlers for the access-control RPCs. */
 export function createAccessHandlers(
   guard: ClusterGuard,
   sources: AccessSources,

@@ -1,5 +1,6 @@
 /**
- * The calls of administration at a router. What only the controller knows or decides is passed on to it, once: so any router will do.
+ * Implements the admin RPCs of a router. Requests that only the controller can answer are forwarded to it,
+ * with at most one hop, so an operator can use any router.
  */
 import { RingkeepError } from '../common/errors.ts';
 import type { RouterRecord, Topology } from '../common/topology.ts';
@@ -18,51 +19,56 @@ import type { TopologySource } from './election/index.ts';
 import type { ProxyStats } from './proxy/index.ts';
 import type { AddressProblem, ClusterScrubs, ControllerShell, NodeProtocol } from './shell/index.ts';
 
-/** `StatusReply.json` of a router. */
+/** The contents of `StatusReply.json` in a router's status reply. */
 export interface RouterStats extends LocalRouterStats {
   readonly mode: ControllerStatus['mode'];
-  /** What the controller waits for, or that there is none; empty when nothing is waited for. */
+  /**
+   * What the controller is waiting for, or a note that there is no controller. Empty if nothing is awaited.
+   */
   readonly waitingFor: string;
-  /** Partitions that are not served, and why. */
+  /** The unavailable partitions, each with its controller phase and the reason. */
   readonly unavailable: readonly { partition: number; phase: string; reason: string }[];
   readonly nodes: ControllerStatus['nodes'];
-  /** The highest protocol versions that nodes have said they speak. */
+  /** The highest protocol version that each attached node reports. */
   readonly protocols: readonly NodeProtocol[];
-  /** Nodes that are not where they say. */
+  /** The nodes that cannot be reached at their advertised address. */
   readonly addressTroubles: readonly AddressProblem[];
-  /** All routers. None of them is the controller if none has answered this one. */
+  /** All known routers. None is marked as the controller if no controller answered this router. */
   readonly routers: readonly RouterRecord[];
 }
 
-/** What every router tells of itself. */
+/** The part of the status that each router reports about itself. */
 export interface LocalRouterStats {
   readonly id: string;
   readonly pid: number;
-  /** Of the package. */
+  /** The version of the Ringkeep package. */
   readonly version: string;
-  /** The highest protocol version that this process speaks. */
+  /** The highest protocol version that this process supports. */
   readonly protocol: number;
-  /** Where it has the topology from, as `--topology` says it, and what keeps it from there; empty: nothing. */
+  /**
+   * The router's topology source, in the format of `--topology`. `storeTrouble` says why that source is
+   * unreachable, and is empty if it is reachable.
+   */
   readonly store: string;
   readonly storeTrouble: string;
-  /** Absent: plain text on loopback. */
+  /** The router's security status. Absent if it uses plain text on a loopback address. */
   readonly security?: Security | undefined;
   readonly proxy: ProxyStats;
   readonly watchers: number;
 }
 
-/** What the calls work with. */
+/** The dependencies of the admin handlers. */
 export interface AdminSources {
   readonly connector: Connector;
   readonly topologySource: TopologySource;
   readonly scrubs: ClusterScrubs;
-  /** The controller, if it is here. */
+  /** Returns the controller's shell if this router is the controller, and null otherwise. */
   shell(): ControllerShell | null;
-  /** Else where it is asked; undefined: none is known. */
+  /** Returns the address of the router to forward controller requests to, or undefined if none is known. */
   controllerAddress(): string | undefined;
   hello(): Hello;
   topology(): Topology | null;
-  /** The controller's, or what stands for it here. */
+  /** Returns the local controller's status, or a placeholder if this router is not the controller. */
   controllerStatus(): ControllerStatus;
   routers(): readonly RouterRecord[];
   addressProblems(): readonly AddressProblem[];
@@ -70,7 +76,10 @@ export interface AdminSources {
   hot(limit: number): Promise<HotReply>;
 }
 
-/** A status is wanted most when something is wrong: the controller is not waited for long. */
+/**
+ * The timeout for fetching the status from the controller. It is short because a status is needed most when
+ * something is broken.
+ */
 const STATUS_TIMEOUT_MS = 1_000;
 export const COMMAND_TIMEOUT_MS = 10_000;
 const MOVE_TIMEOUT_MS = 60_000;
@@ -100,12 +109,19 @@ function localStatus(sources: AdminSources): StatusReply {
   };
 }
 
-/** A follower may follow a router that is not the controller, and that one may think the same of it. */
+/**
+ * Returns the address to forward a request to, or undefined if it came from another router. Two routers may
+ * each take the other for the controller, so forwarding again could loop.
+ */
 function forwardAddress(sources: AdminSources, peer: Peer | null): string | undefined {
   return peer?.hello.role === 'router' ? undefined : sources.controllerAddress();
 }
 
-/** Has something done by the controller, here or there; `peer` null: for this router itself. Rejects with RingkeepError NOT_READY without one. */
+/**
+ * Runs an operation on the controller: calls `local` if this router is the controller, and otherwise `remote`
+ * with the controller's address. `peer` is null if this router itself is the caller. Rejects with
+ * RingkeepError NOT_READY if no controller is reachable.
+ */
 export async function runOnController<T>(
   sources: AdminSources,
   peer: Peer | null,
@@ -127,7 +143,7 @@ export async function runOnController<T>(
   });
 }
 
-/** Returns the handlers. */
+/** Creates the router's handlers for the admin RPCs. */
 export function createAdminHandlers(sources: AdminSources): AdminHandler {
   const { connector, topologySource, hello } = sources;
   return {

@@ -1,6 +1,8 @@
 /**
- * Prometheus metrics of a router. Figures are read when somebody asks; nothing here runs per request.
- * INVARIANT: labels come from fixed sets (operations, codes, bounds, event names of our own) or are node ids (`target`).
+ * Defines the Prometheus metrics of a router. Values are read at scrape time, so nothing here runs per
+ * request.
+ * INVARIANT: label values come from fixed sets (operations, error codes, limits, our own event names) or are
+ * node ids (`target`).
  */
 import { boundedLabel, createRegistry, expose, type Registry, type Row } from '../common/metrics.ts';
 import type { ServerStats } from '../wire/server/index.ts';
@@ -8,7 +10,7 @@ import type { ControllerStatus, PlanStatus } from './controller/index.ts';
 import type { ProxyStats, RequestCounters } from './proxy/index.ts';
 import type { ControllerCounts } from './shell/index.ts';
 
-/** Where the figures come from. */
+/** The sources from which the router's metrics read their values. */
 export interface RouterMetricSources {
   readonly proxy: () => ProxyStats;
   readonly requests: RequestCounters;
@@ -27,7 +29,7 @@ const EVENT_LABELS_MAX = 64;
 const MOVE_STATES = ['done', 'active', 'waiting'] as const;
 const RUNNING: ReadonlySet<string> = new Set(['running', 'aborting']);
 
-/** Returns `expose` for a router's names, with labels and without. */
+/** Returns helpers that register a labelled or unlabelled metric under the router's name prefix. */
 function metricDefiners(registry: Registry) {
   return {
     labelled: (name: string, help: string, labelNames: string[], read: () => Row[]) =>
@@ -125,7 +127,7 @@ function defineController(
   single('formed', '1 once the cluster exists.', () => (controller().mode === 'active' ? 1 : 0));
 }
 
-/** Makes the registry of a router. */
+/** Creates the metrics registry of a router. */
 export function createRouterMetrics(routerId: string, sources: RouterMetricSources): Registry {
   const registry = createRegistry({ process: 'router', node: routerId });
   const node = boundedLabel(NODE_LABELS_MAX);

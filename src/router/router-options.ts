@@ -1,4 +1,4 @@
-/** What a router may be told at its start, and what of it is checked before anything is made. */
+/** Defines the startup options of a router, and validates them before any resource is created. */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { RingkeepError } from '../common/errors.ts';
@@ -13,61 +13,72 @@ import type { BootstrapOptions, ControllerOptions } from './controller/index.ts'
 import { type EtcdOptions, etcdAccess, parseLocation, type TopologyLocation } from './election/index.ts';
 import type { ProxyLimits } from './proxy/index.ts';
 
-/** How a router is started. Addresses are HOST:PORT; port 0 takes a free one. */
+/** The options for starting a router. Addresses are HOST:PORT, and port 0 selects a free port. */
 export interface RouterOptions {
-  /** No two routers of a cluster have the same. Default: `router`; with a `topology` elsewhere, the host's name and the port. */
+  /**
+   * The router's id, which must be unique in the cluster. Defaults to `router` with the embedded store, and
+   * otherwise to the host name and port.
+   */
   readonly id?: string;
-  /** Needed for the embedded store, and to move the topology there. */
+  /** The data directory. Required for the embedded topology store and for migrating the topology to it. */
   readonly dataDirectory?: string;
-  /** `embedded` (the default), `etcd://HOST:PORT,…`, or `ringkeep://HOST:PORT` to follow the router with the embedded store. */
+  /**
+   * Where the topology is stored: `embedded` (the default), `etcd://HOST:PORT,…`, or `ringkeep://HOST:PORT`
+   * to follow the router that has the embedded store.
+   */
   readonly topology?: string;
   readonly etcd?: EtcdOptions;
   readonly zone?: string;
-  /** Default: 127.0.0.1:7400. */
+  /** The address to listen on. Defaults to 127.0.0.1:7400. */
   readonly listen?: string;
-  /** Address that nodes and other routers are told; default: the bound one. */
+  /** The address advertised to nodes and other routers. Defaults to the bound address. */
   readonly advertise?: string;
-  /** Address that clients are told; default: `advertise`. */
+  /** The address advertised to clients. Defaults to `advertise`. */
   readonly advertiseClient?: string;
-  /** Allows addresses that other machines can reach. */
+  /** Allows listening without security on addresses that other machines can reach. */
   readonly insecure?: boolean;
-  /** Absent: plain text, and everybody is let in. */
+  /** The TLS and authentication settings. If absent, connections are plain text and unauthenticated. */
   readonly security?: SecurityOptions | undefined;
-  /** A new cluster is formed once this many nodes are here; default: the replication factor. */
+  /**
+   * The number of nodes that must attach before a new cluster is formed. Defaults to the replication factor.
+   */
   readonly initialNodes?: number;
-  /** Of a new cluster; an existing one keeps its own. */
+  /** The number of partitions of a new cluster. An existing cluster keeps its own number. */
   readonly partitions?: number;
   readonly replicationFactor?: number;
-  /** At which level writes are acknowledged that name none, in a new cluster; default: ACK_QUORUM. */
+  /** A new cluster's acknowledgement level for writes that do not specify one. Defaults to ACK_QUORUM. */
   readonly ack?: AckLevel;
-  /** Where metrics and health are served; absent: nowhere. */
+  /** The address of the HTTP server for metrics and health. If absent, no HTTP server is started. */
   readonly httpListen?: string;
-  /** Address under which this process reaches a node or a router, by its id. */
+  /** Overrides, by node or router id, the address at which this process reaches that peer. */
   readonly peers?: ReadonlyMap<string, string>;
-  /** The highest protocol version to speak, for rolling upgrades; default: PROTOCOL_MAX. */
+  /** The highest protocol version to use, for rolling upgrades. Defaults to PROTOCOL_MAX. */
   readonly protocolMax?: number;
   readonly logLevel?: LogLevel;
   readonly log?: Log;
-  /** Times of the controller, for tests and experiments. */
+  /** Overrides for the controller's timeouts and limits, for tests and experiments. */
   readonly controller?: Partial<Omit<ControllerOptions, 'bootstrap'>>;
   readonly limits?: Partial<ProxyLimits>;
-  /** The credit of each stream of requests; default: STREAM_IN_FLIGHT_MAX. Tests lower it so that a flood is certain to be refused. */
+  /**
+   * The maximum number of in-flight requests per client stream. Defaults to STREAM_IN_FLIGHT_MAX. Tests lower
+   * it so that a flood of requests is certain to be refused.
+   */
   readonly streamInFlightMax?: number;
   readonly hooks?: RouterTestHooks;
 }
 
-/** What a router inside a test is given in the place of its machine. */
+/** Hooks that replace the randomness, disk and network of a router that runs inside a test. */
 export interface RouterTestHooks {
   readonly seed: number;
-  /** Nothing is written to `dataDirectory`. */
+  /** If true, nothing is written to `dataDirectory`. */
   readonly inMemory: boolean;
-  /** Puts a network in front of what it answers. */
+  /** Wraps the router's services, so that a test can simulate the network in front of them. */
   intercept(services: Services): Services;
-  /** Told the whole topology, then each change. */
+  /** Called with the full topology first, and then with each change. */
   onTopology(change: Topology): void;
 }
 
-/** The options that have defaults or a form, as a router goes by them. */
+/** The router options after parsing and applying defaults. */
 export interface RouterSettings {
   readonly id: string;
   readonly listen: string;
@@ -101,7 +112,10 @@ function bootstrapOf(options: RouterOptions): BootstrapOptions {
   return { initialNodes, partitions, replicationFactor, ack };
 }
 
-/** @throws RingkeepError INVALID_ARGUMENT, INSECURE_LISTEN */
+/**
+ * Validates the router options and applies their defaults.
+ * @throws RingkeepError INVALID_ARGUMENT, INSECURE_LISTEN
+ */
 export function settingsOf(options: RouterOptions): RouterSettings {
   const { listen = LISTEN_DEFAULT, protocolMax = limits.PROTOCOL_MAX } = options;
   const bootstrap = bootstrapOf(options);

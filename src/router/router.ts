@@ -1,9 +1,13 @@
 /**
  * The router process: assembles the topology source, the controller, the proxy and the services, and stops
- * them in order. `router-role.ts` decides which router to follow. The command handles signals and exit codes.
- * INVARIANT: one process per data directory (the store's lock), so one controller per embedded store.
- * INVARIANT: no port is open before an embedded store has been read; one that cannot be read stops the start.
- * An empty store beside nodes that hold data is rebuilt from them by the controller, never formed anew.
+ * them in order. `router-role.ts` decides which router to follow. The CLI command handles signals and exit
+ * codes.
+ * INVARIANT: the store's lock allows one process per data directory, and therefore one controller per
+ * embedded store.
+ * INVARIANT: no port is opened before an embedded store has been read. An unreadable store makes the start
+ * fail.
+ * If the store is empty but the nodes hold data, the controller rebuilds the store from the nodes instead of
+ * forming a new cluster.
  */
 
 import { randomInt } from 'node:crypto';
@@ -64,27 +68,40 @@ import {
 /** A running router. */
 export interface RunningRouter {
   readonly id: string;
-  /** HOST:PORT as bound. */
+  /** The HOST:PORT address that the router is bound to. */
   readonly address: string;
   readonly httpAddress: string | null;
-  /** What clients connect to. */
+  /** The URL that clients use to connect to this router. */
   readonly url: string;
-  /** Empty until the cluster is formed. */
+  /** The cluster's id. Empty until the cluster is formed. */
   readonly clusterId: string;
-  /** Refuses new requests, lets open ones end for at most `graceMs`, then closes everything. Idempotent. */
+  /**
+   * Refuses new requests, waits up to `graceMs` for open ones to finish, then closes everything. Idempotent.
+   */
   stop(graceMs?: number): Promise<void>;
-  /** The same without a word to anybody. */
+  /** Stops the router abruptly, without notifying clients, nodes or other routers. */
   kill(): Promise<void>;
-  /** Resolves when the router has failed and must not go on: the process should exit and be started again. */
+  /**
+   * Resolves with the error when the router has failed fatally. The process should then exit and be
+   * restarted.
+   */
   readonly failed: Promise<Error>;
 }
 
-/** A node tells at once how a scrub stands, and what it is asked for. */
+/**
+ * The timeout of scrub and hot-key requests to nodes. It is short because a node answers them immediately.
+ */
 const ADMIN_TIMEOUT_MS = 3_000;
-/** A read fails while etcd elects its leader, and a failover may be waiting for it. */
+/**
+ * The delay before a failed topology store read is retried. It is short because reads fail during an etcd
+ * leader election, and a failover may be waiting for the result.
+ */
 const STORE_RETRY_MS = 100;
 
-/** Nobody is ever told a wildcard. */
+/**
+ * Returns the address to advertise, or an empty string if it is missing or a wildcard, which others cannot
+ * dial.
+ */
 function toAdvertised(address: string | undefined): string {
   return address === undefined || isWildcard(parseAddress(address).host) ? '' : address;
 }
@@ -110,7 +127,7 @@ class Router {
   #server: WireServer | undefined;
   #http: HttpServer | undefined;
   #stopTicks: (() => void) | undefined;
-  /** As of the last look at the seat. */
+  /** Whether this router was the controller, and its topology location, at the last `#reconcileRole`. */
   #previous = { controller: false, store: '' };
   #isStopped = false;
   #stopping: Promise<void> | undefined;
@@ -250,7 +267,10 @@ class Router {
     };
   }
 
-  /** An end without a good-bye: the store holds everything that was confirmed. */
+  /**
+   * Stops the control plane after a fatal error and resolves `failed`. No graceful shutdown is needed,
+   * because the store holds every confirmed change.
+   */
   #failStop(error: Error): void {
     if (this.#isStopped) return;
     this.#log.fatal('router_failed', { error });
@@ -277,9 +297,11 @@ class Router {
 
   async #stop(graceMs: number, shouldResign: boolean): Promise<void> {
     this.#log.info('router_stopping', { requests: this.#proxy.stats().requests });
-    // Open requests may need a failover: with etcd another router does that from now on, else the controller goes on meanwhile.
+    // Open requests may need a failover during the grace period. With etcd, another router takes over as the
+    // controller now. Otherwise the local controller keeps running until the node streams close.
     this.#proxy.endWatches();
-    // The controller must stop with the nodes' streams. Otherwise it would take all nodes for dead, and fail their partitions over.
+    // The controller must stop when the nodes' streams close. Otherwise it would consider all nodes dead and
+    // fail their partitions over.
     const stopController = (): void => this.#control.close();
     await Promise.all([this.#source.leave(shouldResign), this.#server?.stop(graceMs, stopController)]);
     this.#proxy.stop();
@@ -292,7 +314,7 @@ class Router {
 
   // ------------------------------------------------------------ the topology
 
-  /** The whole of it: the controller's, if that is here and has one. */
+  /** Returns the full topology: the local controller's if it has one, and otherwise the last one received. */
   #topology(): Topology | null {
     return this.#control.shell?.topology() ?? this.#known.snapshot();
   }
@@ -313,7 +335,10 @@ class Router {
     if (clusterId === '') this.#startServing();
   }
 
-  /** Takes a policy ahead of the topology that will bring it. @throws RingkeepError NOT_READY */
+  /**
+   * Applies an access policy before the topology update that contains it arrives.
+   * @throws RingkeepError NOT_READY if the router has no topology yet
+   */
   #applyAccess(access: StoredAccess): void {
     const known = this.#known.snapshot();
     if (known === null) throw new RingkeepError('NOT_READY', 'the router has no topology yet');
@@ -321,7 +346,10 @@ class Router {
       this.#applyTopology(makeTopologyChange(known, { access }));
   }
 
-  /** The cluster exists, and so does the server: tell who asks for health, and what of the options does not count. */
+  /**
+   * Marks the router as serving for health checks once it is listening and the cluster is formed. Warns about
+   * options that the existing cluster overrides.
+   */
   #startServing(): void {
     const topology = this.#known.snapshot();
     if (topology === null || this.#server === undefined) return;
@@ -338,7 +366,10 @@ class Router {
     }
   }
 
-  /** Those that are known to be alive; a router that knows none and cannot ask etcd takes the word of those who have come to it. */
+  /**
+   * Returns the nodes from which the topology can be fetched: those known to be alive. A router that has no
+   * topology and cannot reach etcd uses the nodes that have connected to it.
+   */
   #nodesToWatch(): readonly Pick<NodeRecord, 'id' | 'address'>[] {
     const alive = this.#known.snapshot()?.nodes.filter((node) => node.alive);
     return alive ?? (this.#source.lastError === null ? [] : this.#control.standbyNodes());
@@ -346,12 +377,12 @@ class Router {
 
   // ------------------------------------------------------------ the other routers
 
-  /** What this router tells of them while it is the controller. */
+  /** Returns the list of routers that this router publishes while it is the controller. */
   #roster(): RouterRecord[] {
     return this.#known.roster(this.#self(), [...this.#watchers.routers(), ...this.#source.registeredRouters]);
   }
 
-  /** For a status that is made here. */
+  /** Returns the list of routers for a status that this router produces itself. */
   #routers(): readonly RouterRecord[] {
     const controller = this.#control.shell !== null;
     const known = controller ? this.#roster() : this.#known.routers;
@@ -364,14 +395,18 @@ class Router {
     return addressesToFollow(this.#settings.id, this.#source, this.#known.routers, addressOf);
   }
 
-  /** Does what follows from the seat: the controller tells who is there, the others follow it. */
+  /**
+   * Acts on this router's current role: the controller publishes the list of routers, and any other router
+   * follows the controller's topology.
+   */
   #reconcileRole(): void {
     if (this.#server === undefined || this.#isStopped) return;
     const { shell } = this.#control;
     const previous = this.#previous;
     this.#previous = { controller: shell !== null, store: formatLocation(this.#source.location) };
     if (previous.store !== this.#previous.store) this.#feed.restart();
-    // A controller that has to rebuild the topology does not know it yet, and serves by what it has.
+    // The controller follows no other router. While it rebuilds the topology, it routes by the last one it
+    // received.
     this.#feed.follow(shell === null ? this.#addressesToFollow() : null);
     this.#control.advertiseRouters(knownRouters(this.#source, this.#known.routers));
     this.#poller.follow(shell?.formed ? shell : null, this.#watchers.routers());
@@ -389,7 +424,10 @@ class Router {
     return error === null ? '' : messageWithoutCode(error);
   }
 
-  /** Where there is no controller, its place is taken by what that is waited for. */
+  /**
+   * Returns the local controller's status or, without one, a placeholder that says what the router is waiting
+   * for.
+   */
   #controllerStatus(): ControllerStatus {
     const { shell } = this.#control;
     if (shell !== null) return shell.status();
@@ -492,9 +530,8 @@ class Router {
 }
 
 /**
- * Starts a router: reads its embedded topology store, if it has one, then listens.
- * Rejects with RingkeepError DIRECTORY_IN_USE, DAMAGED, FORMAT_TOO_NEW, DISK_FULL, INVALID_ARGUMENT, INSECURE_LISTEN,
- * ADDRESS_IN_USE.
+ * Starts a router: reads its embedded topology store, if it has one, then listens. Rejects with RingkeepError
+ * DIRECTORY_IN_USE, DAMAGED, FORMAT_TOO_NEW, DISK_FULL, INVALID_ARGUMENT, INSECURE_LISTEN or ADDRESS_IN_USE.
  */
 export async function startRouter(options: RouterOptions): Promise<RunningRouter> {
   const settings = settingsOf(options);

@@ -1,7 +1,9 @@
 /**
- * The authority of a secure cluster of the run's own: a certificate for each process, one for the run itself, and the user of the workloads.
- * The run looks at the cluster as a router, since no user is let in where no topology is known, and it has to see that too.
- * INVARIANT: clients get the user's token and nothing else.
+ * The certificate authority (CA) of a secure cluster that a chaos run starts. It issues a certificate for
+ * each process and one for the test runner, and creates the user that the workloads log in as.
+ * The runner inspects the cluster with a router certificate. A server that knows no topology admits no users,
+ * and the runner must be able to inspect such a server too.
+ * INVARIANT: the only credential that workload clients get is the user's token.
  */
 import { readFileSync } from 'node:fs';
 import { Agent } from 'node:https';
@@ -20,7 +22,7 @@ import { type CertificateIdentity, createConnector, parseAddress } from '#src/wi
 import { type Connector, makeHello } from '#src/wire/protocol/index.ts';
 import { HOST, STEP_TIMEOUT_MS } from './process.ts';
 
-/** Of the run's certificate, and of the user and the role of its workloads. */
+/** The name of the test runner's certificate, and of the workloads' user and role. */
 const NAME = 'chaos';
 const HANDSHAKE_MS = 2_000;
 
@@ -31,14 +33,14 @@ function readPems(directory: string, role: CertificateRole, name: string): Pems 
   return { ca: readFileSync(ca, 'utf8'), cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
 }
 
-/** See the head of this file. */
+/** Issues and renews the certificates of a secure test cluster, and holds the test runner's credentials. */
 export class CertificateAuthority {
   readonly directory: string;
-  /** How the run itself calls, and asks over HTTP. */
+  /** The credentials for the test runner's own requests, over gRPC and HTTP. */
   readonly adminAccess: AccessOptions;
   readonly connector: Connector;
   readonly agent: Agent;
-  /** The files of that, for programs of others. */
+  /** The paths of the test runner's certificate files, for external programs such as `etcdctl`. */
   readonly files: CertificateFiles;
   readonly #pems: Pems;
   #token: string | undefined;
@@ -52,7 +54,7 @@ export class CertificateAuthority {
     this.agent = new Agent({ ...this.#pems, keepAlive: true, timeout: HANDSHAKE_MS });
   }
 
-  /** Makes one below a cluster's directory, with certificates for these. */
+  /** Creates a CA under the cluster directory `parent`, and issues a certificate for each of `holders`. */
   static async create(
     parent: string,
     holders: readonly CertificateIdentity[],
@@ -65,12 +67,15 @@ export class CertificateAuthority {
     return new CertificateAuthority(directory);
   }
 
-  /** What clients connect with, once `enrol` has resolved. */
+  /** The credentials of workload clients. They include the token once `createWorkloadUser` has resolved. */
   get access(): AccessOptions {
     return { tls: { ca: this.#pems.ca }, ...(this.#token !== undefined && { token: this.#token }) };
   }
 
-  /** Makes the user of the workloads at a router, as the first administrator. Rejects with RingkeepError. */
+  /**
+   * Creates the workloads' user, role and token through the router at `address`, acting as the initial
+   * administrator. Rejects with RingkeepError.
+   */
   async createWorkloadUser(address: string, grants: readonly Grant[]): Promise<void> {
     const admin = createConnector(
       credentialsOf(undefined, { tls: readPems(this.directory, 'user', 'admin') }),
@@ -88,12 +93,15 @@ export class CertificateAuthority {
       .token!.secret;
   }
 
-  /** Signs all certificates anew. Resolves with when the first of them ends, ms since 1970. */
+  /** Renews all certificates. Resolves with the earliest expiry time, in ms since 1970. */
   async renew(): Promise<number> {
     return Math.min(...(await renew(this.directory)).map(({ expiresAt }) => expiresAt));
   }
 
-  /** Resolves with when the certificate ends that is shown at an address, ms since 1970; null: no handshake comes about. */
+  /**
+   * Resolves with the expiry time of the certificate served at `address`, in ms since 1970, or with null if
+   * the TLS handshake fails.
+   */
   shownAt(address: string): Promise<number | null> {
     return new Promise((resolve) => {
       const socket = connect({ ...parseAddress(address), ...this.#pems, timeout: HANDSHAKE_MS }, () => {

@@ -1,24 +1,29 @@
 /**
- * Renews all certificates of a secure cluster again and again, whatever fault is on, and sees by a handshake with every process that it
- * shows the new one. A process that has ended meanwhile proves nothing, since it reads its files at the start; one that is stopped is waited for.
- * INVARIANT: the next renewal begins only when every process that has lived through the last one has taken it up, or has missed it.
+ * Renews all certificates of a secure cluster repeatedly, whichever fault is active, and verifies by TLS
+ * handshake that every process serves its new certificate. A process that has exited in the meantime is not
+ * counted, because it reads the certificate files at startup anyway. A paused process is waited for.
+ * INVARIANT: a renewal begins only after every process that kept running through the previous one has either
+ * loaded its new certificate or been recorded as having missed it.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { CertificateAuthority } from './certificate-authority.ts';
 import type { Member, RenewalStats } from './target.ts';
 
-/** How renewals are timed. */
+/** The timing of certificate renewals. */
 export interface RenewalTiming {
-  /** Between two of them, ms: over a second, in which the ends of certificates are told. */
+  /** The pause between two renewals, in ms. It must exceed one second, the resolution of expiry times. */
   readonly pauseMs: number;
   readonly pollMs: number;
-  /** A process has missed one when it has shown an older certificate so often; at the end of the run, also when it has shown none. */
+  /**
+   * A process has missed a renewal once it has served an older certificate in this many polls. At the end of
+   * the run, failed handshakes count too.
+   */
   readonly pollsMax: number;
 }
 
 const DEFAULT_TIMING: RenewalTiming = { pauseMs: 3_000, pollMs: 500, pollsMax: 30 };
 
-/** See the head of this file. */
+/** Renews a cluster's certificates in a loop, and counts the processes that load them without a restart. */
 export class CertificateRenewer {
   readonly #ca: Pick<CertificateAuthority, 'renew' | 'shownAt'>;
   readonly #members: () => readonly Member[];
@@ -27,7 +32,7 @@ export class CertificateRenewer {
   readonly #stats = { renewals: 0, takenUp: 0, missed: [] as string[] };
   readonly #task: Promise<void>;
 
-  /** Begins at once. `members`: the processes that are ready at present. */
+  /** Starts renewing immediately. `members` returns the processes that are currently ready. */
   constructor(
     ca: Pick<CertificateAuthority, 'renew' | 'shownAt'>,
     members: () => readonly Member[],
@@ -37,11 +42,13 @@ export class CertificateRenewer {
     this.#members = members;
     this.#timing = timing;
     this.#task = this.#repeat();
-    // It is thrown by `stop`.
+    // Avoids an unhandled rejection. `stop` rethrows the error.
     this.#task.catch(() => {});
   }
 
-  /** Lets the present renewal come to its end, and resolves with what all have shown. Idempotent. */
+  /**
+   * Waits for the current renewal to finish, and resolves with the statistics of all renewals. Idempotent.
+   */
   async stop(): Promise<RenewalStats> {
     this.#abort.abort();
     await this.#task;

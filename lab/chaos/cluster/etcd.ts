@@ -1,7 +1,8 @@
 /**
- * The etcd of a chaos run: real members, from the `etcd` on the PATH and with its default timing, and what they say of themselves.
- * They are asked over their HTTP gateway and past every proxy, so that evidence owes nothing to the router's own client.
- * INVARIANT: a member keeps its name, ports and directory through all of its lives.
+ * Runs and inspects the etcd cluster of a chaos run. The members are real processes of the `etcd` on the
+ * PATH, with default timing. They are queried through their HTTP gateway, bypassing all proxies, so that the
+ * evidence does not depend on the router's own etcd client.
+ * INVARIANT: a member keeps its name, ports and directory across restarts.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,21 +18,24 @@ import { sendHttpRequest } from './http.ts';
 import { eventually, STEP_TIMEOUT_MS } from './process.ts';
 
 const REQUEST_TIMEOUT_MS = 1_000;
-/** A leader that hands over waits for its successor. */
+/** The timeout of an etcd leadership transfer, which responds only once the successor has taken over. */
 const HANDOVER_TIMEOUT_MS = 5_000;
 const RECORDS_PREFIX = '/ringkeep/store/entry/partition';
 
-/** Where a member is, each as HOST:PORT. */
+/** The name of an etcd member and its addresses, each as HOST:PORT. */
 export interface MemberAddresses {
   readonly name: string;
-  /** For its clients. */
+  /** The address on which the member serves etcd clients. */
   readonly address: string;
-  /** Where it listens for the others, and where they are told to dial. */
+  /** The member listens for its peers on `peerAddress`, but they dial `advertisedPeerAddress`. */
   readonly peerAddress: string;
   readonly advertisedPeerAddress: string;
 }
 
-/** Rejects with RingkeepError INVALID_ARGUMENT, which says what to do, unless etcd can be run here. */
+/**
+ * Checks that etcd can run on this machine. Otherwise rejects with RingkeepError INVALID_ARGUMENT, whose
+ * message says what is needed.
+ */
 export async function requireEtcd(): Promise<void> {
   if (process.platform !== 'linux') throw new RingkeepError('INVALID_ARGUMENT', '--etcd needs Linux');
   await promisify(execFile)('etcd', ['--version'], { env: environmentWithoutEtcd() }).catch(
@@ -42,12 +46,14 @@ export async function requireEtcd(): Promise<void> {
   );
 }
 
-/** Without the settings of somebody's own etcd. */
+/** Returns the environment without `ETCD_` variables, which may configure an unrelated etcd. */
 function environmentWithoutEtcd(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('ETCD_')));
 }
 
-/** Returns the flags with which a member shows its certificate, and demands one, of clients and of the others. */
+/**
+ * Returns the flags that make an etcd member present its certificate and require one from clients and peers.
+ */
 function tlsFlags({ directory }: CertificateAuthority, name: string): string[] {
   const { ca, cert, key } = certificateFiles(directory, 'etcd', name);
   return ['--', '--peer-'].flatMap((side) => [
@@ -56,16 +62,16 @@ function tlsFlags({ directory }: CertificateAuthority, name: string): string[] {
   ]);
 }
 
-/** One process of etcd. */
+/** One member of the etcd cluster, run as a child process. */
 export class EtcdMember {
   readonly name: string;
   readonly address: string;
   readonly data: string;
-  /** The flags that say who it is: for its start, and for a restore of its directory. */
+  /** The flags that identify the member. They are needed to start it and to restore its data directory. */
   readonly identityFlags: readonly string[];
-  /** Told about the pid of every life. */
+  /** Called with the new pid each time the member starts. */
   onStart: (pid: number) => void = () => {};
-  /** Told how it has ended, if it was not asked to. */
+  /** Called with the exit reason if the member exits without having been killed through `kill`. */
   onUnexpectedExit: (reason: string) => void = () => {};
   readonly #peerAddress: string;
   readonly #ca: CertificateAuthority | null;
@@ -98,19 +104,19 @@ export class EtcdMember {
     return `http${this.#ca === null ? '' : 's'}://${address}`;
   }
 
-  /** The flags with which `etcdctl` reaches it. */
+  /** The flags that `etcdctl` needs to connect to this member. */
   get endpointFlags(): string[] {
     const files = this.#ca?.files;
     const tls = files ? ['--cacert', files.ca, '--cert', files.cert, '--key', files.key] : [];
     return ['--endpoints', this.#urlOf(this.address), ...tls];
   }
 
-  /** 0 while it does not run. */
+  /** The member's pid, or 0 while it is not running. */
   get pid(): number {
     return this.#child?.pid ?? 0;
   }
 
-  /** Starts it unless it runs. It answers once it has a quorum. */
+  /** Starts the member unless it is already running. It responds to requests once etcd has a quorum. */
   start(): void {
     if (this.#child !== null) return;
     const url = this.#urlOf(this.address);
@@ -120,7 +126,7 @@ export class EtcdMember {
       ...(this.#ca === null ? [] : tlsFlags(this.#ca, this.name)),
     ];
     const log = openSync(`${this.data}.log`, 'a');
-    // Not in the group that a Ctrl-C is sent to.
+    // Detach the child so that Ctrl-C, which signals the whole process group, does not reach it.
     const child = spawn('etcd', args, {
       stdio: ['ignore', log, log],
       env: environmentWithoutEtcd(),
@@ -138,26 +144,29 @@ export class EtcdMember {
     if (child.pid !== undefined) this.onStart(child.pid);
   }
 
-  /** SIGKILL; resolves once it is gone. */
+  /** Kills the member with SIGKILL, and resolves once it has exited. */
   async kill(): Promise<void> {
     const child = this.#child;
     this.#child = null;
     if (child?.kill('SIGKILL')) await once(child, 'exit');
   }
 
-  /** Takes away its data directory. It must not run. */
+  /** Deletes the member's data directory. The member must not be running. */
   wipe(): Promise<void> {
     return rm(this.data, { recursive: true, force: true });
   }
 
-  /** Resolves with its id, and with that of the leader that it knows, if any; null: it does not answer. */
+  /**
+   * Resolves with the member's id and the id of the leader that it knows, if any. Resolves with null if the
+   * member does not respond.
+   */
   async status(): Promise<{ id: string; leader: string | null } | null> {
     type Status = { header: { member_id: string }; leader?: string };
     const response = await this.#post<Status>('maintenance/status', {});
     return response && { id: response.header.member_id, leader: response.leader ?? null };
   }
 
-  /** Resolves with the records of partitions, by a linearizable read; null: it cannot do one. */
+  /** Reads the partition records from etcd with a linearizable read. Resolves with null if the read fails. */
   async records(timeoutMs = REQUEST_TIMEOUT_MS): Promise<PartitionRecord[] | null> {
     const [key, end] = [`${RECORDS_PREFIX}/`, `${RECORDS_PREFIX}0`].map((text) => btoa(text));
     const response = await this.#post<{ kvs?: { value: string }[] }>(
@@ -169,7 +178,7 @@ export class EtcdMember {
     return (response.kvs ?? []).map(({ value }) => JSON.parse(atob(value)).value as PartitionRecord);
   }
 
-  /** Asks it, the leader, to let another member lead. */
+  /** Asks this member, which must be the etcd leader, to transfer leadership to the member `targetID`. */
   async transferLeadership(targetID: string): Promise<void> {
     await this.#post('maintenance/transfer-leadership', { targetID }, HANDOVER_TIMEOUT_MS);
   }
@@ -185,7 +194,10 @@ export class EtcdMember {
   }
 }
 
-/** Resolves with the one among `members` that all of them take for the leader; null: there is none. */
+/**
+ * Resolves with the member that all `members` report as the leader, or with null if they agree on none of
+ * them.
+ */
 export async function findAgreedLeader(members: readonly EtcdMember[]): Promise<EtcdMember | null> {
   const statuses = await Promise.all(members.map((member) => member.status()));
   const isLeader = (at: number): boolean =>
@@ -193,7 +205,10 @@ export async function findAgreedLeader(members: readonly EtcdMember[]): Promise<
   return members.find((_, at) => isLeader(at)) ?? null;
 }
 
-/** Waits until `members` have one of them as their leader. Rejects with RingkeepError NOT_READY. */
+/**
+ * Waits until all `members` agree that one of them is the leader. Rejects with RingkeepError NOT_READY on
+ * timeout.
+ */
 export function waitForLeader(members: readonly EtcdMember[]): Promise<EtcdMember> {
   const probe = async (missing: (text: string) => null) =>
     (await findAgreedLeader(members)) ?? missing('none');

@@ -1,8 +1,8 @@
 /**
- * A cluster that runs already and belongs to somebody else, as a chaos run sees it: by its status, and by those of its processes that
- * are of this machine.
- * INVARIANT: nothing of it is started or stopped for good: what is paused is continued whatever happens to this process, and what is
- * ended is only ended where faults that do so were asked for.
+ * Represents an external cluster: one that was already running and that the chaos run does not own. The run
+ * observes it through status requests and through those of its processes that run on this machine.
+ * INVARIANT: the run starts no process of the cluster and stops none permanently. A paused process is resumed
+ * even if the test runner dies, and processes are terminated only if the user asked for faults that do so.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ClusterEndpoint } from '#src/cli/shared/index.ts';
@@ -31,31 +31,31 @@ import type { ChaosCluster, Member } from './target.ts';
 import { ResumeWatchdog } from './watchdog.ts';
 
 const STATUS_TIMEOUT_MS = 2_000;
-/** Whoever watches over a process starts it again within this, ms. */
+/** How long the cluster's supervisor may take to restart a terminated process, in ms. */
 const RESTART_TIMEOUT_MS = 60_000;
 const POLL_MS = 100;
-/** A process that has just begun may not listen yet. */
+/** How often a process is looked up. Retries are needed because a new process may not be listening yet. */
 const LOOKUPS_MAX = 20;
 
-/** The parts of a router's figures that matter here. */
+/** The fields of a router's stats that identify the router. */
 interface RouterIdentity {
   readonly id: string;
   readonly pid: number;
   readonly mode: string;
 }
 
-/** One process of a running cluster. */
+/** One node or router of an external cluster. */
 export class ExternalMember implements Member {
   readonly name: string;
   readonly kind: ProcessKind;
   address: string;
-  /** Names its present life: another one, another process. */
+  /** Identifies the current start of the member. A different value means that the process was restarted. */
   startId = '';
-  /** Why it cannot be signalled; empty: it can. */
+  /** The reason why the process cannot be signalled. Empty if it can. */
   missing = 'it is not known';
-  /** A fault of this run has ended its last life. */
+  /** True if a fault of this run has terminated the process, so that a restart is expected. */
   isExitExpected = false;
-  /** Nobody has started it again. */
+  /** True if the process was terminated and no supervisor restarted it in time. */
   lost = false;
   #local: LocalProcess | null = null;
   #lookups = 0;
@@ -66,10 +66,14 @@ export class ExternalMember implements Member {
     this.address = address;
   }
 
-  /** Takes in what the cluster tells of it. */
+  /**
+   * Updates the member from the start id, pid and addresses that the cluster reports, and looks up its
+   * process.
+   */
   async update(startId: string, pid: number, addresses: readonly string[]): Promise<void> {
     if (startId !== this.startId) this.#lookups = 0;
-    // What has once been found and is gone has ended: its pid in what the cluster tells is out of date.
+    // Do not repeat a successful lookup. If that process is gone, it has exited and the reported pid is
+    // stale.
     else if (this.missing === '' || this.#lookups >= LOOKUPS_MAX) return;
     this.#lookups += 1;
     const found = await findProcess({ kind: this.kind, id: this.name, pid, addresses });
@@ -79,7 +83,10 @@ export class ExternalMember implements Member {
     this.lost = false;
   }
 
-  /** Its process, as long as that is the one which was found; null: it is not of this machine, or has ended. */
+  /**
+   * The member's local process. Null if it runs on another machine, or if the process that was found has
+   * exited.
+   */
   get process(): LocalProcess | null {
     return this.#local !== null && isSameProcess(this.#local) ? this.#local : null;
   }
@@ -93,13 +100,13 @@ export class ExternalMember implements Member {
   }
 }
 
-/** See the top of this file. */
+/** An already running cluster that the chaos run inspects, and whose local processes it can pause or kill. */
 export class ExternalCluster implements ChaosCluster {
   readonly url: string;
   readonly access: AccessOptions;
   readonly router: ExternalMember;
   readonly nodes: readonly ExternalMember[];
-  /** Routers that the URL names. */
+  /** The addresses of the routers in the cluster URL. */
   readonly addresses: readonly string[];
   readonly logs = null;
   readonly nodeAddresses: readonly string[];
@@ -127,8 +134,9 @@ export class ExternalCluster implements ChaosCluster {
   }
 
   /**
-   * Finds a cluster and its processes. Rejects with RingkeepError: UNAVAILABLE where nobody answers, INVALID_ARGUMENT where no router
-   * does, NOT_READY before the cluster is formed.
+   * Connects to a running cluster and finds its processes. Rejects with RingkeepError: UNAVAILABLE if no
+   * server responds, INVALID_ARGUMENT if the server is not a router, NOT_READY if the cluster is not formed
+   * yet.
    */
   static async attach({ url, access, connector }: ClusterEndpoint): Promise<ExternalCluster> {
     const addresses = parseClusterUrl(url).map(formatAddress);
@@ -166,13 +174,13 @@ export class ExternalCluster implements ChaosCluster {
     return topology;
   }
 
-  /** Begins a scrub of all partitions, or tells how one stands. */
+  /** Starts a scrub, or reports the progress of a running one. */
   scrub(request: ScrubCall): Promise<ScrubReply> {
     const hello = makeHello({ role: 'client', clusterId: this.#clusterId });
     return this.#connector.scrub(this.router.address, hello, request, STATUS_TIMEOUT_MS);
   }
 
-  /** Takes in which processes there are now. */
+  /** Fetches the cluster's status, updates the known processes from it, and resolves with the topology. */
   async refresh(): Promise<Topology> {
     const { status, address } = await fetchRouterStatus(this.#connector, this.addresses, this.#clusterId);
     const identity = parseRouterIdentity(status)!;
@@ -187,8 +195,8 @@ export class ExternalCluster implements ChaosCluster {
   }
 
   /**
-   * Resolves with true when every node is alive and every replica whole. Rejects with RingkeepError NOT_READY once it is known that a
-   * process which this run has ended does not come back.
+   * Resolves with true if every node is alive and every replica is healthy. Rejects with RingkeepError
+   * NOT_READY once it is known that a process which this run terminated was not restarted.
    */
   async checkHealth(missing: (text: string) => null): Promise<true | null> {
     let topology: Topology;
@@ -233,8 +241,9 @@ export class ExternalCluster implements ChaosCluster {
   }
 
   /**
-   * Stops a process, of which it is sure before that it will be continued. Resolves with what continues it. Rejects with RingkeepError
-   * NOT_READY if it is not there.
+   * Pauses a process with SIGSTOP, after a watchdog has confirmed that it will resume the process if the test
+   * runner dies. Resolves with the process and a function that resumes it. Rejects with RingkeepError
+   * NOT_READY if the process is not running on this machine.
    */
   async pause(member: ExternalMember): Promise<{ readonly process: LocalProcess; resume(): void }> {
     const { process } = member;
@@ -247,7 +256,10 @@ export class ExternalCluster implements ChaosCluster {
     return { process, resume: () => void signalIfSame(process, 'SIGCONT') };
   }
 
-  /** Sends a signal that ends a process. Returns the process. Throws RingkeepError NOT_READY if it is not there. */
+  /**
+   * Sends a terminating signal to a member, and returns its process. Throws RingkeepError NOT_READY if the
+   * process is not running on this machine.
+   */
   kill(member: ExternalMember, signal: 'SIGKILL' | 'SIGTERM'): LocalProcess {
     const { process } = member;
     if (process === null || !signalIfSame(process, signal))
@@ -256,7 +268,10 @@ export class ExternalCluster implements ChaosCluster {
     return process;
   }
 
-  /** Resolves when a process that was ended runs again in another life than `former`, or is known as lost. */
+  /**
+   * Waits until a terminated member runs again with a start id other than `formerStartId`. On timeout, marks
+   * the member as lost and resolves.
+   */
   async waitForRestart(member: ExternalMember, formerStartId: string): Promise<void> {
     try {
       await eventually(
@@ -274,20 +289,20 @@ export class ExternalCluster implements ChaosCluster {
     }
   }
 
-  /** What is still stopped by this run is continued. */
+  /** Resumes every process that this run has left paused. */
   release(): void {
     this.#guard?.release();
     this.#guard = null;
   }
 }
 
-/** What was found where a cluster answers. */
+/** The information about a cluster that `attach` collects. */
 interface Discovery {
   readonly connector: Connector;
   readonly topology: Topology;
   readonly router: ExternalMember;
   readonly nodes: readonly ExternalMember[];
-  /** Every node answers at the address that clients are told. */
+  /** True if every node responds at the address that it advertises to clients. */
   readonly reached: boolean;
 }
 
@@ -305,13 +320,16 @@ function fetchNodeStatus(
   return connector.adminStatus(clientAddress, hello, STATUS_TIMEOUT_MS);
 }
 
-/** Returns what a router tells of itself; null: it is none. */
+/** Extracts a router's identity from a status reply. Returns null if the reply is not from a router. */
 function parseRouterIdentity({ json }: StatusReply): RouterIdentity | null {
   const identity = json === '' ? {} : (JSON.parse(json) as Partial<RouterIdentity>);
   return identity.mode === undefined ? null : (identity as RouterIdentity);
 }
 
-/** Asks one router after the other for its status. Rejects with the last RingkeepError. */
+/**
+ * Requests the status from each address in turn until a router responds. If none does, rejects with the last
+ * RingkeepError.
+ */
 async function fetchRouterStatus(
   connector: Connector,
   addresses: readonly string[],

@@ -1,14 +1,19 @@
-/** Whether every replica of a cluster is whole, by what the router and the nodes tell. */
+/** Decides from the status of the router and the nodes whether every replica of a cluster is healthy. */
 import type { Topology } from '#src/common/topology.ts';
 import type { ReplicaReport } from '#src/wire/protocol/index.ts';
 
-/** Entries that a voter under load may lack for a moment: the statuses are not taken at one time. */
+/**
+ * How many log entries a healthy voter may lag behind its leader. Some lag is normal under load, because the
+ * nodes' statuses are not sampled at the same instant.
+ */
 const LAG_ENTRIES_MAX = 1_000;
 
 /**
- * Returns what is missing until every partition has an established leader in a process that runs, no set is in change, and every
- * voter holds everything that its leader had committed; null: nothing. `boots` are those of the nodes that run, `reports` those of
- * all nodes, by replica id; null: how far voters are is not known.
+ * Returns a description of the first health problem, or null if there is none. In a healthy cluster, every
+ * partition has an established leader in a running process, no replica set is being changed, and every voter
+ * has caught up with its leader's commit index.
+ * `boots` holds the boot numbers of the running nodes. `reports` holds the replica reports of all nodes by
+ * replica id; if it is null, the voters' progress is not checked.
  */
 export function findHealthProblem(
   topology: Topology,

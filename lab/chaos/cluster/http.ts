@@ -1,27 +1,30 @@
-/** Questions over HTTP, to the metrics of a process and the gateway of etcd. `fetch` cannot be told whom to trust, nor show a certificate. */
+/**
+ * A small HTTP client for the metrics of a process and for etcd's gateway. `fetch` is not used because it
+ * accepts neither a custom CA nor a client certificate.
+ */
 import { once } from 'node:events';
 import { type IncomingMessage, request as requestPlainly } from 'node:http';
 import { type Agent, request as requestSecurely } from 'node:https';
 import { text } from 'node:stream/consumers';
 
-/** What is asked. */
+/** The options of an HTTP request. */
 export interface HttpRequestOptions {
-  /** Null: in plain text. */
+  /** The HTTPS agent that holds the TLS credentials. Null for plain HTTP. */
   readonly agent: Agent | null;
   readonly timeoutMs: number;
-  /** With one it is a POST. */
+  /** The request body. With a body the method is POST, otherwise GET. */
   readonly body?: string;
 }
 
-/** What is answered. */
+/** The response to an HTTP request. */
 export interface HttpResponse {
   readonly ok: boolean;
-  /** By the clock of who answers, in whole seconds; ms since 1970. */
+  /** The server's wall-clock time from the Date header, in ms since 1970, with a resolution of one second. */
   readonly date: number;
   readonly text: string;
 }
 
-/** Asks HOST:PORT for a path. Rejects with the error of the system, also when the time is up. */
+/** Requests `path` from `address` (HOST:PORT). Rejects with the system error on failure or timeout. */
 export async function sendHttpRequest(
   address: string,
   path: string,
@@ -33,7 +36,7 @@ export async function sendHttpRequest(
     agent === null
       ? requestPlainly(`http://${address}${path}`, options)
       : requestSecurely(`https://${address}${path}`, { ...options, agent });
-  // Once the answer has begun, its stream tells.
+  // Once the response has begun, errors are reported through the response stream.
   request.on('error', () => {}).end(body);
   const [response] = (await once(request, 'response')) as [IncomingMessage];
   const date = Date.parse(response.headers.date ?? '');

@@ -1,4 +1,7 @@
-/** Clusters of real processes, started here or running already: their processes, the links between them, their health. */
+/**
+ * The clusters that chaos runs work on, either started by the run or already running. This module covers
+ * their processes, the network links between the processes, and health checks.
+ */
 
 export { CertificateRenewer } from './certificate-renewer.ts';
 export { type EtcdMember, makeLeader, waitForLeader } from './etcd.ts';

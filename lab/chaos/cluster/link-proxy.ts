@@ -1,30 +1,32 @@
 /**
- * A TCP proxy in the place of one network link: what dials it is connected to the target, and every byte goes through two
- * flows, one per direction, that can be cut, slowed and broken while they run. Flows belong to pairs of processes, not to
- * connections: the answers on a connection that B has dialled go through the same flow from A to B as A's own requests.
- * Like a network, a flow that is cut delivers nothing and loses nothing: what was sent before the connection ended arrives
- * after the heal. Ends of connections do not cross it either.
- * INVARIANT: bytes of one direction of one connection keep their order, whatever the delays are.
- * INVARIANT: a flow holds at most HELD_BYTES_MAX per connection; beyond that nothing is read, as behind a full window.
- * Not here: which processes there are, and which flows a split cuts (links.ts).
+ * A TCP proxy that stands in for one network link. It connects each incoming connection to the target, and
+ * passes every byte through one of two flows, one per direction. Flows can be cut, slowed and broken at run
+ * time. A flow belongs to a pair of processes, not to a connection: A's responses on a connection that B
+ * dialled use the same A-to-B flow as A's own requests.
+ * As in a real network, a cut flow delivers nothing and loses nothing: data sent before the connection closed
+ * arrives after the flow is healed. The closing of a connection does not cross a cut flow either.
+ * INVARIANT: the bytes of one direction of a connection stay in order, regardless of delays.
+ * INVARIANT: a flow stops reading from a connection once it has queued QUEUED_BYTES_MAX for it, like a full
+ * TCP window.
+ * The set of processes, and the flows between them that a split can cut, are in links.ts.
  */
 import { createServer, connect as dial, type Server, type Socket } from 'node:net';
 import type { Random } from '#src/common/random.ts';
 
-/** How a flow is while nothing is wrong with it. */
+/** The network conditions that a flow simulates. */
 export interface FlowShape {
-  /** Nothing crosses it. */
+  /** If true, the flow delivers no data. */
   readonly cut: boolean;
-  /** Time that every byte takes, ms, and by how much it may take more. */
+  /** Every byte is delayed by `delayMs`, plus a random time of up to `jitterMs`. */
   readonly delayMs: number;
   readonly jitterMs: number;
-  /** 0: as fast as the machine is. */
+  /** The bandwidth limit. 0 means unlimited. */
   readonly bytesPerSecond: number;
-  /** Nothing is read from the sender: its buffers fill up. */
+  /** If true, the proxy stops reading from the sender, so the sender's buffers fill up. */
   readonly readsPaused: boolean;
 }
 
-/** A flow that nothing is wrong with. */
+/** The shape of a flow without any fault. */
 export const HEALTHY_SHAPE: FlowShape = {
   cut: false,
   delayMs: 0,
@@ -35,20 +37,22 @@ export const HEALTHY_SHAPE: FlowShape = {
 
 const QUEUED_BYTES_MAX = 1024 * 1024;
 
-/** All bytes from one process to another, on however many connections. */
+/** The one-way traffic from one process to another, over all of their connections. */
 export class Flow {
   readonly from: string;
   readonly to: string;
-  /** Bytes that have crossed it. */
+  /** The total number of bytes that the flow has delivered. */
   deliveredBytes = 0;
-  /** Bytes that wait in it. */
+  /** The number of bytes currently waiting for delivery. */
   queuedBytes = 0;
-  /** The longest time that bytes have taken, ms; its reader sets it back. */
+  /** The longest delivery time observed, in ms. The code that reads this field resets it. */
   slowestMs = 0;
   #shape: FlowShape = HEALTHY_SHAPE;
   readonly #pumps = new Set<Pump>();
   readonly #random: Random;
-  /** When the bytes that were taken last have gone out, by the bandwidth; performance.now(). */
+  /**
+   * The time, by performance.now(), at which the bandwidth limit will have let all accepted bytes through.
+   */
   #busyUntil = 0;
 
   constructor(from: string, to: string, random: Random) {
@@ -61,19 +65,24 @@ export class Flow {
     return this.#shape;
   }
 
-  /** Nothing is changed about it. */
+  /** True if the flow is not cut, paused, delayed or throttled. */
   get isHealthy(): boolean {
     const { cut, delayMs, jitterMs, bytesPerSecond, readsPaused } = this.#shape;
     return !cut && !readsPaused && delayMs === 0 && jitterMs === 0 && bytesPerSecond === 0;
   }
 
-  /** Changes some of its properties at once, for what is in it as well. */
+  /**
+   * Changes the given properties of the flow's shape immediately. Cutting or healing also affects queued
+   * data.
+   */
   set(shape: Partial<FlowShape>): void {
     this.#shape = { ...this.#shape, ...shape };
     for (const pump of this.#pumps) pump.update();
   }
 
-  /** When `bytes` that are taken at `now` arrive, if nothing is cut. */
+  /**
+   * Reserves bandwidth for `bytes` received at `now`, and returns their delivery time unless the flow is cut.
+   */
   scheduleDelivery(now: number, bytes: number): number {
     const { delayMs, jitterMs, bytesPerSecond } = this.#shape;
     if (bytesPerSecond > 0)
@@ -82,7 +91,7 @@ export class Flow {
     return sent + delayMs + this.#random.next() * jitterMs;
   }
 
-  /** One direction of a connection goes through it from now on. */
+  /** Routes one direction of a connection, from `source` to `sink`, through this flow. */
   addPump(source: Socket, sink: Socket): Pump {
     const pump = new Pump(this, source, sink, () => this.#pumps.delete(pump));
     this.#pumps.add(pump);
@@ -90,12 +99,12 @@ export class Flow {
   }
 }
 
-/** Returns the bytes that have crossed any of these. */
+/** Returns the total number of bytes that the given flows have delivered. */
 export function sumDeliveredBytes(flows: readonly Flow[]): number {
   return flows.reduce((sum, { deliveredBytes: delivered }) => sum + delivered, 0);
 }
 
-/** One direction of one connection. */
+/** Copies one direction of one connection, applying the shape of its flow. */
 class Pump {
   readonly #flow: Flow;
   readonly #source: Socket;
@@ -128,7 +137,9 @@ class Pump {
     this.update();
   }
 
-  /** Delivers what may be, and reads on if there is room. */
+  /**
+   * Delivers the chunks that are due, and resumes or pauses reading depending on the queue's free capacity.
+   */
   update(): void {
     if (this.#isClosed) return;
     const { cut, readsPaused } = this.#flow.shape;
@@ -161,7 +172,7 @@ class Pump {
     }
   }
 
-  /** Forgets what is in it. */
+  /** Stops the pump and discards its queued data. */
   end(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -177,13 +188,13 @@ interface ProxiedConnection {
   readonly downstream: Socket;
   readonly upstream: Socket;
   readonly pumps: readonly Pump[];
-  /** One side was told nothing of the end of the other. */
+  /** True if the target's side was closed without notifying the dialling side. */
   halfOpen: boolean;
 }
 
-/** Stands where `target` is dialled from one process. */
+/** A TCP proxy through which one process reaches `target`. */
 export class LinkProxy {
-  /** From who dials to the target, and back. */
+  /** `forward` carries data from the dialling process to the target, and `backward` the reverse. */
   readonly forward: Flow;
   readonly backward: Flow;
   readonly #target: { readonly host: string; readonly port: number };
@@ -197,12 +208,12 @@ export class LinkProxy {
     this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.accept(socket));
   }
 
-  /** Connections that go through it. */
+  /** The number of connections that currently go through the proxy. */
   get connections(): number {
     return this.#pairs.size;
   }
 
-  /** Listens on a port of the loopback. Rejects with the error of the system. */
+  /** Listens on a loopback port. Rejects with the system error. */
   listen(port: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#server.once('error', reject);
@@ -210,17 +221,18 @@ export class LinkProxy {
     });
   }
 
-  /** Takes a connection, also one that has come in elsewhere. */
+  /** Proxies an incoming connection, which may have been accepted by another listener. */
   accept(downstream: Socket): void {
-    // Both ends see it open, also while the flows are cut: nothing that is said on it arrives then. A network would not let it open either
-    // (kernel-links.ts).
+    // The connection opens at both ends even while the flows are cut, although no data is delivered on it. On
+    // a real network it would not open at all; kernel-links.ts covers that case.
     const upstream = dial({ ...this.#target, allowHalfOpen: true, noDelay: true });
     const pumps = [this.forward.addPump(downstream, upstream), this.backward.addPump(upstream, downstream)];
     const pair: ProxiedConnection = { downstream, upstream, pumps, halfOpen: false };
     this.#pairs.add(pair);
     const handleClose = (socket: Socket, other: Socket): void => {
       if (pair.halfOpen) return;
-      // A reset, or the end of both directions. What was cut off hears of it after the heal.
+      // The socket was reset, or both directions have ended. A peer that is cut off sees the reset only after
+      // the heal.
       if (!other.destroyed && socket.errored !== null) this.#destroyAfterHeal(pair);
       if (downstream.destroyed && upstream.destroyed) this.#drop(pair);
     };
@@ -247,7 +259,7 @@ export class LinkProxy {
     this.#pairs.delete(pair);
   }
 
-  /** Resets all connections; both sides notice. Returns how many there were. */
+  /** Resets all connections on both sides. Returns the number of connections. */
   reset(): number {
     const pairs = [...this.#pairs];
     for (const pair of pairs) {
@@ -259,8 +271,8 @@ export class LinkProxy {
   }
 
   /**
-   * The target's side of all connections ends, and who has dialled is told nothing: as after a machine was replaced. What is
-   * sent disappears. Returns how many there were.
+   * Closes the target's side of every connection without notifying the dialling side, as if the target
+   * machine had been replaced. Data sent afterwards is discarded. Returns the number of affected connections.
    */
   makeHalfOpen(): number {
     const pairs = [...this.#pairs].filter((pair) => !pair.halfOpen);
@@ -275,7 +287,7 @@ export class LinkProxy {
     return pairs.length;
   }
 
-  /** Breaks what is half open, so that it is noticed. */
+  /** Resets the half-open connections, so that the dialling side notices that they are dead. */
   resetHalfOpen(): void {
     for (const pair of [...this.#pairs]) {
       if (!pair.halfOpen) continue;
@@ -284,7 +296,7 @@ export class LinkProxy {
     }
   }
 
-  /** Ends everything. */
+  /** Resets all connections and stops listening. */
   close(): void {
     this.reset();
     this.#server.close();

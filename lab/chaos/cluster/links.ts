@@ -1,27 +1,27 @@
 /**
- * The network between the processes of a chaos run: a proxy for every pair of which one dials the other, and the flows
- * between every two of them. Nodes dial nodes and routers, and routers dial nodes. Clients are behind links only in a cluster
- * in zones (zones.ts).
- * INVARIANT: `heal` leaves every flow as it was at the start.
+ * The simulated network between the processes of a chaos run. It has a proxy for each pair in which one
+ * process dials the other, and a flow for each direction between them. Nodes dial nodes and routers, and
+ * routers dial nodes. Clients go through proxies only in a zoned cluster (zones.ts).
+ * INVARIANT: `heal` restores every flow to its initial shape.
  */
 import { assert } from '#src/common/errors.ts';
 import { createRandom, type Random } from '#src/common/random.ts';
 import { parseAddress } from '#src/wire/dial/index.ts';
 import { Flow, type FlowShape, HEALTHY_SHAPE, LinkProxy } from './link-proxy.ts';
 
-/** One direction between two processes, by their names. */
+/** One direction of traffic between two processes, which are identified by name. */
 export interface Direction {
   readonly from: string;
   readonly to: string;
 }
 
-/** What is behind links: a name and where it listens. */
+/** A process that is reached through link proxies: its name and its listen address. */
 export interface Endpoint {
   readonly name: string;
   readonly address: string;
 }
 
-/** Returns every direction between two of these. */
+/** Returns every ordered pair of distinct endpoints. */
 export function allDirections(endpoints: readonly { readonly name: string }[]): Direction[] {
   const names = endpoints.map(({ name }) => name);
   return names.flatMap((from) => names.filter((to) => to !== from).map((to) => ({ from, to })));
@@ -48,7 +48,10 @@ export class Links {
     }
   }
 
-  /** Puts a proxy in the place of every link. `dials`: who dials whom. `ports`: a free one for each. Rejects with the error of the system. */
+  /**
+   * Starts a proxy for every link. `dials` lists which endpoint dials which, and `ports` holds a free port
+   * for each of those links. Rejects with the system error.
+   */
   static async open(
     endpoints: readonly Endpoint[],
     dials: readonly Direction[],
@@ -65,12 +68,12 @@ export class Links {
     }
   }
 
-  /** Proxies that as many endpoints need. */
+  /** Returns the number of proxy ports needed to connect this many endpoints to each other. */
   static portsFor(endpoints: number): number {
     return endpoints * (endpoints - 1);
   }
 
-  /** Where `from` dials to reach `to`. */
+  /** Returns the proxy address that `from` dials to reach `to`. */
   address(from: string, to: string): string {
     return `127.0.0.1:${this.#entry(from, to).port}`;
   }
@@ -81,7 +84,7 @@ export class Links {
     return flow;
   }
 
-  /** The proxy that `from` dials to reach `to`. */
+  /** Returns the proxy that `from` dials to reach `to`. */
   proxy(from: string, to: string): LinkProxy {
     return this.#entry(from, to).proxy;
   }
@@ -92,36 +95,36 @@ export class Links {
     return entry;
   }
 
-  /** All flows. */
+  /** The flows between all endpoints, in both directions. */
   get all(): Flow[] {
     return [...this.#flows.values()];
   }
 
-  /** The flows between a process and all others, both ways. */
+  /** Returns all flows to and from the named process. */
   flowsAround(name: string): Flow[] {
     return this.all.filter(({ from, to }) => from === name || to === name);
   }
 
-  /** The proxies of a process's links, those that it dials and those that are dialled. */
+  /** Returns the proxies of the named process's outgoing and incoming links. */
   proxiesAround(name: string): LinkProxy[] {
     return [...this.#proxies.values()]
       .map(({ proxy }) => proxy)
       .filter(({ forward: there }) => there.from === name || there.to === name);
   }
 
-  /** Changes flows; returns them. */
+  /** Applies `shape` to each of the flows, and returns those flows. */
   setShape(flows: readonly Flow[], shape: Partial<FlowShape>): Flow[] {
     for (const flow of flows) flow.set(shape);
     return [...flows];
   }
 
-  /** Clears all flows, and breaks connections that are half open. */
+  /** Restores every flow to its healthy shape, and resets half-open connections. */
   heal(): void {
     for (const flow of this.#flows.values()) flow.set(HEALTHY_SHAPE);
     for (const { proxy } of this.#proxies.values()) proxy.resetHalfOpen();
   }
 
-  /** Ends all proxies with their connections. */
+  /** Closes all proxies and their connections. */
   close(): void {
     for (const { proxy } of this.#proxies.values()) proxy.close();
   }

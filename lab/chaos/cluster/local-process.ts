@@ -1,9 +1,10 @@
 /**
- * Processes of somebody else's cluster on this machine: found by what the cluster tells of them, recognised for sure, and signalled
- * only as long as they are the same. A pid alone says nothing: it may be of another machine, of a container, or given away since.
- * INVARIANT: only a process is signalled whose command line is that of `ringkeep KIND` with the id that was asked for, which listens on
- * the port that its cluster tells, and which is the very one that was found so: right before every signal its start time and its
- * command line are read again.
+ * Finds, identifies and signals the local processes of an external cluster, based on what that cluster
+ * reports about them. A pid alone proves nothing: it may belong to another machine or a container, or may
+ * have been reused.
+ * INVARIANT: a process is signalled only if its command line is `ringkeep KIND` with the requested id, it
+ * listens on the port that its cluster reports, and it is still the process that passed these checks. Its
+ * start time and command line are read again right before every signal.
  */
 import { lookup } from 'node:dns/promises';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
@@ -12,31 +13,33 @@ import { basename } from 'node:path';
 import { isLoopback, parseAddress } from '#src/wire/dial/index.ts';
 import { eventually } from './process.ts';
 
-/** What a process of a cluster is. */
+/** The role of a process in a cluster. */
 export type ProcessKind = 'node' | 'router';
 
-/** One life of a process of this machine. */
+/** Identifies one process on this machine, in a way that is safe against pid reuse. */
 export interface LocalProcess {
   readonly pid: number;
-  /** When it began, in ticks since the machine did: no other process with this pid has it. */
+  /**
+   * The process's start time, in clock ticks since boot. It distinguishes processes that had the same pid.
+   */
   readonly startTicks: number;
   readonly commandLine: string;
 }
 
-/** What a cluster tells of one of its processes. */
+/** The identity of a process as its cluster reports it. */
 export interface ReportedProcess {
   readonly kind: ProcessKind;
   readonly id: string;
   readonly pid: number;
-  /** HOST:PORT under which it is reached; any of them is enough. */
+  /** The process's addresses, as HOST:PORT. The lookup succeeds if it listens on any one of them. */
   readonly addresses: readonly string[];
 }
 
-/** A process that was found, or why none was. */
+/** The result of a lookup: the process, or the reason why it was not found. */
 export type ProcessLookup = { readonly process: LocalProcess } | { readonly missing: string };
 
 const PROGRAMS: readonly string[] = ['ringkeep', 'ringkeep.js'];
-/** State of a socket that listens, in /proc/PID/net/tcp. */
+/** The code of the LISTEN state in /proc/PID/net/tcp. */
 const TCP_LISTEN_STATE = '0A';
 
 function readTextOrEmpty(path: string): string {
@@ -47,7 +50,9 @@ function readTextOrEmpty(path: string): string {
   }
 }
 
-/** Whether these arguments are those of `ringkeep KIND`, and of no other id than this. A router may do without one. */
+/**
+ * Returns whether `args` is the command line of `ringkeep KIND` with the given id. A router may omit `--id`.
+ */
 export function isRingkeep(args: readonly string[], kind: ProcessKind, id: string): boolean {
   const at = args.findIndex((arg, index) => PROGRAMS.includes(basename(arg)) && args[index + 1] === kind);
   if (at < 0) return false;
@@ -56,12 +61,15 @@ export function isRingkeep(args: readonly string[], kind: ProcessKind, id: strin
     if (arg.startsWith('--id=')) return [arg.slice('--id='.length)];
     return arg === '--id' ? [rest[index + 1] ?? ''] : [];
   });
-  // The last one counts.
+  // If `--id` is repeated, the last value applies.
   const last = given.at(-1);
   return last === undefined ? kind === 'router' : last === id;
 }
 
-/** Returns when a process began, in ticks, from its /proc/PID/stat; null: this is none. Its name may hold anything. */
+/**
+ * Parses a process's start time, in clock ticks, from the text of /proc/PID/stat. Returns null if the text is
+ * malformed. The process name in that text may contain any character.
+ */
 export function parseStartTicks(stat: string): number | null {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const ticks = Number(fields[19]);
@@ -77,26 +85,32 @@ export function parseListenerInodes(table: string, port: number): string[] {
   });
 }
 
-/** Returns the process that has this pid now; null: none, or one that has ended and was not waited for. */
+/** Returns the process that currently has this pid, or null if there is none or it is a zombie. */
 export function readProcess(pid: number): LocalProcess | null {
   const startTicks = parseStartTicks(readTextOrEmpty(`/proc/${pid}/stat`));
   const commandLine = readTextOrEmpty(`/proc/${pid}/cmdline`);
   return startTicks === null || commandLine === '' ? null : { pid, startTicks, commandLine };
 }
 
-/** Whether it still is the very same process. */
+/** Returns whether the pid still belongs to the same process, by comparing start time and command line. */
 export function isSameProcess({ pid, startTicks, commandLine }: LocalProcess): boolean {
   const now = readProcess(pid);
   return now !== null && now.startTicks === startTicks && now.commandLine === commandLine;
 }
 
-/** The state of a process as the system has it: `T` for stopped; empty: it is gone. */
+/**
+ * Returns the kernel's state letter for a process, such as `T` for stopped, or an empty string if it has
+ * exited.
+ */
 export function readProcessState(local: LocalProcess): string {
   if (!isSameProcess(local)) return '';
   return /^State:\s+(\S)/m.exec(readTextOrEmpty(`/proc/${local.pid}/status`))?.[1] ?? '';
 }
 
-/** Resolves with `proof` once a process is in this state; the empty one: gone. Rejects with RingkeepError NOT_READY. */
+/**
+ * Resolves with `proof` once the process is in the state `wanted`, where an empty string means exited.
+ * Rejects with RingkeepError NOT_READY on timeout.
+ */
 export function waitForProcessState(
   local: LocalProcess,
   wanted: string,
@@ -115,7 +129,10 @@ export function waitForProcessState(
   return reached;
 }
 
-/** Sends a signal if it still is the same process and may be signalled. Returns whether it was sent. */
+/**
+ * Sends a signal if the pid still belongs to the same process and permissions allow it. Returns whether the
+ * signal was sent.
+ */
 export function signalIfSame(local: LocalProcess, signal: NodeJS.Signals | 0): boolean {
   if (!isSameProcess(local)) return false;
   try {
@@ -144,7 +161,7 @@ function listensOn(pid: number, port: number): boolean {
   }
 }
 
-/** Whether an address is one of this machine's. Resolves names. */
+/** Resolves with whether an address belongs to this machine. Host names are looked up. */
 export async function isLocalAddress(address: string): Promise<boolean> {
   const { host } = parseAddress(address);
   if (isLoopback(host)) return true;
@@ -156,7 +173,7 @@ export async function isLocalAddress(address: string): Promise<boolean> {
   );
 }
 
-/** Looks for the process that a cluster tells of. */
+/** Finds the local process that matches a cluster's report, or returns the reason why there is none. */
 export async function findProcess({ kind, id, pid, addresses }: ReportedProcess): Promise<ProcessLookup> {
   if (process.platform !== 'linux') return { missing: 'it needs Linux' };
   const isLocal = await Promise.all(addresses.map(isLocalAddress));

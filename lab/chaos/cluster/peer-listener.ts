@@ -1,8 +1,11 @@
 /**
- * Where the members of etcd dial one of them. A member has one address for all others, so the port does not tell who has dialled, and
- * neither do all requests: a lease's renewal is passed on without a name. Linux tells whose socket the other end is, and the connection
- * goes through the proxy of that pair. So one member can be cut off both ways while the other two hear each other.
- * INVARIANT: no byte passes but through the flows of its own pair; a connection of anybody else is ended.
+ * Accepts the peer connections of one etcd member and routes each through the link proxy of the dialling
+ * member. A member has a single address for all peers, so the port does not identify the caller. Nor do all
+ * requests: lease renewals are forwarded without a member name. The listener therefore asks Linux which
+ * process owns the other end of the socket. This allows one member to be cut off in both directions while the
+ * other two stay connected.
+ * INVARIANT: every byte passes through the flows of its own pair of members. Connections from any other
+ * process are closed.
  */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
@@ -10,15 +13,15 @@ import type { Links } from './links.ts';
 import { HOST } from './process.ts';
 import type { Member } from './target.ts';
 
-/** The table of sockets is not read at one moment: a row may be missed. */
+/** Reading /proc/net/tcp is not atomic and may miss a row, so it is tried this many times. */
 const READ_ATTEMPTS_MAX = 3;
 
-/** As /proc/net/tcp writes it. */
+/** Formats a port as it appears in /proc/net/tcp. */
 function hex(port = 0): string {
   return port.toString(16).toUpperCase().padStart(4, '0');
 }
 
-/** A process may end, and close any of its files, at any time. */
+/** Returns `fallback` if a read from /proc fails, because a process may exit or close a file at any time. */
 function orElse<T>(read: () => T, fallback: T): T {
   try {
     return read();
@@ -35,11 +38,11 @@ function ownsSocket(pid: number, inode: string): boolean {
 }
 
 /**
- * Returns the one among `callers` that has the other end of a connection; null: none has. All in one turn of the event loop: under
- * load a dozen turns take longer than etcd waits.
+ * Returns the one of `callers` that owns the other end of a connection, or null if none does. The lookup is
+ * synchronous, because under load a dozen event loop turns take longer than etcd's timeout.
  */
 function findCaller({ remotePort, localPort }: Socket, callers: readonly Member[]): Member | null {
-  // Local address, remote address, six more columns, the inode.
+  // Matches the local address, the remote address, six more columns, and then the inode.
   const row = new RegExp(`:${hex(remotePort)} \\w+:${hex(localPort)}(?: +\\S+){6} +([1-9]\\d*)`);
   for (let attempt = 0; attempt < READ_ATTEMPTS_MAX; attempt += 1) {
     const inode = row.exec(readFileSync('/proc/net/tcp', 'latin1'))?.[1];
@@ -48,7 +51,10 @@ function findCaller({ remotePort, localPort }: Socket, callers: readonly Member[
   return null;
 }
 
-/** Opens the door of `member` on a port of the loopback; its caller closes it. Rejects with the error of the system. */
+/**
+ * Listens for the peer connections of `member` on a loopback port. The caller must close the server. Rejects
+ * with the system error.
+ */
 export function openPeerListener(
   member: Member,
   others: readonly Member[],

@@ -1,8 +1,10 @@
 /**
- * A cluster of real processes for what kills them: routers and nodes, started directly and not under `ringkeep up`, so that
- * the caller alone decides when a dead process comes back. Ports are fixed for the life of the cluster, so that a restarted
- * process is found where it was. Data and logs live in a directory of their own.
- * INVARIANT: all of its processes are gone after `stop`, and also when the own process dies, however it does (watchdog.ts).
+ * A cluster of real router and node processes, for tests that kill them. The processes are started directly,
+ * not under `ringkeep up`, so that only the caller decides when a dead process is restarted. Ports are fixed
+ * for the lifetime of the cluster, so a restarted process keeps its address. Data and logs are in a temporary
+ * directory.
+ * INVARIANT: no process of the cluster survives `stop` or the death of the test runner, however the runner
+ * dies (watchdog.ts).
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -40,35 +42,38 @@ import { Watchdog } from './watchdog.ts';
 import type { Zones } from './zones.ts';
 
 const STATUS_TIMEOUT_MS = 2_000;
-/** A router is given so long before the others are asked too, and is not asked more often: each question costs a connection, ms. */
+/**
+ * How long to wait for the last known controller before querying the other routers, in ms. It is also the
+ * minimum interval between polls of a router, because each request opens a connection.
+ */
 const POLL_MS = 100;
 const ROUTER = 'router';
-/** Metrics and health, on any port. */
+/** The flags that make a process serve metrics and health checks on any free port. */
 export const HTTP_FLAGS = ['--http-listen', `${HOST}:0`];
 
-/** What a cluster is made of. */
+/** The size and configuration of a cluster of real processes. */
 export interface ProcessClusterOptions {
   readonly nodes?: number;
-  /** Nodes that are not there at the beginning, and may join. */
+  /** The number of spare nodes, which are not started at first and can join later. */
   readonly spares?: number;
   readonly partitions?: number;
   readonly replicationFactor?: number;
-  /** More flags of every node, such as `--checkpoint-bytes`. */
+  /** Additional flags for every node, such as `--checkpoint-bytes`. */
   readonly nodeFlags?: readonly string[];
   readonly routerFlags?: readonly string[];
-  /** Puts a proxy in the place of every link between its processes. */
+  /** If true, all connections between the cluster's processes go through link proxies. */
   readonly links?: boolean;
-  /** Where each process listens, by its name; without: on loopback. */
+  /** Returns the host on which the named process listens. The default is loopback. */
   readonly hosts?: (name: string) => string;
-  /** Its directory is kept also when the own process is killed. */
+  /** If true, the cluster's directory is kept even if the test runner is killed. */
   readonly keep?: boolean;
-  /** TLS on every connection; only on loopback. */
+  /** If true, every connection uses TLS. This works only on loopback. */
   readonly secure?: boolean;
-  /** Of the links' jitter. */
+  /** The seed for the random jitter of the links. */
   readonly seed?: number;
 }
 
-/** The partitions whose recorded leader is on `node`. */
+/** Returns the partitions whose leader, according to the topology, is on `node`. */
 export function partitionsLedBy(topology: Topology, node: string): number[] {
   return topology.records.filter(({ leader }) => leader?.node === node).map(({ partition }) => partition);
 }
@@ -78,12 +83,12 @@ export function urlOf(addresses: readonly string[], ca: CertificateAuthority | n
   return `ringkeep${ca === null ? '' : 's'}://${addresses.join(',')}`;
 }
 
-/** Returns the flags that make a node or a router secure, if there is an authority. */
+/** Returns the flags that enable TLS on a node or a router, or no flags if `ca` is null. */
 export function certsFlags(ca: CertificateAuthority | null): string[] {
   return ca === null ? [] : ['--certs', ca.directory];
 }
 
-/** What a cluster is put together from. */
+/** The constructor arguments of a ProcessCluster. */
 export interface ClusterParts
   extends Pick<
     ProcessCluster,
@@ -93,29 +98,29 @@ export interface ClusterParts
   readonly ca?: CertificateAuthority | null;
 }
 
-/** What a router says of itself, without asking the controller. */
+/** A router's own status, which it reports without consulting the controller. */
 export interface RouterView extends RouterStats {
   readonly isController: boolean;
   readonly status: StatusReply;
 }
 
-/** Routers and their nodes. */
+/** A cluster of router and node processes that the test starts, kills and restarts. */
 export class ProcessCluster implements ChaosCluster {
   readonly directory: string;
   readonly isSingleMachine = true;
-  /** One, but for a cluster in zones. */
+  /** The router processes. Only a zoned cluster has more than one. */
   readonly routers: readonly ClusterProcess[];
   readonly nodes: ClusterProcess[];
-  /** Nodes that may join. */
+  /** The nodes that are not members at present and can be added with `join`. */
   readonly spares: ClusterProcess[];
-  /** The links between its processes; null: they dial each other. */
+  /** The link proxies between the processes. Null if the processes connect to each other directly. */
   readonly links: Links | null;
-  /** Null: it has none, and its router has the topology store. */
+  /** The zones and their etcd. Null if the cluster has no zones and uses its router's embedded store. */
   readonly zones: Zones | null;
   readonly replicationFactor: number;
-  /** Null: it is open. */
+  /** The cluster's certificate authority. Null for an open cluster, which has no TLS. */
   readonly ca: CertificateAuthority | null;
-  /** How the run itself calls. */
+  /** The connector for the test runner's own requests. */
   readonly connector: Connector;
   readonly #watchdog: Watchdog;
   #controller: ClusterProcess;
@@ -142,12 +147,12 @@ export class ProcessCluster implements ChaosCluster {
     return this.#controller;
   }
 
-  /** The members of its etcd, if it has one. */
+  /** The members of the cluster's etcd. Empty if the cluster does not use etcd. */
   get etcd(): Zones['etcd'] {
     return this.zones?.etcd ?? [];
   }
 
-  /** For `connect`: through a router. */
+  /** The URL that clients pass to `connect` to go through a router. */
   get url(): string {
     return urlOf(
       this.routers.map((router) => this.#clientAddressOf(router)),
@@ -163,7 +168,9 @@ export class ProcessCluster implements ChaosCluster {
     return this.ca?.access ?? {};
   }
 
-  /** For `connect` with mode `direct`, and for sessions of one's own; also of nodes that may join. */
+  /**
+   * The client addresses of all nodes, including spares, for `connect` in `direct` mode and for raw sessions.
+   */
   get nodeAddresses(): string[] {
     return [...this.nodes, ...this.spares].map((node) => this.#clientAddressOf(node));
   }
@@ -180,7 +187,10 @@ export class ProcessCluster implements ChaosCluster {
     return [...this.routers, ...this.nodes];
   }
 
-  /** Also of nodes that have left: what they have counted still counts. */
+  /**
+   * The processes whose logs are evaluated. Nodes that have left are included, because their events still
+   * count.
+   */
   get logs(): readonly ClusterProcess[] {
     return [...this.processes, ...this.spares];
   }
@@ -191,7 +201,7 @@ export class ProcessCluster implements ChaosCluster {
     return found;
   }
 
-  /** Starts a node that was not there yet. */
+  /** Starts a spare node, which joins the cluster. */
   async join(): Promise<ClusterProcess> {
     const node = this.spares.shift();
     if (node === undefined) throw new RingkeepError('INVALID_ARGUMENT', 'there is no node that could join');
@@ -200,7 +210,7 @@ export class ProcessCluster implements ChaosCluster {
     return node;
   }
 
-  /** Ends a node for good, which may join again as another one would: without its data. */
+  /** Stops a node, deletes its data and makes it a spare, so that it can later join like a new node. */
   async retire(node: ClusterProcess): Promise<void> {
     await node.kill('SIGTERM');
     await node.wipe();
@@ -208,12 +218,12 @@ export class ProcessCluster implements ChaosCluster {
     this.spares.push(node);
   }
 
-  /** Asks the router for something of moves. Rejects with RingkeepError. */
+  /** Sends a request about replica moves to the router. Rejects with RingkeepError. */
   moves(call: MovesCall): Promise<MovesReply> {
     return this.connector.moves(this.router.address, makeHello({ role: 'client' }), call, STATUS_TIMEOUT_MS);
   }
 
-  /** Resolves when no moves are under way and none are to come. */
+  /** Resolves when no replica moves are running or pending. */
   waitForMoves(timeoutMs: number = HEALTHY_TIMEOUT_MS): Promise<MovesReply> {
     return eventually(
       'the end of all moves',
@@ -234,7 +244,10 @@ export class ProcessCluster implements ChaosCluster {
     );
   }
 
-  /** Status as `from` tells it. Default: the controller, and while there is none, any router. */
+  /**
+   * Fetches the status from the process `from`. By default it asks the controller, or any router while there
+   * is no controller.
+   */
   status(from?: ClusterProcess): Promise<StatusReply> {
     if (from === undefined && this.routers.length > 1) return this.#statusOfRouters();
     const { address } = from ?? this.router;
@@ -255,7 +268,10 @@ export class ProcessCluster implements ChaosCluster {
     return (await views[at]!).status;
   }
 
-  /** Asks a router as another router would, so that it answers for itself. Rejects with RingkeepError. */
+  /**
+   * Fetches a router's own status. The request uses the router role, so that it is not forwarded to the
+   * controller. Rejects with RingkeepError.
+   */
   async fetchRouterView({ address }: ClusterProcess): Promise<RouterView> {
     const status = await this.connector.adminStatus(
       address,
@@ -275,7 +291,10 @@ export class ProcessCluster implements ChaosCluster {
     this.#controller = router;
   }
 
-  /** The protocol version that a process speaks with this one, as its welcome says. Rejects with RingkeepError. */
+  /**
+   * Resolves with the protocol version that a process announces in its welcome message to the test runner.
+   * Rejects with RingkeepError.
+   */
   fetchProtocol({ address }: ClusterProcess): Promise<number> {
     return new Promise((resolve, reject) => {
       const session = this.connector.openStream(address, makeHello({ role: 'client' }), {
@@ -299,7 +318,7 @@ export class ProcessCluster implements ChaosCluster {
     );
   }
 
-  /** Begins a scrub of all partitions, or tells how one stands, as the router knows. */
+  /** Asks the router to start a scrub, or to report the progress of a running one. */
   scrub(request: ScrubCall): Promise<ScrubReply> {
     return this.connector.scrub(
       this.router.address,
@@ -315,21 +334,22 @@ export class ProcessCluster implements ChaosCluster {
     return topology;
   }
 
-  /** Starts every process that does not run. */
+  /** Starts every router, node and etcd member that is not running. */
   async start(): Promise<void> {
     for (const member of this.etcd) member.start();
     await Promise.all(this.processes.filter(({ running }) => !running).map((process) => process.start()));
   }
 
   /**
-   * Resolves when all is well: every node is known under its present pid, every partition has an established leader in a
-   * process that runs, no set is in change, and every voter holds everything that its leader had committed.
+   * Resolves when the cluster is healthy: every node is registered under its current pid, every partition has
+   * an established leader in a running process, no replica set is being changed, and every voter has caught
+   * up with its leader's commit index.
    */
   whenHealthy(timeoutMs: number = HEALTHY_TIMEOUT_MS): Promise<Topology> {
     return eventually('a healthy cluster', (missing) => this.#checkHealth(missing), timeoutMs);
   }
 
-  /** Resolves when no partition is led by `dead` any more and every one has an established leader. */
+  /** Resolves when every partition has an established leader on a node other than `dead`. */
   waitForFailover(dead: ClusterProcess, timeoutMs: number = HEALTHY_TIMEOUT_MS): Promise<Topology> {
     return eventually(
       `leaders without ${dead.name}`,
@@ -368,7 +388,10 @@ export class ProcessCluster implements ChaosCluster {
     return problem === null ? topology : missing(problem);
   }
 
-  /** What is missing until all of etcd has a leader, and every router reaches it and is known to the one controller; null: nothing. */
+  /**
+   * Resolves with a description of a control plane problem, or with null if all etcd members agree on a
+   * leader, exactly one router is the controller, and every router reaches etcd and knows all routers.
+   */
   async #findControlPlaneProblem(): Promise<string | null> {
     if ((await findAgreedLeader(this.etcd)) === null) return 'a leader of all members of etcd';
     const views = await Promise.all(this.routers.map((router) => this.fetchRouterView(router)));
@@ -381,9 +404,9 @@ export class ProcessCluster implements ChaosCluster {
       : `${unhealthy.id}: ${unhealthy.storeTrouble || 'it does not know all routers'}`;
   }
 
-  /** Kills everything and removes the directory, unless it is to be kept. */
+  /** Kills all processes of the cluster and removes its directory, unless `keep` is set. */
   async stop({ keep = false } = {}): Promise<void> {
-    // A stopped (SIGSTOP) process takes SIGKILL as well.
+    // SIGKILL also terminates a process that is paused by SIGSTOP.
     await Promise.all(this.processes.map((process) => process.kill('SIGKILL')));
     await this.zones?.stop();
     this.links?.close();
@@ -393,7 +416,7 @@ export class ProcessCluster implements ChaosCluster {
   }
 }
 
-/** Prepares a cluster without starting it; its caller stops it. */
+/** Prepares a cluster without starting it. The caller must stop the cluster. */
 export async function prepareProcesses(options: ProcessClusterOptions = {}): Promise<ProcessCluster> {
   const { nodes = 3, spares = 0, partitions = 48, replicationFactor = Math.min(3, nodes) } = options;
   const processes = 1 + nodes + spares;

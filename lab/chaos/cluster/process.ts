@@ -1,7 +1,8 @@
 /**
- * One real process of a cluster, a node or a router, for what kills it, pauses it, and starts it in other surroundings. It keeps
- * its name, port and directory through all of its lives.
- * INVARIANT: only what was started here is signalled, by its pid; it follows when the own process dies.
+ * One real node or router process, which tests can kill, pause, and restart in a modified environment. The
+ * process keeps its name, port and directory across restarts.
+ * INVARIANT: only child processes started here are signalled, and only by pid. A child exits when the test
+ * runner dies.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -16,23 +17,33 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import { type HttpResponse, sendHttpRequest } from './http.ts';
 
-/** Found by the package's name: this file lies deeper in the build than in the sources. */
+/**
+ * The path is resolved through the package name, because this file's depth differs between build and sources.
+ */
 const PROGRAM = join(createRequire(import.meta.url).resolve('ringkeep/package.json'), '../bin/ringkeep.js');
 export const HOST = '127.0.0.1';
-/** Below the ports that the system hands to outgoing connections, which could take a dead process's port. */
+/**
+ * The port range lies below the ephemeral ports, so that no outgoing connection takes a dead process's port.
+ */
 const PORT_MIN = 15_000;
 const PORT_MAX = 32_000;
 const POLL_MS = 25;
 const LOG_TAIL_LINES = 40;
 const TERMINATE_TIMEOUT_MS = 15_000;
-/** One that is not ready by then is killed, ms: it may have been stopped, or hang. */
+/** A process that is not ready within this time is killed, because it may be paused or hung. In ms. */
 const START_TIMEOUT_MS = 45_000;
-/** Liveness only: generous, because the machine may be shared. */
+/**
+ * The timeout for a cluster to become healthy. It tests only liveness, and is generous because the machine
+ * may be shared.
+ */
 export const HEALTHY_TIMEOUT_MS = 60_000;
-/** Of a step of a fault, which another fault beside it may keep from coming about. */
+/** The timeout for one step of a fault. A concurrent fault may prevent the step from ever completing. */
 export const STEP_TIMEOUT_MS = 20_000;
 
-/** Waits until `probe` returns something else than null; fails with what it last said is missing. */
+/**
+ * Polls `probe` until it returns a value other than null. On timeout, rejects with RingkeepError NOT_READY
+ * and the last reason that the probe passed to `missing`.
+ */
 export async function eventually<T>(
   description: string,
   probe: (missing: (text: string) => null) => Promise<T | null> | T | null,
@@ -56,14 +67,17 @@ export async function eventually<T>(
   }
 }
 
-/** The latest ones: their owners may not listen yet, or be down for a while. */
+/**
+ * The most recently allocated ports. They are not reused, because their owners may not be listening yet or
+ * may be temporarily down.
+ */
 const allocatedPorts = new Set<number>();
 const ALLOCATED_PORTS_MAX = 8_192;
 
-/** Finds a port that nobody listens on, and that this process has not just been given. */
+/** Finds a port that no process listens on and that this function has not returned recently. */
 export async function freePort(): Promise<number> {
   for (;;) {
-    // Not Math.random, which tests seed: two runs on one machine would pick the same ports.
+    // Avoid Math.random, which tests seed: two runs on one machine would pick the same ports.
     const port = randomInt(PORT_MIN, PORT_MAX);
     if (allocatedPorts.has(port)) continue;
     if (allocatedPorts.add(port).size > ALLOCATED_PORTS_MAX)
@@ -77,41 +91,43 @@ export async function freePort(): Promise<number> {
   }
 }
 
-/** A command line with its environment, as it is about to be started. */
+/** The program, arguments and environment with which a process is about to be started. */
 export interface Launch {
   readonly file: string;
   readonly args: readonly string[];
   readonly env: NodeJS.ProcessEnv;
 }
 
-/** The parts of a ready line that matter here. */
+/** The relevant fields of the JSON line that a process prints when it is ready. */
 interface ReadyLine {
   readonly event?: string;
   readonly http?: string | null;
 }
 
-/** One process of the cluster: the same name, port and directory in all of its lives. */
+/** One node or router process of the cluster. It keeps its name, port and directory across restarts. */
 export class ClusterProcess {
   readonly name: string;
   readonly address: string;
   readonly data: string;
   readonly logPath: string;
-  /** Told about the pid of every life. */
+  /** Called with the new pid each time the process starts. */
   onStart: (pid: number) => void = () => {};
-  /** Told how it has ended, if it was not asked to. */
+  /** Called with the exit reason if the process exits unexpectedly. */
   onUnexpectedExit: (reason: string) => void = () => {};
-  /** HOST:PORT of its metrics, of its last life; null: it has none. */
+  /**
+   * The HOST:PORT of the metrics endpoint since the latest start. Null if the process has no such endpoint.
+   */
   http: string | null = null;
-  /** How they are asked for; null: in plain text. */
+  /** The HTTPS agent for requests to the metrics endpoint. Null for plain HTTP. */
   agent: Agent | null = null;
-  /** It is started in a session of its own. */
+  /** If true, the process is started in its own operating system session. */
   isDetached = false;
   readonly #args: readonly string[];
   readonly #launchWrappers = new Set<(launch: Launch) => Launch>();
   #child: ChildProcess | null = null;
-  /** The life that was asked to end. */
+  /** The child that was deliberately terminated, so that its exit is not reported as unexpected. */
   #signalledChild: ChildProcess | null = null;
-  /** The life that has said that it is ready. */
+  /** The last child that printed its ready line. */
   #readyChild: ChildProcess | null = null;
 
   constructor(name: string, address: string, directory: string, args: readonly string[]) {
@@ -122,7 +138,7 @@ export class ClusterProcess {
     this.#args = [...args, '--data', this.data, '--listen', address];
   }
 
-  /** 0 while it does not run. */
+  /** The pid, or 0 while the process is not running. */
   get pid(): number {
     return this.running ? (this.#child?.pid ?? 0) : 0;
   }
@@ -131,23 +147,29 @@ export class ClusterProcess {
     return this.#child !== null && this.#child.exitCode === null && this.#child.signalCode === null;
   }
 
-  /** It runs, and has said so: what is sent to it before may end it. */
+  /**
+   * True if the process is running and has printed its ready line. A signal sent earlier may terminate it.
+   */
   get ready(): boolean {
     return this.running && this.#readyChild === this.#child;
   }
 
   /**
-   * Changes how its next lives are started, until the function that is returned is called: in another environment, with other
-   * flags, or by way of another program that becomes it. Changes are made in the order in which they came, and end in any.
+   * Modifies all future starts of the process until the returned function is called. A wrapper can change the
+   * environment or the flags, or launch through another program that execs the process. Wrappers are applied
+   * in the order in which they were added, and can be removed in any order.
    */
   wrapLaunch(wrap: (launch: Launch) => Launch): () => void {
-    // Of its own, also where the same function comes twice.
+    // A new closure gives each call its own set entry, even if the same function is passed twice.
     const wrapper = (launch: Launch): Launch => wrap(launch);
     this.#launchWrappers.add(wrapper);
     return () => void this.#launchWrappers.delete(wrapper);
   }
 
-  /** Starts it; resolves at its ready line. Rejects with RingkeepError NOT_READY if it ends before, or has not come to it in time. */
+  /**
+   * Starts the process and resolves when it prints its ready line. Rejects with RingkeepError NOT_READY if it
+   * exits first or is not ready in time.
+   */
   async start(): Promise<void> {
     if (this.running) throw new RingkeepError('DIRECTORY_IN_USE', `${this.name} is already running`);
     const args = [PROGRAM, ...this.#args, '--json', '--parent-pid', `${process.pid}`];
@@ -166,7 +188,7 @@ export class ClusterProcess {
         this.onUnexpectedExit(code === null ? `by ${signal}` : `with status ${code}`);
     });
     if (child.pid !== undefined) this.onStart(child.pid);
-    // The other end may be gone; its exit tells.
+    // Writes to stdin fail if the child has exited. The exit handler reports that.
     child.stdin?.on('error', () => {});
     let text = '';
     let timer: NodeJS.Timeout | null = null;
@@ -196,17 +218,20 @@ export class ClusterProcess {
     }).finally(() => clearTimeout(timer ?? undefined));
   }
 
-  /** Asks its HTTP port. Rejects with the error of the system. */
+  /** Sends a GET request to the process's HTTP port. Rejects with the system error. */
   httpGet(path: '/metrics' | '/healthz', timeoutMs: number): Promise<HttpResponse> {
     return sendHttpRequest(`${this.http}`, path, { agent: this.agent, timeoutMs });
   }
 
-  /** Sends a signal without waiting for anything. */
+  /** Sends a signal to the process without waiting for its effect. */
   signal(signal: NodeJS.Signals): void {
     if (this.running) this.#child?.kill(signal);
   }
 
-  /** Sends a signal that ends it, and resolves with the exit status once it is gone; null: ended by the signal. */
+  /**
+   * Sends a terminating signal and waits for the process to exit. Resolves with the exit status, or with null
+   * if the signal killed the process.
+   */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<number | null> {
     const child = this.#child;
     if (child === null || !this.running) return child?.exitCode ?? null;
@@ -218,8 +243,9 @@ export class ClusterProcess {
   }
 
   /**
-   * SIGTERM; one that has not ended by then, as it does not while it is stopped, is killed after 15 s. Resolves once it is gone, with
-   * what was not as it should be: it has to end with status 0. Empty: nothing.
+   * Sends SIGTERM, and SIGKILL if the process has not exited after 15 s, for example because it is paused.
+   * Resolves after the exit: with an empty string if the status was 0, and otherwise with a description of
+   * the problem.
    */
   async terminate(): Promise<string> {
     const timer = setTimeout(() => this.signal('SIGKILL'), TERMINATE_TIMEOUT_MS);
@@ -235,31 +261,34 @@ export class ClusterProcess {
     }
   }
 
-  /** Takes away its data directory. It must not run. */
+  /** Deletes the process's data directory. The process must not be running. */
   async wipe(): Promise<void> {
     if (this.running) throw new RingkeepError('DIRECTORY_IN_USE', `${this.name} runs`);
     await rm(this.data, { recursive: true, force: true });
   }
 
-  /** The last lines of its log. */
+  /** Resolves with the last lines of the process's log. */
   async logTail(lines: number = LOG_TAIL_LINES): Promise<string> {
     const text = await readFile(this.logPath, 'utf8').catch(() => '');
     return text.trimEnd().split('\n').slice(-lines).join('\n');
   }
 
-  /** The lines of its log, of all its lives. */
+  /** Resolves with all parsed JSON lines of the process's log, across restarts. */
   async logLines(): Promise<Record<string, unknown>[]> {
     const text = await readFile(this.logPath, 'utf8').catch(() => '');
     return text.split('\n').flatMap((line) => parseLogLine(line));
   }
 
-  /** All its log lines with this event, of all its lives. */
+  /** Resolves with the process's log lines that have the given event name, across restarts. */
   async logged(event: string): Promise<Record<string, unknown>[]> {
     return (await this.logLines()).filter((line) => line.event === event);
   }
 }
 
-/** A line of a log as a list of one; what is no JSON, such as the last words of the engine, is none. */
+/**
+ * Parses a log line into a one-element list. Returns an empty list if the line is not JSON, as in a crash
+ * message of the engine.
+ */
 function parseLogLine(line: string): Record<string, unknown>[] {
   if (!line.startsWith('{')) return [];
   try {

@@ -1,8 +1,8 @@
 /**
- * What brings a cluster back after faults, as whoever watches over it would: processes that have ended are started again,
- * and damage that nobody has met is looked for by a scrub.
- * INVARIANT: a fault that takes data begins only when every replica is whole and no damage is left over from an earlier one: two
- * damaged replicas of a partition are more than docs/GUARANTEES.md (A2) allows.
+ * Restores a managed cluster after faults, as a supervisor would. It restarts processes that have exited, and
+ * runs scrubs to find damage that has not been detected yet.
+ * INVARIANT: a fault that destroys data begins only when every replica is healthy and no damage remains from
+ * an earlier fault. Two damaged replicas of a partition are more than docs/GUARANTEES.md (A2) allows.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
@@ -16,20 +16,23 @@ const HEALTH_CHECK_MS = 2_000;
 const SCRUB_TIMEOUT_MS = 60_000;
 const POLL_MS = 100;
 
-/** Starts a node until it keeps running. Nothing is done to its directory: it has to mend that by itself (docs/DAMAGE.md). */
+/**
+ * Starts a node, with retries, until it stays up. Its data directory is left alone, because the node must
+ * repair that by itself (docs/DAMAGE.md).
+ */
 export async function restartUntilRunning(node: ClusterProcess): Promise<void> {
   for (let tries = 0; tries < STARTS_MAX && !node.running; tries += 1) await node.start().catch(() => {});
   if (!node.running) await node.start();
 }
 
-/** Brings a cluster of the run's own back. */
+/** Restores a cluster that the chaos run started itself to health after faults. */
 export class ManagedRecovery implements Recovery {
-  /** Processes that have ended and were not asked to. */
+  /** The unexpected process exits since the last call of `takeUnexplainedExits`. */
   #exits: { readonly name: string; readonly how: string }[] = [];
   readonly #cluster: ProcessCluster;
-  /** Nodes whose directory was damaged: they may end at any time until the scrub is through. */
+  /** The nodes whose data directory was damaged. They may exit at any time until the scrub has finished. */
   readonly #damaged = new Set<string>();
-  /** Nodes that a fault hits at present: it may end them. */
+  /** The nodes targeted by an active fault that may make them exit. */
   readonly #targeted = new Set<string>();
 
   constructor(cluster: ProcessCluster) {
@@ -40,7 +43,7 @@ export class ManagedRecovery implements Recovery {
     }
   }
 
-  /** A fault is on. Those of disks and limits may end the node that they hit, and no others may. */
+  /** Records that a fault is active. Only disk and resource limit faults may make their target node exit. */
   onFault(target: string, { family, destroys }: FaultImpact): void {
     if (family !== 'disk' && family !== 'limits') return;
     for (const { name } of this.#cluster.nodes) {
@@ -50,7 +53,10 @@ export class ManagedRecovery implements Recovery {
     }
   }
 
-  /** Returns what processes did since this was asked last that no fault explains which was on meanwhile. The faults are over. */
+  /**
+   * Returns the process exits since the last call that no fault of that period explains. Call it after the
+   * faults have ended.
+   */
   takeUnexplainedExits(): string[] {
     const findings = this.#exits.filter(({ name }) => !this.#targeted.has(name) && !this.#damaged.has(name));
     this.#exits = [];
@@ -59,14 +65,15 @@ export class ManagedRecovery implements Recovery {
   }
 
   /**
-   * Starts what has ended and waits until every replica is whole; faults that were on are over then. Resolves with how long that
-   * took, ms. Rejects with RingkeepError NOT_READY if it is not within the time.
+   * Restarts exited processes and waits until every replica is healthy. Call it after the faults have ended.
+   * Resolves with the time taken, in ms. Rejects with RingkeepError NOT_READY on timeout.
    */
   async waitUntilHealthy(timeoutMs: number): Promise<number> {
     const start = performance.now();
     for (;;) {
       try {
-        // A node may end by itself more than once: on a disk that failed, under another incarnation.
+        // A node may exit on its own more than once, for example after a disk failure or with a new
+        // incarnation.
         await this.#startAll();
         await this.#cluster.whenHealthy(HEALTH_CHECK_MS);
         return performance.now() - start;
@@ -88,8 +95,8 @@ export class ManagedRecovery implements Recovery {
   }
 
   /**
-   * Scrubs until all replicas agree and every bad one has been replaced. Resolves with how many were bad. Rejects with RingkeepError
-   * NOT_READY if that does not come about.
+   * Scrubs until all replicas agree and every bad replica has been replaced. Resolves with the number of bad
+   * replicas. Rejects with RingkeepError NOT_READY on timeout.
    */
   async scrub(): Promise<number> {
     const until = performance.now() + SCRUB_TIMEOUT_MS;
@@ -102,7 +109,7 @@ export class ManagedRecovery implements Recovery {
         bad += found;
         if (found === 0 && partitions.every(({ state }) => state === 'SCRUB_AGREED')) {
           if (await this.#areReplacedReplicasRemoved()) {
-            // Until now they might.
+            // Damaged nodes were allowed to exit up to this point, so their exits are not reported.
             this.#exits = this.#exits.filter(({ name }) => !this.#damaged.has(name));
             this.#damaged.clear();
             return bad;
@@ -115,7 +122,7 @@ export class ManagedRecovery implements Recovery {
           .map(({ partition, state, reason }) => `${partition} ${state} ${reason}`)
           .join('; ');
       } catch (error) {
-        // A node ends by itself where its store meets what is damaged.
+        // The request may fail because a node exits when its store encounters the damaged data.
         if (!(error instanceof RingkeepError)) throw error;
         lastProblem = error.message;
       }
@@ -124,7 +131,10 @@ export class ManagedRecovery implements Recovery {
     throw new RingkeepError('NOT_READY', `the scrub did not finish: ${lastProblem}`);
   }
 
-  /** Whether damaged nodes have removed what they had of replicas that were replaced: they may end where they meet the damage. */
+  /**
+   * Resolves with whether the damaged nodes have deleted the data of their replaced replicas. Until they
+   * have, they may encounter the damage and exit.
+   */
   async #areReplacedReplicasRemoved(): Promise<boolean> {
     const nodes = this.#cluster.nodes.filter(({ name }) => this.#damaged.has(name));
     const replies = await Promise.all(nodes.map((node) => this.#cluster.status(node)));

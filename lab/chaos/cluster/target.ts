@@ -1,7 +1,8 @@
 /**
- * What a chaos run needs of the cluster that it works on, whether it is of the run's own making (managed-target.ts) or somebody
- * else's that runs already (external-cluster.ts). Faults ask for the kind of cluster that they can be made in (fault.ts).
- * What is not to be had of a cluster is null here, so that nothing is claimed of it.
+ * The interfaces through which a chaos run uses its cluster, which is either started by the run
+ * (managed-target.ts) or already running (external-cluster.ts). Each fault declares the type of cluster that
+ * it supports (fault.ts). Information that a cluster cannot provide is null, so that the run makes no claims
+ * based on it.
  */
 import type { AccessOptions } from '#src/client/index.ts';
 import type { Topology } from '#src/common/topology.ts';
@@ -10,48 +11,53 @@ import type { Topology } from '#src/common/topology.ts';
 export interface Member {
   readonly name: string;
   readonly address: string;
-  /** 0: it does not run, or is not a process of this machine. */
+  /** The pid, or 0 if the process is not running or runs on another machine. */
   readonly pid: number;
 }
 
-/** What a process writes down of itself. */
+/** Gives access to the parsed log of a process. */
 export interface ProcessLog {
   logLines(): Promise<Record<string, unknown>[]>;
-  /** Lines with this event. */
+  /** Resolves with the log lines that have the given event name. */
   logged(event: string): Promise<Record<string, unknown>[]>;
 }
 
-/** A cluster, as far as workloads and figures must know it. */
+/** The view of a cluster that workloads and statistics need. */
 export interface ChaosCluster {
-  /** For `connect`: through the router. It has no credentials. */
+  /** The URL that clients pass to `connect` to go through a router. It contains no credentials. */
   readonly url: string;
-  /** What clients connect with; known once the target has begun. */
+  /** The credentials of workload clients. They are available once the target has started. */
   readonly access: AccessOptions;
-  /** What the run looks at the whole cluster with, if that is something else. */
+  /** The credentials with which the test runner inspects the entire cluster, if they differ from `access`. */
   readonly adminAccess?: AccessOptions | undefined;
   readonly router: Member;
   readonly nodes: readonly Member[];
-  /** Those that clients reach. */
+  /** The routers and nodes that clients can reach. */
   readonly processes: readonly Member[];
-  /** HOST:PORT of the nodes, for clients that go to leaders directly; none: they are not reached from here. */
+  /**
+   * The HOST:PORT of each node, for clients that connect directly to leaders. Empty if the nodes are not
+   * reachable from this machine.
+   */
   readonly nodeAddresses: readonly string[];
-  /** The zone of each router, where faults hit one of several. */
+  /** The zone of each router. Set for clusters with several routers, of which faults target one. */
   readonly routerZones?: readonly string[];
-  /** All processes are of this machine: they have one clock, and their memory can be seen. */
+  /**
+   * True if all processes run on this machine, so that they share a clock and their memory use can be read.
+   */
   readonly isSingleMachine: boolean;
-  /** Of every process; null: nobody can read them. */
+  /** The log of every process. Null if the logs are not accessible. */
   readonly logs: readonly ProcessLog[] | null;
   topology(): Promise<Topology>;
 }
 
-/** How large a cluster is. */
+/** The size of a cluster. */
 export interface ClusterSize {
   readonly nodes: number;
   readonly partitions: number;
   readonly replicationFactor: number;
 }
 
-/** What a fault is done to. */
+/** The category of a fault, named after the part of the system that it affects. */
 export type FaultFamily =
   | 'links'
   | 'process'
@@ -62,75 +68,83 @@ export type FaultFamily =
   | 'members'
   | 'availability';
 
-/** What tells whether a fault explains the end of a process. */
+/** The properties of a fault that decide whether it explains the exit of a process. */
 export interface FaultImpact {
   readonly family: FaultFamily;
-  /** It takes a node's data, or part of it. */
+  /** True if the fault destroys some or all of a node's data. */
   readonly destroys?: boolean;
 }
 
-/** What sees to it that a cluster comes back after faults. */
+/** Brings a cluster back to health after faults. */
 export interface Recovery {
-  /** A fault is on. */
+  /** Records that a fault is now active on `target`. */
   onFault(target: string, impact: FaultImpact): void;
-  /** Returns what processes did since this was asked last that no fault explains which was on meanwhile. The faults are over. */
+  /**
+   * Returns the process exits since the last call that no fault of that period explains. Call it after the
+   * faults have ended.
+   */
   takeUnexplainedExits(): string[];
   /**
-   * Waits until every replica is whole; faults that were on are over then. Resolves with how long that took, ms. Rejects with
-   * RingkeepError NOT_READY if it is not within the time.
+   * Waits until every replica is healthy. Call it after the faults have ended. Resolves with the time taken,
+   * in ms. Rejects with RingkeepError NOT_READY on timeout.
    */
   waitUntilHealthy(timeoutMs: number): Promise<number>;
   /**
-   * Scrubs until all replicas agree and every bad one has been replaced. Resolves with how many were bad. Rejects with RingkeepError
-   * NOT_READY if that does not come about.
+   * Scrubs until all replicas agree and every bad replica has been replaced. Resolves with the number of bad
+   * replicas. Rejects with RingkeepError NOT_READY on timeout.
    */
   scrub(): Promise<number>;
 }
 
-/** What differs between replicas. */
+/** A difference between the replicas of a partition. */
 export interface Difference {
-  /** The first key that they hold different things of; null: none of those that are known. */
+  /** The first key on which the replicas disagree. Null if they agree on all keys that the run knows. */
   readonly key: string | null;
   readonly text: string;
 }
 
-/** What a comparison of all replicas has shown. */
+/** The result of comparing all replicas. */
 export interface Comparison {
   readonly problems: readonly Difference[];
-  /** Partitions of which it came to no answer, though nothing is wrong that is known. */
+  /** The number of partitions whose comparison was inconclusive, although no problem is known. */
   readonly uncompared: number;
 }
 
-/** What became of renewed certificates. */
+/** The results of the certificate renewals of a run. */
 export interface RenewalStats {
-  /** How often all of them were signed anew. */
+  /** The number of times that all certificates were renewed. */
   readonly renewals: number;
-  /** How often a process has shown its new one without a restart. */
+  /** The number of times that a process served its new certificate without a restart. */
   readonly takenUp: number;
-  /** Who has not, for people. */
+  /** A message for each case in which a process did not serve its new certificate. */
   readonly missed: readonly string[];
 }
 
-/** A cluster, and what a run may do with it. */
+/** The cluster under test, with the operations that a chaos run performs on it. */
 export interface Target<C extends ChaosCluster> {
   readonly cluster: C;
   readonly recovery: Recovery;
   readonly size: ClusterSize;
-  /** Where the run writes; empty: in the default keyspace. */
+  /** The keyspace that the run writes to. Empty for the default keyspace. */
   readonly keyspace: string;
-  /** Of its data and logs; empty: they are somebody else's. */
+  /** The directory of the cluster's data and logs. Empty for an external cluster. */
   readonly directory: string;
-  /** Resolves when it is ready and whole. Rejects with RingkeepError. */
+  /** Resolves when the cluster is ready and healthy. Rejects with RingkeepError. */
   start(): Promise<void>;
-  /** Takes away what faults may have left between the processes. */
+  /** Removes any network faults that remain between the processes. */
   heal(): void;
-  /** Renews certificates no more, and resolves with what became of them. Absent or null: it has renewed none. */
+  /**
+   * Stops renewing certificates and resolves with the results. The method is absent, or resolves with null,
+   * if the target renews no certificates.
+   */
   stopRenewals?(): Promise<RenewalStats | null>;
-  /** Compares all replicas. The load has ended. `keys`: in which to look for what differs. */
+  /**
+   * Compares all replicas after the load has ended. If replicas differ, `keys` are searched for an example.
+   */
   compare(keys: Iterable<string>): Promise<Comparison>;
   /**
-   * Leaves nothing of the run behind, but for what tells why something was `broken`. Idempotent. Resolves with what is left; empty:
-   * nothing.
+   * Removes everything that the run created, except the evidence needed to debug it if `broken` is true.
+   * Idempotent. Resolves with a description of what is left, or with an empty string if nothing is.
    */
   tearDown(broken: boolean): Promise<string>;
 }

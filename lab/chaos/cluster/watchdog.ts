@@ -1,18 +1,24 @@
 /**
- * What has to be put right when the process that started a chaos run is gone without having done so: each guard is a small process
- * of its own, which waits for the end of its input.
- * INVARIANT: only what works in the own cluster's directory is killed, and of other clusters nothing ever is: a process of theirs that
- * a run has stopped is continued.
- * INVARIANT: a pid may have been given to somebody else meanwhile: who has it is looked at right before the signal.
+ * Cleans up if the test runner of a chaos run dies without doing so. Each watchdog is a small separate
+ * process that acts when its standard input closes.
+ * INVARIANT: only processes that use the run's own cluster directory are killed. Processes of other clusters
+ * are never killed; they are only resumed if the run had paused them.
+ * INVARIANT: a pid may have been reused, so the identity of its process is checked right before the signal.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { LocalProcess } from './local-process.ts';
 
-/** Not in the group that a Ctrl-C is sent to; what is sent to it alone is not heard. */
+/**
+ * The watchdog is outside the process group that receives Ctrl-C. It also ignores signals sent to it
+ * directly.
+ */
 const IGNORE_SIGNALS = `process.on('SIGINT', () => {}).on('SIGTERM', () => {}).on('SIGHUP', () => {});`;
 
-/** Runs as `node -e`; its arguments are the directory and whether that is to be kept, its input is one pid per line. */
+/**
+ * The script of the watchdog that kills processes, run with `node -e`. Its arguments are the cluster
+ * directory and whether to keep that directory. Its input is one pid per line.
+ */
 const KILL_SCRIPT = `
 const { readFileSync, rmSync } = require('node:fs');
 const directory = process.argv[1];
@@ -34,8 +40,9 @@ process.stdin.on('end', () => {
 `;
 
 /**
- * Its input is a line `PID TICKS NUMBER` for every process that is about to be stopped, which it says again once it has read it. A signal to
- * continue does nothing to a process that is not stopped.
+ * The script of the watchdog that resumes processes. Its input is a line `PID TICKS NUMBER` for each process
+ * that is about to be paused, which it echoes as an acknowledgement. SIGCONT has no effect on a process that
+ * is not paused.
  */
 const RESUME_SCRIPT = `
 const { readFileSync } = require('node:fs');
@@ -68,7 +75,7 @@ function spawnWatchdog(program: string, args: readonly string[], output: 'pipe' 
   return child;
 }
 
-/** Watches over the processes of one directory: ends them. */
+/** Kills the processes of one cluster directory if the test runner dies. */
 export class Watchdog {
   readonly #child: ChildProcess;
 
@@ -76,18 +83,18 @@ export class Watchdog {
     this.#child = spawnWatchdog(KILL_SCRIPT, [directory, keep ? 'keep' : 'remove'], 'ignore');
   }
 
-  /** One more process. */
+  /** Adds a process to those that the watchdog kills. */
   watch(pid: number): void {
     this.#child.stdin!.write(`${pid}\n`);
   }
 
-  /** Everything was ended in good order. */
+  /** Tells the watchdog that the cluster was shut down cleanly, so that it exits without killing anything. */
   release(): void {
     this.#child.stdin!.end('done\n');
   }
 }
 
-/** Watches over processes of somebody else's that a run stops: continues them. */
+/** Resumes the processes of an external cluster that a run has paused, even if the test runner dies. */
 export class ResumeWatchdog {
   readonly #child: ChildProcess;
   #echoed = '';
@@ -102,11 +109,12 @@ export class ResumeWatchdog {
   }
 
   /**
-   * Resolves once a process will be continued whatever happens: before that it may not be stopped. Rejects with RingkeepError NOT_READY
-   * if nobody answers.
+   * Registers a process, and resolves once the watchdog has confirmed that it will resume it. The process
+   * must not be paused before then. Rejects with RingkeepError NOT_READY if the watchdog does not respond.
    */
   async watch({ pid, startTicks }: LocalProcess): Promise<void> {
-    // It has to answer each time: it may have been ended since.
+    // Require a fresh acknowledgement each time, because the watchdog may have been killed since the last
+    // one.
     this.#sequence += 1;
     const line = `${pid} ${startTicks} ${this.#sequence}\n`;
     this.#child.stdin!.write(line);
@@ -118,7 +126,7 @@ export class ResumeWatchdog {
     }
   }
 
-  /** The run is over. What is still stopped is continued. */
+  /** Ends the watchdog at the end of the run, which resumes every process that is still paused. */
   release(): void {
     this.#child.stdin!.end();
   }

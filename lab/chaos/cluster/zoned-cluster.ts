@@ -1,10 +1,11 @@
 /**
- * Puts a cluster without a single point of failure together, with a proxy in the place of every link that may be cut:
+ * Assembles a cluster without a single point of failure, with a proxy on every link that may be cut:
  *
  *     zone a: n1 e1 r1      zone b: n2 e2 r2      zone c: n3 e3      no zone: the clients
  *
- * INVARIANT: nobody is told an address that leads past a proxy: `--peer` steers routers and nodes, `--advertise-client` clients, and the
- * members of etcd advertise their doors (peer-listener.ts).
+ * INVARIANT: no process is given an address that bypasses a proxy. `--peer` directs routers and nodes,
+ * `--advertise-client` directs clients, and the etcd members advertise their peer listeners
+ * (peer-listener.ts).
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import type { Server } from 'node:net';
@@ -28,15 +29,21 @@ import { CLIENTS, type ZoneParts, Zones } from './zones.ts';
 const ZONES = ['a', 'b', 'c'];
 const ROUTERS = 2;
 
-/** What of such a cluster may be chosen. It begins with one node in each zone, and each of them votes on every partition. */
+/**
+ * The options of a zoned cluster. It starts with one node per zone, each of which is a voter of every
+ * partition.
+ */
 export type ZonedClusterOptions = Required<
   Pick<ProcessClusterOptions, 'spares' | 'partitions' | 'nodeFlags' | 'keep' | 'seed' | 'secure'>
 > & {
-  /** Clients go through proxies too. That is most of this program's work, and slows them, so only where they are to be cut off. */
+  /**
+   * If true, clients also go through proxies. That dominates the test runner's CPU use and slows the clients,
+   * so enable it only for faults that cut clients off.
+   */
   readonly cutsClients: boolean;
 };
 
-/** Where everybody listens. */
+/** The listen addresses of all routers, nodes and etcd members. */
 interface Layout {
   readonly routers: readonly Endpoint[];
   readonly nodes: readonly Endpoint[];
@@ -69,7 +76,7 @@ function createCa({ routers, nodes, members }: Layout, directory: string): Promi
   ]);
 }
 
-/** Opens all links; if one fails, none stays open. */
+/** Opens all link proxies. If one fails to open, the others are closed again. */
 async function openLinks(
   layout: Layout,
   directory: string,
@@ -112,7 +119,10 @@ async function openLinks(
   }
 }
 
-/** Prepares the cluster without starting it; its caller stops it. Rejects with RingkeepError INVALID_ARGUMENT where there is no etcd. */
+/**
+ * Prepares a zoned cluster without starting it. The caller must stop the cluster. Rejects with RingkeepError
+ * INVALID_ARGUMENT if etcd is not available.
+ */
 export async function prepareZonedCluster(options: ZonedClusterOptions): Promise<ProcessCluster> {
   await requireEtcd();
   const size = ZONES.length;
@@ -137,7 +147,8 @@ export async function prepareZonedCluster(options: ZonedClusterOptions): Promise
       ...others.flatMap((other) => ['--peer', `${other.name}=${inner.address(name, other.name)}`]),
       ...flags,
     ]);
-    // Linux shares the processors among sessions: the one that carries all links must not have to share its part with the cluster.
+    // Linux divides CPU time among sessions. The test runner proxies all links, so it must not share its
+    // session's CPU time with the cluster.
     process.isDetached = true;
     return process;
   };

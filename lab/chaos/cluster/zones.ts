@@ -1,6 +1,6 @@
 /**
- * What a cluster in zones has besides its routers and nodes: etcd, the links to it and within it, and the links of clients, who are in
- * no zone. It is put together in zoned-cluster.ts.
+ * The parts that a zoned cluster has besides routers and nodes: etcd, the links to and within etcd, and the
+ * links of the clients, which are in no zone. zoned-cluster.ts assembles these parts.
  */
 import type { Server } from 'node:net';
 import { assert } from '#src/common/errors.ts';
@@ -8,24 +8,27 @@ import type { EtcdMember } from './etcd.ts';
 import type { Flow } from './link-proxy.ts';
 import type { Links } from './links.ts';
 
-/** The name of all clients, as one end of links. */
+/** The endpoint name that stands for all clients in links. */
 export const CLIENTS = 'clients';
 
-/** What it is made of. */
+/** The constructor arguments of Zones. */
 export interface ZoneParts {
   readonly etcd: readonly EtcdMember[];
   /** The zone of every router, node and member of etcd, by its name. */
   readonly zoneOf: ReadonlyMap<string, string>;
-  /** Between routers and nodes; from clients to those and from routers to etcd; between the members of etcd. */
+  /**
+   * `inner` links routers and nodes. `outer` links clients to routers and nodes, and routers to etcd. `peers`
+   * links the etcd members.
+   */
   readonly inner: Links;
   readonly outer: Links;
   readonly peers: Links;
   readonly peerListeners: readonly Server[];
-  /** Whether `outer` has the links of clients. */
+  /** True if clients connect through the proxies of `outer`. */
   readonly cutsClients: boolean;
 }
 
-/** See the head of this file. */
+/** Owns the etcd members and the extra links of a zoned cluster, and knows the zone of each process. */
 export class Zones {
   readonly etcd: readonly EtcdMember[];
   readonly #parts: ZoneParts;
@@ -35,18 +38,21 @@ export class Zones {
     this.#parts = parts;
   }
 
-  /** The zone of a process. */
+  /** Returns the zone of a process. */
   zoneOf({ name }: { readonly name: string }): string {
     return this.#parts.zoneOf.get(name)!;
   }
 
-  /** Where clients dial to reach a router or a node; undefined: at its own address. */
+  /**
+   * Returns the proxy address through which clients reach a router or a node, or undefined if they connect
+   * directly.
+   */
   clientAddress(name: string): string | undefined {
     const { outer, cutsClients } = this.#parts;
     return cutsClients ? outer.address(CLIENTS, name) : undefined;
   }
 
-  /** All flows into a zone and out of it, those of clients too. */
+  /** Returns all flows into and out of a zone, including those of clients. */
   borderFlows(zone: string): Flow[] {
     const { zoneOf, inner, outer, peers, cutsClients } = this.#parts;
     assert(cutsClients, 'a fault that cuts a zone off says that it cuts clients');
@@ -54,7 +60,7 @@ export class Zones {
     return [inner, outer, peers].flatMap(({ all }) => all).filter(({ from, to }) => isIn(from) !== isIn(to));
   }
 
-  /** Kills etcd, and ends the links that are not the cluster's own. */
+  /** Kills etcd and closes all links except `inner`, which ProcessCluster closes. */
   async stop(): Promise<void> {
     const { outer, peers, peerListeners } = this.#parts;
     await Promise.all(this.etcd.map((member) => member.kill()));

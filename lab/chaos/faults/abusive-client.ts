@@ -1,11 +1,14 @@
 /**
- * An abusive client, as a program of its own so that it does not slow the run's own clients down from inside:
+ * An abusive client. It is a separate program, so that it does not block the event loop of the run's own
+ * clients:
  *
  *     node abusive-client.js flood|slow-reader|half-open HOST:PORT PARTITIONS [KEYSPACE]
  *
- * `flood` sends writes and ignores credit and retry-after; only the transport holds it back. `slow-reader` asks for long values and
- * never reads an answer. `half-open` opens connections, says the beginning of something, and nothing more. It says on stdout, one
- * line of JSON each, when that has shown an effect and, once its stdin or its stream has ended, what it was told. It signs in as the workloads do.
+ * `flood` sends writes and ignores credit and retry-after, so only the transport limits it. `slow-reader`
+ * requests large values and never reads a response. `half-open` opens connections, sends an incomplete
+ * message, and stalls.
+ * The program prints one JSON line on stdout when the abuse has had an effect, and another with its report
+ * once its stdin or its stream has ended. It authenticates with the workloads' credentials.
  */
 import { randomBytes } from 'node:crypto';
 import { connect as connectHttp2 } from 'node:http2';
@@ -27,29 +30,35 @@ import {
 } from '#src/wire/protocol/index.ts';
 import { keysIn, rawRequest } from '../workload/index.ts';
 
-/** What an abusive client was told. */
+/** The final report of an abusive client on its requests and the responses to them. */
 export interface AbuseReport {
   readonly event: 'report';
   readonly sent: number;
-  /** Refused with OVERLOADED. */
+  /** The number of requests refused with OVERLOADED. */
   readonly refused: number;
-  /** Of these with another outcome than `not_applied`, or without a time to retry after. */
+  /** The number of refusals that had an outcome other than `not_applied`, or had no retry-after time. */
   readonly wrong: number;
-  /** Keys of some that were refused; each is written once. */
+  /** A sample of the keys whose write was refused. Each key is written only once. */
   readonly refusedKeys: readonly string[];
 }
 
-/** Key of the value that a slow reader asks for; the run writes it. */
+/** The key of the large value that a slow reader requests. The run writes that value. */
 export const LONG_KEY = 'long value';
 
-/** Holds the options of `connect` for a secure cluster, as JSON: a command line can be read by all. */
+/**
+ * The environment variable that holds the `connect` options for a secure cluster, as JSON. They are not
+ * passed as arguments, because every user can read a command line.
+ */
 export const ACCESS_VARIABLE = 'RINGKEEP_CHAOS_ACCESS';
 
 const BURST = 2_048;
 const VALUE = randomBytes(1_024);
 const KEYS_KEPT = 200;
 const CONNECTIONS = 200;
-/** Time of a request of a flood, ms: where the server just reads more slowly, what waits is refused once that is over. */
+/**
+ * The timeout of a flood request, in ms. If the server only slows its reading, waiting requests are refused
+ * after this time.
+ */
 const FLOOD_TIMEOUT_MS = 1_000;
 
 let sent = 0;
@@ -62,9 +71,10 @@ let credentials: Credentials | null = null;
 let hasEffect = false;
 
 /**
- * Reports the first proof that the abuse has an effect. From then on this process has the lowest priority, because it stands for a
- * client on another machine and should not compete with the servers for CPU.
- * The priority is not lowered earlier, because on a busy machine the client would then starve before it has any effect.
+ * Reports the first proof that the abuse has an effect. From then on this process has the lowest priority,
+ * because it stands for a client on another machine and should not compete with the servers for CPU.
+ * The priority is not lowered earlier, because on a busy machine the client would then starve before it has
+ * any effect.
  */
 function reportEffect(text: string): void {
   if (hasEffect) return;
@@ -82,7 +92,7 @@ function requestOf(id: number, part: Partial<Request>): Request {
   return rawRequest({ id, timeLeftMs: 10_000, keyspace, ...part });
 }
 
-/** Sends writes to one partition as fast as the transport takes them. */
+/** Sends writes to one partition as fast as the transport accepts them. */
 class Flood {
   readonly #session: RequestStream;
   readonly #partition: number;
@@ -141,7 +151,8 @@ class Flood {
   async run(): Promise<void> {
     const name = randomBytes(4).toString('hex');
     for (let burst = 0; ; burst += 1) {
-      // A leader tells its log time before it opens a session.
+      // Opening a session requires the leader's log time, which the leader returns in its refusal of a first
+      // write.
       if (this.#logTime === 0) this.#send(keysIn(this.#partition, this.#partitions, 1, `opening${name}`)[0]!);
       else {
         const keys = keysIn(this.#partition, this.#partitions, BURST / 16, `flood${name}x${burst}`);
@@ -162,12 +173,15 @@ function frame(message: Partial<ClientMessage>): Buffer {
   return Buffer.concat([head, bytes]);
 }
 
-/** What `tls.connect` needs beside the address. */
+/** Returns the options for `tls.connect`, apart from the address. */
 function tlsOptionsOf({ context, servername }: Credentials) {
   return { secureContext: context(), ...(servername !== undefined && { servername }) };
 }
 
-/** Asks for a long value again and again on a bare HTTP/2 stream that is never read: a gRPC client would take in what comes. */
+/**
+ * Requests a large value repeatedly on a raw HTTP/2 stream that is never read. A gRPC client cannot be used,
+ * because it would consume the responses.
+ */
 async function runSlowReader(address: string): Promise<void> {
   const authorization = await credentials?.authorization?.();
   const session = credentials
@@ -183,7 +197,7 @@ async function runSlowReader(address: string): Promise<void> {
   };
   const stream = session.request(head);
   stream.on('error', () => {});
-  // A status in the place of answers: it was not let in.
+  // A gRPC status in the response headers means that the server rejected the stream.
   stream.on('response', (headers) => 'grpc-status' in headers && stream.destroy());
   stream.pause();
   const key = Buffer.from(LONG_KEY);
@@ -198,7 +212,10 @@ async function runSlowReader(address: string): Promise<void> {
   stream.write(frame({ hello: makeHello({ role: 'client', clientId: randomBytes(CLIENT_ID_BYTES) }) }), next);
 }
 
-/** The beginnings of what clients say: nothing, a part of the preface of HTTP/2, a part of a frame after it. */
+/**
+ * The incomplete messages that stalled connections send: nothing, part of the HTTP/2 preface, the preface
+ * with part of a frame, and part of an HTTP/1.1 request.
+ */
 const PARTIAL_PREFACES = [
   '',
   'PRI * HTTP/2',
@@ -206,10 +223,12 @@ const PARTIAL_PREFACES = [
   'GET / HTTP/1.1\r\nHost:',
 ];
 
-/** The head of a record of TLS, and a part of the hello that it announces. */
+/** A TLS record header followed by an incomplete ClientHello. */
 const HALF_HANDSHAKE = '\x16\x03\x01\x02\0\x01\0\x01';
 
-/** At a secure port half of the connections stop within the handshake, the others behind it. */
+/**
+ * Opens connections that stall. On a TLS port, half of them stall during the handshake and the rest after it.
+ */
 function openHalfOpenConnections(address: string): void {
   let connected = 0;
   for (let number = 0; number < CONNECTIONS; number += 1) {

@@ -1,6 +1,7 @@
 /**
- * Losses that a cluster in zones has to get over within a bound: of a router, of the controller and a node, of etcd's leader and of its
- * quorum, of a whole zone. What they share is in zone-fault.ts; what comes back out of date is in stale-control.ts.
+ * Failures from which a zoned cluster must recover within a time bound: the loss of a router, of the
+ * controller and a node, of etcd's leader, of etcd's quorum, or of an entire zone. Their shared code is in
+ * zone-fault.ts. Faults in which a component returns with stale state are in stale-control.ts.
  */
 import {
   type ClusterProcess,
@@ -22,7 +23,7 @@ import {
   zoneFault,
 } from './zone-fault.ts';
 
-/** The bounds, ms. */
+/** The time bounds of the availability faults, in ms. */
 const OPERATION_MS = 1_000;
 const NEW_LEADERS_MS = 4_000;
 const AFTER_ETCD_MS = 5_000;
@@ -31,15 +32,23 @@ const CONTROLLER_ZONE_MS = 8_000;
 
 const POLL_MS = 500;
 const NO_QUORUM_MS = 60_000;
-/** A zone stays cut off for so long beyond its bound, ms: the heal must not be what meets it. */
+/**
+ * How long a zone stays cut off beyond its time bound, in ms, so that healing cannot be what meets the bound.
+ */
 const CUT_MARGIN_MS = 2_000;
-/** Of a read that tells whether etcd is back, ms: one that was sent before it had a leader waits in vain. */
+/**
+ * The timeout of a read that probes whether etcd has a quorum again, in ms. It is short, because a read sent
+ * before etcd has a leader never completes.
+ */
 const QUORUM_PROBE_TIMEOUT_MS = 200;
 
 const joinNames = (all: readonly { readonly name: string }[]): string =>
   all.map(({ name }) => name).join(' ');
 
-/** Reads and writes go on, until another blow at `until` if there is one. */
+/**
+ * Requires that no operation fails or is slow, up to the time `until` of a subsequent failure if one is
+ * given.
+ */
 function requireAvailability(context: ZoneFaultContext, until?: number): void {
   const end = until === undefined ? {} : { until };
   context.requirements.push(
@@ -49,7 +58,7 @@ function requireAvailability(context: ZoneFaultContext, until?: number): void {
 }
 
 async function planRouterKill(context: ZoneFaultContext, router: ClusterProcess): Promise<FaultScript> {
-  // After an earlier fault they take a moment to come back.
+  // After an earlier fault, clients need a moment to reconnect to the router.
   const sessions = async (missing: (text: string) => null): Promise<number | null> =>
     (await readMetric(router, /^ringkeep_router_sessions\b/)) || missing('none is connected');
   const sessionCount = await eventually(`clients of ${router.name}`, sessions);
@@ -78,7 +87,7 @@ async function planControllerAndNodeKill(context: ZoneFaultContext): Promise<Fau
   const node = await context.pickBusiestNode();
   const execute = async (): Promise<string> => {
     const pids = [controller.pid, node.pid];
-    // The node at once: all of the lease is still to run out.
+    // Kill the node immediately, so that the failover has to wait for the entire controller lease to expire.
     await controller.kill('SIGKILL');
     const from = nowUs();
     const to = await context.failOver(node);
@@ -94,7 +103,7 @@ async function planControllerAndNodeKill(context: ZoneFaultContext): Promise<Fau
   return { target: `${controller.name}, then ${node.name}`, execute };
 }
 
-/** Waits until etcd serves again, and kills a node in that moment. */
+/** Waits until etcd serves reads again, then kills a node immediately and measures the failover. */
 async function failOverAfterQuorum(
   context: ZoneFaultContext,
   witness: EtcdMember,
@@ -150,7 +159,10 @@ async function planEtcdQuorumLoss(context: ZoneFaultContext): Promise<FaultScrip
   return { target: `${joinNames(victims)}, then ${node.name}`, lastsMs, execute };
 }
 
-/** Cuts the zone of `router` off. etcd's leader is put beside the controller first, so that the zone has both or neither. */
+/**
+ * Plans a fault that cuts off the zone of `router`. The etcd leader is first moved to the controller's zone,
+ * so that the isolated zone contains both or neither.
+ */
 async function planZoneCut(
   context: ZoneFaultContext,
   router: ClusterProcess,
@@ -175,7 +187,8 @@ async function planZoneCut(
     );
     const cutProof = await confirmCut(flows);
     await context.sleep(limitMs + CUT_MARGIN_MS, from);
-    // By their own word too: a link that leads past the proxies would show here.
+    // Also confirm the cut from the processes' own status, which would reveal a link that bypasses the
+    // proxies.
     const leader = await waitForLeader(zones.etcd.filter((other) => other !== member));
     confirm((await member.status())?.leader === null, `${member.name} still has a leader`);
     const { storeTrouble, isController } = await cluster.fetchRouterView(router);
@@ -186,7 +199,7 @@ async function planZoneCut(
   return { target, cutOff: nodes.map(({ name }) => name), lastsMs: limitMs, execute };
 }
 
-/** Every loss that has a bound. */
+/** All faults from which the cluster must recover within a time bound. */
 export const AVAILABILITY_FAULTS: readonly FaultDriver[] = [
   zoneFault({ kind: 'router-dies', text: 'SIGKILL to the router that is not the controller' }, (context) =>
     planRouterKill(context, context.standby),

@@ -1,4 +1,7 @@
-/** Faults of clients: they flood, read nothing, or keep connections half open. Each is a process of its own (abusive-client.ts). */
+/**
+ * Faults in which a client floods a server, never reads responses, or keeps connections half open. Each such
+ * client is a separate process (abusive-client.ts).
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { getPriority, setPriority } from 'node:os';
 import { fileURLToPath } from 'node:url';
@@ -8,11 +11,14 @@ import { type AbuseReport, ACCESS_VARIABLE } from './abusive-client.ts';
 import { type AbuseStats, type ActiveFault, ALWAYS_SUPPORTED, type FaultDriver, pick } from './fault.ts';
 
 const PROGRAM = fileURLToPath(new URL('./abusive-client.js', import.meta.url));
-/** The client has the lowest priority: on a busy machine, one turn of its loop takes seconds. */
+/**
+ * The timeouts are long, because the abusive client lowers its priority, and on a busy machine one turn of
+ * its event loop can take seconds.
+ */
 const EFFECT_TIMEOUT_MS = 20_000;
 const REPORT_TIMEOUT_MS = 20_000;
 
-/** Resolves with the first line of this event; rejects when the client ends without one, or there is none in time. */
+/** Resolves with the child's first JSON line for `event`. Rejects if the child exits first, or on timeout. */
 function waitForEvent<T>(child: ChildProcess, event: string, timeoutMs?: number): Promise<T> {
   return new Promise((resolve, reject) => {
     const fail = (): void =>
@@ -30,7 +36,10 @@ function waitForEvent<T>(child: ChildProcess, event: string, timeoutMs?: number)
   });
 }
 
-/** Returns what ends the client, and resolves with its report: that may also have come earlier, when the server sent it away. */
+/**
+ * Returns a function that stops the client and resolves with its report. The report may have arrived earlier,
+ * if the server closed the client's stream.
+ */
 function createStopper(child: ChildProcess): () => Promise<AbuseStats | null> {
   const closed = new Promise((resolve) => child.once('close', resolve));
   const report = waitForEvent<AbuseReport>(child, 'report').catch(() => null);
@@ -40,7 +49,7 @@ function createStopper(child: ChildProcess): () => Promise<AbuseStats | null> {
     try {
       if (child.exitCode === null) setPriority(child.pid!, getPriority());
     } catch {
-      // Only root may hurry it.
+      // Only root may raise the priority of a process.
     }
     const stats = await report;
     clearTimeout(killTimer);
@@ -50,7 +59,7 @@ function createStopper(child: ChildProcess): () => Promise<AbuseStats | null> {
   };
 }
 
-/** Where an abusive client goes, and how it signs in. */
+/** The server that an abusive client connects to, and the credentials that it uses. */
 export interface AbuseTarget {
   readonly server: { readonly name: string; readonly address: string };
   readonly partitions: number;
@@ -58,7 +67,10 @@ export interface AbuseTarget {
   readonly access: ChaosCluster['access'];
 }
 
-/** Starts an abusive client. `mode` is the kind of its fault. It runs until `undo`, or until this process ends. */
+/**
+ * Starts an abusive client. `mode` is the fault kind. The client runs until `undo` is called or the test
+ * runner exits.
+ */
 export function startAbusiveClient(
   mode: string,
   { server, partitions, keyspace, access }: AbuseTarget,
@@ -91,14 +103,14 @@ function clientFault(mode: string, text: string): FaultDriver<ChaosCluster> {
     text,
     missing: ALWAYS_SUPPORTED,
     inject: async ({ cluster, random, partitions, keyspace }) => {
-      // Floods go where every leader is reached from.
+      // A flood targets the router, because the router can reach the leader of any partition.
       const server = mode === 'flood' ? cluster.router : pick(random, cluster.processes);
       return startAbusiveClient(mode, { server, partitions, keyspace, access: cluster.access });
     },
   };
 }
 
-/** Every fault of clients. */
+/** All faults that are caused by abusive clients. */
 export const CLIENT_FAULTS: readonly FaultDriver<ChaosCluster>[] = [
   clientFault('flood', 'a client sends writes to one process and ignores credit and refusals'),
   clientFault('slow-reader', 'a client asks one process for long values and never reads a response'),

@@ -1,7 +1,9 @@
 /**
- * Wall clocks that are wrong, by libfaketime: a node is started again, in good order, under a clock that is read from a file, and then
- * its clock jumps, runs ahead or behind, or at another rate. Monotonic clocks stay right, as they do when a wall clock is set.
- * Safety uses no clock (docs/GUARANTEES.md, A4); values end and sessions expire by the wall clocks of leaders.
+ * Wall clock faults, injected with libfaketime. A node is restarted gracefully with a clock that is
+ * controlled by a file. The clock then jumps, runs ahead or behind, or runs at a different rate. Monotonic
+ * clocks stay correct, as they do when a real wall clock is set.
+ * Safety depends on no clock (docs/GUARANTEES.md, A4), but values and sessions expire by the leaders' wall
+ * clocks.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { rename, rm, writeFile } from 'node:fs/promises';
@@ -12,16 +14,24 @@ import { type ActiveFault, type FaultContext, type FaultDriver, pickNode } from 
 
 const CONFIRM_MS = 10_000;
 const MINUTE_MS = 60_000;
-/** A busy node answers late: it is asked again, so often at most, until an answer took no longer than this. */
+/**
+ * A busy node responds late, so its clock is sampled up to CLOCK_SAMPLES_MAX times, until a round trip takes
+ * at most CLOCK_ROUND_TRIP_MS.
+ */
 const CLOCK_SAMPLES_MAX = 5;
 const CLOCK_ROUND_TRIP_MS = 200;
-/** Debian's package `faketime` has it below the folder of the architecture. */
+/**
+ * The folders searched for libfaketime. Debian's `faketime` package installs it in an architecture subfolder.
+ */
 const LIBRARY_FOLDERS = ['/usr/lib', '/usr/lib64', '/usr/local/lib'];
 const LIBRARY = 'faketime/libfaketimeMT.so.1';
-/** What the system's time is told by, in the header of an answer, in whole seconds. */
+/**
+ * The tolerance of a clock measurement. A node's time is read from the HTTP Date header, which has whole
+ * seconds.
+ */
 const RESOLUTION_MS = 1_500;
 
-/** Returns the path of the library, or null. */
+/** Returns the path of libfaketime, or null if it is not installed. */
 function findLibrary(): string | null {
   for (const folder of LIBRARY_FOLDERS) {
     if (!existsSync(folder)) continue;
@@ -35,7 +45,10 @@ function findLibrary(): string | null {
 
 const missing = (): string | null => (findLibrary() === null ? 'libfaketime not installed' : null);
 
-/** Returns how far a process's wall clock is ahead of this one's, ms, to about a second: the shortest of some questions tells it best. */
+/**
+ * Measures how far a node's wall clock is ahead of the test runner's, in ms, accurate to about a second. It
+ * uses the sample with the shortest round trip.
+ */
 export async function measureClockOffsetMs(node: ClusterProcess): Promise<number> {
   let bestRoundTripMs = Number.POSITIVE_INFINITY;
   let offset = 0;
@@ -45,13 +58,13 @@ export async function measureClockOffsetMs(node: ClusterProcess): Promise<number
     const after = Date.now();
     if (after - before >= bestRoundTripMs) continue;
     bestRoundTripMs = after - before;
-    // In whole seconds, rounded down, at some moment between the two.
+    // The Date header is rounded down to whole seconds, and was generated between `before` and `after`.
     offset = date + 500 - (before + after) / 2;
   }
   return offset;
 }
 
-/** The clock of one process. */
+/** Controls the wall clock of one process through libfaketime. */
 class FakeClock {
   readonly #node: ClusterProcess;
   readonly #path: string;
@@ -62,14 +75,14 @@ class FakeClock {
     this.#path = `${node.data}-clock`;
   }
 
-  /** As libfaketime has it: `+300`, `-60 x2`. */
+  /** Sets the clock. `spec` uses libfaketime's syntax, such as `+300` or `-60 x2`. */
   async set(spec: string): Promise<void> {
-    // It is read at any moment.
+    // Replace the file atomically, because libfaketime may read it at any moment.
     await writeFile(`${this.#path}.new`, `${spec}\n`);
     await rename(`${this.#path}.new`, this.#path);
   }
 
-  /** Starts the node again under this clock; it reads `what` from its first moment on. */
+  /** Restarts the node under libfaketime, with its clock set to `spec` from the start. */
   async install(spec: string): Promise<void> {
     await this.set(spec);
     const node = this.#node;
@@ -88,10 +101,10 @@ class FakeClock {
     await node.start();
   }
 
-  /** The clock is right again; the next life of the process has none of this. */
+  /** Corrects the clock. The node's next start does not use libfaketime. */
   async remove(): Promise<void> {
     this.#removeWrapper();
-    // Without a rate it would keep the one that it has.
+    // Set the rate explicitly, because libfaketime would otherwise keep the previous rate.
     if (this.#node.running) await this.set('+0 x1');
     else await rm(this.#path, { force: true });
   }
@@ -101,7 +114,7 @@ function formatOffset(ms: number): string {
   return `${ms < 0 ? '-' : '+'}${(Math.abs(ms) / 1_000).toFixed(0)} s`;
 }
 
-/** Starts a node under a clock that reads `first`, and then sets it to `next`. */
+/** Restarts a node with its clock set to the libfaketime spec `first`, and then sets the clock to `next`. */
 async function injectClockError(
   context: FaultContext,
   description: string,
@@ -117,7 +130,7 @@ async function injectClockError(
   };
   try {
     await clock.install(first);
-    // It leads again, so that its clock counts.
+    // Wait until the node can lead partitions again, because only a leader's clock matters.
     if (first !== next) await context.cluster.whenHealthy(STEP_TIMEOUT_MS);
     await clock.set(next);
   } catch (error) {
@@ -142,7 +155,7 @@ function toFaketimeOffset(ms: number): string {
   return `${ms < 0 ? '-' : '+'}${Math.abs(ms) / 1_000}`;
 }
 
-/** A clock that is right when the node starts, and jumps while it runs. */
+/** Creates a fault in which a node starts with a correct clock that then jumps while the node runs. */
 function clockJumpFault(kind: string, direction: 1 | -1, text: string): FaultDriver {
   const inject = (context: FaultContext): Promise<ActiveFault> => {
     const ms = direction * (1 + context.random.integer(5)) * MINUTE_MS;
@@ -178,13 +191,13 @@ const rate: FaultDriver = {
   inject: (context) => {
     const factor = context.random.next() < 0.5 ? '0.5' : '2';
     const spec = `+0 x${factor}`;
-    // Told in whole seconds, which are behind.
+    // The thresholds are asymmetric because the node's time is rounded down to whole seconds.
     const isWrong = (found: number): boolean => (factor === '2' ? found > 500 : found < -RESOLUTION_MS - 500);
     return injectClockError(context, `x${factor}`, [spec, spec], isWrong);
   },
 };
 
-/** Every fault of clocks, where libfaketime is installed. */
+/** All clock faults. They require libfaketime. */
 export const CLOCK_FAULTS: readonly FaultDriver[] = [
   clockJumpFault(
     'clock-forward',

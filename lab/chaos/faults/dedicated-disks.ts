@@ -1,6 +1,6 @@
 /**
- * Faults of disks that are a node's own, as root: a file system without space, and a power cut, after which the bytes that were never
- * synced are gone. For clusters whose data directories are on such file systems (mounts.ts).
+ * Faults that need root and a dedicated file system for each node's data directory (mounts.ts): a full file
+ * system, and a power cut that loses all unsynced data.
  */
 import { RingkeepError } from '#src/common/errors.ts';
 import { type ClusterProcess, eventually } from '../cluster/index.ts';
@@ -15,7 +15,7 @@ function diskOf<T>(disks: ReadonlyMap<string, T>, { name }: ClusterProcess): T {
   return disk;
 }
 
-/** Returns the fault of a file system that is full, for nodes whose data directories are in memory. */
+/** Returns the fault that fills a node's file system. The data directories must be on tmpfs disks. */
 export function fullDiskFault(disks: ReadonlyMap<string, TmpfsDisk>): FaultDriver {
   const inject: FaultDriver['inject'] = async (context): Promise<ActiveFault> => {
     const node = await pickNode(context);
@@ -48,7 +48,10 @@ export function fullDiskFault(disks: ReadonlyMap<string, TmpfsDisk>): FaultDrive
   };
 }
 
-/** Returns power cuts of one node, and of all nodes at once, for nodes whose data directories are on such disks. */
+/**
+ * Returns the faults that cut the power of one node and of all nodes at once. The data directories must be on
+ * the given disks.
+ */
 export function powerCutFaults(disks: ReadonlyMap<string, PowerCutDisk>): FaultDriver[] {
   const cut = async (nodes: readonly ClusterProcess[], target: string): Promise<ActiveFault> => {
     const victimDisks = nodes.map((node) => diskOf(disks, node));

@@ -1,6 +1,6 @@
 /**
- * Faults of data directories that need no privileges: a node is killed, something is done to its files, and it is started
- * again. All of them are found out by the node or the controller, and replicas that have lost something come back under new ids.
+ * Data directory faults that need no privileges. Each stops a node, modifies its files and restarts it. The
+ * node or the controller detects the change, and replicas that have lost data come back under new ids.
  */
 import { cp, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -21,17 +21,20 @@ import { pickBit } from './table-parts.ts';
 
 const CONFIRM_MS = 15_000;
 
-/** How a node is ended, and what it or the router must have said for the fault to have been noticed. */
+/** Describes how a fault stops the node, and which log events prove that the cluster detected the fault. */
 interface Detection {
-  /** Events of the node's log, or of the router's about it. */
+  /** The events that count as detection, in the log of the node or of a router. */
   readonly events: readonly string[];
-  /** Nothing of the kind is needed: the fault may be without consequence. */
+  /** If true, detection is not required, because the fault may have no effect. */
   readonly optional?: boolean;
-  /** How the node is ended; default: SIGKILL. At SIGTERM its store writes all that it holds into tables. */
+  /**
+   * The signal that stops the node; SIGKILL by default. On SIGTERM the store flushes all of its data to
+   * tables.
+   */
   readonly signal?: 'SIGKILL' | 'SIGTERM';
 }
 
-/** Files of a folder with a suffix, the largest first. */
+/** Lists the files in `directory` whose names match `suffix`, largest first. */
 async function listFilesBySize(
   directory: string,
   suffix: RegExp,
@@ -70,7 +73,7 @@ async function countLogEvents(
   return count;
 }
 
-/** Ends a node, lets `act` do something to its directory, and starts it again, until it keeps running. */
+/** Stops a node, calls `modify` to change its data directory, and restarts the node until it stays up. */
 async function modifyWhileStopped(
   { cluster }: FaultContext,
   node: ClusterProcess,
@@ -90,7 +93,7 @@ async function modifyWhileStopped(
   const confirmed = eventually(
     `detection of ${description}`,
     async (missing) => {
-      // It ends by itself at some of them; whoever watches over it starts it again.
+      // Some damage makes the node exit on its own. Restart it as a supervisor would.
       await restartUntilRunning(node);
       const now = await countLogEvents(witnesses, events);
       return now > before ? `${description}: ${events.join(' or ')}` : missing('none yet');
@@ -108,7 +111,7 @@ async function modifyWhileStopped(
   return { target: node.name, cutOff: [], confirmed, undo };
 }
 
-/** A driver that does something to the directory of a node that was killed. */
+/** Creates a fault driver that modifies the data directory of a stopped node. */
 function directoryFault(
   fault: Pick<FaultDriver, 'kind' | 'text' | 'destroys' | 'damages'>,
   modify: (node: ClusterProcess, context: FaultContext) => Promise<string>,
@@ -139,9 +142,11 @@ const flipWal = directoryFault(
   async ({ data }, { random }) => {
     const [file] = await listFilesBySize(join(data, 'wal'), /\.wal$/);
     if (file === undefined) throw new RingkeepError('NOT_READY', 'there is no log');
-    // So that the start finds it: found seconds later, it could meet the next fault, and the two together take a quorum.
+    // Remove the segment's summary so that the node finds the damage at startup. If found seconds later, the
+    // damage could coincide with the next fault, and the two together could cost a quorum.
     await rm(file.path.replace(/\.wal$/, '.sum'), { force: true });
-    // In the older part: the last group cannot be told from a torn write (docs/GUARANTEES.md, G1), and files grow ahead.
+    // Flip a bit early in the file: damage in the last group is indistinguishable from a torn write
+    // (docs/GUARANTEES.md, G1), and the end of the file is preallocated space.
     return flipBit(file.path, random.integer(Math.max(1, Math.floor(file.bytes / 8))));
   },
   { events: ['replica_damaged', 'wal_problem'], optional: true },
@@ -260,7 +265,7 @@ const oldCopy: FaultDriver = {
   },
 };
 
-/** Every fault of data directories that needs no privileges. */
+/** All data directory faults that need no privileges. */
 export const DIRECTORY_FAULTS: readonly FaultDriver[] = [
   wipe,
   flipWal,

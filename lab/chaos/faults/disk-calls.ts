@@ -1,7 +1,8 @@
 /**
- * Disks that fail, are slow or full, without privileges: the system calls of a running node are made to fail (strace), or its
- * files may not grow any further (prlimit). Every one is met on the way of a write; a failed fsync or write ends the process, which has
- * to recover what it had promised.
+ * Failing, slow and full disks, injected without privileges. Either strace makes the system calls of a
+ * running node fail or wait, or prlimit stops its files from growing. Each fault hits the write path. A
+ * failed fsync or write makes the node exit, and after its restart it must recover everything that it had
+ * promised.
  */
 import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -18,19 +19,28 @@ import {
 import { type ActiveFault, type FaultContext, type FaultDriver, pickNode } from './fault.ts';
 
 const CONFIRM_MS = 15_000;
-/** What the write-ahead log is written by; the store's own files are written by `write`, like sockets. */
+/**
+ * The system calls that write the write-ahead log. The store's files are written with `write`, which sockets
+ * also use.
+ */
 const WRITES = ['pwrite64', 'pwritev', 'pwritev2'];
 const SYNCS = ['fsync', 'fdatasync'];
-/** How EFBIG is told, by the log and by the store. */
+/** Matches the EFBIG error as reported by the write-ahead log and by the store. */
 const TOO_LARGE = /EFBIG|File too large/;
 const LAST_LINES = 40;
 
-/** Starts it if it has ended. That it cannot start is for whoever waits for a whole cluster. */
+/**
+ * Restarts the node if it has exited. A failed start is ignored here, because the later health check reports
+ * it.
+ */
 async function restartIfStopped(node: ClusterProcess): Promise<void> {
   if (!node.running) await node.start().catch(() => {});
 }
 
-/** Tampers with the calls of one node. `proof` tells what shows the effect. */
+/**
+ * Injects errors or delays into the system calls of one node. `proof` returns the evidence that the fault
+ * took effect.
+ */
 async function tamper(
   context: FaultContext,
   tampering: Tampering,
@@ -56,7 +66,7 @@ async function tamper(
   return { target: node.name, cutOff: [], confirmed, undo };
 }
 
-/** The process has to end by itself. */
+/** Confirms the fault once the node has exited on its own. */
 async function confirmExit(
   node: ClusterProcess,
   { example }: TamperedCalls,
@@ -118,7 +128,9 @@ const diskFull: FaultDriver = {
   },
 };
 
-/** How far the newest file of the log is written: it grows ahead by zeroes. */
+/**
+ * Returns the end offset of the data in the newest write-ahead log file, which is preallocated with zeroes.
+ */
 async function findWalEnd({ data }: ClusterProcess): Promise<number> {
   const folder = join(data, 'wal');
   const newest = (await readdir(folder))
@@ -151,7 +163,7 @@ const shortWrite: FaultDriver = {
     if (pid === 0) throw new RingkeepError('NOT_READY', `${node.name} is not running`);
     const before = await getLimit(pid, 'fsize');
     const logBytes = (await stat(node.logPath)).size;
-    // It is told of its end in a file as well.
+    // The limit also applies to the node's log file, so leave enough space for the node to log why it exits.
     const limitBytes = Math.max(
       (await findWalEnd(node)) + 1 + context.random.integer(8_192),
       logBytes + 65_536,
@@ -161,7 +173,7 @@ const shortWrite: FaultDriver = {
       `the exit of ${node.name}`,
       async (missing) => {
         if (node.pid === pid) return missing('it is still running');
-        // Another fault may have ended it.
+        // Check the cause of the exit, because another fault may have terminated the node.
         if (!TOO_LARGE.test(await node.logTail(LAST_LINES)))
           return missing('it exited without reporting EFBIG');
         return `${node.name} exited on its own at ${limitBytes} bytes, by EFBIG`;
@@ -177,7 +189,7 @@ const shortWrite: FaultDriver = {
   },
 };
 
-/** Faults of disks that are made without privileges, where strace and prlimit are installed. */
+/** The disk faults that need no privileges, but require strace or prlimit. */
 export const DISK_CALL_FAULTS: readonly FaultDriver[] = [
   failedSync,
   failedWrite,

@@ -1,4 +1,7 @@
-/** Every kind of fault that a run can inject without privileges, in the order in which they are listed; by what clusters. */
+/**
+ * Lists every fault kind that a run can inject without privileges, in display order, grouped by the type of
+ * cluster that supports it.
+ */
 
 import { AVAILABILITY_FAULTS } from './availability.ts';
 import { CLIENT_FAULTS } from './clients.ts';
@@ -15,7 +18,7 @@ import { SPLIT_FAULTS } from './splits.ts';
 import { STALE_CONTROL_FAULTS } from './stale-control.ts';
 import { UPGRADE_FAULTS } from './upgrades.ts';
 
-/** All of them, in a cluster of the run's own. */
+/** The faults that work in any cluster started by the run. */
 export const DRIVERS: readonly FaultDriver[] = [
   ...SPLIT_FAULTS,
   ...SLOW_LINK_FAULTS,
@@ -29,8 +32,11 @@ export const DRIVERS: readonly FaultDriver[] = [
   ...MEMBER_FAULTS,
 ];
 
-/** Those that need a cluster in zones, with etcd. */
+/** The faults that need a zoned cluster with etcd. */
 export const ZONE_DRIVERS: readonly FaultDriver[] = [...AVAILABILITY_FAULTS, ...STALE_CONTROL_FAULTS];
 
-/** Those that can be made in a cluster that runs already and belongs to somebody else. Each is among the others by its name. */
+/**
+ * The faults that work in an already running, external cluster. Each has a counterpart of the same kind in
+ * DRIVERS.
+ */
 export const EXTERNAL_DRIVERS: readonly ExternalDriver[] = [...EXTERNAL_PROCESS_FAULTS, ...CLIENT_FAULTS];

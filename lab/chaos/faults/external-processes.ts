@@ -1,19 +1,23 @@
 /**
- * Faults of processes of a cluster that runs already and belongs to somebody else: those of this machine are paused, killed, asked to
- * end. Nobody here starts them again: `ringkeep up` does, or whatever else watches over them.
- * INVARIANT: a process is signalled only while it surely is the one that the cluster tells of (local-process.ts).
+ * Process faults for an already running, external cluster: its processes on this machine are paused, killed
+ * or terminated gracefully. The run does not restart them; `ringkeep up` or another supervisor must do that.
+ * INVARIANT: a process is signalled only after verifying that it is the one that the cluster reports
+ * (local-process.ts).
  */
 import { RingkeepError } from '#src/common/errors.ts';
 import { type ExternalCluster, type ExternalMember, waitForProcessState } from '../cluster/index.ts';
 import { type ActiveFault, type FaultDriver, pickNode } from './fault.ts';
 
-/** A node that is asked to end hands over for some seconds. */
+/**
+ * The confirmation timeout. A node that gets SIGTERM spends some seconds handing over leadership before it
+ * exits.
+ */
 const CONFIRM_MS = 20_000;
 
-/** A fault of a cluster that runs already. */
+/** A fault driver for an already running, external cluster. */
 export type ExternalDriver = FaultDriver<ExternalCluster, ExternalCluster>;
 
-/** Why no node can be signalled; null: some can. */
+/** Returns the reason why no node can be signalled, or null if at least one can. */
 function missingNodes({ nodes }: ExternalCluster): string | null {
   if (nodes.some(({ running }) => running)) return null;
   return [...new Set(nodes.map(({ name, missing }) => missing || `${name} has exited`))].join('; ');
@@ -24,7 +28,7 @@ function missingRouter({ router, addresses }: ExternalCluster): string | null {
   return router.running ? null : router.missing || `${router.name} has exited`;
 }
 
-/** Returns a node of this machine; throws RingkeepError NOT_READY if there is none any more. */
+/** Picks a node that runs on this machine. Rejects with RingkeepError NOT_READY if none is left. */
 async function pickLocalNode(context: Parameters<ExternalDriver['inject']>[0]): Promise<ExternalMember> {
   const node = await pickNode(context);
   if (!node.running) throw new RingkeepError('NOT_READY', `${node.name} is not running on this machine`);
@@ -88,5 +92,5 @@ const killRouter: ExternalDriver = {
   inject: async ({ cluster }) => stopProcess(cluster, cluster.router, 'SIGKILL'),
 };
 
-/** Every fault of processes of a cluster that runs already. */
+/** All process faults for an already running, external cluster. */
 export const EXTERNAL_PROCESS_FAULTS: readonly ExternalDriver[] = [kill, killRouter, terminate, pause];

@@ -1,7 +1,9 @@
 /**
- * What a fault is to a chaos run: something that is done to a cluster, shows that it took effect, and can be undone. The drivers
- * are beside this file; the rounds (../rounds.ts) know nothing else of them.
- * INVARIANT: `undo` leaves nothing of the fault behind, may be called more than once, and works whatever state its processes are in.
+ * Defines the interface of a fault: an action on a cluster that provides evidence of its effect and can be
+ * undone. The drivers in this folder implement it, and the rounds (../rounds.ts) use them only through this
+ * interface.
+ * INVARIANT: `undo` removes the fault completely, may be called more than once, and works in any state of the
+ * affected processes.
  */
 
 import { RingkeepError } from '#src/common/errors.ts';
@@ -15,124 +17,163 @@ import {
   partitionsLedBy,
 } from '../cluster/index.ts';
 
-/** What a driver works with. `C`: the kind of cluster that its fault can be made in. */
+/** The inputs of a fault driver. `C` is the type of cluster that the fault supports. */
 export interface FaultContext<C extends ChaosCluster = ProcessCluster> {
   readonly cluster: C;
-  /** Of this fault alone. */
+  /** The random source for the fault's choices, seeded for each round. */
   readonly random: Random;
-  /** So long it will be left alone, ms. */
+  /** How long the fault will stay active before it is undone, in ms. */
   readonly holdMs: number;
   readonly partitions: number;
-  /** Where abusive clients write. */
+  /** The keyspace that abusive clients write to. */
   readonly keyspace: string;
   readonly tuning?: Tuning | undefined;
 }
 
-/** How a run departs from the times of faults that have bounds. */
+/** A run's overrides for the durations and time bounds of availability faults. */
 export interface Tuning {
-  /** How long etcd has no quorum, and the controller is paused, ms. */
+  /** How long the outage faults keep etcd without a quorum or keep the controller paused, in ms. */
   readonly outageMs?: number;
-  /** Bounds on time are so many times as long. */
+  /** The factor by which every time bound is multiplied. */
   readonly slack: number;
 }
 
-/** What a fault requires of the cluster; ../bounds.ts measures it. Moments are µs of the history's clock. */
+/**
+ * A requirement that the cluster must meet during a fault, measured by ../bounds.ts. Timestamps are in µs on
+ * the history's clock.
+ */
 export type Requirement = { readonly what: string } & (
-  | /** Something has come about in time; `to` is null if it never has. */
+  | /** An event must happen within `limitMs` of `from`. `to` is its time, or null if it never happened. */
   { readonly of: 'time'; readonly limitMs: number; readonly from: number; readonly to: number | null }
-  /** There are no cases of something. */
+  /** The list `cases`, which describes violations, must be empty. */
   | { readonly of: 'cases'; readonly cases: readonly string[] }
-  /** No operation fails, and none takes longer, while the fault is on; what comes after `until` does not count. */
+  /**
+   * While the fault is active, no operation may fail (`failures`) or exceed `limitMs` (`slowest`). Time after
+   * `until` does not count.
+   */
   | { readonly of: 'failures'; readonly until?: number }
   | { readonly of: 'slowest'; readonly limitMs: number; readonly until?: number }
-  /** No client waits longer until a write of its is acknowledged. */
+  /** No client may wait longer than `limitMs` for one of its writes to be acknowledged. */
   | { readonly of: 'writes'; readonly limitMs: number }
-  /** No acknowledged write is lost. */
+  /** No acknowledged write may be lost. */
   | { readonly of: 'losses' }
 );
 
-/** What abusive clients were told. */
+/** Counts the requests of an abusive client and the responses to them. */
 export interface AbuseStats {
   readonly sent: number;
-  /** Refused with OVERLOADED, and of these with another outcome than `not_applied` or without a time to retry after. */
+  /**
+   * `refused` counts the requests refused with OVERLOADED. `wrong` counts those refusals that had an outcome
+   * other than `not_applied`, or had no retry-after time.
+   */
   readonly refused: number;
   readonly wrong: number;
-  /** Keys of some writes that were refused, each of which was written once. */
+  /** A sample of the keys whose write was refused. Each key was written only once. */
   readonly refusedKeys: readonly string[];
 }
 
-/** A fault that is on. */
+/** A fault that has been injected and can be undone. */
 export interface ActiveFault {
-  /** What it hits, for people: `n2 | n1 n3 router`. */
+  /** A human-readable description of the fault's target, such as `n2 | n1 n3 router`. */
   readonly target: string;
-  /** Nodes that run and reach no quorum of nodes as long as it is on: they may acknowledge nothing. */
+  /**
+   * The running nodes that cannot reach a quorum while the fault is active. They must not acknowledge any
+   * request.
+   */
   readonly cutOff: readonly string[];
-  /** Resolves with what shows that it took effect, within a minute or so whatever is on beside it. Rejects with RingkeepError NOT_READY if nothing does. */
+  /**
+   * Resolves with evidence that the fault took effect, or rejects with RingkeepError NOT_READY if there is
+   * none. It settles within about a minute, even if other faults are active.
+   */
   readonly confirmed: Promise<string>;
-  /** So much longer it takes to be confirmed, ms. */
+  /** The extra time that this fault needs to be confirmed, beyond the usual timeout, in ms. */
   readonly lastsMs?: number;
-  /** All are there once it is confirmed. */
+  /** The fault's availability requirements. The list is complete once `confirmed` has resolved. */
   readonly requirements?: readonly Requirement[];
-  /** Ends it. Idempotent. */
+  /** Ends the fault. Idempotent. */
   undo(): Promise<void>;
-  /** Of abusive clients: ends them, and resolves with what they were told; null: they have not said. */
+  /**
+   * Stops the abusive client of a client fault and resolves with its statistics, or with null if it reported
+   * none.
+   */
   abuse?(): Promise<AbuseStats | null>;
 }
 
-/** How large a cluster is. */
+/** The properties of a cluster that decide which faults it supports. */
 export interface ClusterTraits {
   readonly nodes: readonly unknown[];
-  /** Voters of a partition; none: at least three. */
+  /** The number of voters per partition. If absent, at least three are assumed. */
   readonly replicationFactor?: number;
-  /** It is in zones, with etcd. */
+  /** True if the cluster has zones and uses etcd. */
   readonly isZoned?: boolean;
 }
 
-/** What is said of damage until somebody has found it. */
+/** The text that ends a fault's proof if no process has detected the injected damage yet. */
 export const UNDETECTED = 'the damage has not been detected yet';
 
-/** A kind of fault. `C`: where it can be made; `S`: what has to be known to say whether it can be made there. */
+/**
+ * Implements one kind of fault. `C` is the type of cluster that it supports, and `S` is the information that
+ * `missing` needs to decide whether it can be injected.
+ */
 export interface FaultDriver<C extends ChaosCluster = ProcessCluster, S = ClusterTraits> {
   readonly kind: string;
   readonly family: FaultFamily;
-  /** What it does, in one sentence. */
+  /** A one-sentence description of the fault. */
   readonly text: string;
-  /** It takes a node's data, or part of it: never beside another such fault, since a quorum must be left. */
+  /**
+   * True if the fault destroys some or all of a node's data. Two such faults never run together, because a
+   * quorum must survive.
+   */
   readonly destroys?: boolean;
-  /** It damages bytes that a node has to find out: held against G8 where one has, or the scrub. */
+  /**
+   * True if the fault corrupts data that a node must detect. It counts towards guarantee G8 once a node or
+   * the scrub has detected the damage.
+   */
   readonly damages?: boolean;
-  /** Of faults with the same one only one is on at a time: they would undo each other. */
+  /** Faults in the same group are never active together, because they would undo each other. */
   readonly group?: string;
-  /** No other fault is on beside it: it has bounds that hold for it alone. */
+  /**
+   * True if no other fault may be active at the same time, because this fault's bounds assume that it is the
+   * only one.
+   */
   readonly alone?: boolean;
-  /** It cuts the links of clients, which have proxies only in a run with such a fault. */
+  /**
+   * True if the fault cuts the links of clients. Clients go through proxies only in runs that include such a
+   * fault.
+   */
   readonly cutsClients?: boolean;
-  /** It is a planned change: nothing may be lost by it, at any level. */
+  /** True if the fault is a planned change, which must lose no write at any acknowledgement level. */
   readonly planned?: boolean;
-  /** Why it is not possible with this machine or cluster; null: it is. */
+  /** Returns the reason why this machine or cluster does not support the fault, or null if it does. */
   missing(cluster: S): string | null;
-  /** Waits for what it needs; that time is not the fault's. Rejects with RingkeepError. */
+  /**
+   * Waits for the fault's preconditions. This time is not part of the fault's window. Rejects with
+   * RingkeepError.
+   */
   prepare?(context: FaultContext<C>): Promise<void>;
   inject(context: FaultContext<C>): Promise<ActiveFault>;
 }
 
-/** A fault that is known to be possible. */
+/** A fault driver that this machine and cluster are known to support. */
 export type SupportedFault<C extends ChaosCluster> = Omit<FaultDriver<C>, 'missing'>;
 
-/** No driver needs anything that is not there. */
+/** The `missing` function of a fault that has no prerequisites. */
 export const ALWAYS_SUPPORTED = (): null => null;
 
-/** What takes the data of one replica is promised to be survived by a quorum of others. */
+/**
+ * The `missing` function of faults that destroy one replica's data. Surviving that is guaranteed only if the
+ * other voters form a quorum, which takes three voters.
+ */
 export function missingVoters({ replicationFactor = 3 }: ClusterTraits): string | null {
   return replicationFactor < 3 ? 'it needs three voters of each partition' : null;
 }
 
-/** Returns one of several. */
+/** Returns a random element of `list`. */
 export function pick<T>(random: Random, list: readonly T[]): T {
   return list[random.integer(list.length)]!;
 }
 
-/** Returns as many different ones, in any order. */
+/** Returns up to `count` distinct random elements of `list`, in random order. */
 export function pickSome<T>(random: Random, list: readonly T[], count: number): T[] {
   const rest = [...list];
   const picked: T[] = [];
@@ -147,13 +188,16 @@ export function linksOf({ links }: ProcessCluster): Links {
   return links;
 }
 
-/** A cluster of which one node is chosen. */
+/** The inputs that `pickNode` needs to choose a node of a cluster. */
 interface NodePickContext<M> {
   readonly cluster: Pick<ChaosCluster, 'topology'> & { readonly nodes: readonly M[] };
   readonly random: Random;
 }
 
-/** Returns a node that runs and has said that it is ready: mostly the one that leads most partitions, since more depends on it. */
+/**
+ * Picks a node that is running and ready. It usually picks the node that leads the most partitions, because a
+ * fault there has the most impact.
+ */
 export async function pickNode<M extends Member & { readonly running: boolean; readonly ready?: boolean }>({
   cluster,
   random,

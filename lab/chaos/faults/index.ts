@@ -1,4 +1,7 @@
-/** What is done to a cluster: fault.ts says what a fault is, drivers.ts lists all kinds. */
+/**
+ * The faults that chaos runs inject into a cluster. fault.ts defines their interface, and drivers.ts lists
+ * all kinds.
+ */
 export { LONG_KEY } from './abusive-client.ts';
 export { startAbusiveClient } from './clients.ts';
 export { DRIVERS, EXTERNAL_DRIVERS, ZONE_DRIVERS } from './drivers.ts';

@@ -1,7 +1,7 @@
 /**
- * Faults of the network in the kernel, for a cluster whose processes are in namespaces of their own: packets are dropped or answered
- * by resets. The shapes of splits are those of the proxies; what is different is that acknowledgements of TCP are lost as well, that
- * connections cannot be made, and that the kernels send again.
+ * Network faults injected in the kernel, for a cluster whose processes run in separate network namespaces.
+ * Packets are dropped or answered with TCP resets. The split shapes are the same as with proxies, but here
+ * TCP acknowledgements are lost too, new connections cannot be established, and the kernel retransmits.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { eventually } from '../cluster/index.ts';
@@ -11,7 +11,7 @@ import { directionsAround, SPLIT_SHAPES, type Split } from './split-shapes.ts';
 
 const CONFIRM_MS = 5_000;
 
-/** Packets have met the rules. */
+/** Confirms a fault by waiting until its firewall rules have matched at least one packet. */
 function confirmPacketsMatched(rules: () => readonly Rules[], verb: string): Promise<string> {
   const confirmed = eventually(
     `packets that are ${verb}`,
@@ -26,7 +26,7 @@ function confirmPacketsMatched(rules: () => readonly Rules[], verb: string): Pro
   return confirmed;
 }
 
-/** Applies one verdict as long as the fault is on. */
+/** Drops or rejects the packets that cross a split, until the fault is undone. */
 async function applyRules(
   network: Namespaces,
   split: Split,
@@ -40,14 +40,14 @@ async function applyRules(
     verdict === 'drop' ? 'dropped' : 'answered by resets',
   );
   const undo = async (): Promise<void> => {
-    // What is counted is in the rules.
+    // The packet counters are part of the rules, so wait for the confirmation before removing the rules.
     await confirmed.catch(() => {});
     await rules.remove();
   };
   return { target, cutOff, confirmed, undo };
 }
 
-/** Applies a verdict again and again, for a moment each. */
+/** Repeatedly adds and removes rules that drop or reject the packets of one node. */
 async function flapRules(
   network: Namespaces,
   context: FaultContext,
@@ -83,7 +83,7 @@ async function flapRules(
   return { target: name, cutOff: [], confirmed, undo };
 }
 
-/** Returns the faults of links of a cluster whose processes are in the namespaces of `network`. */
+/** Returns the link faults for a cluster whose processes run in the namespaces of `network`. */
 export function kernelLinkFaults(network: Namespaces): FaultDriver[] {
   const missing = Namespaces.missing;
   const splits = SPLIT_SHAPES.map(({ choose, ...shape }): FaultDriver => {

@@ -1,6 +1,7 @@
 /**
- * Processes that are short of something: file descriptors (prlimit, while it runs) or memory (a small heap, from a start on). Such a
- * node works, or it ends and comes back; it never says what is not so.
+ * Faults that make a node run short of file descriptors (with prlimit, while it runs) or of memory (by
+ * restarting it with a small heap). The node may keep working, or exit and be restarted, but it must never
+ * give a wrong response.
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { connect, type Socket } from 'node:net';
@@ -11,13 +12,13 @@ import { getLimit, missingPrograms, setLimit } from '../os/index.ts';
 import { type ActiveFault, ALWAYS_SUPPORTED, type FaultDriver, pickNode } from './fault.ts';
 
 const CONFIRM_MS = 15_000;
-/** Descriptors beyond those that are open. */
+/** How many file descriptors the limit allows above the highest open one. */
 const SPARE_DESCRIPTORS = 3;
 const SILENT_MS = 500;
-/** MiB of the old space: a node has about 30 when it is idle. */
+/** The range of the V8 old space limit, in MiB. An idle node uses about 30 MiB. */
 const HEAP_MIB = [40, 64] as const;
 
-/** How a process takes a new connection: a server of HTTP/2 says something at once. */
+/** Tests how a process handles a new connection. A working HTTP/2 server sends data immediately. */
 function probeConnection(address: string): Promise<'answered' | 'refused' | 'silent'> {
   const { host, port } = parseAddress(address);
   return new Promise((resolve) => {
@@ -30,7 +31,7 @@ function probeConnection(address: string): Promise<'answered' | 'refused' | 'sil
     socket.on('data', () => end('answered'));
     socket.on('error', () => end('refused'));
     socket.on('close', () => end('refused'));
-    // The beginning of HTTP/2 with settings of nothing.
+    // Send the HTTP/2 connection preface with an empty SETTINGS frame.
     socket.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0', 'latin1');
   });
 }
@@ -79,7 +80,7 @@ const descriptors: FaultDriver = {
   },
 };
 
-/** The size of a process's heap and its command line. */
+/** Reads a node's heap size, in bytes, and its command line. */
 async function readHeapInfo(node: ClusterProcess): Promise<{ command: string; bytes: number }> {
   const { text } = await node.httpGet('/metrics', CONFIRM_MS);
   const bytes = Number(/^nodejs_heap_size_total_bytes(?:\{.*\})? (\S+)/m.exec(text)?.[1]);
@@ -99,7 +100,7 @@ const memory: FaultDriver = {
     const mebibytes = HEAP_MIB[0] + context.random.integer(HEAP_MIB[1] - HEAP_MIB[0] + 1);
     const flag = `--max-old-space-size=${mebibytes}`;
     const remove = node.wrapLaunch((launch) => ({ ...launch, args: [flag, ...launch.args] }));
-    // Back to a process without the flag; also where the start has failed.
+    // `undo` restarts the node without the heap flag. It is also called if the start with the flag fails.
     let undone = false;
     const undo = async (): Promise<void> => {
       if (undone) return;
@@ -131,5 +132,5 @@ const memory: FaultDriver = {
   },
 };
 
-/** Every fault of limits. */
+/** All resource limit faults. */
 export const LIMIT_FAULTS: readonly FaultDriver[] = [descriptors, memory];

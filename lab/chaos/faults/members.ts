@@ -1,7 +1,7 @@
 /**
- * Nodes that come and go while everything works: one joins and leaves, one is replaced by another, one is lost for good. The cluster
- * moves the replicas by itself. Some kill the source, the target or the controller of moves at each of their steps; whatever else is on
- * beside them hits these at any time.
+ * Membership changes under load: a node joins and leaves, is replaced by another, or is lost permanently. The
+ * cluster moves the replicas by itself. Some of these faults kill the source, the target or the controller of
+ * a move at each of its steps. Concurrent faults may hit those processes at any time.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
@@ -11,12 +11,18 @@ import { type Move, makeHello } from '#src/wire/protocol/index.ts';
 import { type ClusterProcess, eventually, type ProcessCluster } from '../cluster/index.ts';
 import { type ActiveFault, ALWAYS_SUPPORTED, type FaultDriver, pickNode } from './fault.ts';
 
-/** Moves have so long beside other faults, ms. */
+/** The timeout for replica moves, in ms. It allows for concurrent faults. */
 const MOVES_TIMEOUT_MS = 60_000;
-/** A lost node is replaced after that, s; the least that may be set. */
+/**
+ * The time after which a dead node's replicas are rebuilt during the `lose` fault, in seconds. It is the
+ * minimum of that setting.
+ */
 const LOST_AFTER_S = 5;
 const LOST_AFTER_DEFAULT_S = 300;
-/** A step of a move is waited for so long, looked for so often, and its victim is away for so long, ms. */
+/**
+ * The timeout and the polling interval while waiting for a step of a move, and the downtime of the killed
+ * process, in ms.
+ */
 const STEP_WAIT_MS = 10_000;
 const POLL_MS = 20;
 const DOWN_MS = 300;
@@ -26,7 +32,7 @@ async function countVoterReplicas(cluster: ProcessCluster, { name }: ClusterProc
   return records.filter(({ voters }) => voters.some(({ node }) => node === name)).length;
 }
 
-/** Duplicates what the router may be away for. */
+/** Retries a request until it succeeds, because the router may be temporarily down. */
 function retryRequest(description: string, send: () => Promise<unknown>): Promise<true> {
   return eventually(
     description,
@@ -50,7 +56,7 @@ function setMembership(cluster: ProcessCluster, { name }: ClusterProcess, isLeav
   );
 }
 
-/** Starts a node that is not there, as a member: it may have left before. */
+/** Starts a spare node and marks it as a member explicitly, because it may have left the cluster earlier. */
 async function addNode(cluster: ProcessCluster): Promise<ClusterProcess> {
   const node = await cluster.join();
   await setMembership(cluster, node, false);
@@ -72,7 +78,7 @@ function waitForVoterCount(
   );
 }
 
-/** Lets a node give everything away, and ends it; one that cannot, beside other faults, stays. */
+/** Drains a node and then stops it. If concurrent faults prevent the drain, the node remains a member. */
 async function removeNode(cluster: ProcessCluster, node: ClusterProcess): Promise<void> {
   if (!cluster.nodes.includes(node)) return;
   try {
@@ -85,7 +91,7 @@ async function removeNode(cluster: ProcessCluster, node: ClusterProcess): Promis
   }
 }
 
-/** Something under way, which has to be over before it can be undone. */
+/** Wraps a running task as an active fault. Undoing the fault waits for the task to finish first. */
 function toActiveFault(target: string, task: Promise<string>, undo: () => Promise<void>): ActiveFault {
   task.catch(() => {});
   let undone: Promise<void> | null = null;
@@ -192,7 +198,7 @@ const drain: FaultDriver = {
   },
 };
 
-/** How far a move is when somebody who takes part in it is killed. */
+/** The steps of a replica move at which one of the participating processes is killed. */
 const STEPS = ['its learner is there', 'its voters change', 'it is done'] as const;
 
 type Records = Map<number, PartitionRecord>;
@@ -207,8 +213,9 @@ function isAtStep(step: (typeof STEPS)[number], { partition, to, state }: Move, 
 }
 
 /**
- * Resolves with who takes part in a move that comes to a step, and runs; null: nobody does in time. Records are pushed by the router at every
- * change: voters change for some milliseconds only, which questions would miss.
+ * Waits for a move to reach `step`, and resolves with the running participant that `selectVictim` chooses, or
+ * with null on timeout. It watches the topology instead of polling it, because a voter change lasts only a
+ * few milliseconds.
  */
 async function waitForVictim(
   cluster: ProcessCluster,
@@ -246,8 +253,8 @@ async function waitForVictim(
 }
 
 /**
- * Kills somebody at every step of moves, and starts it again: while a node gets its first replicas, loses all of them, and gets some again, so
- * that there are moves at each step. Tells at which steps it was.
+ * Kills and restarts a participant at each step of a replica move. To have moves for every step, `node` first
+ * gains replicas, then loses all of them, then gains some again. Resolves with a description of the kills.
  */
 async function killAtSteps(
   cluster: ProcessCluster,
@@ -275,7 +282,10 @@ async function killAtSteps(
   return `killed ${kills.join(', ')}`;
 }
 
-/** A node joins, leaves and joins again, and somebody who takes part in its moves is killed at each of their steps. */
+/**
+ * Creates a fault in which a node joins, leaves and joins again, while a participant of the resulting moves
+ * is killed at each step.
+ */
 function killWhileMoving(
   kind: string,
   victimDescription: string,
@@ -311,7 +321,7 @@ const killController = killWhileMoving(
   ({ router }) => router,
 );
 
-/** Every fault of nodes that come and go. */
+/** All faults that change the cluster's membership. */
 export const MEMBER_FAULTS: readonly FaultDriver[] = [
   ...[join, drain, replace, lose],
   ...[killSource, killTarget, killController],

@@ -1,24 +1,27 @@
-/** Faults of processes: killed, asked to end, paused, stalled; one, all, the router, one after the other. */
+/**
+ * Faults that kill, terminate, pause or stall processes. They target one node, the router, all processes at
+ * once, or each node in turn.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import { type ClusterProcess, readProcess, STEP_TIMEOUT_MS, waitForProcessState } from '../cluster/index.ts';
 import { type ActiveFault, ALWAYS_SUPPORTED, type FaultDriver, pickNode } from './fault.ts';
 
 const CONFIRM_MS = 10_000;
-/** How long the event loop stands still at a time, ms. */
+/** The duration of each event loop stall, in ms. */
 const STALL_MS = 900;
 
-/** Lets a process stand still at SIGUSR2: its event loop, not its threads. For `--import`. */
+/** A module for `--import` that blocks the process's event loop on SIGUSR2. Other threads keep running. */
 export const STALL_HOOK = `data:text/javascript,process.on("SIGUSR2",()=>{const end=Date.now()+${STALL_MS};while(Date.now()<end);})`;
 
-/** Ends processes and starts them again when the fault is over. */
+/** Terminates processes, and restarts them when the fault is undone. */
 async function stopProcesses(
   processes: readonly ClusterProcess[],
   target: string,
   signal: 'SIGKILL' | 'SIGTERM',
 ): Promise<ActiveFault> {
   const pids = processes.map(({ pid }) => pid);
-  // What SIGTERM asks for may take a while, and the fault may be over before.
+  // A graceful shutdown after SIGTERM may outlast the fault, so it is not awaited here.
   const ended = Promise.all(
     processes.map(async (process) => {
       if (signal === 'SIGTERM') return process.terminate();
@@ -99,7 +102,7 @@ const pause: FaultDriver = {
   },
 };
 
-/** Resolves with how long a process takes to answer on its HTTP port. */
+/** Resolves with the response time of a node's health endpoint, in ms. */
 async function measureResponseMs(node: ClusterProcess): Promise<number> {
   const start = performance.now();
   await node.httpGet('/healthz', CONFIRM_MS);
@@ -128,7 +131,7 @@ const stall: FaultDriver = {
     let ended = false;
     const task = (async () => {
       while (!ended) {
-        // Before its hook is there, the signal would end it.
+        // SIGUSR2 would terminate a node that has not installed the stall hook yet.
         if (node.ready) node.signal('SIGUSR2');
         await delay(STALL_MS + 100 + context.random.next() * 400);
       }
@@ -158,7 +161,7 @@ const rolling: FaultDriver = {
         await node.terminate();
         await node.start();
         done.push(`${pid} to ${node.pid}`);
-        // Beside a fault that does not let all be well it goes no further.
+        // Stop the rolling restart if a concurrent fault keeps the cluster from becoming healthy.
         const isHealthy = await cluster.whenHealthy(STEP_TIMEOUT_MS).then(
           () => true,
           () => false,
@@ -177,7 +180,7 @@ const rolling: FaultDriver = {
   },
 };
 
-/** Every fault of processes. */
+/** All process faults for a cluster started by the run. */
 export const PROCESS_FAULTS: readonly FaultDriver[] = [
   kill,
   killAll,

@@ -1,4 +1,7 @@
-/** Links that are bad rather than gone: late, uneven, narrow, reset, half open, not read from. All of one node's at once. */
+/**
+ * Faults that degrade links instead of cutting them: delay, jitter, low bandwidth, resets, half-open
+ * connections and paused reads. Each fault affects all links of one node at once.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import { eventually, type Flow, type FlowShape, type Links, sumDeliveredBytes } from '../cluster/index.ts';
@@ -13,7 +16,7 @@ import {
 
 const CONFIRM_MS = 5_000;
 
-/** Changes all flows around a node, in both directions. */
+/** Picks a node and applies `shape` to all of its flows, in both directions, until the fault is undone. */
 async function degradeLinks(
   context: FaultContext,
   shape: Partial<FlowShape>,
@@ -23,7 +26,7 @@ async function degradeLinks(
   const links = linksOf(context.cluster);
   const { name } = await pickNode(context);
   const flows = links.flowsAround(name);
-  // What another fault makes late would prove this one.
+  // A delay caused by another fault would be mistaken for evidence of this one.
   if (!flows.every((flow) => flow.isHealthy))
     throw new RingkeepError('NOT_READY', `${name}’s links already have a fault`);
   for (const flow of flows) flow.slowestMs = 0;
@@ -40,7 +43,7 @@ function slowestDeliveryMs(flows: readonly Flow[]): number {
   return Math.round(flows.reduce((most, flow) => Math.max(most, flow.slowestMs), 0));
 }
 
-/** Something has taken as long as that. */
+/** Returns a probe that confirms the fault once some delivery has taken at least `leastMs`. */
 function proveDelay(leastMs: number) {
   return (flows: readonly Flow[], missing: (text: string) => null): string | null => {
     const ms = slowestDeliveryMs(flows);
@@ -98,7 +101,7 @@ const pausedReads: FaultDriver = {
   },
 };
 
-/** Does something to all proxies of a node, again and again. */
+/** Picks a node and calls `act` on each of its link proxies every `everyMs`, until the fault is undone. */
 async function repeatOnProxies(
   context: FaultContext,
   everyMs: number,
@@ -146,7 +149,7 @@ const halfOpen: FaultDriver = {
   inject: (context) => repeatOnProxies(context, 1_500, (proxy) => proxy.makeHalfOpen(), 'are half open'),
 };
 
-/** Every way in which a link is bad. */
+/** All faults that degrade links without cutting them. */
 export const SLOW_LINK_FAULTS: readonly FaultDriver[] = [
   slow,
   jitter,

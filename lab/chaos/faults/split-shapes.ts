@@ -1,25 +1,25 @@
 /**
- * The usual shapes of splits of a network: which processes do not hear which others. Only the choice; what cuts is in splits.ts
- * (proxies) and kernel-links.ts (packets).
+ * The common shapes of network splits. This file only chooses which processes cannot reach each other. The
+ * cut itself is made in splits.ts (with proxies) or kernel-links.ts (with packet filters).
  */
 
 import { quorumSize } from '#src/common/topology.ts';
 import { allDirections, type Direction } from '../cluster/index.ts';
 import { ALWAYS_SUPPORTED, type FaultContext, type FaultDriver, pickNode, pickSome } from './fault.ts';
 
-/** A split that was chosen. */
+/** A concrete network split, chosen for one fault. */
 export interface Split {
-  /** For people. */
+  /** A human-readable description of the split. */
   readonly target: string;
-  /** Nodes that reach no quorum of nodes, nor are reached. */
+  /** The nodes that can neither reach nor be reached by a quorum of nodes. */
   readonly cutOff: readonly string[];
-  /** What does not get through. */
+  /** The directions in which traffic is blocked. */
   readonly directions: readonly Direction[];
 }
 
 type SplitContext = Pick<FaultContext, 'cluster' | 'random'>;
 
-/** A shape of split. */
+/** A type of network split, with a function that chooses a concrete split of that type. */
 export interface SplitShape extends Pick<FaultDriver, 'kind' | 'text' | 'missing'> {
   choose(context: SplitContext): Promise<Split>;
 }
@@ -34,7 +34,10 @@ export function directionsAround(context: Pick<FaultContext, 'cluster'>, name: s
   return clusterDirections(context).filter(({ from, to }) => from === name || to === name);
 }
 
-/** The directions between different sides. Who is on no side hears everybody. */
+/**
+ * Returns the directions between processes on different sides. A process that is on no side stays connected
+ * to all others.
+ */
 function directionsBetween(context: SplitContext, sides: readonly (readonly string[])[]): Direction[] {
   const sideOf = (name: string): number => sides.findIndex((side) => side.includes(name));
   return clusterDirections(context).filter(({ from, to }) => {
@@ -49,7 +52,7 @@ function routersOf({ cluster }: SplitContext): string[] {
 
 function splitIntoSides(context: SplitContext, sides: readonly (readonly string[])[]): Split {
   const { cluster } = context;
-  // Fewer nodes than that hold a quorum of no partition.
+  // A side with fewer nodes than the quorum size cannot have a quorum of any partition.
   const quorum = quorumSize(cluster.replicationFactor);
   const nodesOf = (side: readonly string[]): string[] =>
     side.filter((name) => !routersOf(context).includes(name));
@@ -61,7 +64,7 @@ function splitIntoSides(context: SplitContext, sides: readonly (readonly string[
   };
 }
 
-/** Node by node, the busiest ones first: as many as are fewer than a quorum. */
+/** Picks a minority of the nodes. The first is usually the busiest node, and the rest are random. */
 async function pickMinority(context: SplitContext): Promise<string[]> {
   const { cluster, random } = context;
   const first = (await pickNode(context)).name;
@@ -110,7 +113,7 @@ const minority: SplitShape = {
   },
 };
 
-/** The processes in a circle, the router among them. */
+/** Returns the names of all processes, including routers, in random order. */
 function shuffleProcesses({ cluster, random }: SplitContext): string[] {
   const names = cluster.processes.map(({ name }) => name);
   return pickSome(random, names, names.length);
@@ -161,5 +164,5 @@ const oneWay: SplitShape = {
   },
 };
 
-/** Every shape of a split that stays as it is. */
+/** All split shapes that stay constant while the fault is active. */
 export const SPLIT_SHAPES: readonly SplitShape[] = [one, majority, minority, ring, bridge, oneWay];

@@ -1,6 +1,7 @@
 /**
- * Splits of the network, made by the proxies of its links. Nothing that was sent is lost by TCP while a connection lives; the ends
- * that notice (keepalive, heartbeats) break theirs. Which processes do not hear each other is chosen in split-shapes.ts.
+ * Network splits made with the link proxies. As with TCP, no data is lost while a connection stays open, but
+ * a process that notices the split through keepalives or heartbeats closes its connection. split-shapes.ts
+ * chooses which processes are separated.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
@@ -18,7 +19,7 @@ import { SPLIT_SHAPES, type SplitShape } from './split-shapes.ts';
 const CONFIRM_MS = 5_000;
 const QUIET_MS = 150;
 
-/** Resolves when something waits in the flows and nothing of it arrives. */
+/** Confirms a cut: resolves once data is queued in the flows and none has been delivered. */
 export async function confirmCut(flows: readonly Flow[]): Promise<string> {
   const queuedBytes = (): number => flows.reduce((sum, flow) => sum + flow.queuedBytes, 0);
   const before = sumDeliveredBytes(flows);
@@ -42,7 +43,7 @@ function toActiveFault(target: string, cutOff: readonly string[], flows: readonl
   return { target, cutOff, confirmed, undo };
 }
 
-/** A shape of split, made by the proxies. */
+/** Creates a fault driver that makes a split of the given shape with the link proxies. */
 function toProxyFault({ choose, ...shape }: SplitShape): FaultDriver {
   const inject = async (context: FaultContext): Promise<ActiveFault> => {
     const { target, cutOff, directions } = await choose(context);
@@ -65,7 +66,9 @@ const flap: FaultDriver = {
     const { name } = await pickNode(context);
     const flows = links.flowsAround(name);
     let ended = false;
-    /** Cuts at which something waited, and those that were healed again. */
+    /**
+     * `cuts` counts the cuts that held data back, and `heals` counts the heals after which data flowed again.
+     */
     let cuts = 0;
     let heals = 0;
     const task = (async () => {
@@ -94,5 +97,5 @@ const flap: FaultDriver = {
   },
 };
 
-/** Every shape of split. */
+/** All network split faults that use the link proxies. */
 export const SPLIT_FAULTS: readonly FaultDriver[] = [...SPLIT_SHAPES.map(toProxyFault), flap];

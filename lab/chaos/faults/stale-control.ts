@@ -1,6 +1,7 @@
 /**
- * Faults after which a part of the control plane is out of date and must do no harm: a controller that wakes after another has taken
- * over, and an etcd that is restored from a backup. Each has a failover happen meanwhile, so that there is something to be wrong about.
+ * Faults that leave part of the control plane with stale state, which must do no harm: a paused controller
+ * resumes after another has taken over, or etcd is restored from a backup. Each fault triggers a failover in
+ * between, so that the old state really is outdated.
  */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -29,9 +30,15 @@ import {
 
 const POLL_MS = 200;
 const PAUSE_MS = 30_000;
-/** What is out of date is given so long to do harm, ms: longer than a controller waits for a node that it has not heard. */
+/**
+ * How long a stale component is observed for harmful actions, in ms. It is longer than the controller's
+ * timeout for a silent node.
+ */
 const OBSERVATION_MS = 4_000;
-/** From when a quorum can be heard after a restore until all partitions have leaders, ms. */
+/**
+ * The time bound after an etcd restore, in ms: from when a quorum of nodes is reachable until all partitions
+ * have leaders.
+ */
 const RECOVERY_BOUND_MS = 5_000;
 
 function readStoredRecords({ zones }: ZoneFaultContext): Promise<PartitionRecord[]> {
@@ -42,7 +49,10 @@ function recordOf(records: readonly PartitionRecord[], partition: number): Parti
   return records.find((record) => record.partition === partition);
 }
 
-/** Where routers and nodes do not have the records that etcd has, or replicas have promised something else. */
+/**
+ * Lists the partition records of routers and nodes, and the promised epochs of replicas, that differ from the
+ * records in etcd.
+ */
 async function findDifferences(context: ZoneFaultContext): Promise<string[]> {
   const { cluster } = context;
   const records = await readStoredRecords(context);
@@ -67,7 +77,10 @@ async function findDifferences(context: ZoneFaultContext): Promise<string[]> {
   return found;
 }
 
-/** Not all are asked at one moment, and leaders may be handed over meanwhile: only what stays is a difference. */
+/**
+ * Requires all processes to agree with the topology in etcd. Only lasting differences count, because the
+ * processes are queried at different times and leaders may be handed over in between.
+ */
 async function requireAgreement(context: ZoneFaultContext): Promise<void> {
   let cases: string[] = [];
   const agree = async (): Promise<true | null> => {
@@ -78,19 +91,19 @@ async function requireAgreement(context: ZoneFaultContext): Promise<void> {
   context.requirements.push({ of: 'cases', what: 'differences from the topology in etcd', cases });
 }
 
-/** Kills a node and starts it again once others lead. */
+/** Kills a node, and restarts it once its partitions have failed over. */
 async function changeLeaders(context: ZoneFaultContext, node: ClusterProcess): Promise<void> {
   const cases = (await context.failOver(node)) === null ? [`none without ${node.name}`] : [];
   context.requirements.push({ of: 'cases', what: 'failovers that did not happen', cases });
   await node.start();
 }
 
-/** Resolves with how many writes of a router the topology store has taken. */
+/** Resolves with the number of a router's successful writes to the topology store. */
 function countStoreWrites(router: ClusterProcess): Promise<number> {
   return readMetric(router, /^ringkeep_router_controller_cas_total\{[^}]*"ok"/);
 }
 
-/** Resolves with how often each node has taken `router` for the controller. */
+/** Resolves with the number of times that each node has attached to `router` as its controller. */
 function countAttachments({ cluster }: ZoneFaultContext, router: ClusterProcess): Promise<number[]> {
   return Promise.all(
     cluster.nodes.map(async (node) => {
@@ -137,7 +150,8 @@ async function planControllerPause(context: ZoneFaultContext): Promise<FaultScri
       )?.id;
       if (controllerId !== standby.name || attachedAfter[at] !== attached[at]) staleFollowers.push(each.name);
     }
-    // On an overloaded machine the successor can lose its own lease. A router that then wins a new term may write and be followed.
+    // On an overloaded machine the successor can lose its own lease. If the resumed router then wins a new
+    // term, it may legitimately write to etcd and have nodes follow it.
     const isReelected = (await lastTermOf(controller)) > Math.max(successorTerm, pausedTerm);
     confirm(!isReelected, `${standby.name} lost its lease, and ${controller.name} was elected again`);
     context.requirements.push(
@@ -150,7 +164,10 @@ async function planControllerPause(context: ZoneFaultContext): Promise<FaultScri
   return { target: `${controller.name}, meanwhile ${node.name}`, lastsMs, execute };
 }
 
-/** Resolves with the records that the backup has: it is taken again if a leader was handed over meanwhile. */
+/**
+ * Takes an etcd snapshot and resolves with the partition records in it. Retries if the records change during
+ * the backup, as in a leader handover.
+ */
 function backUp(context: ZoneFaultContext, backup: string): Promise<PartitionRecord[]> {
   return eventually('a backup', async (missing) => {
     const before = await readStoredRecords(context);
@@ -161,9 +178,9 @@ function backUp(context: ZoneFaultContext, backup: string): Promise<PartitionRec
   });
 }
 
-/** Kills all members of etcd, and makes their directories anew from a backup. */
+/** Kills all etcd members and recreates their data directories from a backup. */
 async function restore({ zones }: ZoneFaultContext, backup: string): Promise<void> {
-  // From etcd 3.6 on only the first of the two can do it.
+  // Since etcd 3.6, only `etcdutl` can restore a snapshot.
   const tool = findProgram('etcdutl') === null ? 'etcdctl' : 'etcdutl';
   await Promise.all(zones.etcd.map((member) => member.kill()));
   for (const member of zones.etcd) {
@@ -172,7 +189,10 @@ async function restore({ zones }: ZoneFaultContext, backup: string): Promise<voi
   }
 }
 
-/** Resolves with the partitions among these that the controller does not say to be fenced, when it has had time to. */
+/**
+ * Waits for the controller to report `partitions` as fenced. Resolves with those that it has not reported by
+ * the timeout.
+ */
 async function findUnfenced({ cluster }: ZoneFaultContext, partitions: readonly number[]): Promise<string[]> {
   let remaining = partitions;
   const areFenced = async (): Promise<true | null> => {
@@ -204,7 +224,8 @@ async function planEtcdRestore(context: ZoneFaultContext): Promise<FaultScript> 
     const alarmsBefore = await countAlarms();
     const latest = await readStoredRecords(context);
     await restore(context, backup);
-    // A quorum would tell its promises within ms: for the fence to show, the routers hear one node only.
+    // A quorum of nodes would report its promises within milliseconds and lift the fence. To observe the
+    // fence, let the routers reach only one node.
     const isRouter = (name: string): boolean => cluster.routers.some((router) => router.name === name);
     const flows = cluster.nodes.flatMap((each) =>
       each === reachable ? [] : linksOf(cluster).flowsAround(each.name),
@@ -247,7 +268,7 @@ async function planEtcdRestore(context: ZoneFaultContext): Promise<FaultScript> 
   return { target: `etcd, to before the failover of ${node.name}`, lastsMs: 2 * STEP_TIMEOUT_MS, execute };
 }
 
-/** Every fault that leaves something out of date. */
+/** All faults that leave the control plane with stale state. */
 export const STALE_CONTROL_FAULTS: readonly FaultDriver[] = [
   zoneFault(
     {

@@ -1,4 +1,7 @@
-/** Finds a bit of a whole table whose flipping damages a given part of it. In a compressed block it tries out what a flip comes to. */
+/**
+ * Finds a bit in an intact table file that damages a given part of the table when flipped. In a compressed
+ * block, the effect of a flip is found by trial.
+ */
 import type { Random } from '#src/common/random.ts';
 import {
   type BlockHandle,
@@ -11,7 +14,10 @@ import {
   VarintReader,
 } from '#src/common/tables/index.ts';
 
-/** `tags` tell versions and deletions; `lengths` are those of entries, and what Snappy needs to unpack a block. */
+/**
+ * The parts of a table that can be damaged. `tags` encode versions and deletions. `lengths` covers the entry
+ * lengths and the data that Snappy needs to decompress a block.
+ */
 export const TABLE_PARTS = [
   'keys',
   'tags',
@@ -25,7 +31,7 @@ export const TABLE_PARTS = [
 ] as const;
 export type TablePart = (typeof TABLE_PARTS)[number];
 
-/** A byte, and the bit of it. */
+/** The position of a bit: a byte offset, and a mask within that byte. */
 export interface Bit {
   readonly at: number;
   readonly mask: number;
@@ -59,7 +65,7 @@ function partDamagedBy(stored: Buffer, { at, mask }: Bit): TablePart {
   }
 }
 
-/** Returns a bit in a part of a table; null: none was found. */
+/** Returns a random bit in the given part of a table, or null if none was found. */
 export function pickBit(table: Buffer, part: TablePart, random: Random): Bit | null {
   const footer = decodeFooter(table.subarray(-FOOTER_BYTES));
   if (footer === null) return null;
@@ -76,7 +82,7 @@ export function pickBit(table: Buffer, part: TablePart, random: Random): Bit | n
   const blocks = handlesIn(footer.index);
   for (let tries = 0; tries < TRIES_MAX; tries++) {
     const block = blocks[random.integer(blocks.length)]!;
-    // These few bytes are at its end.
+    // Restart points and the trailer are only a few bytes at the end of a block, so search only there.
     const skipped = part === 'restarts' || part === 'trailers' ? Math.max(0, block.bytes - 24) : 0;
     const bit = randomBitIn({ offset: skipped, bytes: block.bytes - skipped });
     if (partDamagedBy(stored(block), bit) === part) return { ...bit, at: block.offset + bit.at };

@@ -1,7 +1,9 @@
 /**
- * Rolling upgrades: all processes go back to an earlier protocol version one after the other, and forward again, as in
- * docs/UPGRADES.md. Meanwhile the cluster is mixed in most of the ways in which it can be.
- * INVARIANT: when it is over every process speaks the present version, or is not running and will when it is started.
+ * The rolling upgrade fault. All processes are restarted one by one with an earlier protocol version, and
+ * then again with the current one, as in docs/UPGRADES.md. This takes the cluster through most possible mixes
+ * of versions.
+ * INVARIANT: after the fault, every process speaks the current version, or is stopped and will speak it on
+ * its next start.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
@@ -9,13 +11,19 @@ import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '#src/common/limits.ts';
 import { type ClusterProcess, eventually, type ProcessCluster, STEP_TIMEOUT_MS } from '../cluster/index.ts';
 import { ALWAYS_SUPPORTED, type FaultDriver, pick } from './fault.ts';
 
-/** The versions that a fault draws from: the last one without frames, runs and rest, and the previous one. */
+/**
+ * The protocol versions that the fault chooses from: the last one without frames, coalesced requests and
+ * quiescence, and the one before the current version.
+ */
 export const EARLIER_PROTOCOLS: readonly number[] = [FRAMES_PROTOCOL - 1, PROTOCOL_MAX - 1];
 
 const CONFIRM_MS = 10_000;
 const STARTS_MAX = 3;
 
-/** Starts a process unless something else has. One that refuses to, for a fault beside this one, is tried again. */
+/**
+ * Starts a process unless it is already running. Retries if the start fails, which a concurrent fault can
+ * cause.
+ */
 async function start(process: ClusterProcess): Promise<void> {
   for (let tries = 1; !process.running; tries += 1) {
     try {
@@ -26,10 +34,13 @@ async function start(process: ClusterProcess): Promise<void> {
   }
 }
 
-/** The way of a cluster to an earlier version and back. */
+/** Takes a cluster to an earlier protocol version and back, one process at a time. */
 class RollingUpgrade {
   readonly #cluster: ProcessCluster;
-  /** Processes that start with the earlier version, and what ends that. */
+  /**
+   * The processes that currently start with the earlier version, each with the function that removes that
+   * override.
+   */
   readonly #downgraded = new Map<ClusterProcess, () => void>();
   readonly #pids = new Map<string, number[]>();
   #ended = false;
@@ -39,7 +50,10 @@ class RollingUpgrade {
     for (const { name, pid } of cluster.processes) this.#pids.set(name, [pid]);
   }
 
-  /** Goes there and back, or as far as it comes; resolves with what has shown it. */
+  /**
+   * Downgrades and then upgrades the cluster, stopping early if a step fails. Resolves with the evidence of
+   * the version changes.
+   */
   async run(earlier: number, holdMs: number): Promise<string> {
     const { routers, nodes } = this.#cluster;
     try {
@@ -62,7 +76,7 @@ class RollingUpgrade {
     await this.#cluster.whenHealthy(STEP_TIMEOUT_MS);
   }
 
-  /** Starts a process again in good order, and waits until it says that it speaks this version. */
+  /** Restarts a process gracefully, and waits until it reports the given protocol version. */
   async #restart(process: ClusterProcess, protocol: number): Promise<void> {
     this.#release(process);
     if (protocol < PROTOCOL_MAX) {
@@ -87,13 +101,14 @@ class RollingUpgrade {
     this.#downgraded.delete(process);
   }
 
-  /** Lets it go no further, and brings whatever is not at the present version there. */
+  /** Stops the rolling upgrade, and restarts every downgraded process with the current version. */
   async undo(task: Promise<unknown>): Promise<void> {
     this.#ended = true;
     await task.catch(() => {});
     const { routers, nodes } = this.#cluster;
     const downgraded = [...nodes, ...routers].filter((process) => this.#downgraded.has(process));
-    // Whatever starts one of them from here on, as its own fault is undone, starts it so.
+    // Remove all overrides first, so that a process restarted by another fault's undo also gets the current
+    // version.
     for (const process of downgraded) this.#release(process);
     for (const process of downgraded) {
       await this.#restart(process, PROTOCOL_MAX).catch(() => {});
@@ -127,5 +142,5 @@ const upgrade: FaultDriver = {
   },
 };
 
-/** Every fault of versions. */
+/** All faults that change protocol versions. */
 export const UPGRADE_FAULTS: readonly FaultDriver[] = [upgrade];

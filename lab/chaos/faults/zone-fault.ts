@@ -1,8 +1,9 @@
 /**
- * What the faults of a cluster in zones share (availability.ts, stale-control.ts). Each is a sequence of steps that begins in a settled
- * cluster, is on alone, and notes what it demands of the cluster on its way.
- * INVARIANT: a step that the cluster owes and does not take in time is a demand that is missed; only a step of the fault's own that
- * fails leaves it unconfirmed.
+ * Shared code for the faults of a zoned cluster (availability.ts, stale-control.ts). Each such fault is a
+ * sequence of steps that starts in a stable cluster, runs without other faults, and records its requirements
+ * on the cluster as it goes.
+ * INVARIANT: if the cluster does not react in time, a requirement is missed. The fault is unconfirmed only if
+ * one of its own steps fails.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
@@ -22,21 +23,21 @@ import {
 import { nowUs } from '../workload/index.ts';
 import { ALWAYS_SUPPORTED, type FaultContext, type FaultDriver, pick, type Requirement } from './fault.ts';
 
-/** No leader has changed for so long in a cluster that is settled, ms. */
+/** A cluster counts as stable once no leader has changed for this long, in ms. */
 const SETTLED_MS = 1_000;
 const POLL_MS = 200;
 
-/** A fault whose parts are cast. */
+/** A fault whose targets have been chosen and which is ready to execute. */
 export interface FaultScript {
   readonly target: string;
   readonly cutOff?: readonly string[];
-  /** Of its pauses together, ms. */
+  /** The total duration of the fault's deliberate waits, in ms. */
   readonly lastsMs?: number;
-  /** Takes all steps; resolves with what shows that they took effect. */
+  /** Executes all steps of the fault, and resolves with evidence that they took effect. */
   execute(): Promise<string>;
 }
 
-/** Resolves with whether something that is waited for comes about. */
+/** Resolves with true if `promise` resolves, and with false if it rejects with a RingkeepError. */
 export function succeeds(promise: Promise<unknown>): Promise<boolean> {
   return promise.then(
     () => true,
@@ -47,12 +48,15 @@ export function succeeds(promise: Promise<unknown>): Promise<boolean> {
   );
 }
 
-/** Fails the fault unless something holds that shows its effect. */
+/** Throws RingkeepError NOT_READY, which leaves the fault unconfirmed, unless `condition` holds. */
 export function confirm(condition: boolean, message: string): asserts condition {
   if (!condition) throw new RingkeepError('NOT_READY', message);
 }
 
-/** Resolves with the value of the one series of a process that `series` matches. Fails the fault if it tells none. */
+/**
+ * Resolves with the value of the process's metric that matches `series`. Rejects, leaving the fault
+ * unconfirmed, if there is no such metric.
+ */
 export async function readMetric(process: ClusterProcess, series: RegExp): Promise<number> {
   const { text } = await process.httpGet('/metrics', STEP_TIMEOUT_MS).catch(() => ({ text: '' }));
   const line = text.split('\n').find((each) => series.test(each));
@@ -60,7 +64,10 @@ export async function readMetric(process: ClusterProcess, series: RegExp): Promi
   return Number(line.split(' ').at(-1));
 }
 
-/** Waits until every node leads its share, and none is handing over: whichever is hit then, there is something to fail over. */
+/**
+ * Waits until leadership is spread over all nodes and no handover is in progress, so that killing any node
+ * causes a failover.
+ */
 export async function waitForStableLeaders(cluster: ProcessCluster): Promise<void> {
   let last = { epochs: '', since: 0 };
   await eventually('balanced and stable leaders', async (missing) => {
@@ -76,12 +83,12 @@ export async function waitForStableLeaders(cluster: ProcessCluster): Promise<voi
   });
 }
 
-/** One fault, from its first step until it is undone. */
+/** The state and helper methods of one fault in a zoned cluster, from its first step until it is undone. */
 export class ZoneFaultContext {
   readonly cluster: ProcessCluster;
   readonly zones: Zones;
   readonly random: Random;
-  /** The routers, by what they were at the beginning. */
+  /** The two routers, named by their roles at the start of the fault. */
   readonly controller: ClusterProcess;
   readonly standby: ClusterProcess;
   readonly requirements: Requirement[] = [];
@@ -99,17 +106,20 @@ export class ZoneFaultContext {
     this.standby = cluster.routers.find((router) => router !== cluster.router)!;
   }
 
-  /** Returns a bound on time as this run has it. */
+  /** Returns a time bound multiplied by the run's slack factor. */
   scaleLimitMs(ms: number): number {
     return ms * (this.#context.tuning?.slack ?? 1);
   }
 
-  /** Returns the length of an outage as this run has it. */
+  /** Returns the outage duration configured for the run, or `ms` if none is configured. */
   outageMs(ms: number): number {
     return this.#context.tuning?.outageMs ?? ms;
   }
 
-  /** Waits until `ms` after `from`, µs. Rejects with RingkeepError CANCELLED once the fault is undone. */
+  /**
+   * Waits until `ms` milliseconds after the timestamp `from`, which is in µs. Rejects with RingkeepError
+   * CANCELLED if the fault is undone first.
+   */
   async sleep(ms: number, from = nowUs()): Promise<void> {
     await delay(Math.max(0, ms - (nowUs() - from) / 1_000), null, { signal: this.#abort.signal }).catch(
       () => {
@@ -118,7 +128,7 @@ export class ZoneFaultContext {
     );
   }
 
-  /** Cuts flows until `heal`, or until the fault is undone. */
+  /** Cuts the flows until `heal` is called or the fault is undone. */
   cut(flows: readonly Flow[]): void {
     for (const flow of flows) flow.set({ cut: true });
     this.#cuts.push(...flows);
@@ -128,7 +138,7 @@ export class ZoneFaultContext {
     for (const flow of this.#cuts.splice(0)) flow.set({ cut: false });
   }
 
-  /** Resolves with one of the nodes that lead most. */
+  /** Resolves with a random node among those that lead the most partitions. */
   async pickBusiestNode(): Promise<ClusterProcess> {
     const topology = await this.cluster.topology();
     const led = ({ name }: ClusterProcess): number => partitionsLedBy(topology, name).length;
@@ -139,7 +149,10 @@ export class ZoneFaultContext {
     );
   }
 
-  /** Resolves with when `witness` was told of records that are all as wanted, µs; null: it was not in time. */
+  /**
+   * Watches the topology on `witness` until all partition records satisfy `isWanted`. Resolves with the time
+   * at which they did, in µs, or with null on timeout.
+   */
   async waitForRecords(
     witness: ClusterProcess,
     isWanted: (record: PartitionRecord) => boolean,
@@ -160,7 +173,10 @@ export class ZoneFaultContext {
     return at;
   }
 
-  /** Kills a node. Resolves with when all partitions had an established leader elsewhere, µs; null: they had not in time. */
+  /**
+   * Kills a node. Resolves with the time, in µs, at which all partitions had an established leader on another
+   * node, or with null on timeout.
+   */
   async failOver(node: ClusterProcess): Promise<number | null> {
     await node.kill('SIGKILL');
     const witness = this.cluster.nodes.find((other) => other !== node)!;
@@ -170,7 +186,9 @@ export class ZoneFaultContext {
     );
   }
 
-  /** Ends the steps, and brings back whatever they have cut, stopped and killed. */
+  /**
+   * Aborts the fault's steps, heals its cuts, and resumes or restarts the processes that it paused or killed.
+   */
   async undo(execution: Promise<unknown>): Promise<void> {
     this.#abort.abort();
     await execution.catch(() => {});
@@ -180,7 +198,10 @@ export class ZoneFaultContext {
   }
 }
 
-/** Returns the driver of a fault. `cast` may arrange the cluster, and hits nothing yet. */
+/**
+ * Creates the driver of a fault for a zoned cluster. `plan` chooses the targets and may rearrange the
+ * cluster, but must not inject anything yet.
+ */
 export function zoneFault(
   definition: Pick<FaultDriver, 'kind' | 'text' | 'cutsClients'> & Partial<Pick<FaultDriver, 'missing'>>,
   plan: (zoneContext: ZoneFaultContext) => Promise<FaultScript>,

@@ -1,4 +1,7 @@
-/** What the operating system offers to make faults with: mounts, network namespaces, resource limits, strace. */
+/**
+ * The operating system facilities used to inject faults: mounts, network namespaces, resource limits and
+ * strace.
+ */
 export { missingPowerCutDisk, missingTmpfsDisk, PowerCutDisk, TmpfsDisk } from './mounts.ts';
 export { Namespaces, type PacketVerdict, type Rules } from './namespaces.ts';
 export { getLimit, setLimit } from './resource-limits.ts';

@@ -1,6 +1,7 @@
 /**
- * File systems of a node's own, in the place of its data directory: one in memory with an end, which can be filled, and ext4 on a loop
- * device, whose power can be cut. As root only; best in a mount namespace of one's own (scripts/test-rooted.sh), with which they go.
+ * Dedicated file systems for a node's data directory: a size-limited tmpfs that can be filled, and ext4 on a
+ * loop device that can simulate a power cut. Both need root. Use them in a private mount namespace
+ * (scripts/test-rooted.sh), so that the mounts disappear with it.
  * INVARIANT: `close` leaves no mount and no loop device.
  */
 import { mkdir, open, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
@@ -9,7 +10,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import { missingPrograms, missingRoot, runProgram } from './tools.ts';
 
-/** EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH (fs/ext4/ext4.h): nothing is written any more, the journal neither. */
+/**
+ * A Perl script that calls EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH (fs/ext4/ext4.h). Afterwards
+ * the file system writes nothing, not even its journal.
+ */
 const SHUTDOWN = `for (@ARGV) { sysopen(my $d, $_, 0) or die "$_: $!"; my $f = pack("L", 2);
   ioctl($d, 0x8004587d, $f) or die "$_: $!"; }`;
 const UNMOUNT_TRIES = 50;
@@ -24,19 +28,19 @@ async function unmount(path: string): Promise<void> {
       await runProgram('umount', [path]);
       return;
     } catch (error) {
-      // Whoever was killed may still be about to let go of it.
+      // A process that was just killed may still be using the mount, so retry.
       if (tries === UNMOUNT_TRIES) throw error;
       await delay(100);
     }
   }
 }
 
-/** Why there can be no file system in memory; null: there can. */
+/** Returns the reason why a tmpfs cannot be mounted, or null if it can. */
 export function missingTmpfsDisk(): string | null {
   return missingRoot() ?? missingPrograms('mount', 'umount');
 }
 
-/** A file system in memory, of so many bytes. */
+/** An in-memory file system (tmpfs) of a fixed size. */
 export class TmpfsDisk {
   readonly path: string;
 
@@ -44,14 +48,16 @@ export class TmpfsDisk {
     this.path = path;
   }
 
-  /** Mounts it on `path`, which is made. Rejects with RingkeepError NOT_READY. */
+  /**
+   * Creates the directory `path` and mounts a tmpfs of `bytes` on it. Rejects with RingkeepError NOT_READY.
+   */
   static async mount(path: string, bytes: number): Promise<TmpfsDisk> {
     await mkdir(path, { recursive: true });
     await runProgram('mount', ['-t', 'tmpfs', '-o', `size=${bytes},mode=0700`, 'ringkeep', path]);
     return new TmpfsDisk(path);
   }
 
-  /** Takes all of the space that is left. Returns how much that was, bytes. */
+  /** Fills all free space with a ballast file. Resolves with that file's size in bytes. */
   async fill(): Promise<number> {
     const file = await open(join(this.path, BALLAST), 'a');
     try {
@@ -64,23 +70,26 @@ export class TmpfsDisk {
     }
   }
 
-  /** Gives it free again. Idempotent. */
+  /** Deletes the ballast file, which frees the space that `fill` took. Idempotent. */
   async release(): Promise<void> {
     await rm(join(this.path, BALLAST), { force: true });
   }
 
-  /** Its name is free at once; it goes with the last process that uses it. Idempotent. */
+  /**
+   * Unmounts lazily: the path is free immediately, and the file system disappears when the last process stops
+   * using it. Idempotent.
+   */
   async close(): Promise<void> {
     await runProgram('umount', ['--lazy', this.path]).catch(() => {});
   }
 }
 
-/** Why there can be no power cut; null: there can. */
+/** Returns the reason why power cuts cannot be simulated on this machine, or null if they can. */
 export function missingPowerCutDisk(): string | null {
   return missingRoot() ?? missingPrograms('mount', 'umount', 'mkfs.ext4', 'losetup', 'perl');
 }
 
-/** An ext4 on a loop device, whose power can be cut. */
+/** An ext4 file system on a loop device, on which a power cut can be simulated. */
 export class PowerCutDisk {
   readonly path: string;
   readonly #image: string;
@@ -91,7 +100,10 @@ export class PowerCutDisk {
     this.#image = image;
   }
 
-  /** Mounts one of `bytes` on `path`, which is made; its image is beside it. Rejects with RingkeepError NOT_READY. */
+  /**
+   * Creates the directory `path` and mounts a new disk of `bytes` on it. The image file is placed next to the
+   * directory. Rejects with RingkeepError NOT_READY.
+   */
   static async mount(path: string, bytes: number): Promise<PowerCutDisk> {
     const disk = new PowerCutDisk(path, `${path}.image`);
     await mkdir(path, { recursive: true });
@@ -108,7 +120,9 @@ export class PowerCutDisk {
     this.#mounted = true;
   }
 
-  /** Writes what shall be there after a power cut, and what shall not. */
+  /**
+   * Writes two marker files: a synced one that must survive the power cut, and an unsynced one that must not.
+   */
   async #mark(): Promise<void> {
     const synced = await open(join(this.path, SYNCED), 'w');
     await synced.writeFile(SYNCED);
@@ -118,15 +132,18 @@ export class PowerCutDisk {
   }
 
   /**
-   * Cuts the power of several at once: from here on nothing reaches them, every fsync fails. Whoever uses them is to be killed
-   * before `restore`.
+   * Cuts the power of several disks at once. Afterwards no write reaches them and every fsync fails. Kill the
+   * processes that use the disks before calling `restore`.
    */
   static async cut(disks: readonly PowerCutDisk[]): Promise<void> {
     await Promise.all(disks.map((disk) => disk.#mark()));
     await runProgram('perl', ['-e', SHUTDOWN, ...disks.map(({ path }) => path)]);
   }
 
-  /** Mounts it again, as after the power has come back. Rejects if it shows what was never synced, or not what was. */
+  /**
+   * Remounts the disk, as if power had returned. Rejects if the unsynced marker survived or the synced marker
+   * did not.
+   */
   async restore(): Promise<void> {
     await unmount(this.path);
     this.#mounted = false;
@@ -144,7 +161,7 @@ export class PowerCutDisk {
     for (const name of [SYNCED, UNSYNCED]) await rm(join(this.path, name), { force: true });
   }
 
-  /** Idempotent. */
+  /** Unmounts the disk and deletes its image. Idempotent. */
   async close(): Promise<void> {
     if (this.#mounted) await runProgram('umount', ['--lazy', this.path]).catch(() => {});
     this.#mounted = false;

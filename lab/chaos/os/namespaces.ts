@@ -1,9 +1,11 @@
 /**
- * A network of its own for the processes of a cluster: a network namespace for each of them, all on one bridge in the namespace of
- * this process, where clients reach them. Faults are rules of nftables inside the namespaces that were made here.
- * INVARIANT: nothing is changed in the first namespace of the system: `missing` says so where this process is in it.
- * INVARIANT: `close` leaves no namespace, interface or rule; if this process is killed they go with its own namespaces, which
- * scripts/test-rooted.sh makes.
+ * A private network for the processes of a cluster. Each process gets its own network namespace, and all are
+ * attached to one bridge in the test runner's namespace, through which clients reach them. Faults are
+ * nftables rules inside the namespaces created here.
+ * INVARIANT: the system's initial network namespace is never modified. `missing` returns a reason if the test
+ * runner is in that namespace.
+ * INVARIANT: `close` leaves no namespace, interface or rule. If the test runner is killed, they disappear
+ * with the runner's own namespaces, which scripts/test-rooted.sh creates.
  */
 import { readlinkSync } from 'node:fs';
 import { assert } from '#src/common/errors.ts';
@@ -11,24 +13,27 @@ import type { Direction, Launch } from '../cluster/index.ts';
 import { missingPrograms, missingRoot, runProgram } from './tools.ts';
 
 const BRIDGE = 'ringkeep0';
-/** Nobody else is there: the namespace is our own. */
+/** This subnet cannot conflict with any other, because the test runner has its own network namespace. */
 const SUBNET = '10.77.0';
-/** Variable that holds the name of the namespace before. */
+/**
+ * The environment variable that identifies the network namespace from which the test runner's own was
+ * created.
+ */
 const NETWORK_BEFORE = 'RINGKEEP_NETWORK_BEFORE';
 const OWN_HOST = `${SUBNET}.1`;
 
-/** What is done to packets, as the end of a rule of nftables. */
+/** The action that an nftables rule applies to matching packets. */
 export type PacketVerdict = 'drop' | 'reject with tcp reset';
 
-/** Rules that are on. */
+/** A set of active nftables rules. */
 export interface Rules {
-  /** Packets that they were applied to. */
+  /** Resolves with the number of packets that the rules have matched. */
   count(): Promise<number>;
-  /** Takes them away. Idempotent. */
+  /** Removes the rules. Idempotent. */
   remove(): Promise<void>;
 }
 
-/** The namespaces of one cluster. */
+/** The network namespaces of one cluster's processes. */
 export class Namespaces {
   readonly #names: readonly string[];
   #tables = 0;
@@ -37,17 +42,18 @@ export class Namespaces {
     this.#names = names;
   }
 
-  /** Why there can be no such network here; null: it can. */
+  /** Returns the reason why the private network cannot be created here, or null if it can. */
   static missing(): string | null {
     const absent = missingPrograms('ip', 'nft') ?? missingRoot();
     if (absent !== null) return absent;
-    // Whoever has made the present namespace says from which one. The first process's cannot always be asked for.
+    // The script that created the current namespace records the previous one in a variable, because the
+    // namespace of pid 1 is not always readable.
     const before = process.env[NETWORK_BEFORE];
     const isIsolated = before !== undefined && before !== readlinkSync('/proc/self/ns/net');
     return isIsolated ? null : 'it needs a network namespace of its own: npm run test:netns';
   }
 
-  /** Makes a namespace for each name. Rejects with RingkeepError NOT_READY. */
+  /** Creates a network namespace for each process name. Rejects with RingkeepError NOT_READY. */
   static async open(names: readonly string[]): Promise<Namespaces> {
     const network = new Namespaces(names);
     try {
@@ -74,14 +80,17 @@ export class Namespaces {
     }
   }
 
-  /** Where a process listens. */
+  /** Returns the IP address of the named process. */
   host(name: string): string {
     const at = this.#names.indexOf(name);
     assert(at >= 0, `there is a namespace for ${name}`);
     return `${SUBNET}.${at + 2}`;
   }
 
-  /** Starts a process in its namespace, under the pid that it is spawned with. */
+  /**
+   * Returns a launch wrapper that starts a process in its namespace. The process keeps the pid that it is
+   * spawned with.
+   */
   launcher(name: string): (launch: Launch) => Launch {
     return ({ file, args, env }) => ({
       file: 'ip',
@@ -90,7 +99,10 @@ export class Namespaces {
     });
   }
 
-  /** Applies a verdict to the packets that go these ways, `part` of them, where they arrive. */
+  /**
+   * Applies `verdict` to the given `fraction` of the packets that travel in `directions`, on the receiving
+   * side.
+   */
   async apply(directions: readonly Direction[], verdict: PacketVerdict, fraction = 1): Promise<Rules> {
     this.#tables += 1;
     const table = `chaos_${this.#tables}`;
@@ -122,7 +134,10 @@ export class Namespaces {
     return { count, remove };
   }
 
-  /** The rules in a process's namespace; empty: none. */
+  /**
+   * Resolves with the nftables rules in the named process's namespace, or with an empty string if there are
+   * none.
+   */
   rules(name: string): Promise<string> {
     return this.#nft(name, ['list', 'ruleset']);
   }
@@ -131,10 +146,11 @@ export class Namespaces {
     return runProgram('ip', ['netns', 'exec', namespaceOf(name), 'nft', ...args], input);
   }
 
-  /** Removes everything; the processes in it should be gone. */
+  /** Removes all namespaces, interfaces and the bridge. The cluster's processes should have exited first. */
   async close(): Promise<void> {
     for (const [at, name] of this.#names.entries()) {
-      // A namespace stays as long as a process is in it, with its end of the link.
+      // Delete the link explicitly, because a namespace and its end of the link persist while any process is
+      // in it.
       await runProgram('ip', ['link', 'delete', `rk${at}`]).catch(() => {});
       await runProgram('ip', ['netns', 'delete', namespaceOf(name)]).catch(() => {});
     }

@@ -1,14 +1,18 @@
 /**
- * Resource limits of running processes, by prlimit: only the soft ones, which a process's owner may raise again up to the hard
- * ones. They go with the process, so one that was started again has none of them.
+ * Reads and sets the resource limits of running processes with prlimit. Only soft limits are changed, because
+ * the process's owner may raise those again up to the hard limits. The changes do not survive a restart of
+ * the process.
  */
 import { RingkeepError } from '#src/common/errors.ts';
 import { runProgram } from './tools.ts';
 
-/** What is limited, as prlimit names it: the length of a file, descriptors. */
+/** A limited resource, by its prlimit name: the maximum file size or the number of open file descriptors. */
 export type Resource = 'fsize' | 'nofile';
 
-/** Returns a limit, `unlimited` or a number. Rejects with RingkeepError NOT_READY if there is no such process. */
+/**
+ * Returns a process's soft limit, either `unlimited` or a number. Rejects with RingkeepError NOT_READY if
+ * there is no such process.
+ */
 export async function getLimit(pid: number, resource: Resource): Promise<string> {
   const text = await runProgram('prlimit', [
     '--pid',
@@ -24,7 +28,7 @@ export async function getLimit(pid: number, resource: Resource): Promise<string>
   return limit;
 }
 
-/** Sets a limit. A process that is gone has none: that is no error. */
+/** Sets a process's soft limit. It is not an error if the process has already exited. */
 export async function setLimit(pid: number, resource: Resource, limit: string): Promise<void> {
   try {
     await runProgram('prlimit', ['--pid', `${pid}`, `--${resource}=${limit}:`]);

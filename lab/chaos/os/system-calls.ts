@@ -1,7 +1,8 @@
 /**
- * System calls of a running process that fail or take their time, by strace, which is attached to it and all of its threads. While
- * it is attached every system call costs more, also those that are left alone.
- * INVARIANT: nothing stays when strace ends, however it does: the kernel lets go of what was traced.
+ * Makes the system calls of a running process fail or wait, by attaching strace to all of its threads. While
+ * strace is attached, every system call is slower, including those that are not tampered with.
+ * INVARIANT: no effect remains after strace exits, however it exits, because the kernel detaches it from the
+ * traced process.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,19 +13,19 @@ import { findProgram } from './tools.ts';
 const ATTACH_MS = 10_000;
 const DETACH_MS = 5_000;
 
-/** What is done to which calls. */
+/** Specifies which system calls to tamper with, and how. */
 export interface Tampering {
   /** Names of system calls. */
   readonly calls: readonly string[];
-  /** As strace has it: `error=EIO`, `delay_enter=300000` (µs). */
+  /** The injection in strace's syntax, such as `error=EIO` or `delay_enter=300000` (in µs). */
   readonly how: string;
 }
 
-/** An attached strace. */
+/** An strace process that is attached to a process and tampers with its system calls. */
 export class TamperedCalls {
-  /** Calls that were tampered with. */
+  /** The number of system calls tampered with so far. */
   count = 0;
-  /** The first of them, as strace shows it. */
+  /** The first system call that was tampered with, as strace printed it. */
   example = '';
   readonly #child: ChildProcess;
 
@@ -75,7 +76,7 @@ export class TamperedCalls {
 
   #attached = false;
 
-  /** Takes whole lines; returns what is left. */
+  /** Parses the complete lines of strace's output, and returns the remaining text. */
   #read(text: string): string {
     const lines = text.split('\n');
     const rest = lines.pop() ?? '';
@@ -85,11 +86,11 @@ export class TamperedCalls {
       this.count += 1;
       if (this.count === 1) this.example = line.replace(/^\[pid +\d+\] /, '').trim();
     }
-    // What strace says when it cannot attach has no further lines.
+    // Until strace has attached, keep its output, because it is the error message if attaching fails.
     return this.#attached ? rest : text.slice(-1_000);
   }
 
-  /** Lets the process go. Idempotent. */
+  /** Ends strace, which detaches it from the process. Idempotent. */
   async detach(): Promise<void> {
     const child = this.#child;
     if (child.exitCode !== null || child.signalCode !== null) return;

@@ -1,13 +1,16 @@
 /**
- * Programs of the system that faults are made with: strace, prlimit, ip, nft, mount. Each fault that needs one says so where it is
- * not installed (`missing`). Programs run to their end here, except for those that something is attached by (system-calls.ts).
+ * Finds and runs the system programs that faults use: strace, prlimit, ip, nft and mount. A fault reports a
+ * program that is not installed through its `missing` function. The programs here run to completion; strace,
+ * which stays attached, is run by system-calls.ts.
  */
 import { spawn } from 'node:child_process';
 import { accessSync, constants, existsSync, readFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
 
-/** Where administrators' programs are, which the path of an ordinary user lacks. */
+/**
+ * Folders searched in addition to PATH, because an ordinary user's PATH lacks the administrative programs.
+ */
 const FOLDERS = ['/usr/sbin', '/sbin', '/usr/bin', '/bin'];
 const TEXT_BYTES_MAX = 64 * 1024;
 const RUN_TIMEOUT_MS = 30_000;
@@ -24,23 +27,24 @@ export function findProgram(name: string): string | null {
   return null;
 }
 
-/** Returns why something that needs these programs is not possible here; null: they are all there. */
+/** Returns the reason why the named programs cannot be used on this machine, or null if all are installed. */
 export function missingPrograms(...names: readonly string[]): string | null {
   if (process.platform !== 'linux') return 'it needs Linux';
   const absent = names.filter((name) => findProgram(name) === null);
   return absent.length === 0 ? null : `${absent.join(' and ')} not installed`;
 }
 
-/** Returns why something that only root may do is not possible here; null: it is. */
+/** Returns a reason if this process does not run as root, and null if it does. */
 export function missingRoot(): string | null {
   return process.getuid?.() === 0 ? null : 'it needs root';
 }
 
-/** Returns why this process may not trace those that it has started; null: it may. */
+/** Returns the reason why strace cannot trace this process's children, or null if it can. */
 export function missingTracing(): string | null {
   const absent = missingPrograms('strace');
   if (absent !== null) return absent;
-  // A module of the kernel that lets only ancestors trace (1), only root (2), or nobody (3). strace is no ancestor.
+  // The Yama kernel module restricts tracing to ancestors (1), to root (2), or forbids it (3). strace is not
+  // an ancestor of the node.
   const path = '/proc/sys/kernel/yama/ptrace_scope';
   const scope = existsSync(path) ? Number(readFileSync(path, 'utf8')) : 0;
   if (scope === 3 || (scope > 0 && missingRoot() !== null)) return `ptrace_scope is ${scope}: no tracing`;
@@ -48,8 +52,9 @@ export function missingTracing(): string | null {
 }
 
 /**
- * Runs a program to its end, `input` as its standard input. Resolves with its standard output. Rejects with RingkeepError
- * NOT_READY and what it said if it ends with another status than 0, or not within 30 s.
+ * Runs a program to completion with `input` on its standard input, and resolves with its standard output.
+ * Rejects with RingkeepError NOT_READY, including its standard error, if it exits with a nonzero status or
+ * takes more than 30 s.
  */
 export function runProgram(name: string, args: readonly string[], input = ''): Promise<string> {
   return new Promise((resolve, reject) => {

@@ -1,7 +1,8 @@
 /**
- * Requests that are sent again although they were answered, to whichever node will take them, as a client does that has lost the
- * answer: in a run of healthy clients that is rare, and just what deduplication is there for.
- * INVARIANT: a lane has one request at a time; it goes on to the next sequence once this one was answered twice.
+ * A workload that tests deduplication. It resends requests that were already answered, to whichever node
+ * accepts them, as a client does after losing a response. Healthy clients rarely do that by themselves.
+ * INVARIANT: each worker has one request at a time, and moves to the next sequence number once that request
+ * has been answered twice or has timed out.
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -12,19 +13,22 @@ import { nowUs, VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from '.
 import { NodeClient, type NodeClientOptions } from './node-client.ts';
 
 const WORKERS = 2;
-/** A request that was not acknowledged by then is given up, ms: its outcome is unknown. */
+/** A request that is not acknowledged within this time is abandoned with an unknown outcome, in ms. */
 const GIVE_UP_MS = 10_000;
-/** The nodes are asked again after that, ms. */
+/** A request without a receipt is resent to the nodes after this time, in ms. */
 const RESEND_MS = 250;
 const POLL_MS = 5;
 
-/** One client that speaks to all nodes and leaves nothing to chance. */
+/** A raw client that sends each request to all nodes, so that the leader is certain to receive it. */
 class Duplicator {
   readonly #clientId = randomBytes(CLIENT_ID_BYTES);
   readonly #sessions = new Map<string, NodeClient>();
   readonly #addresses: readonly string[];
   #sequence = 0;
-  /** Of each key's partition: a leader tells it before it opens a session for deduplication. */
+  /**
+   * The log time of each key's partition. A leader reports it, and requires it to open a deduplication
+   * session.
+   */
   readonly #logTimes = new Map<string, number>();
 
   readonly #nodeClientOptions: NodeClientOptions;
@@ -50,7 +54,10 @@ class Duplicator {
     this.#sequence += 1;
   }
 
-  /** Sends the present increment to every node. Resolves with the receipt of the one that leads; null: none in time. */
+  /**
+   * Sends the current increment to every node. Resolves with the leader's receipt, or with null if none
+   * arrives in time.
+   */
   async send(key: string, attempt: number): Promise<Receipt | null> {
     const found: Receipt[] = [];
     let inFlight = 0;
@@ -78,14 +85,17 @@ class Duplicator {
   }
 }
 
-/** Each increment is sent until it is acknowledged, and then once more: it counts once, and is answered the same. */
+/**
+ * Sends each increment until it is acknowledged, and then once more. It must be applied once and get the same
+ * response both times.
+ */
 export class Duplicates implements Workload {
   readonly name = 'repeats';
   readonly text = 'a request that is sent again takes effect once, and is answered as at first';
   #duplicators: Duplicator[] = [];
 
   start(harness: WorkloadHarness): void {
-    // It needs nodes that are reached from here.
+    // This workload needs direct access to the nodes.
     if (harness.options.nodes.length === 0) return;
     const keys = harness.keysOf('repeat', 1);
     this.#duplicators = Array.from({ length: WORKERS }, () => new Duplicator(harness));
@@ -121,7 +131,7 @@ export class Duplicates implements Workload {
       record(harness, duplicator, key, call, { result: 'unknown', code: 'DEADLINE_EXCEEDED' });
   }
 
-  /** What they count to is judged with all other histories. */
+  /** Adds a final read of each counter to the history, so that the history checker verifies the totals. */
   async verify(harness: WorkloadHarness): Promise<void> {
     for (const duplicator of this.#duplicators) duplicator.close();
     for (const key of harness.keysOf('repeat', 1))

@@ -1,7 +1,8 @@
 /**
- * What the workloads of a chaos run share: clients, one record of every operation, lanes that run until they are stopped, and
- * the list of what was found to be wrong. Half of the clients go through the router, the others to the leaders directly.
- * INVARIANT: every operation is in `history`, with what its caller was told.
+ * The infrastructure that all workloads of a chaos run share: the clients, the history of all operations,
+ * worker loops that run until they are stopped, and the list of violations. Half of the clients go through
+ * the router, and the others connect directly to the leaders.
+ * INVARIANT: every operation is in `history`, with the result that its caller received.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { credentialsOf } from '#src/client/api/index.ts';
@@ -14,7 +15,11 @@ import { createConnector } from '#src/wire/dial/index.ts';
 import { inKeyspace, type KeyspaceClient } from './keyspace.ts';
 import type { NodeClientOptions } from './node-client.ts';
 
-/** Promises of docs/GUARANTEES.md, the levels of reads of docs/CONSISTENCY.md that promise less, that faults pass, within their bounds, and that TLS is no obstacle. */
+/**
+ * The properties that a run judges. G1 to G10 are from docs/GUARANTEES.md, and `session` and `stale` are the
+ * weaker read levels of docs/CONSISTENCY.md. `ranges` covers scans and watches, `recovery` the recovery from
+ * faults, `bounds` its time limits, and `secure` operation with TLS.
+ */
 export type Guarantee =
   | 'G1'
   | 'G2'
@@ -33,66 +38,76 @@ export type Guarantee =
   | 'bounds'
   | 'secure';
 
-/** Something that a guarantee rules out. */
+/** An observation that contradicts a guarantee. */
 export interface Violation {
   readonly guarantee: Guarantee;
-  /** Of what; null: of the whole. */
+  /** The affected key. Null if the violation does not concern a single key. */
   readonly key: string | null;
   readonly text: string;
 }
 
-/** A workload: lanes that work on keys of their own, and what must hold of these at the end. */
+/** A workload: worker loops that operate on their own keys, and a final verification of those keys. */
 export interface Workload {
   readonly name: string;
-  /** What it shows, in one sentence. */
+  /** A one-sentence description of the property that the workload tests. */
   readonly text: string;
-  /** Starts its lanes on the bench. */
+  /** Starts the workload's worker loops on the harness. */
   start(harness: WorkloadHarness): void;
-  /** The faults are over, the lanes have ended and every replica is whole: what is wrong goes to `bench.breach`. */
+  /**
+   * Verifies the final state and reports problems with `harness.addViolation`. It is called after the faults
+   * and the workers have ended and every replica is healthy.
+   */
   verify(harness: WorkloadHarness): Promise<void>;
 }
 
 const READY_TIMEOUT_MS = 60_000;
-/** Partitions that are worked on; every one has lanes of its own. */
+/**
+ * The maximum number of partitions that workloads use. It is limited because each one gets its own workers.
+ */
 const PARTITIONS_WORKED_MAX = 64;
-/** Of a final read. */
+/** The timeout of a read in the final verification. */
 export const VERIFY_TIMEOUT_MS = 60_000;
 
-/** Where a cluster is reached, and how hard it is worked. */
+/** The cluster addresses and the load settings of the workload harness. */
 export interface HarnessOptions {
   readonly url: string;
-  /** What clients connect with; asked from `open` on. */
+  /** Returns the clients' credentials. It is not called before `open`. */
   access(): AccessOptions;
-  /** Who may see the whole cluster, where they may not. */
+  /** Credentials that may inspect the entire cluster. Undefined if the clients' own credentials suffice. */
   readonly adminAccess: AccessOptions | undefined;
-  /** HOST:PORT of the nodes. */
+  /** The HOST:PORT of each node. */
   readonly nodes: readonly string[];
-  /** One client prefers the router of each. The others spread by chance, which may leave a router without any. */
+  /**
+   * The zone of each router. One client is assigned to each zone, because the other clients pick routers at
+   * random and could leave a router unused.
+   */
   readonly routerZones: readonly string[];
   readonly partitions: number;
-  /** Where all keys are; empty: the default keyspace. */
+  /** The keyspace of all workload keys. Empty for the default keyspace. */
   readonly keyspace: string;
-  /** Clients; at least two. */
+  /** The number of clients, at least two. */
   readonly clients: number;
-  /** Mean pause of a lane between two operations, ms. */
+  /** The mean pause between two operations of a worker, in ms. */
   readonly paceMs: number;
-  /** Time of one operation, ms. */
+  /** The timeout of one operation, in ms. */
   readonly timeoutMs: number;
   readonly random: Random;
 }
 
-/** Clients and records of one run. */
+/** Owns the clients, the workers, the history and the violations of one chaos run. */
 export class WorkloadHarness {
   readonly options: HarnessOptions;
   readonly history: HistoryEvent[] = [];
-  /** What watches were told, which is no operation of anybody. */
+  /**
+   * The changes that watches received. They are kept apart from `history` because they are not operations.
+   */
   readonly watchEvents: HistoryEvent[] = [];
   readonly violations: Violation[] = [];
-  /** Acknowledgements by guarantee that they were held against, so that it is known what was exercised. */
+  /** The number of checks made of each guarantee, which shows whether the run exercised it. */
   readonly exercised = new Map<Guarantee, number>();
   readonly #connected: RingkeepClient[] = [];
   #clients: KeyspaceClient[] = [];
-  /** As histories name them: the clients that go to leaders directly. */
+  /** The clients that connect directly to leaders, by their names in the history. */
   readonly directClients = new Set<string>();
   readonly #workers: Promise<void>[] = [];
   readonly #recorder = (event: HistoryEvent): void =>
@@ -114,7 +129,7 @@ export class WorkloadHarness {
     await Promise.all(this.#connected.map((client) => client.ready({ timeoutMs: READY_TIMEOUT_MS })));
   }
 
-  /** Returns one more client, recorded like the others; its caller closes it. */
+  /** Creates an additional client whose operations are recorded in the history. The caller must close it. */
   connect(direct: boolean, zone = ''): RingkeepClient {
     const { url, nodes, timeoutMs } = this.options;
     const common = { ...this.options.access(), requestTimeoutMs: timeoutMs, zone };
@@ -126,25 +141,25 @@ export class WorkloadHarness {
     return connect({ ...common, endpoints: nodes, mode: 'direct', recorder });
   }
 
-  /** For sessions with single nodes, as the user that the clients are. */
+  /** The options for raw sessions with individual nodes, using the same credentials as the other clients. */
   get nodeClientOptions(): NodeClientOptions {
     const { url, access, keyspace } = this.options;
     this.#nodeClientOptions ??= { connector: createConnector(credentialsOf(url, access())), keyspace };
     return this.#nodeClientOptions;
   }
 
-  /** Client of a lane. */
+  /** Returns the client that the given worker uses. */
   client(worker: number): KeyspaceClient {
     return this.#clients[worker % this.#clients.length]!;
   }
 
-  /** Where the keys are, as the options of an order say it. */
+  /** The run's keyspace, in the form of the options of an admin request. */
   get keyspaceOption(): { readonly keyspace?: string } {
     const { keyspace } = this.options;
     return keyspace === '' ? {} : { keyspace };
   }
 
-  /** Asks which keys of the cluster are hot and salted. Rejects with RingkeepError. */
+  /** Fetches the cluster's hot and salted keys. Rejects with RingkeepError. */
   async fetchHotKeys(): ReturnType<RingkeepClient['admin']['hot']> {
     const { url, access, adminAccess = access(), timeoutMs } = this.options;
     const client = connect(url, adminAccess);
@@ -155,14 +170,15 @@ export class WorkloadHarness {
     }
   }
 
-  /** What a lane may order of the cluster. */
+  /** Returns the admin API of the given worker's client. */
   admin(worker: number): RingkeepClient['admin'] {
     return this.#connected[worker % this.#connected.length]!.admin;
   }
 
   /**
-   * Repeats `step` from `firstMs` on until the lanes are stopped, with pauses. An operation that fails is in the history and no trouble
-   * of the lane's, except that another error than RingkeepError ends the run.
+   * Starts a worker that waits `firstMs` and then repeats `step`, with pauses, until the harness is stopped.
+   * A RingkeepError is ignored, because the history records the failed operation. Any other error fails the
+   * run.
    */
   startWorker(step: () => Promise<unknown>, paceMs = this.options.paceMs, firstMs = 0): void {
     this.#workers.push(this.#repeat(step, paceMs, firstMs));
@@ -181,7 +197,7 @@ export class WorkloadHarness {
     }
   }
 
-  /** Lets what is open end, and the lanes. */
+  /** Stops the workers and waits for their pending operations to finish. */
   async stop(): Promise<void> {
     this.#running = false;
     await Promise.all(this.#workers.splice(0));
@@ -193,7 +209,7 @@ export class WorkloadHarness {
     await Promise.allSettled(this.#workers.splice(0));
   }
 
-  /** Returns a value that nobody else writes. */
+  /** Returns a value that is unique within the run. */
   nextValue(): string {
     this.#values += 1;
     return `v${this.#values}`;
@@ -207,7 +223,10 @@ export class WorkloadHarness {
     return this.options.random.next() < probability;
   }
 
-  /** Keys with this prefix, `each` of every partition, or of as many, evenly spread, where there are very many. */
+  /**
+   * Returns `perPartition` keys with the given prefix for each partition. If there are very many partitions,
+   * an evenly spread subset of them is used.
+   */
   keysOf(prefix: string, perPartition: number): string[] {
     const { partitions } = this.options;
     const worked = Math.min(partitions, PARTITIONS_WORKED_MAX);
@@ -220,18 +239,18 @@ export class WorkloadHarness {
     this.violations.push({ guarantee, key, text });
   }
 
-  /** Something was held against a guarantee. */
+  /** Records that a guarantee was checked `times` times. */
   markExercised(guarantee: Guarantee, times = 1): void {
     this.exercised.set(guarantee, (this.exercised.get(guarantee) ?? 0) + times);
   }
 }
 
-/** Returns microseconds of the clock that histories have. */
+/** Returns the current time on the monotonic clock that histories use, in microseconds. */
 export function nowUs(): number {
   return Number(process.hrtime.bigint() / 1_000n);
 }
 
-/** Returns `count` keys of one partition. */
+/** Returns `count` keys that hash to the given partition. */
 export function keysIn(partition: number, partitions: number, count: number, prefix: string): string[] {
   const keys: string[] = [];
   for (let number = 0; keys.length < count; number += 1) {

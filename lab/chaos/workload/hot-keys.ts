@@ -1,26 +1,27 @@
 /**
- * A workload on hot keys: everybody reads a few keys, through the router and at the leaders, while these are salted and unsalted, so that copies
- * in other partitions answer, are dropped for every write, and are cut off, killed and moved as all other replicas are. The checker judges what was
- * read: a copy that answers with what a write has replaced is a history that is not linearizable.
+ * A workload for hot keys. Many workers read a few keys, through the router and directly, while those keys
+ * are salted and unsalted. Key copies in other partitions therefore serve reads, are dropped on every write,
+ * and are cut off, killed and moved like any replica. The history checker judges the reads: a copy that
+ * returns an overwritten value makes the history non-linearizable.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './harness.ts';
 
-/** What its keys begin with. */
+/** The key prefix of the hot keys workload. */
 export const HOT_PREFIX = 'hot';
 
 const KEYS = 3;
 const READERS = 6;
-/** The pauses of who writes and of who salts, in those of a reader. */
+/** The pauses of the writing and the salting workers, as multiples of the harness's `paceMs`. */
 const WRITE_PACES = 12;
 const SALT_PACES = 40;
 const COPIES_MAX = 3;
-/** At the end all copies are there within this, ms. */
+/** At the end of the run, all key copies must exist within this time, in ms. */
 const COPIES_TIMEOUT_MS = 30_000;
 const POLL_MS = 200;
 
-/** Reads of keys with copies. */
+/** A workload that reads and writes keys while key copies of them are created and dropped. */
 export class HotKeys implements Workload {
   readonly name = 'hot keys';
   readonly text =
@@ -39,7 +40,7 @@ export class HotKeys implements Workload {
 
   async #write(harness: WorkloadHarness, worker: number, key: string): Promise<void> {
     await harness.client(worker).put(key, harness.nextValue());
-    // By another client, which may be sent to a copy.
+    // Read the key back with another client, which may be directed to a key copy.
     await harness.client(worker + 1).get(key);
   }
 
@@ -57,7 +58,7 @@ export class HotKeys implements Workload {
       for (const key of this.#keys)
         await harness.admin(0).salt(key, { ...harness.keyspaceOption, copies: 1 });
     } catch (error) {
-      // A cluster of one node has nowhere to put a copy.
+      // Salting fails in a single-node cluster, which has no other node for a copy.
       if (!(error instanceof RingkeepError) || error.code !== 'UNAVAILABLE') throw error;
       return;
     }
@@ -78,7 +79,7 @@ export class HotKeys implements Workload {
     for (const key of this.#keys) await harness.admin(0).unsalt(key, harness.keyspaceOption);
   }
 
-  /** Waits until every key has the copies that it is to have. Returns those that do not get them. */
+  /** Waits until every key has all of its copies. Returns the keys that still lack copies at the timeout. */
   async #waitForCopies(harness: WorkloadHarness): Promise<string[]> {
     const until = performance.now() + COPIES_TIMEOUT_MS;
     for (;;) {

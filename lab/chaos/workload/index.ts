@@ -1,4 +1,7 @@
-/** What clients do while faults are on, and what must hold of it at the end. harness.ts has what all workloads share. */
+/**
+ * The client workloads that run during faults, each with its final verification. harness.ts holds the code
+ * that they share.
+ */
 
 export { Duplicates } from './duplicates.ts';
 export {

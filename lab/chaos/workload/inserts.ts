@@ -1,6 +1,6 @@
 /**
- * Workloads with a rule of their own that a final look at everything shows to hold: inserts into a set, transfers between the
- * accounts of a bank, and writes that are acknowledged at `leader`.
+ * Workloads that verify their own invariant by reading all of their keys at the end: inserts into a set,
+ * transfers between bank accounts, and writes acknowledged at level `leader`.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { PutOptions } from '#src/client/index.ts';
@@ -9,27 +9,35 @@ import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './harnes
 import { describeReplicaValue, readFromNodes } from './node-client.ts';
 
 const WORKERS = 3;
-/** Lanes whose operations have little time, ms: many of them end without an answer. */
+/**
+ * The number of workers that use short timeouts, and the range of those timeouts in ms. Many of their inserts
+ * end without a response.
+ */
 const SHORT_TIMEOUT_WORKERS = 2;
 const SHORT_TIMEOUT_MS = [5, 200] as const;
-/** Of so many, the newest ones, every node is asked what it holds. */
+/** The number of most recent inserts that are verified on every node's own replica. */
 const REPLICA_CHECK_KEYS_MAX = 10_000;
 const LEADER_ACK_WORKERS = 4;
 const PAGE_KEYS = 200;
 const READ_ATTEMPTS_MAX = 4;
 const READ_RETRY_MS = 500;
 
-/** Each key is written once: what was acknowledged is there, what was reported `not_applied` is not. */
+/**
+ * Writes each key once. Acknowledged keys must exist at the end, and keys reported as `not_applied` must not.
+ */
 export class Inserts implements Workload {
   readonly name = 'inserts';
   readonly text = 'acknowledged writes exist at the end, and writes reported not_applied do not';
   #count = 0;
-  /** With the version that was told, 0: none was. */
+  /** The acknowledged keys, each with its reported version, or with 0 if no version was reported. */
   readonly #acknowledged = new Map<string, number>();
   readonly #refused: string[] = [];
   readonly #shortTimeoutPrefix: string;
 
-  /** `hastyPrefix`: of the keys whose inserts have little time, by which figures of availability leave them out. */
+  /**
+   * `shortTimeoutPrefix` marks the keys inserted with short timeouts, so that availability statistics can
+   * exclude them.
+   */
   constructor(shortTimeoutPrefix: string) {
     this.#shortTimeoutPrefix = shortTimeoutPrefix;
   }
@@ -90,7 +98,9 @@ export class Inserts implements Workload {
     }
   }
 
-  /** A linearizable read shows what the leader holds: here every replica shows its own bytes. */
+  /**
+   * Verifies the inserted values on every replica, because a linearizable read shows only the leader's data.
+   */
   async #checkAllReplicas(harness: WorkloadHarness): Promise<void> {
     const entries = [...this.#acknowledged].slice(-REPLICA_CHECK_KEYS_MAX);
     const answers = await readFromNodes(
@@ -115,7 +125,10 @@ export class Inserts implements Workload {
 
 const ACCOUNTS = ['{bank}a', '{bank}b', '{bank}c', '{bank}d'];
 
-/** Amounts are moved between accounts of one hash tag by batches: they always add up to nothing. */
+/**
+ * Transfers amounts between accounts that share a hash tag, in atomic batches. The balances must always sum
+ * to zero.
+ */
 export class Bank implements Workload {
   readonly name = 'bank';
   readonly text = 'transfers inside one hash tag are atomic: the accounts always add up';
@@ -135,7 +148,7 @@ export class Bank implements Workload {
     ]);
   }
 
-  /** Reads all accounts at one moment. */
+  /** Reads all accounts atomically, and reports a violation unless they sum to zero. */
   async #checkTotal(harness: WorkloadHarness, worker: number, timeoutMs?: number): Promise<void> {
     const zeroIncrements = ACCOUNTS.map((key) => ({ type: 'increment' as const, key, delta: 0 }));
     const options = timeoutMs === undefined ? {} : { timeoutMs };
@@ -150,15 +163,17 @@ export class Bank implements Workload {
   }
 }
 
-/** Writes at `leader`, each of a key of its own: how many of those that were acknowledged are gone. */
+/**
+ * Writes distinct keys at acknowledgement level `leader`, and counts the acknowledged writes that are lost.
+ */
 export class LeaderAckWrites implements Workload {
   readonly name = 'early writes';
   readonly text = 'a write acknowledged at leader is lost in a failover only, and the loss is counted';
-  /** Keys that were acknowledged and are gone. */
+  /** The keys whose write was acknowledged but which no longer exist. */
   readonly lost: string[] = [];
   #acknowledged = 0;
   #count = 0;
-  /** Acknowledged, and not looked at yet. */
+  /** The acknowledged keys that `findLost` has not checked yet. */
   readonly #unchecked: string[] = [];
   readonly #seen: string[] = [];
 
@@ -169,19 +184,20 @@ export class LeaderAckWrites implements Workload {
 
   async #step(harness: WorkloadHarness, worker: number): Promise<void> {
     this.#count += 1;
-    // A key that is written again would hide that the write before it is lost.
+    // Use a new key for each write, because overwriting a key would hide the loss of the earlier write.
     const key = `early-${this.#count}`;
     await harness.client(worker).put(key, key, { ack: 'leader' });
     this.#acknowledged += 1;
     this.#unchecked.push(key);
   }
 
-  /** Looks at what was acknowledged since the last look; returns the keys that are gone. */
+  /** Checks the writes acknowledged since the last call, and returns the keys that are missing. */
   async findLost(harness: WorkloadHarness): Promise<string[]> {
     const keys = [...this.#unchecked];
     let gone = keys;
     for (let attempts = 0; attempts < READ_ATTEMPTS_MAX && gone.length > 0; attempts += 1) {
-      // Reads show what is committed, which a write at `leader` may not be yet when it is acknowledged.
+      // Retry, because reads show only committed writes, and a write acknowledged at `leader` may not be
+      // committed yet.
       if (attempts > 0) await delay(READ_RETRY_MS);
       gone = await this.#findAbsent(harness, gone);
     }
@@ -209,7 +225,8 @@ export class LeaderAckWrites implements Workload {
 
   async verify(harness: WorkloadHarness): Promise<void> {
     await this.findLost(harness);
-    // What was read once is committed, and must be read for ever: the checker of histories sees to that.
+    // A write that has been read once is committed and must stay readable. Read these keys again so that the
+    // history checker verifies that.
     await this.#findAbsent(harness, this.#seen);
     harness.markExercised('G3', this.#acknowledged);
   }

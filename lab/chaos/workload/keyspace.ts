@@ -1,6 +1,7 @@
 /**
- * The part of the key space that a run works in: the operations of a client there, and how it is emptied at the end. In somebody
- * else's cluster that is a keyspace of the run's own, so that no key of theirs is written, read or deleted.
+ * Confines a client's operations to the keyspace of a chaos run, and empties that keyspace at the end. In an
+ * external cluster the run uses a dedicated keyspace, so that it does not write, read or delete other users'
+ * keys.
  */
 import {
   type AccessOptions,
@@ -15,7 +16,7 @@ import {
 } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 
-/** What workloads call of a client. */
+/** The client methods that workloads use. */
 export type KeyspaceClient = Pick<
   RingkeepClient,
   | 'put'
@@ -33,12 +34,15 @@ export type KeyspaceClient = Pick<
 
 const TIMEOUT_MS = 30_000;
 const DELETES_IN_FLIGHT = 64;
-/** What was sent and not answered may still take effect while it is looked for. */
+/**
+ * The maximum number of deletion passes. Several may be needed, because unanswered writes can still take
+ * effect during a pass.
+ */
 const ROUNDS_MAX = 5;
 
 /**
- * Returns a client's operations in a keyspace; the empty name is the default keyspace. Writes are acknowledged at `quorum` if they do
- * not say, whatever the cluster has as its default.
+ * Returns a client's operations bound to the keyspace `name`, where an empty name means the default keyspace.
+ * In a named keyspace, writes default to acknowledgement level `quorum`, regardless of the cluster's default.
  */
 export function inKeyspace(client: RingkeepClient, name: string): KeyspaceClient {
   if (name === '') return client;
@@ -60,7 +64,7 @@ export function inKeyspace(client: RingkeepClient, name: string): KeyspaceClient
   };
 }
 
-/** Where the keys of a keyspace begin, as a cursor of `scan`: the length of its name, and its name. */
+/** Returns the scan cursor at which a keyspace's keys begin: the length of its name, followed by the name. */
 function startCursorOf(keyspace: string): Uint8Array {
   const name = Buffer.from(keyspace);
   return Buffer.concat([Buffer.of(name.byteLength), name]);
@@ -70,7 +74,7 @@ function startCursorOf(keyspace: string): Uint8Array {
 async function emptyPartition(client: RingkeepClient, keyspace: string, partition: number): Promise<number> {
   const space = client.keyspace(keyspace, { ack: 'quorum' });
   let count = 0;
-  // From there on only: the rows of others are not read, but for the page in which this keyspace ends.
+  // Start at the keyspace's first key, so that other keyspaces' rows are read only in the last page.
   for await (const { rows } of client.pages({
     partition,
     cursor: startCursorOf(keyspace),
@@ -85,7 +89,7 @@ async function emptyPartition(client: RingkeepClient, keyspace: string, partitio
   return count;
 }
 
-/** Deletes all keys of a keyspace, until none is found. Rejects with RingkeepError if that is not possible. */
+/** Deletes the keys of a keyspace repeatedly until none remain. Rejects with RingkeepError if that fails. */
 export async function emptyKeyspace(url: string, access: AccessOptions, keyspace: string): Promise<void> {
   const client = connect(url, { ...access, requestTimeoutMs: TIMEOUT_MS });
   try {

@@ -1,6 +1,7 @@
 /**
- * Probes of nodes that cannot reach a quorum: whatever they answer but an error is what G6 rules out. What they show of registers is
- * recorded like any other read, so that the checker says whether it was wrong as well.
+ * Probes nodes that cannot reach a quorum. Any response other than an error violates guarantee G6. Reads of
+ * register keys are also recorded in the history, so that the checker can show whether the returned value was
+ * wrong too.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Reply } from '#src/wire/protocol/index.ts';
@@ -12,13 +13,16 @@ const PACE_MS = 40;
 const PROBES = ['write', 'linearizable read', 'quorum read'] as const;
 type Probe = (typeof PROBES)[number];
 
-/** A node that is asked. */
+/** A node that is cut off from a quorum, with the client that probes it. */
 interface IsolatedNode {
   readonly node: string;
   readonly client: NodeClient;
 }
 
-/** Asks nodes that are cut off until it is stopped; an answer that comes before is what G6 rules out. */
+/**
+ * Sends requests to nodes that are cut off, until it is stopped. Any successful response before then violates
+ * G6.
+ */
 export class MinorityProbes {
   sentCount = 0;
   readonly #nodes: readonly IsolatedNode[];
@@ -43,7 +47,8 @@ export class MinorityProbes {
     const shared = registerKeys(this.#harness);
     for (let turn = 0; !this.#stopped; turn += 1) {
       const probe = PROBES[turn % PROBES.length]!;
-      // Nobody else writes what is written here, and others write what is read.
+      // Probe writes use keys that no other workload writes. Half of the probe reads use register keys, which
+      // other clients are writing.
       const key = this.#harness.pick(probe === 'write' || this.#harness.chance(0.5) ? own : shared);
       for (const isolated of this.#nodes) this.#sendProbe(isolated, key, probe);
       await delay(PACE_MS);
@@ -72,7 +77,10 @@ export class MinorityProbes {
     this.#harness.history.push({ ...read, call, return: nowUs(), output });
   }
 
-  /** Before the fault is undone. */
+  /**
+   * Stops the probes. Call it before the fault is undone, because afterwards the nodes may legitimately
+   * respond.
+   */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#task;

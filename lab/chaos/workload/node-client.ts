@@ -1,6 +1,7 @@
 /**
- * Questions to one node, directly and to it alone, without any retry: what that node itself says. The SDK would go on to another one.
- * INVARIANT: a question that has no answer by its time has none; nothing is asked again.
+ * Sends requests to a single node, without retries, to learn that node's own response. The SDK cannot do
+ * this, because it would fail over to another node.
+ * INVARIANT: a request that gets no response within its timeout stays unanswered. No request is ever resent.
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -21,37 +22,39 @@ import { rawRequest } from './raw-request.ts';
 const TIMEOUT_MS = 2_000;
 const POLL_MS = 20;
 const STALE_GET = { ...LINEARIZABLE_GET, level: 'READ_STALE' } as const;
-/** Questions that are open at once. */
+/** The maximum number of concurrent read requests to one node. */
 const IN_FLIGHT_MAX = 400;
 
-/** What a node's own replica holds of a key. */
+/** The value and version of a key in one node's own replica. */
 export interface ReplicaValue {
-  /** None: it holds nothing. */
+  /** The key's value. Undefined if the replica does not have the key. */
   readonly value: unknown;
-  /** 0: it holds nothing. */
+  /** The key's version. 0 if the replica does not have the key. */
   readonly version: number;
 }
 
-/** How nodes are asked, and of which keys. */
+/** The connector and the keyspace for requests to a single node. */
 export interface NodeClientOptions {
   readonly connector: Connector;
-  /** Empty: the default one. */
+  /** The keyspace of the requests. Empty for the default keyspace. */
   readonly keyspace: string;
 }
 
 /** A session with one node. */
 export class NodeClient {
-  /** The session is over; it does not come back. */
+  /** True once the session has ended. It is never reopened. */
   ended = false;
   readonly #inFlight = new Map<number, (reply: Reply) => void>();
   readonly #session: RequestStream;
   #nextId = 1;
-  /** A leader tells its log time before it opens a session for deduplication. */
+  /** The log time that a leader last reported. The leader requires it to open a deduplication session. */
   #logTime = 0;
 
   readonly #keyspace: string;
 
-  /** `clientId`: whose writes are deduplicated together. */
+  /**
+   * Opens a session with the node at `address`. Sessions with the same `clientId` share deduplication state.
+   */
   constructor(
     address: string,
     { connector, keyspace }: NodeClientOptions,
@@ -78,7 +81,10 @@ export class NodeClient {
     this.#inFlight.delete(reply.id);
   }
 
-  /** Sends a request, by default a linearizable read; `replied` is told what comes. Returns whether it was sent. */
+  /**
+   * Sends a request, by default a linearizable read, and calls `onReply` with the reply. Returns whether the
+   * request was sent.
+   */
   send(key: string, part: Partial<Request>, onReply: (reply: Reply) => void): boolean {
     if (!this.#session.ready) return false;
     const id = this.#nextId++;
@@ -88,7 +94,7 @@ export class NodeClient {
     return this.#session.send(request.operation === 'get' ? { get: LINEARIZABLE_GET, ...request } : request);
   }
 
-  /** Asks for a write at `quorum`, each time another one, or for a read. */
+  /** Sends a read at the level that `probe` names, or a write at `quorum` with a new sequence number. */
   sendProbe(
     key: string,
     probe: 'write' | 'linearizable read' | 'quorum read' | 'stale read',
@@ -103,7 +109,10 @@ export class NodeClient {
     return this.send(key, { operation: 'put', put, ...part }, onReply);
   }
 
-  /** Resolves with what the node's own replicas hold of each key; null: it has not said so in time. */
+  /**
+   * Resolves with each key's value in the node's own replicas, or with null for a key that got no answer in
+   * time.
+   */
   async readReplicaValues(keys: readonly string[]): Promise<(ReplicaValue | null)[]> {
     const found: (ReplicaValue | null)[] = keys.map(() => null);
     let until = performance.now() + TIMEOUT_MS;
@@ -135,7 +144,7 @@ export class NodeClient {
   }
 }
 
-/** Returns what an answer shows of a key; null: it shows none. */
+/** Extracts a key's value and version from a reply. Returns null if the reply is not a read result. */
 export function decodeReplicaValue({ value }: Reply): ReplicaValue | null {
   if (!value) return null;
   if (!value.found) return { value: undefined, version: 0 };
@@ -143,13 +152,15 @@ export function decodeReplicaValue({ value }: Reply): ReplicaValue | null {
   try {
     decoded = decodeValue(value.codec, value.value);
   } catch (error) {
-    // As whoever wrote it would never have it.
+    // Substitute a value that no workload writes, so that the corruption is reported as a mismatch.
     decoded = `bytes that cannot be decoded: ${String(error)}`;
   }
   return { value: decoded, version: value.version };
 }
 
-/** Resolves with what each of several nodes holds of each key, in the order of the nodes. */
+/**
+ * Reads `keys` from each node's own replicas. Resolves with one list per node, in the order of `addresses`.
+ */
 export async function readFromNodes(
   addresses: readonly string[],
   options: NodeClientOptions,
@@ -163,7 +174,7 @@ export async function readFromNodes(
   }
 }
 
-/** Says what is held, for people. */
+/** Formats a replica's value and version for a report. */
 export function describeReplicaValue(replicaValue: ReplicaValue | null): string {
   if (replicaValue === null) return 'no answer';
   return replicaValue.version === 0

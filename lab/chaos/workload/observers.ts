@@ -1,19 +1,23 @@
 /**
- * Workloads that watch what the weaker read levels show, and how long the cluster is away: sessions whose token is passed on,
- * stale reads and their bound, and two probes of every partition, a write and a quorum read of a key that nobody writes.
+ * Workloads that check the weaker read levels and measure outages. They cover sessions whose token is passed
+ * between clients, and stale reads with their staleness bound. Each partition also gets two probes: a write,
+ * and a quorum read of a key that is never written.
  */
 import type { Workload, WorkloadHarness } from './harness.ts';
 
 const ACKS_KEPT = 4_000;
 
-/** What is known of one key with a rising value. */
+/** A key that is written repeatedly, with its recent acknowledgements. */
 interface TrackedKey {
   readonly key: string;
-  /** Acknowledged at quorum: when, by performance.now(), and the version. */
+  /** The writes acknowledged at quorum, each with its time by performance.now() and its version. */
   readonly acks: { readonly at: number; readonly version: number }[];
 }
 
-/** Sessions read their own writes and never go back, also by a token elsewhere; stale reads are as old as they say at most. */
+/**
+ * Checks that sessions read their own writes and never go back in time, even when another client resumes them
+ * from a token. Also checks that stale reads are no older than they report.
+ */
 export class WeakReads implements Workload {
   readonly name = 'observers';
   readonly text = 'sessions never go back, and stale reads are no older than they report';
@@ -27,11 +31,14 @@ export class WeakReads implements Workload {
       harness.startWorker(() => this.#session(harness, worker), harness.options.paceMs * 2);
   }
 
-  /** A read at `stale` shows all that was acknowledged longer before its call than the bound that it tells. */
+  /**
+   * Checks that a `stale` read reflects every write acknowledged before its call time minus its reported
+   * staleness.
+   */
   async #staleRead(harness: WorkloadHarness, worker: number, { key, acks }: TrackedKey): Promise<void> {
     const calledAt = performance.now();
     const entry = await harness.client(worker).getEntry(key, { read: 'stale' });
-    // Of an absent key no bound is told.
+    // A read of an absent key reports no staleness bound, so there is nothing to check.
     if (entry === undefined) return;
     const since = calledAt - (entry.stalenessMs ?? 0);
     const floor = acks.findLast(({ at }) => at < since)?.version ?? 0;
@@ -44,7 +51,10 @@ export class WeakReads implements Workload {
       );
   }
 
-  /** One session writes, another process goes on with its token, and both see what there is. */
+  /**
+   * Writes in a session, resumes the session on another client from its token, and checks that reads there
+   * never return an older version.
+   */
   async #session(harness: WorkloadHarness, worker: number): Promise<void> {
     const key = `session-${worker}-${harness.options.random.integer(4)}`;
     const session = harness.client(worker).session();
@@ -71,20 +81,26 @@ async function write(harness: WorkloadHarness, worker: number, { key, acks }: Tr
   if (acks.length > ACKS_KEPT) acks.shift();
 }
 
-/** Keys of the probes, by what is asked of them. */
+/** The key prefixes of the write probes and of the read probes. */
 export const WRITE_PROBE_PREFIX = 'probe';
 export const READ_PROBE_PREFIX = 'idle';
 const PROBE_MS = 15;
-/** Quorum reads of one key at a time: what one waits for, and the pause after it, is not taken for a time without answers. */
+/**
+ * The number of concurrent quorum readers per probe key. With overlapping reads, one reader's latency and
+ * pause are not mistaken for an outage.
+ */
 const PROBE_READERS = 2;
 
-/** One write after the other in every partition, and quorum reads that overlap, so that every pause of one shows. */
+/**
+ * Probes every partition with sequential writes and overlapping quorum reads, so that each outage shows in
+ * the history.
+ */
 export class AvailabilityProbes implements Workload {
   readonly name = 'probes';
   readonly text = 'writes and quorum reads in every partition all the time: measures its outages';
   readonly #paceMs: number;
 
-  /** `paceMs`: between two writes to a partition. */
+  /** `paceMs` is the pause between two writes to a partition. */
   constructor(paceMs = PROBE_MS) {
     this.#paceMs = paceMs;
   }
@@ -95,7 +111,8 @@ export class AvailabilityProbes implements Workload {
     for (const [at, key] of writes.entries())
       harness.startWorker(() => harness.client(at).put(key, harness.nextValue()), this.#paceMs);
     for (const [at, key] of reads.entries()) {
-      // Each through a client of the other kind than the write.
+      // If a partition's write probe goes through the router, its read probe connects directly, and vice
+      // versa.
       const client = harness.client(at + 1);
       for (let reader = 0; reader < PROBE_READERS; reader += 1)
         harness.startWorker(() => client.get(key, { read: 'quorum' }), this.#paceMs * PROBE_READERS);

@@ -1,15 +1,19 @@
 /**
- * Every client writes a key of its own and reads it, all the time, so that a fault meets all of them at work, and what any one of them
- * has to wait shows. The checker judges the keys as registers.
+ * A workload in which every client continuously writes and reads its own key. A fault therefore affects all
+ * clients while they are active, and each client's waiting time shows in the history. The history checker
+ * judges the keys as registers.
  */
 import { keysIn, VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './harness.ts';
 
-/** What its keys begin with. */
+/** The key prefix of the per-client workload. */
 export const PER_CLIENT_PREFIX = 'crowd';
-/** Writes a second of all clients together, and as many reads: more clients do not take the processor from the cluster. */
+/**
+ * The total rate of writes per second, and also of reads, over all clients. It is fixed so that more clients
+ * do not take CPU time from the cluster.
+ */
 const PER_SECOND = 50;
 
-/** One lane that writes and one that reads for each client. */
+/** Runs one writing worker and one reading worker for each client. */
 export class PerClientKeys implements Workload {
   readonly name = 'crowd';
   readonly text = 'every client writes and reads: how long any of them waits';
@@ -19,10 +23,10 @@ export class PerClientKeys implements Workload {
     const { clients, partitions } = harness.options;
     const paceMs = (clients * 1_000) / PER_SECOND;
     for (let at = 0; at < clients; at += 1) {
-      // Clients of both kinds in every partition.
+      // Assign clients to partitions in pairs, so that a partition has both a routed and a direct client.
       const key = keysIn((at >> 1) % partitions, partitions, 1, `${PER_CLIENT_PREFIX}-${at}`)[0]!;
       this.#keys.push(key);
-      // Not all at the same moment.
+      // Stagger the workers' starts so that the clients do not all send at once.
       const firstMs = (paceMs * at) / clients;
       harness.startWorker(() => harness.client(at).put(key, harness.nextValue()), paceMs, firstMs);
       harness.startWorker(() => harness.client(at).get(key), paceMs, firstMs + paceMs / 2);

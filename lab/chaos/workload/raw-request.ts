@@ -1,9 +1,14 @@
-/** Requests as a client sends them that is not the SDK, for what speaks to one node or sends without regard. */
+/**
+ * Builds wire requests without the SDK, for test clients that talk to a single node or ignore flow control.
+ */
 import type { Request } from '#src/wire/protocol/index.ts';
 
 const NO_BYTES = new Uint8Array(0);
 
-/** Returns a request of no client, at `quorum` and without conditions, with these parts; a read unless they say otherwise. */
+/**
+ * Returns a request with the given fields. By default it is a get with no client id, no condition, and
+ * acknowledgement level `quorum`.
+ */
 export function rawRequest(
   part: Partial<Request> & Pick<Request, 'id' | 'timeLeftMs' | 'keyspace'>,
 ): Request {

@@ -1,24 +1,27 @@
 /**
- * Workloads that the linearizability checker judges: registers with conditions and times to live, and counters. What they read at
- * the end is in the history like everything before, so a write that was acknowledged and is gone shows as well.
+ * Workloads that the linearizability checker judges: registers with conditions and TTLs, and counters. Their
+ * final reads are part of the history, so the checker also detects acknowledged writes that were lost.
  */
 import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './harness.ts';
 
-/** Keys of each partition, and lanes that work on the keys of some partitions only: one that is away blocks the lanes of no others. */
+/**
+ * The number of register keys per partition, and the number of workers that each use only some partitions, so
+ * that one unavailable partition does not block all workers.
+ */
 const KEYS_PER_PARTITION = 2;
 const WORKERS = 6;
-/** Lanes that work on all keys, so that two write to the same one at a time. */
+/** The number of workers that use all keys, so that concurrent writes to the same key occur. */
 const ALL_KEY_WORKERS = 2;
-/** Lanes that only read, at `quorum`: no leader that is away blocks them. */
+/** The number of workers that only read at level `quorum`. An unavailable leader does not block them. */
 const READERS = 3;
 const TTL_MS = 600;
 
-/** Returns the keys that registers are. */
+/** Returns the keys of the register workload. */
 export function registerKeys(harness: WorkloadHarness): string[] {
   return harness.keysOf('register', KEYS_PER_PARTITION);
 }
 
-/** Puts, deletes, conditions, times to live; reads at `linearizable` and `quorum`. */
+/** A workload of puts, deletes, conditional writes and TTLs, with reads at `linearizable` and `quorum`. */
 export class Registers implements Workload {
   readonly name = 'registers';
   readonly text = 'every key is a register: its history is linearizable';
@@ -52,7 +55,7 @@ export class Registers implements Workload {
     if (roll < 0.76) return client.put(key, harness.nextValue(), { ack: 'leader' });
     if (roll < 0.8) return client.put(key, harness.nextValue(), { ack: 'all' });
     await client.put(key, harness.nextValue());
-    // By another client, at once: a replica that is behind has not heard of it yet.
+    // Read back immediately with another client, while a lagging replica may not have the write yet.
     return harness.client(number + 1).get(key, { read: 'quorum' });
   }
 
@@ -63,7 +66,7 @@ export class Registers implements Workload {
   }
 }
 
-/** Increments under retries: each counts once. */
+/** A workload that increments counters and checks that each increment counts once, despite retries. */
 export class Counters implements Workload {
   readonly name = 'counters';
   readonly text = 'every acknowledged increment counts once, every other at most once';

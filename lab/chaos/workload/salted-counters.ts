@@ -1,16 +1,17 @@
 /**
- * Counters that are salted and unsalted while everybody adds to them: an add counts once, in whichever partition it was sent to, whatever dies or
- * is cut off there. All adds are equal, so what is read is a sum that the counter has had: the checker judges it like any other history.
+ * A workload that salts and unsalts counters while several workers add to them. Each add must count once,
+ * whichever partition it was sent to and whatever fails there. All adds have the same amount, so every read
+ * must return a sum that the counter really had, and the history checker can judge it like any other key.
  */
 import { RingkeepError } from '#src/common/errors.ts';
 import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './harness.ts';
 
-/** What its keys begin with. */
+/** The key prefix of the salted counters workload. */
 export const SALTED_COUNTER_PREFIX = 'spread';
 
 const KEYS = 2;
 const ADDERS = 4;
-/** The pauses of who reads and of who salts, in those of who adds. */
+/** The pauses of the reading and the salting workers, as multiples of the adding workers' pause. */
 const READ_PACES = 4;
 const SALT_PACES = 40;
 const COPIES_MAX = 2;
@@ -21,7 +22,7 @@ interface AddCounts {
   refused: number;
 }
 
-/** Adds to salted counters. */
+/** A workload that adds to counters while they are salted and unsalted. */
 export class SaltedCounters implements Workload {
   readonly name = 'salted counters';
   readonly text = 'an add to a counter that is spread over partitions counts once, and sums are linearizable';
@@ -55,7 +56,7 @@ export class SaltedCounters implements Workload {
 
   async #salt(harness: WorkloadHarness, key: string): Promise<void> {
     const { random, clients } = harness.options;
-    // What is absent becomes a counter of 0 by that, which no history has a write of.
+    // Salting an absent key would create a counter of 0, which no write in the history would explain.
     if (this.#counts.get(key)!.acknowledged === 0) return;
     const admin = harness.admin(random.integer(clients));
     if (harness.chance(0.3)) await admin.unsalt(key, harness.keyspaceOption);

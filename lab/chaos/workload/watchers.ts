@@ -1,6 +1,7 @@
 /**
- * A workload on watches and scans: keys of its own are written, and watchers are told each change of them once, in order, whatever happens to leaders and
- * connections; one of them goes on from its token again and again, one begins anew with the state. Scans have every key that is there, once, in order.
+ * A workload for watches and scans. It writes its own keys, and checks that watchers receive each change once
+ * and in order, despite failovers and broken connections. One watcher repeatedly resumes from its token, and
+ * another repeatedly restarts from a snapshot. Scans must return every existing key once and in order.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Change, Watch } from '#src/client/index.ts';
@@ -10,20 +11,26 @@ import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './harnes
 const PREFIX = 'follow-';
 const WRITERS = 4;
 const SCAN_PACES = 20;
-/** News after which a watch ends, and another one follows it. */
+/** The number of changes after which a restarting watcher closes its watch and opens a new one. */
 const CHANGES_PER_WATCH = 50;
-/** The last changes are told within this once all is whole, ms. */
+/** The last changes must be delivered within this time after the cluster is healthy, in ms. */
 const DELIVERY_TIMEOUT_MS = 30_000;
 const POLL_MS = 100;
 
-/** How one follows: with one watch, or with one after another, from the token of the last one or from the state that is there. */
+/**
+ * How a watcher follows the keys: `steady` keeps one watch open, `relayed` repeatedly resumes from the last
+ * token, and `anew` repeatedly restarts from a snapshot.
+ */
 type WatchMode = 'steady' | 'relayed' | 'anew';
 
-/** One who follows all keys. */
+/** Watches all keys of the workload and records the changes that it receives. */
 class Watcher {
-  /** Value by version, for each key. */
+  /** The received values, by key and then by version. */
   readonly received = new Map<string, Map<number, string>>();
-  /** It has begun with a state, and was not told what had made it: so it is meant to, or the log had no more of what came next. */
+  /**
+   * True if the watcher has started from a snapshot and so may have missed changes, either by design or
+   * because the log no longer reached back to its token.
+   */
   hasSkipped: boolean;
   readonly #mode: WatchMode;
   #watch: Watch<string> | null = null;
@@ -34,7 +41,10 @@ class Watcher {
     this.hasSkipped = mode === 'anew';
   }
 
-  /** `begun` is told once it will be told of whatever is written from then on. */
+  /**
+   * Watches until `end` is called. `onReady` is called each time a watch is established and will receive all
+   * later writes.
+   */
   async run(harness: WorkloadHarness, worker: number, onReady: () => void): Promise<void> {
     let from = '';
     while (!this.#ended) {
@@ -54,7 +64,8 @@ class Watcher {
       } catch (error) {
         if (!(error instanceof RingkeepError)) throw error;
         if (error.code === 'CLOSED') return;
-        // Whoever speaks an earlier protocol knows no watches; that passes.
+        // Other errors are temporary, so retry. For example, a node on an earlier protocol version does not
+        // support watches.
         if (error.code !== 'TOO_OLD') await delay(POLL_MS);
         else {
           from = '';
@@ -68,7 +79,8 @@ class Watcher {
     const versions = this.received.get(key) ?? new Map<number, string>();
     this.received.set(key, versions);
     const newest = [...versions.keys()].at(-1) ?? 0;
-    // The state, told anew, is no news.
+    // A new snapshot may repeat the latest version that was already received, which is not a duplicate
+    // change.
     if (initial && version === newest) return;
     if (version <= newest)
       harness.addViolation('ranges', key, `version ${version} was delivered after ${newest}`);
@@ -81,17 +93,17 @@ class Watcher {
   }
 }
 
-/** Watchers and scans. */
+/** A workload that checks watches and scans against its own acknowledged writes. */
 export class Watchers implements Workload {
   readonly name = 'followers';
   readonly text = 'watches deliver every change once and in order, scans return every key once';
   readonly #written = new Map<string, Map<number, string>>();
   readonly #refused = new Set<string>();
-  /** Keys that are deleted now and then: scans may have them or not. */
+  /** The keys that are sometimes deleted, so that a scan may or may not return them. */
   #deletableKeys = new Set<string>();
   readonly #watchers = [new Watcher('steady'), new Watcher('relayed'), new Watcher('anew')];
   readonly #tasks: Promise<void>[] = [];
-  /** Watchers that are there: before all are, nothing is written. */
+  /** The watchers whose watch is established. No key is written until all watchers are ready. */
   readonly #readyWatchers = new Set<Watcher>();
 
   start(harness: WorkloadHarness): void {
@@ -151,7 +163,10 @@ export class Watchers implements Workload {
     await this.#scan(harness);
   }
 
-  /** Acknowledged writes that a watcher was not told of; only the last of each key, if it has skipped others. */
+  /**
+   * Returns the acknowledged writes that a watcher has not received. If the watcher started from a snapshot,
+   * only the last write of each key is required.
+   */
   #findUndelivered({ received, hasSkipped }: Watcher): string[] {
     return [...this.#written].flatMap(([key, versions]) => {
       const all = [...versions].sort(([one], [other]) => one - other);

@@ -1,6 +1,8 @@
 /**
- * The command `context`: names for clusters, each with the way into it. No cluster is asked.
- * INVARIANT: no token is printed, and none follows its context to an address that it was not given for.
+ * Implements `ringkeep context`, which manages contexts: named cluster URLs with their credentials. It never
+ * contacts a cluster.
+ * INVARIANT: Tokens are never printed, and a context's token is dropped if its URL changes to an address that
+ * the token was not given for.
  */
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
@@ -45,13 +47,16 @@ the current context. Contexts are stored in ~/.config/ringkeep/config.json (XDG_
 the file that RINGKEEP_CONFIG names.`;
 const SET_EXAMPLE = 'context set prod --url ringkeeps://db.example.com:7400 --certs ./certs';
 
-/** @throws RingkeepError INVALID_ARGUMENT unless a new context may be called so */
+/**
+ * Validates the name of a new context.
+ * @throws RingkeepError INVALID_ARGUMENT if the name is not allowed
+ */
 export function checkContextName(name: string): void {
   if (!/^[A-Za-z0-9][\w.:@-]{0,63}$/.test(name))
     throw invalidArgument('a context name must have 1 to 64 letters, digits and . _ - : @');
 }
 
-/** Returns the same with paths that hold in any folder. */
+/** Returns the credentials with their file paths made absolute, so that they work from any directory. */
 export function resolvePaths({ ca, cert, key, tokenFile, ...rest }: StoredCredentials): StoredCredentials {
   const paths = Object.entries(omitUndefined({ ca, cert, key, tokenFile })).map(([field, path]) => [
     field,

@@ -1,6 +1,8 @@
 /**
- * The commands `login`, `logout` and `whoami`. A login is kept in a context; that to the cluster of an `up` in its note, and ends with it.
- * INVARIANT: no password is stored, and no token that the cluster has not taken.
+ * Implements `ringkeep login`, `logout` and `whoami`. A login's token is saved in a context. For a cluster
+ * run by `ringkeep up`, it is saved in that cluster's local record instead, and is removed when the cluster
+ * stops.
+ * INVARIANT: Passwords are never stored, and a token is stored only after the cluster has accepted it.
  */
 import { type Command, Option } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
@@ -57,7 +59,10 @@ const withLogin = (
   reach: resolveEndpoint(flags, target, credentials),
 });
 
-/** Resolves with a token that is given, or that the password is exchanged for. */
+/**
+ * Returns the token that the user supplied, or else obtains a token from the cluster with the user's
+ * password.
+ */
 async function obtainToken(
   name: string | undefined,
   flags: LoginFlags,
@@ -82,7 +87,10 @@ async function obtainToken(
   return { token: result.token!.secret, tokenBy: 'password' };
 }
 
-/** Keeps a login; returns the name of its context, or null. */
+/**
+ * Saves a login's token. Returns the name of the context that holds it, or null if it was saved in the record
+ * of a local `up` cluster.
+ */
 function saveLogin(login: Login, flags: LoginFlags, target: ClusterTarget): string | null {
   if (target.local !== undefined && flags.context === undefined) {
     saveLocalCluster({ ...target.local, ...login });
@@ -108,7 +116,8 @@ async function login(name: string | undefined, flags: LoginFlags, command: Comma
   const isNew = !readConfig().contexts.has(flags.context ?? '');
   if (isNew && flags.context !== undefined) checkContextName(flags.context);
   const target = findTarget(isNew ? { ...flags, context: undefined } : flags);
-  // What is wrong with the URL or the authority is told before anybody types a password.
+  // Resolve the endpoint first, so that an invalid URL or CA file is reported before the user types a
+  // password.
   const { url } = resolveEndpoint(flags, target, { token: 'unsent' });
   const issued = await obtainToken(name, flags, target, command);
   const identity = await sendPolicyRequest(withLogin(flags, target, issued), { order: 'whoami' });
@@ -126,7 +135,10 @@ async function login(name: string | undefined, flags: LoginFlags, command: Comma
     printNote('warning: RINGKEEP_ environment variables override this login');
 }
 
-/** Ends a token at the cluster; resolves with what has prevented that, or null. */
+/**
+ * Revokes a token in the cluster. Resolves with an error message if that fails, or with null if the token is
+ * no longer valid.
+ */
 async function revoke(flags: RequestFlags, target: ClusterTarget, token: string): Promise<string | null> {
   try {
     warnIfUnconfirmed(
@@ -145,7 +157,7 @@ async function logout(flags: RequestFlags): Promise<void> {
   const { stored, local, context = null } = target;
   if (stored?.token === undefined)
     return printResult(flags, { loggedOut: false, revoked: false, context }, 'Not logged in.');
-  // A token that was given may be in use elsewhere.
+  // Revoke only a token that `login` created. A token that the user supplied may be in use elsewhere.
   const revokeError =
     stored.tokenBy === 'password'
       ? await revoke(flags, target, stored.token)

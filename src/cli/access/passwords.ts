@@ -1,11 +1,14 @@
 /**
- * Asks for passwords at a terminal.
- * INVARIANT: what is typed is not shown, and the terminal is left as it was found.
+ * Reads passwords from a terminal prompt or a file.
+ * INVARIANT: A typed password is never echoed, and the terminal's mode is restored afterwards.
  */
 import { Writable } from 'node:stream';
 import { EXIT, invalidArgument, isInteractive, readSecret } from '../shared/index.ts';
 
-/** Resolves with one line for each question; typed ahead or pasted, none is lost. */
+/**
+ * Shows each prompt and reads one line for it, without echo. Lines that are typed ahead or pasted are not
+ * lost.
+ */
 async function promptHidden(...prompts: string[]): Promise<string[]> {
   const { createInterface } = await import('node:readline');
   const output = new Writable({ write: (_chunk, _encoding, done) => done() });
@@ -27,7 +30,10 @@ async function promptHidden(...prompts: string[]): Promise<string[]> {
   return answers;
 }
 
-/** Returns the password in `file`, or asks for it. `option` is what names such a file. Rejects with RingkeepError INVALID_ARGUMENT. */
+/**
+ * Reads a user's password from `file`, or prompts for it if no file is given. `option` is the flag that the
+ * error message suggests for naming a file. Rejects with RingkeepError INVALID_ARGUMENT.
+ */
 export async function readPassword(user: string, file: string | undefined, option: string): Promise<string> {
   if (file !== undefined) return readSecret('password', file);
   if (!isInteractive())
@@ -37,14 +43,17 @@ export async function readPassword(user: string, file: string | undefined, optio
   return (await promptHidden(`Password of ${user}`))[0]!;
 }
 
-/** How a command line names a new password. */
+/** The command-line flags that specify a new password. */
 export interface NewPasswordFlags {
   readonly passwordFile?: string;
-  /** False: `--no-password`. */
+  /** False if `--no-password` was given. */
   readonly password: boolean;
 }
 
-/** Returns the password that a user is to have; null: none. Rejects with RingkeepError INVALID_ARGUMENT. */
+/**
+ * Reads a user's new password from a file or a prompt. Returns null for `--no-password`. Rejects with
+ * RingkeepError INVALID_ARGUMENT.
+ */
 export async function readNewPassword(user: string, flags: NewPasswordFlags): Promise<string | null> {
   if (!flags.password) return null;
   if (flags.passwordFile !== undefined) return readSecret('password', flags.passwordFile);

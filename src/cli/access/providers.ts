@@ -1,4 +1,7 @@
-/** The command `provider`: the identity providers whose JSON Web Tokens sign users in. */
+/**
+ * Implements `ringkeep provider`, which configures the identity providers whose JSON Web Tokens authenticate
+ * users.
+ */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { PROVIDER_ALGORITHMS, type Provider } from '../../common/access/index.ts';
 import { durationParser, escapeText, formatHelp, formatTable, printResult } from '../shared/index.ts';
@@ -19,7 +22,7 @@ const SET_EXAMPLE = `provider set corp --issuer https://id.example.com --audienc
     --jwks-url https://id.example.com/jwks.json --group developers=shop`;
 
 function collectGroup(text: string, earlier: Provider['groups']): Provider['groups'] {
-  // The name of a group may have such signs, that of a role not.
+  // Split at the last `=`, because a group name may contain that character but a role name may not.
   const [, group, role] = /^(.+)=([^=]+)$/s.exec(text) ?? [];
   if (group === undefined || role === undefined) throw new InvalidArgumentError('Write GROUP=ROLE.');
   return [...earlier, { group, role }];

@@ -1,4 +1,4 @@
-/** The command `rate`: how much users and keyspaces may take per second. */
+/** Implements `ringkeep rate`, which limits the requests and bytes per second of users and keyspaces. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { EVERY_USER, type Rate } from '../../common/access/index.ts';
 import { formatBytes } from '../../common/format.ts';

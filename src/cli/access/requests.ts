@@ -1,6 +1,8 @@
 /**
- * How commands give orders about users and rights, and tell what came of them.
- * INVARIANT: a change is sent to one router, once: whether a silent one has made it, nobody knows.
+ * Sends the commands' requests about users and rights (policy requests) to the cluster, and prints the
+ * results.
+ * INVARIANT: A change is sent only once, to one router, because a router that does not reply may still have
+ * applied it.
  */
 import type { Command } from 'commander';
 import {
@@ -25,14 +27,22 @@ import {
   withCluster,
 } from '../shared/index.ts';
 
-/** The flags of a command, or those with other credentials. */
+/**
+ * A command's cluster options. If set, `reach` overrides the endpoint, for example to use other credentials.
+ */
 export type RequestFlags = ClusterOptions & { readonly reach?: ClusterEndpoint };
 
-/** A router waits for processes that are slow to confirm a change. */
+/**
+ * The default timeout of policy requests. It is long because a router waits for slow processes to confirm a
+ * change.
+ */
 const CHANGE_TIMEOUT_MS = 15_000;
 const READ_REQUESTS: readonly PolicyRequestName[] = ['show', 'whoami', 'can'];
 
-/** Describes a command that gives orders, and adds the options that find its cluster. */
+/**
+ * Sets the description and help of a command that sends policy requests, and adds the options that select its
+ * cluster.
+ */
 export function defineAccessCommand(
   command: Command,
   description: string,
@@ -45,7 +55,7 @@ export function defineAccessCommand(
   );
 }
 
-/** Gives an order. Rejects with RingkeepError. */
+/** Sends a policy request to the cluster and returns the response. Rejects with RingkeepError. */
 export async function sendPolicyRequest<Name extends PolicyRequestName>(
   flags: RequestFlags,
   order: PolicyRequest<Name> & { order: Name },
@@ -65,7 +75,10 @@ export async function sendPolicyRequest<Name extends PolicyRequestName>(
   return send(address, flags.timeout, connector);
 }
 
-/** Warns of processes that have not confirmed a change; JSON has them in the result. */
+/**
+ * Warns about processes that have not confirmed a policy change. With `--json` it prints nothing, because the
+ * result already lists them.
+ */
 export function warnIfUnconfirmed({ json }: ClusterOptions, { behind }: ChangeResult): void {
   if (json || behind.length === 0) return;
   const names = escapeText(behind.join(', '));
@@ -74,7 +87,9 @@ export function warnIfUnconfirmed({ json }: ClusterOptions, { behind }: ChangeRe
   );
 }
 
-/** Gives an order that changes something, and says `done`. Rejects with RingkeepError. */
+/**
+ * Sends a policy change and prints `successText`, or the result with `--json`. Rejects with RingkeepError.
+ */
 export async function changePolicy(
   flags: RequestFlags,
   order: PolicyRequest<Exclude<PolicyRequestName, 'show' | 'whoami' | 'can'>>,
@@ -85,7 +100,10 @@ export async function changePolicy(
   warnIfUnconfirmed(flags, result);
 }
 
-/** Prints `value`, or a table of what the cluster has said; without rows, `none`. */
+/**
+ * Prints `value` with `--json`, and otherwise a table with escaped cells. Prints `emptyText` if the table has
+ * no rows.
+ */
 export function printTable(
   flags: { readonly json: boolean },
   value: object,
@@ -96,7 +114,7 @@ export function printTable(
   return printResult(flags, value, rows.length === 0 ? emptyText : formatTable([head, ...cells]));
 }
 
-/** Returns a keyspace in words; null stands for all. */
+/** Describes a keyspace for use in a message. Null means all keyspaces. */
 export function keyspaceText(keyspace: string | null): string {
   if (keyspace === null) return 'all keyspaces';
   return keyspace === '' ? 'the default keyspace' : `keyspace ${JSON.stringify(keyspace)}`;

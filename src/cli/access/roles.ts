@@ -1,6 +1,8 @@
 /**
- * The commands `role` and `can`: what roles allow, and what that comes to for one user.
- * INVARIANT: no variable that a script forgot to set widens a grant: all keyspaces need their flag, and no name or prefix may be empty.
+ * Implements `ringkeep role`, which manages roles and their rights, and `ringkeep can`, which checks whether
+ * a user may perform an operation.
+ * INVARIANT: An unset variable in a script never widens a grant. A grant for all keyspaces requires
+ * `--all-keyspaces`, and an empty keyspace name or prefix is rejected.
  */
 import { Argument, type Command, InvalidArgumentError, Option } from 'commander';
 import {

@@ -1,6 +1,7 @@
 /**
- * The command `token`: tokens for programs.
- * INVARIANT: of a new token, stdout has nothing but the secret, so that it can be sent into a file.
+ * Implements `ringkeep token`, which creates, lists and revokes the tokens with which programs authenticate.
+ * INVARIANT: When a token is created without `--json`, stdout contains only its secret, so that it can be
+ * redirected to a file.
  */
 import { type Command, Option } from 'commander';
 import { durationParser, formatHelp, formatTime, printNote, printResult } from '../shared/index.ts';

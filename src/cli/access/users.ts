@@ -1,4 +1,4 @@
-/** The command `user`: who may sign in, with which password, and in which roles. */
+/** Implements `ringkeep user`, which manages users, their passwords and their roles. */
 import { type Command, Option } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
 import { collect, findTarget, formatHelp, isInteractive, resolveEndpoint } from '../shared/index.ts';
@@ -27,7 +27,7 @@ function withNewPassword(command: Command): Command {
 }
 
 async function add(name: string, flags: AddFlags): Promise<void> {
-  // Before anybody types a password in vain.
+  // Check the connection and credentials first, so that the user does not type a new password in vain.
   await sendPolicyRequest(flags, { order: 'whoami' });
   const isProviderUser = name.includes(':') && flags.passwordFile === undefined;
   const password = isProviderUser ? null : await readNewPassword(name, flags);

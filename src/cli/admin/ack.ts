@@ -1,6 +1,7 @@
 /**
- * The command `ack`: shows and sets at which level writes are acknowledged that name none, for the cluster and by keyspace.
- * That is part of the cluster's configuration and holds for every client; a router stores it, and leaders look it up.
+ * Implements `ringkeep ack`, which shows and sets the default acknowledgement level of writes, for the
+ * cluster and per keyspace. The defaults are part of the cluster's configuration and apply to every client. A
+ * router stores them, and leaders look them up.
  */
 import { Argument, type Command } from 'commander';
 import { ackName } from '../../client/calls/index.ts';
@@ -21,7 +22,7 @@ interface AckFlags extends KeyspaceFlags {
   readonly unset: boolean;
 }
 
-/** Default levels in the output of `ack --json` and `status --json`. */
+/** The default acknowledgement levels in the output of `ack --json` and `status --json`. */
 export interface AcksSummary {
   readonly cluster: Ack;
   /** Keyspaces with a default of their own, by name. */
@@ -34,7 +35,10 @@ const ACK_NAMES: Readonly<Record<AckLevel, Ack>> = {
   ACK_ALL: 'all',
 };
 
-/** Returns default levels as they are shown; of a cluster that has none set, `quorum`. */
+/**
+ * Converts the default acknowledgement levels to their output form. The cluster's level is `quorum` if none
+ * is set.
+ */
 export function summarizeAcks(acks: AckDefaults | null | undefined): AcksSummary {
   const { cluster, keyspaces } = acks ?? ACK_DEFAULTS;
   return {

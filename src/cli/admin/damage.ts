@@ -1,4 +1,7 @@
-/** The command `damage`: what the nodes have found and done, which keys are lost, and giving these up. */
+/**
+ * Implements `ringkeep damage`, which shows the storage damage that nodes have found, their repairs and the
+ * lost keys, and lets the operator accept the loss with `--give-up`.
+ */
 import type { Command } from 'commander';
 import type { DamageReport } from '../../common/damage.ts';
 import { PARTITIONS_MAX } from '../../common/limits.ts';
@@ -30,7 +33,7 @@ interface DamageFlags extends ClusterOptions {
 interface NodeDamage {
   readonly id: string;
   readonly clientAddress: string;
-  /** Null: it does not answer, or is too old to tell. */
+  /** The node's damage report. Null if the node did not reply or is too old to provide one. */
   readonly damage: DamageReport | null;
 }
 

@@ -1,26 +1,32 @@
-/** What nodes tell of damage, as lines for people. Keys are quoted as in JSON, so that none of them speaks to the terminal. */
+/**
+ * Formats the nodes' damage reports as readable lines. Keys are quoted as JSON strings, so that they cannot
+ * inject control sequences into the terminal.
+ */
 import type { DamageReport, Finding, KeyPosition, LostRange } from '../../common/damage.ts';
 import { keyJson } from '../../common/text.ts';
 import type { StatusReply } from '../../wire/protocol/index.ts';
 import { statsFromStatus } from '../shared/index.ts';
 
-/** Returns the report in a node's own status; null in one of an older node. */
+/** Returns the damage report in a node's own status reply, or null if the node is too old to send one. */
 export function damageIn(status: StatusReply): DamageReport | null {
   return statsFromStatus<{ damage: DamageReport }>(status).damage ?? null;
 }
 
-/** A bound that ends with a zero byte is the first one behind the key without it. */
+/**
+ * Formats one bound of a key range. A bound that ends in a zero byte means "just after the key without that
+ * byte".
+ */
 function boundOf({ keyspace, key }: KeyPosition): { readonly name: string; readonly isAfterKey: boolean } {
   const bytes = Buffer.from(key, 'base64');
   const isAfterKey = bytes.at(-1) === 0;
   const name =
     keyJson(isAfterKey ? bytes.subarray(0, -1) : bytes) +
     (keyspace === '' ? '' : ` in keyspace ${JSON.stringify(keyspace)}`);
-  // JSON leaves the upper control characters as they are.
+  // Also escape DEL and the C1 control characters, which JSON leaves unescaped.
   return { isAfterKey, name: name.replace(/\p{Cc}/gu, (sign) => `\\u00${sign.charCodeAt(0).toString(16)}`) };
 }
 
-/** Returns which keys of its partition a range has. */
+/** Describes which keys of its partition a lost range covers. */
 export function rangeText(range: LostRange): string {
   if (range.internal) return 'records of idempotency keys, parts of salted counters';
   const [from, to] = [range.from && boundOf(range.from), range.to && boundOf(range.to)];
@@ -30,7 +36,7 @@ export function rangeText(range: LostRange): string {
   return `keys${begins}${to === null ? '' : ` ${to.isAfterKey ? 'up to' : 'before'} ${to.name}`}`;
 }
 
-/** Returns the line of a range that a node has lost. */
+/** Formats the line that reports a key range lost by a node. */
 export function lostLine(node: string, range: LostRange): string {
   return `${node} has lost data in partition ${range.partition}: ${rangeText(range)}`;
 }
@@ -44,7 +50,7 @@ function findingLine(node: string, { at, file, problem, action, partitions }: Fi
   return `${node} found damage at ${new Date(at).toISOString()} in ${file || 'a replica'}: ${problem}\n  ${action}${affectedText}`;
 }
 
-/** Returns what there is to say of a node, with so many findings and ranges at most. */
+/** Formats a node's damage report, with at most `limit` findings and `limit` lost ranges. */
 export function damageLines(
   node: string,
   report: DamageReport | null,

@@ -1,48 +1,62 @@
 /**
- * What commands show of moves: figures and texts of what the controller tells. Nothing here asks anybody.
- * The JSON is a contract for scripts: fields are added, never renamed or removed.
+ * Summarizes and formats the controller's reports about replica moves. This file makes no requests. Scripts
+ * depend on the JSON output, so fields may be added but never renamed or removed.
  */
 import { formatBytes } from '../../common/format.ts';
 import { MOVE_SETTINGS, type MoveSettings } from '../../common/topology.ts';
 import type { Move, MovesReply, OverfullNode, StuckVoter } from '../../wire/protocol/index.ts';
 import { formatBar, plural } from '../shared/index.ts';
 
-/** Besides its bytes a move takes about so long: rounds between controller and replicas, s. */
+/**
+ * The estimated fixed cost of one move in seconds, for round trips between the controller and the replicas.
+ */
 const MOVE_SECONDS = 1;
-/** Bytes per second that copies have at least when they give way to clients, and about at most, whatever their rate is. */
+/**
+ * Bounds on the copy rate for time estimates, in bytes per second: the minimum when copies yield to client
+ * traffic, and the typical maximum regardless of the configured rate.
+ */
 const COPY_RATE_MIN = 512 * 1024;
 const COPY_RATE_TYPICAL = 32 * 1024 * 1024;
 
-/** What is shown of moves. */
+/** The summary of replica moves that commands print. */
 export interface MovesSummary {
-  /** Of the plan; empty: there is none. */
+  /** The id of the move plan. Empty if there is no plan. */
   readonly plan: string;
   readonly state: string;
-  /** Why there is this plan; empty: there is none. */
+  /** The reason why the plan was created. Empty if there is no plan. */
   readonly reason: string;
-  /** Moves, and those of them that are done and that have begun. */
+  /**
+   * The number of moves in the plan. `done` and `active` count those that have finished and those in
+   * progress.
+   */
   readonly total: number;
   readonly done: number;
   readonly active: number;
-  /** Of all moves, about, as far as replicas are in tables on disk; and of these already copied. */
+  /**
+   * The estimated size of all moves in bytes, counting only data in on-disk tables. `copied` is the part
+   * already copied.
+   */
   readonly bytes: number;
   readonly copied: number;
-  /** Copied in the last seconds, all nodes together. */
+  /** The copy rate over the last few seconds, summed over all nodes. */
   readonly bytesPerSecond: number;
-  /** About, of what is left; null: nothing is, or no move goes on. */
+  /** The estimated remaining time in seconds. Null if no moves remain or none is making progress. */
   readonly secondsLeft: number | null;
   readonly settings: MoveSettings;
   readonly replicationFactor: number;
   readonly moves: readonly Move[];
-  /** Voters that should not stay where they are and have nowhere to go. */
+  /** The voters that should move, but that no other node can take. */
   readonly stuck: readonly StuckVoter[];
-  /** Nodes with more voters than their share allows, now or, of a preview, afterwards: only they have the zones that are needed. */
+  /**
+   * The nodes that have more voters than their fair share (in a preview: will have, after the moves), because
+   * no other node is in a required zone.
+   */
   readonly overfull: readonly OverfullNode[];
 }
 
 /**
- * Returns how long moves take at their rate, about: the busiest node sends, or takes, what is left, and takes part in as many moves at
- * a time as it may.
+ * Estimates how many seconds the moves take at the configured rate. The estimate is the time that the busiest
+ * node needs to send or receive its remaining bytes, with the maximum number of concurrent moves.
  */
 export function estimateSeconds(moves: readonly Move[], { bytesPerSecond, perNode }: MoveSettings): number {
   const seconds = new Map<string, number>();
@@ -56,8 +70,9 @@ export function estimateSeconds(moves: readonly Move[], { bytesPerSecond, perNod
 }
 
 /**
- * Returns how long open moves go on, about: at their rate, or at the pace of the last seconds where copies give way to clients, which do not
- * go below LEAST_PACE. A pace that is slower than that is one of moves that copy nothing at the moment.
+ * Estimates the remaining seconds of unfinished moves. It uses the configured rate, or the recently measured
+ * rate if copies are yielding to client traffic. Copies never slow below COPY_RATE_MIN, so a lower measured
+ * rate only means that some moves are not copying at the moment.
  */
 function estimateSecondsLeft(open: readonly Move[], settings: MoveSettings, bytesPerSecond: number): number {
   const left = open.reduce((sum, { bytes, copied }) => sum + Math.max(0, bytes - copied), 0);
@@ -66,7 +81,7 @@ function estimateSecondsLeft(open: readonly Move[], settings: MoveSettings, byte
   return Math.max(estimateSeconds(open, settings), Math.min(atCurrentRate, estimateSeconds(open, slowest)));
 }
 
-/** Returns what is shown of a reply. */
+/** Builds the printable summary from the controller's reply about moves. */
 export function summarizeMoves(reply: MovesReply): MovesSummary {
   const { plan, state, reason, moves, stuck, overfull, replicationFactor, bytesPerSecond } = reply;
   const settings = reply.settings ?? MOVE_SETTINGS;
@@ -102,7 +117,7 @@ function stepText({ partition, from, to, bytes }: Move): string {
   return `partition ${partition}: ${from} to ${to}${size}`;
 }
 
-/** Returns what becomes of a move that is not done. */
+/** Describes an unfinished move, and whether it is in progress or waiting. */
 export function openMoveText(move: Move): string {
   const stateText =
     move.state === 'active' ? 'under way' : `waits${move.reason === '' ? '' : `: ${move.reason}`}`;
@@ -116,7 +131,10 @@ function tally(names: readonly string[]): [string, number][] {
   return [...times];
 }
 
-/** What does not suit, and stays so: voters with nowhere to go, and nodes above their bound. */
+/**
+ * Returns lines about placement problems that moves cannot fix: voters that no other node can take, and nodes
+ * with more than their share.
+ */
 function exceptionLines({ stuck, overfull, state }: MovesSummary): string[] {
   const verb = state === 'preview' ? 'will have' : 'has';
   return [
@@ -136,7 +154,10 @@ function formatDuration(seconds: number): string {
   return seconds < 5_400 ? `${Math.round(seconds / 60)} min` : `${(seconds / 3_600).toFixed(1)} h`;
 }
 
-/** Of replicas that are in memory only, which is so much at most, nobody knows the size; nor before nodes have told. */
+/**
+ * The text shown if the size of the moves is reported as 0. Data that is only in memory (at most 16 MiB per
+ * node) is not counted, and sizes are unknown until the nodes report them.
+ */
 const UNKNOWN_SIZE = 'less than 16 MiB on each node, or not known yet';
 
 function formatTotals({ total, bytes, moves }: MovesSummary): string {
@@ -145,14 +166,14 @@ function formatTotals({ total, bytes, moves }: MovesSummary): string {
   return `${text}, ${bytes === 0 ? UNKNOWN_SIZE : formatBytes(bytes)}`;
 }
 
-/** Returns what waits, in a line by reason. */
+/** Returns one line for each reason why moves are waiting, keyed by the reason. */
 export function waitingLines({ moves }: Pick<MovesSummary, 'moves'>): Map<string, string> {
   const waiting = moves.filter(({ state, reason }) => state === 'waiting' && reason !== '');
   const reasons = tally(waiting.map(({ reason }) => reason));
   return new Map(reasons.map(([reason, times]) => [reason, `${times} waiting: ${reason}`]));
 }
 
-/** Returns how the moves stand, in one line; empty: there is nothing to tell. */
+/** Formats the progress of the moves as one line. Empty if no plan is running or being aborted. */
 export function progressText(summary: MovesSummary): string {
   const { state, reason, total, done, active, bytes, copied, bytesPerSecond, secondsLeft } = summary;
   if (state !== 'running' && state !== 'aborting') return '';
@@ -163,7 +184,7 @@ export function progressText(summary: MovesSummary): string {
   return `${heading}: ${done} of ${total} done, ${active} under way${size}${rate}${left}`;
 }
 
-/** Returns the line that is redrawn while moves are waited for. It fits 80 columns, which `progressText` does not. */
+/** Formats the progress bar shown while waiting for moves. Unlike `progressText`, it fits in 80 columns. */
 export function progressBar(summary: MovesSummary): string {
   const { state, total, done, bytes, copied, bytesPerSecond, secondsLeft } = summary;
   if (state !== 'running' || total === 0) return progressText(summary);
@@ -172,7 +193,7 @@ export function progressBar(summary: MovesSummary): string {
   return `${formatBar(bytes === 0 ? done / total : copied / bytes)}  ${done} of ${plural(total, 'move')}${rate}${left}`;
 }
 
-/** Returns the lines that `status` has of moves. */
+/** Returns the lines about replica moves that `ringkeep status` prints. */
 export function movesLines(summary: MovesSummary): string[] {
   const progress = progressText(summary);
   return [
@@ -181,7 +202,7 @@ export function movesLines(summary: MovesSummary): string[] {
   ];
 }
 
-/** Returns what `rebalance --plan` tells. */
+/** Formats the output of `rebalance --plan`. */
 export function planText(summary: MovesSummary): string {
   if (summary.total === 0) return ['No replicas need to move.', ...exceptionLines(summary)].join('\n');
   const left = summary.secondsLeft === null ? '' : `, about ${formatDuration(summary.secondsLeft)}`;
@@ -193,7 +214,9 @@ export function planText(summary: MovesSummary): string {
   ].join('\n');
 }
 
-/** Returns how a plan has ended that was asked for, or was asked to end; `none` is said if there is none. */
+/**
+ * Describes how a move plan ended after it was started or aborted. `emptyText` is used if there was no plan.
+ */
 export function endText(summary: MovesSummary, emptyText: string): string {
   if (summary.state === 'none' || summary.total === 0)
     return [emptyText, ...exceptionLines(summary)].join('\n');
@@ -201,7 +224,7 @@ export function endText(summary: MovesSummary, emptyText: string): string {
   return [`Done: ${formatTotals(summary)} (${summary.reason}).`, ...exceptionLines(summary)].join('\n');
 }
 
-/** Returns what `rebalance --show` tells of settings. */
+/** Formats the move settings for `rebalance --show`. */
 export function settingsText({ settings, replicationFactor }: MovesSummary): string {
   const { bytesPerSecond, perNode, lostAfterSeconds, automatic, leaderZone } = settings;
   const lost = lostAfterSeconds === 0 ? 'never' : `after ${formatDuration(lostAfterSeconds)}`;

@@ -1,6 +1,7 @@
 /**
- * The routers of a cluster as commands show them: what one router lists, completed by what each says of itself, and where the topology is.
- * The JSON is a contract for scripts: fields are added, never renamed or removed.
+ * Summarizes and formats a cluster's routers and the location of its topology. The router list comes from one
+ * router, and is completed with each router's own status. Scripts depend on the JSON output, so fields may be
+ * added but never renamed or removed.
  */
 import { type RouterRecord, usesEtcd } from '../../common/topology.ts';
 import type { RouterStats } from '../../router/index.ts';
@@ -11,35 +12,45 @@ import { highlightExposed, type ProcessSecurity, summarizeSecurity } from './for
 const EMBEDDED = 'embedded';
 const FOLLOWER_STORE_PREFIX = 'ringkeep://';
 
-/** A router in the output of `status --json`. Null: not known. */
+/** A router in the output of `status --json`. A null field means that the value is unknown. */
 export interface RouterSummary extends Omit<RouterRecord, 'pid' | 'protocol'>, ProcessSecurity {
   readonly pid: number | null;
   readonly protocol: number | null;
-  /** Whether it has answered this command itself. Only then is the rest known. */
+  /**
+   * True if this router replied to the command directly. `version` and `storeTrouble` are known only then.
+   */
   readonly answers: boolean;
-  /** Of its package; earlier builds tell none. */
+  /**
+   * The router's package version. Null if the router did not reply, or is an older build that does not report
+   * it.
+   */
   readonly version: string | null;
-  /** What keeps it from its `store`; empty: nothing. */
+  /** The reason why the router cannot reach its topology `store`. Empty if there is no problem. */
   readonly storeTrouble: string;
 }
 
-/** Who decides, and where the topology is. */
+/** The cluster's routers, its controller, and the location of its topology. */
 export interface ControlSummary {
   readonly routers: readonly RouterSummary[];
-  /** Its id; null: there is none, or a node was asked that knows no routers. */
+  /**
+   * The id of the controller. Null if there is none, or if the status came from a node that knows no routers.
+   */
   readonly controller: string | null;
-  /** `embedded`, or the URL of etcd; null: not known. */
+  /** The location of the topology: `embedded` or an etcd URL. Null if it is unknown. */
   readonly store: string | null;
-  /** What keeps the router that was asked from the topology; empty: nothing. */
+  /** The reason why the queried router cannot reach the topology store. Empty if there is no problem. */
   readonly storeTrouble: string;
 }
 
-/** Tells the status of a router, of any build, from that of a node. */
+/** Returns true if a status reply came from a router (of any version) rather than from a node. */
 export function isRouterStatus(status: StatusReply): boolean {
   return statsFromStatus<RouterStats>(status).mode !== undefined;
 }
 
-/** Whether a router says that there is no controller. Its status has no figures of nodes then, and the topology is the last one known. */
+/**
+ * Returns true if a router reports that there is no controller. Its status then has no node stats, and its
+ * topology is the last one that it knew.
+ */
 export function lacksController(status: StatusReply): boolean {
   return statsFromStatus<RouterStats>(status).routers?.every(({ controller }) => !controller) ?? false;
 }
@@ -65,7 +76,8 @@ function listedRouters(
   if (!isRouterStatus(status)) return status.topology?.routers ?? [];
   const { routers, id = '', store } = statsFromStatus<RouterStats>(status);
   if (routers !== undefined) return routers;
-  // The controller is of an earlier build, which lists nobody: the router that was asked, or the one that this follows.
+  // An older controller sends no router list, so infer one. The controller is either the queried router or
+  // the router that it follows.
   const unknown = { address: '', clientAddress: '', zone: '', pid: null, protocol: null };
   const controller = { id, ...unknown, controller: true, store: EMBEDDED };
   if (store === undefined) return [controller];
@@ -76,7 +88,10 @@ function listedRouters(
   ];
 }
 
-/** Returns the routers that a status tells of. `askedAt` stands for the address of a router that tells none of its own. */
+/**
+ * Returns the routers listed in a status reply. `queriedAddress` is used as the address of the queried router
+ * if it reports none.
+ */
 export function routersIn(status: StatusReply, queriedAddress = ''): RouterSummary[] {
   const { id } = statsFromStatus<RouterStats>(status);
   return listedRouters(status).map((listed) => {
@@ -90,7 +105,7 @@ export function routersIn(status: StatusReply, queriedAddress = ''): RouterSumma
   });
 }
 
-/** Returns what is shown of a status and its routers. */
+/** Determines the controller and the topology's location from a status reply and its routers. */
 export function summarizeControl(status: StatusReply, routers: readonly RouterSummary[]): ControlSummary {
   const controller = routers.find((router) => router.controller);
   const { store: own = routers[0]?.store, storeTrouble = '' } = statsFromStatus<RouterStats>(status);
@@ -98,19 +113,25 @@ export function summarizeControl(status: StatusReply, routers: readonly RouterSu
   return { routers, controller: controller?.id ?? null, store, storeTrouble };
 }
 
-/** Whether there is more to tell than that one router has the embedded store. */
+/**
+ * Returns true unless the cluster has just one router with the embedded store, in which case `status` omits
+ * the router details.
+ */
 export function isMultiRouterSetup({ routers }: Pick<ControlSummary, 'routers'>): boolean {
   return routers.length > 1 || routers.some(({ store }) => store !== EMBEDDED);
 }
 
-/** Returns where the topology is, as a sentence. */
+/** Returns a sentence that says where the topology is stored. */
 export function storeText({ routers, store }: ControlSummary): string {
   if (store !== EMBEDDED) return `The topology is in ${store}.`;
   const holder = routers.find((router) => router.store === EMBEDDED);
   return `The topology is in the embedded store of ${holder?.id ?? `the router at ${routers[0]?.store}`}.`;
 }
 
-/** Returns why there is no controller, as the router that was asked sees it. `waitingFor` is its word. */
+/**
+ * Explains why there is no controller, from the viewpoint of the queried router. `waitingFor` is what that
+ * router reports to be waiting for.
+ */
 export function explainNoController({ store, storeTrouble }: ControlSummary, waitingFor: string): string {
   const source = store === EMBEDDED ? 'the router with the embedded store' : 'etcd';
   if (storeTrouble !== '') return `${source} is unreachable (${storeTrouble})`;

@@ -1,9 +1,11 @@
-/** How salted keys are shown: where their homes are, and which of their copies answer. */
+/**
+ * Formats salted keys for display: each key's home partition, and which of its copies currently serve reads.
+ */
 import type { SaltedKeyFigures } from '../../client/index.ts';
 import { keyJson, textOf } from '../../common/text.ts';
 import { formatTable } from '../shared/index.ts';
 
-/** A salted key in the output of `status --json`; one that is not UTF-8 as its bytes in base64. */
+/** A salted key in the output of `status --json`. A key that is not valid UTF-8 is given as base64. */
 export type SaltSummary = Omit<SaltedKeyFigures, 'key'> & {
   readonly key: string | { readonly $base64: string };
 };
@@ -30,7 +32,7 @@ export function saltsTable(salts: readonly SaltedKeyFigures[]): string {
   return formatTable([['SALTED KEY', 'KEYSPACE', 'HOME', 'COPIES', 'WRITES WAITING', 'BY'], ...rows]);
 }
 
-/** Returns salted keys as they stand in JSON. */
+/** Converts salted keys to their JSON output form. */
 export function summarizeSalts(salts: readonly SaltedKeyFigures[]): SaltSummary[] {
   return salts.map((salted) => ({
     ...salted,

@@ -1,29 +1,32 @@
 /**
- * How nodes and routers are protected, as `status` shows it, and what of that needs somebody's attention.
- * The JSON is a contract for scripts: fields are added, never renamed or removed.
+ * Summarizes the TLS state of nodes and routers for `ringkeep status`, and formats warnings about it. Scripts
+ * depend on the JSON output, so fields may be added but never renamed or removed.
  */
 import { CERTIFICATE_WARNING_MS } from '../../common/limits.ts';
 import type { Security } from '../../wire/protocol/index.ts';
 import { formatTime, plural, red } from '../shared/index.ts';
 
-/** The field `security` of a node or a router. */
+/** The `security` field of a node or a router in the output of `status --json`. */
 export interface SecuritySummary extends Pick<Security, 'tls' | 'exposed' | 'plainConnections'> {
-  /** Of its certificate or that one's authority, in ms since 1970; null: it has none. */
+  /**
+   * When the process's certificate or its CA expires, in milliseconds since the Unix epoch. Null if the
+   * process has no certificate.
+   */
   readonly expiresAt: number | null;
-  /** Within 30 days, or it has run out. */
+  /** True if the certificate expires within 30 days or has already expired. */
   readonly expiresSoon: boolean;
 }
 
-/** A node or a router. */
+/** The id and security state of a node or a router. */
 export interface ProcessSecurity {
   readonly id: string;
-  /** Absent: plain text on loopback, or not known. */
+  /** Absent if the process uses plain text on loopback only, or if its security state is unknown. */
   readonly security?: SecuritySummary;
 }
 
 const DAY_MS = 24 * 3_600_000;
 
-/** Returns the field that shows what a process has said. */
+/** Converts the security state that a process reported into the `security` field of its summary. */
 export function summarizeSecurity(reported: Security | null | undefined): Pick<ProcessSecurity, 'security'> {
   if (!reported) return {};
   const { tls, exposed, plainConnections } = reported;
@@ -32,7 +35,10 @@ export function summarizeSecurity(reported: Security | null | undefined): Pick<P
   return { security: { tls, exposed, plainConnections, expiresAt, expiresSoon } };
 }
 
-/** Returns a table with the rows of exposed processes in red; they follow its head in this order. */
+/**
+ * Colors the table rows of processes that accept plain text from other machines red. `processes` must be in
+ * the order of the rows below the header.
+ */
 export function highlightExposed(table: string, processes: readonly ProcessSecurity[]): string {
   const lines = table.split('\n');
   return lines.map((line, at) => (processes[at - 1]?.security?.exposed ? red(line) : line)).join('\n');
@@ -46,7 +52,7 @@ function expiryLine({ id, security }: ProcessSecurity): string {
   return leftMs <= 0 ? red(line) : line;
 }
 
-/** Returns what is to be said of the processes; nothing if all is well. */
+/** Returns warnings about plain-text access and expiring certificates. Empty if there are none. */
 export function securityLines(processes: readonly ProcessSecurity[]): string[] {
   const processesWhere = (predicate: (security: SecuritySummary) => boolean) =>
     processes.filter(({ security }) => security !== undefined && predicate(security));

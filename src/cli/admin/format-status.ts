@@ -7,7 +7,7 @@ import { highlightExposed, securityLines } from './format-security.ts';
 import type { NodeSummary, PartitionSummary, StatusSummary } from './status-summary.ts';
 
 function nodeState(node: NodeSummary): string {
-  // Only a controller would notice that it is back.
+  // The node replies but is recorded as down. Only a controller can mark it as alive again.
   if (!node.alive && node.storage !== null) return 'answers, counts as down';
   if (!node.alive) return node.reason === '' ? 'down' : `down: ${node.reason}`;
   if (node.diskBytes === null) return 'does not answer';
@@ -17,7 +17,10 @@ function nodeState(node: NodeSummary): string {
   return states.join(', ') || 'up';
 }
 
-/** Returns write and space amplification, files in level 0, and slow batches with their time, as cells. */
+/**
+ * Returns a node's storage cells for the status table: write amplification, space amplification, level-0
+ * files, and slow batches with their total time.
+ */
 export function storageCells(storage: StorageStats | null): string[] {
   if (storage === null) return ['-', '-', '-', '-'];
   const { writeAmplification, spaceAmplification, level0Files, slowBatches, slowBatchMs } = storage;
@@ -60,7 +63,10 @@ function partitionTable(partitions: readonly PartitionSummary[]): string {
   return formatTable([['PARTITION', 'EPOCH', 'LEADER', 'VOTERS', 'COMMIT', 'STATE'], ...rows]);
 }
 
-/** Which protocol versions are spoken: of one process after the other while they differ, as they do during an upgrade. */
+/**
+ * Describes the protocol versions in use. If they differ, as during an upgrade, it lists each process's
+ * version.
+ */
 export function protocolText({ protocol, routers, nodes }: StatusSummary): string {
   const all = [...(routers.length > 1 ? routers : [{ id: routers[0]?.id ?? 'router', protocol }]), ...nodes];
   const highest = all.map((each) => each.protocol);
@@ -70,7 +76,10 @@ export function protocolText({ protocol, routers, nodes }: StatusSummary): strin
   return `Highest protocol of each process: ${versionsText}.`;
 }
 
-/** What is wrong between the routers and the topology, which is told before all else. */
+/**
+ * Returns the lines about a missing controller or routers that cannot reach the topology store. `status`
+ * prints them first.
+ */
 function controlLines(status: StatusSummary): string[] {
   const { routers, controller, clusterId, waitingFor } = status;
   if (controller !== null) {
@@ -87,7 +96,7 @@ function controlLines(status: StatusSummary): string[] {
   ];
 }
 
-/** Returns a status for people. */
+/** Formats the cluster summary as the readable text of `ringkeep status`. */
 export function statusText(status: StatusSummary, withPartitions: boolean): string {
   const { clusterId, replicationFactor, waitingFor, nodes, partitions, addressTroubles } = status;
   const control = controlLines(status);

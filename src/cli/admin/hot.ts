@@ -1,6 +1,6 @@
 /**
- * The command `hot`: which keys, partitions and nodes are asked for most. The JSON is a contract for scripts: fields are added, never renamed
- * or removed.
+ * Implements `ringkeep hot`, which shows the keys, partitions and nodes that receive the most requests.
+ * Scripts depend on the JSON output, so fields may be added but never renamed or removed.
  */
 import type { Command } from 'commander';
 import { HOT_REPORTED_DEFAULT, HOT_REPORTED_MAX } from '../../common/limits.ts';
@@ -28,7 +28,7 @@ function formatPercent(share: number): string {
   return `${(share * 100).toFixed(1)} %`;
 }
 
-/** Returns what is shown to people. */
+/** Formats the hot-key stats as readable text and tables. */
 export function hotText({ seconds, reads, writes, keys, partitions, nodes, salts }: HotFigures): string {
   const head =
     `${formatRate(reads)} reads and ${formatRate(writes)} writes per second, ` +

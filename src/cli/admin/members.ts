@@ -1,6 +1,7 @@
 /**
- * The commands `drain` and `forget`: take nodes out, back in, and out of sight once they have no replicas any more. The moves
- * themselves are the controller's and go on without us.
+ * Implements `ringkeep drain`, which moves all replicas off a node (or undoes that), and `ringkeep forget`,
+ * which removes an empty node from the cluster. The controller executes the moves, so they continue after the
+ * command exits.
  */
 import type { Command } from 'commander';
 import {
@@ -19,17 +20,17 @@ interface DrainFlags extends ClusterOptions {
   readonly wait: boolean;
 }
 
-/** How a node has given its replicas away. */
+/** The outcome of draining a node. */
 export interface DrainResult {
-  /** The last plan that was carried out, or was aborted by somebody. */
+  /** The summary of the last move plan, which either completed or was aborted. */
   readonly shown: MovesSummary;
-  /** Replicas that are left on it. */
+  /** The number of replicas that remain on the node. */
   readonly left: number;
 }
 
 /**
- * Begins to move everything away from a node that leaves, also where moves do not begin by themselves, and waits for the end. Rejects
- * with RingkeepError.
+ * Starts moving all replicas off a leaving node, even if automatic moves are off, and waits until the moves
+ * end. Rejects with RingkeepError.
  */
 export async function drainNode(flags: ClusterOptions, node: string): Promise<DrainResult> {
   const shown = await moveAll(flags);
@@ -38,7 +39,7 @@ export async function drainNode(flags: ClusterOptions, node: string): Promise<Dr
   return { shown, left: holders.filter((holder) => holder === node).length };
 }
 
-/** What became of a drain, for people. */
+/** Formats the outcome of a drain as readable text. */
 export function formatDrainResult(node: string, { shown, left }: DrainResult): string {
   if (left === 0) return `${node} has no replicas any more and can be stopped.`;
   const remainingText = `${plural(left, 'replica stays', 'replicas stay')} on ${node}`;

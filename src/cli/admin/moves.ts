@@ -1,6 +1,6 @@
 /**
- * The command `rebalance`: shows what would be moved, begins and aborts moves, changes how they are made. The moves themselves are the
- * controller's and go on without us.
+ * Implements `ringkeep rebalance`, which previews, starts and aborts replica moves and changes their
+ * settings. The controller executes the moves, so they continue after the command exits.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, InvalidArgumentError } from 'commander';
@@ -32,14 +32,20 @@ import {
 } from './format-moves.ts';
 
 const POLL_MS = 200;
-/** A router that is away for longer than this ends the command; the moves go on. */
+/** The command fails if the router is unreachable for this long. The moves continue regardless. */
 const ROUTER_TIMEOUT_MS = 60_000;
-/** When no move has gone on for so long, it is said what they wait for. */
+/** If no move has been active for this long, the command prints what the moves are waiting for. */
 const STALL_MS = 10_000;
-/** What a router says, or is silent with, that starts or stops. */
+/**
+ * The error codes that occur while a router is starting or stopping. Requests that fail with them are
+ * retried.
+ */
 const TRANSIENT = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'NOT_READY', 'SHUTTING_DOWN']);
 
-/** Asks the cluster. Rejects with RingkeepError, VERSION_MISMATCH if its router is from before moves. */
+/**
+ * Sends a moves request to the cluster. Rejects with RingkeepError, with the code VERSION_MISMATCH if the
+ * router is too old to support moves.
+ */
 export async function requestMoves(flags: ClusterOptions, call: MovesCall): Promise<MovesReply> {
   try {
     return await callCluster(flags, (address, timeoutMs, connector) =>
@@ -52,7 +58,10 @@ export async function requestMoves(flags: ClusterOptions, call: MovesCall): Prom
   }
 }
 
-/** Asks again while the router is away or not ready, for a while. Rejects with RingkeepError. */
+/**
+ * Sends a moves request, and retries for up to ROUTER_TIMEOUT_MS while the router is unreachable or not
+ * ready. Rejects with RingkeepError.
+ */
 async function requestWithRetries(flags: ClusterOptions, call: MovesCall): Promise<MovesReply> {
   const deadline = performance.now() + ROUTER_TIMEOUT_MS;
   for (;;) {
@@ -67,8 +76,9 @@ async function requestWithRetries(flags: ClusterOptions, call: MovesCall): Promi
 }
 
 /**
- * Moves everything to where it belongs, plan after plan, whoever has begun the one that runs. Resolves with the last plan, which may
- * have been aborted, or with state `none` if nothing was to be moved. Rejects with RingkeepError.
+ * Runs move plans, including one that someone else started, until no more replicas can be moved. Resolves
+ * with the summary of the last plan, which may have been aborted, or with the state `none` if nothing needed
+ * moving. Rejects with RingkeepError.
  */
 export async function moveAll(flags: ClusterOptions): Promise<MovesSummary> {
   let last: MovesSummary | null = null;
@@ -83,7 +93,10 @@ export async function moveAll(flags: ClusterOptions): Promise<MovesSummary> {
   }
 }
 
-/** Says what moves wait for that do not go on, each reason once: it may be for the operator to mend. */
+/**
+ * Prints the reasons why stalled moves are waiting, each only once, because the operator may have to
+ * intervene.
+ */
 function reportWaiting(summary: MovesSummary, reported: Set<string>): void {
   for (const [reason, line] of waitingLines(summary)) {
     if (!reported.has(reason)) printNote(line);
@@ -91,7 +104,7 @@ function reportWaiting(summary: MovesSummary, reported: Set<string>): void {
   }
 }
 
-/** Follows the moves until they have come to an end. Rejects with RingkeepError. */
+/** Polls the moves and shows their progress until they finish or are aborted. Rejects with RingkeepError. */
 async function waitForMoves(flags: ClusterOptions, first: MovesReply): Promise<MovesSummary> {
   let summary = summarizeMoves(first);
   const hide = showStatusLine(() => progressBar(summary));
@@ -135,7 +148,7 @@ interface RebalanceFlags extends ClusterOptions {
   readonly lostAfter?: number;
   readonly automatic?: boolean;
   readonly replicationFactor?: number;
-  /** False: none any more. */
+  /** The preferred zone for leaders. False (from `--no-leader-zone`) clears the setting. */
   readonly leaderZone?: string | false;
 }
 
@@ -146,7 +159,7 @@ function isChange(flags: RebalanceFlags): boolean {
   );
 }
 
-/** Changes the settings that are named; what is not, the router leaves as it is. */
+/** Changes the move settings given in the flags. The router leaves all other settings unchanged. */
 async function configure(flags: RebalanceFlags): Promise<MovesReply> {
   const { rate, perNode, lostAfter, automatic, replicationFactor = 0 } = flags;
   const leaderZone = flags.leaderZone === false ? '' : flags.leaderZone;
@@ -158,7 +171,7 @@ async function configure(flags: RebalanceFlags): Promise<MovesReply> {
     leaderZone,
   });
   const reply = await requestMoves(flags, { order: 'MOVES_CONFIGURE', settings, replicationFactor });
-  // An earlier version passes over the field.
+  // An older router silently ignores `leaderZone`, so check that the reply includes it.
   if (!leaderZone || reply.settings?.leaderZone) return reply;
   const text = 'this router version does not support a leader zone: upgrade it first (docs/UPGRADES.md)';
   throw new RingkeepError('VERSION_MISMATCH', `${text}; any other settings in this command were applied`);
@@ -179,7 +192,10 @@ Examples:
   ringkeep rebalance --leader-zone a
 `;
 
-/** Begins a plan or ends one. Returns the exit status: somebody may end a plan that is waited for. */
+/**
+ * Starts or aborts a move plan, and returns the exit status. The status is 1 if someone else aborts the plan
+ * that the command waits for.
+ */
 async function startOrAbort(flags: RebalanceFlags): Promise<number> {
   const reply = await requestMoves(flags, { order: flags.abort ? 'MOVES_ABORT' : 'MOVES_RUN' });
   const summary = flags.wait ? await waitForMoves(flags, reply) : summarizeMoves(reply);

@@ -14,15 +14,21 @@ import { isRouterStatus, mergeOwnStatus, type RouterSummary } from './format-rou
 import { requestMoves } from './moves.ts';
 import { storageIn } from './status-summary.ts';
 
-/** A node is asked for its figures for no longer than this. */
+/** The maximum time to wait for a node's stats. */
 export const NODE_TIMEOUT_MS = 1_000;
-/** A router that is asked waits a second for a controller that hangs. */
+/**
+ * The timeout for a router's status. It allows for the second that the router itself waits for an
+ * unresponsive controller.
+ */
 export const ROUTER_TIMEOUT_MS = 2_000;
 
-/** What nodes say of their storage, by id. */
+/** The storage stats that nodes reported, by node id. */
 export type StorageByNode = ReadonlyMap<string, StorageStats>;
 
-/** Asks every node that is alive for its status, and `takes` something of it; one that does not answer in time is left out. Never rejects. */
+/**
+ * Requests the status of every live node and returns the result of `extract` for each, by node id. Nodes that
+ * do not reply in time are omitted. Never rejects.
+ */
 export async function queryNodes<T>(
   nodes: readonly Pick<NodeRecord, 'id' | 'clientAddress' | 'alive'>[],
   timeoutMs: number,
@@ -35,14 +41,15 @@ export async function queryNodes<T>(
       const answer = extract(await statusAt(clientAddress, timeoutMs, connector));
       if (answer !== null) answers.set(id, answer);
     } catch {
-      // The router knows the rest; what only the node can tell is shown as not known.
+      // Ignore the failure: the router's data about the node is still shown, and the node's own stats appear
+      // as unknown.
     }
   };
   await Promise.all(nodes.filter(({ alive }) => alive).map(query));
   return answers;
 }
 
-/** The same for the figures of their storage. */
+/** Requests the storage stats of every live node. Nodes that do not reply in time are omitted. */
 export function queryStorage(
   nodes: Parameters<typeof queryNodes>[0],
   timeoutMs: number,
@@ -51,7 +58,7 @@ export function queryStorage(
   return queryNodes(nodes, Math.min(timeoutMs, NODE_TIMEOUT_MS), storageIn, connector);
 }
 
-/** Returns the routers, each with its own word if it answers in time. Never rejects. */
+/** Queries each router, and merges its own status into its summary if it replies in time. Never rejects. */
 export function queryRouters(
   routers: readonly RouterSummary[],
   timeoutMs: number,
@@ -66,13 +73,17 @@ export function queryRouters(
     ).catch(() => null);
     if (status === null || !isRouterStatus(status)) return router;
     const { id = router.id } = statsFromStatus<RouterStats>(status);
-    // One whose name was not known goes by its address until now. Else another router may have taken its place.
+    // A router whose id was unknown (null pid) was listed under its address, so adopt the reported id.
+    // Otherwise, a different id means that another router now uses the address.
     return id === router.id || router.pid === null ? mergeOwnStatus({ ...router, id }, status) : router;
   };
   return Promise.all(routers.map(query));
 }
 
-/** How the moves stand; null: a node was asked, a router of an earlier version, or the cluster is not formed. */
+/**
+ * Fetches the summary of replica moves. Returns null if the request fails, for example because the address
+ * belongs to a node or an older router, or the cluster is not formed.
+ */
 export async function fetchMoves(flags: ClusterOptions): Promise<MovesSummary | null> {
   try {
     return summarizeMoves(await requestMoves(flags, { order: 'MOVES_TELL' }));
@@ -82,7 +93,7 @@ export async function fetchMoves(flags: ClusterOptions): Promise<MovesSummary | 
   }
 }
 
-/** Asks for the salted keys; none of a cluster that does not know of any, or does not say. */
+/** Fetches the salted keys. Returns an empty list if the cluster has none or does not report them. */
 export async function fetchSalts(flags: ClusterOptions): Promise<readonly SaltedKeyFigures[]> {
   try {
     const hello = makeHello({ role: 'client' });

@@ -1,4 +1,7 @@
-/** The commands `salt` and `unsalt`: copies of a hot key, or parts of a hot counter, on other nodes. What they have done, `status` and `hot` show later. */
+/**
+ * Implements `ringkeep salt` and `ringkeep unsalt`, which create and remove copies of a hot key, or
+ * sub-counters of a hot counter, on other nodes. `status` and `hot` list the keys that are salted.
+ */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { RingkeepClient, SaltedKey } from '../../client/index.ts';
 import { SALT_COPIES_MAX } from '../../common/limits.ts';
@@ -11,7 +14,7 @@ import {
   withKeyspace,
 } from '../shared/index.ts';
 
-/** Copies that a key gets unless the command line says otherwise. */
+/** The number of copies that `salt` creates if `--copies` is not given. */
 const COPIES_DEFAULT = 2;
 
 interface SaltFlags extends KeyspaceFlags {
@@ -26,7 +29,10 @@ function parseDelta(text: string): string {
   throw new InvalidArgumentError('It must be a non-zero integer.');
 }
 
-/** Returns what is said of a key that was given copies, or of a counter that was given parts; `asked` is how many of them were. */
+/**
+ * Formats the result of salting a key or a counter. `asked` is the number of copies or sub-counters that the
+ * user requested.
+ */
 export function formatSalted(
   key: string,
   { partition, copies }: SaltedKey,
@@ -46,7 +52,7 @@ export function formatSalted(
   return `salted ${key} (partition ${partition}): ${copiesText}, at ${where}${fewer}`;
 }
 
-/** Salts as the flags say. */
+/** Salts the key, as a counter if `--counter` is set and with read copies otherwise. */
 function salt({ admin }: RingkeepClient, key: string, flags: SaltFlags): Promise<SaltedKey> {
   const { copies, counter = false, delta, mixed = false } = flags;
   const options = { ...keyspaceOf(flags), copies };

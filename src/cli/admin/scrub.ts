@@ -1,8 +1,10 @@
 /**
- * The command `scrub`: has the leaders compare the replicas of every partition now, shows how far that is, waits until what
- * was found bad has been replaced, and says what was not fine. The scrub itself is the nodes'; it goes on without us.
- * The JSON is a contract for scripts: fields are added, never renamed or removed.
- * INVARIANT: what was found once is not forgotten, also if the router is restarted meanwhile.
+ * Implements `ringkeep scrub`, which makes the leaders compare the replicas of every partition now. It shows
+ * the progress, waits until bad replicas have been replaced, and reports the problems found. The nodes
+ * execute the scrub, so it continues after the command exits. Scripts depend on the JSON output, so fields
+ * may be added but never renamed or removed.
+ * INVARIANT: The command keeps every finding that it has received, even if the router restarts during the
+ * scrub.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
@@ -39,7 +41,7 @@ import {
 } from '../shared/index.ts';
 
 const POLL_MS = 250;
-/** A router that is away for longer than this ends the command, with what is known by then. */
+/** If the router is unreachable for this long, the command ends and reports the results so far. */
 const ROUTER_TIMEOUT_MS = 30_000;
 const TIMEOUT_MS_MAX = 31 * 24 * 3_600_000;
 
@@ -50,7 +52,7 @@ interface ScrubFlags extends AccessFlags {
   readonly waitRepaired: boolean;
 }
 
-/** The states as the command shows them. */
+/** Maps the protocol's scrub states to the names that the command prints. */
 const STATE_NAMES = {
   SCRUB_AGREED: 'agreed',
   SCRUB_DAMAGED: 'damaged',
@@ -63,7 +65,7 @@ const STATE_NAMES = {
 
 type StateName = (typeof STATE_NAMES)[ScrubState];
 
-/** What has been found is in no case fine: also where it has been repaired since. */
+/** The scrub states that make the command fail, even if the bad replica has been repaired since. */
 const BAD_STATES: readonly StateName[] = ['damaged', 'differs', 'no_quorum'];
 
 /** A partition in the output of `scrub --json`. */
@@ -73,18 +75,18 @@ export interface PartitionScrubSummary extends Omit<PartitionScrub, 'state'> {
 
 /** The output of `scrub --json`. */
 export interface ScrubSummary {
-  /** Partitions by state; states that none is in are 0. */
+  /** The number of partitions in each state. Every state is present, with 0 if no partition is in it. */
   readonly counts: Readonly<Record<StateName, number>>;
-  /** Looked at on one replica of each. */
+  /** The number of rows compared, counted on one replica per partition. `bytes` is their size. */
   readonly rows: number;
   readonly bytes: number;
-  /** Replicas that were found bad, and those of them that were replaced. */
+  /** The number of replicas found to be bad. `repaired` counts those that have been replaced. */
   readonly bad: number;
   readonly repaired: number;
   readonly partitions: readonly PartitionScrubSummary[];
 }
 
-/** Returns what is shown of scrubs, by partition. */
+/** Summarizes the scrub results, with totals and a list sorted by partition. */
 export function summarizeScrubs(scrubs: readonly PartitionScrub[]): ScrubSummary {
   const names = Object.values(STATE_NAMES).map((state) => [state, 0] as const);
   const counts = Object.fromEntries(names) as Record<StateName, number>;
@@ -105,19 +107,24 @@ export function summarizeScrubs(scrubs: readonly PartitionScrub[]): ScrubSummary
   };
 }
 
-/** Returns the exit status: 1 if anything was found, 3 if something is not known, else 0. */
+/**
+ * Returns the exit status: 1 if the scrub found a problem, 3 if a partition's result is unknown, and 0
+ * otherwise.
+ */
 export function scrubExitStatus({ counts, partitions }: ScrubSummary): number {
   if (BAD_STATES.some((state) => counts[state] > 0)) return EXIT.FAILED;
   return counts.agreed === partitions.length ? EXIT.OK : EXIT.UNDECIDED;
 }
 
-/** The others are enough to replace what was found bad. */
+/**
+ * Returns true if the partition has bad replicas, and its healthy voters form a quorum that can replace them.
+ */
 function isRepairable(scrub: PartitionScrub): boolean {
   const bad = badReplicas(scrub).length;
   return bad > 0 && scrub.voters - bad >= quorumSize(scrub.voters);
 }
 
-/** Whether nothing more is to be expected of a scrub. */
+/** Returns true if a partition's scrub has ended and, with `waitRepaired`, no repair is still expected. */
 export function isFinished(scrub: PartitionScrub, waitRepaired: boolean): boolean {
   if (scrub.state === 'SCRUB_RUNNING') return false;
   return !waitRepaired || scrub.repaired || !isRepairable(scrub);
@@ -140,7 +147,9 @@ function formatPartition(scrub: PartitionScrubSummary): string {
   return `partition ${partition}${indexText}: ${state.replace('_', ' ')}${parts.length > 0 ? `: ${parts.join('; ')}` : ''}`;
 }
 
-/** Returns the text for people: a line for every partition that is not fine, and a summary. */
+/**
+ * Formats the scrub results as text: one line for each partition whose replicas did not agree, and a summary.
+ */
 export function scrubText(summary: ScrubSummary): string {
   const { counts, rows, bytes, bad, repaired, partitions } = summary;
   const lines = partitions.filter(({ state }) => state !== 'agreed').map(formatPartition);
@@ -152,7 +161,9 @@ export function scrubText(summary: ScrubSummary): string {
   return lines.join('\n');
 }
 
-/** A scrub of the cluster as this command has heard of it. */
+/**
+ * Tracks a cluster-wide scrub, keeping the latest result that this command has received for each partition.
+ */
 class ScrubProgress {
   readonly #options: ClusterOptions;
   readonly #results = new Map<number, PartitionScrub>();
@@ -174,7 +185,10 @@ class ScrubProgress {
     });
   }
 
-  /** Asks how it stands; begins again what was not decided where nobody knows of it any more. */
+  /**
+   * Polls the scrub's progress. If the router no longer knows the scrub, restarts it for the unfinished
+   * partitions.
+   */
   async poll(): Promise<void> {
     const at = this.#target;
     if (at === null) return this.#restart();
@@ -186,7 +200,8 @@ class ScrubProgress {
         FIRST_REPLY_TIMEOUT_MS,
       );
       this.#record(reply);
-      // Of what was found before the router was restarted it knows nothing.
+      // A restarted router does not report the partitions scrubbed before its restart, so get their repair
+      // status from the topology.
       if (reply.partitions.length < this.#results.size) await this.#refresh();
     } catch (error) {
       if (!(error instanceof RingkeepError) || error.code !== 'INVALID_ARGUMENT') throw error;
@@ -247,7 +262,7 @@ async function runScrub(flags: ScrubFlags): Promise<ScrubSummary> {
       } catch (error) {
         if (!(error instanceof RingkeepError)) throw error;
         if (performance.now() - lastReplyAt < ROUTER_TIMEOUT_MS) continue;
-        // What was found by then is told all the same.
+        // Print the error, but still report the results collected so far.
         hide();
         printError(error, flags.json);
         break;

@@ -1,7 +1,7 @@
 /**
- * The summary of a cluster that `status --json` prints, built from the status replies of its processes. It
- * shows what was last reported; it decides nothing.
- * The JSON is a contract for scripts (test/e2e/cli.test.ts): fields are added, never renamed or removed.
+ * Builds the cluster summary that `status --json` prints from the status replies of the cluster's processes.
+ * It only presents the latest reports and makes no decisions. Scripts depend on the JSON output (see
+ * test/e2e/cli.test.ts), so fields may be added but never renamed or removed.
  */
 import type { NodeRecord, PartitionRecord } from '../../common/topology.ts';
 import type { StorageStats } from '../../node/store/index.ts';
@@ -22,24 +22,31 @@ import { type ProcessSecurity, summarizeSecurity } from './format-security.ts';
 export interface NodeSummary
   extends Pick<NodeRecord, 'id' | 'address' | 'clientAddress' | 'zone' | 'pid' | 'boot'>,
     ProcessSecurity {
-  /** The highest protocol version that it speaks; null if it is not attached, or the router does not say. */
+  /**
+   * The highest protocol version that the node supports. Null if the node is not attached or the router does
+   * not report it.
+   */
   readonly protocol: number | null;
-  /** Of its package; null if it was not asked, did not answer, or is of an earlier build. */
+  /**
+   * The node's package version. Null if the node was not queried, did not reply, or is too old to report it.
+   */
   readonly version: string | null;
-  /** Without a controller: as the last one knew. */
+  /**
+   * Whether the controller considers the node alive. Without a controller, this is the last recorded state.
+   */
   readonly alive: boolean;
-  /** It gives its replicas away, or has done so, and gets none. */
+  /** True if the node is being drained or has been drained, and receives no new replicas. */
   readonly leaving: boolean;
-  /** Why it is thought dead; empty while it is alive. */
+  /** The reason why the node is considered down. Empty while it is alive. */
   readonly reason: string;
-  /** Null if there is no controller, and it does not answer. */
+  /** The node's disk usage in bytes. Null if there is no controller and the node does not reply. */
   readonly diskBytes: number | null;
   readonly diskFull: boolean;
   readonly draining: boolean;
-  /** Partitions that it leads, and those it votes on. */
+  /** The number of partitions that the node leads. `votes` is the number in which it is a voter. */
   readonly leads: number;
   readonly votes: number;
-  /** What the node itself says of its storage; null if it was not asked or did not answer. */
+  /** The storage stats that the node itself reported. Null if it was not queried or did not reply. */
   readonly storage: StorageStats | null;
 }
 
@@ -47,16 +54,19 @@ export interface NodeSummary
 export interface PartitionSummary {
   readonly partition: number;
   readonly epoch: number;
-  /** Null while there is none. */
+  /** The id of the leader's node. Null while the partition has no leader. */
   readonly leader: string | null;
   /** The leader has shown that it can commit. */
   readonly established: boolean;
   readonly voters: readonly string[];
   readonly previousVoters: readonly string[];
   readonly learners: readonly string[];
-  /** As the leader told last; 0 if it has told nothing yet; null if there is no controller, and the leader does not tell. */
+  /**
+   * The commit index that the leader last reported, or 0 if it has not reported yet. Null if there is no
+   * controller and the leader does not report it directly.
+   */
   readonly commitIndex: number | null;
-  /** Why it is not served; empty while it is, and if the router did not say. */
+  /** The reason why the partition is unavailable. Empty if it is available or the router gave no reason. */
   readonly reason: string;
 }
 
@@ -64,30 +74,35 @@ export interface PartitionSummary {
 export interface StatusSummary extends ControlSummary {
   readonly clusterId: string;
   readonly replicationFactor: number;
-  /** The highest protocol version that the router speaks; null if it does not say. */
+  /** The highest protocol version that the router supports. Null if the router does not report it. */
   readonly protocol: number | null;
-  /** The highest protocol version whose log entries leaders may append; null if the router does not say. */
+  /**
+   * The highest protocol version whose log entries leaders may append. Null if the router does not report it.
+   */
   readonly protocolGate: number | null;
-  /** What the controller waits for; empty when it waits for nothing. */
+  /** What the controller is waiting for. Empty if it is not waiting. */
   readonly waitingFor: string;
-  /** At which level writes are acknowledged that name none. */
+  /** The default acknowledgement levels, for writes that do not specify one. */
   readonly acks: AcksSummary;
   readonly nodes: readonly NodeSummary[];
   readonly partitions: readonly PartitionSummary[];
-  /** Attached nodes that the router does not reach at the address that they advertise, and what happens there instead. */
+  /**
+   * The attached nodes that the router cannot reach at their advertised address, each with a description of
+   * the failure.
+   */
   readonly addressTroubles: RouterStats['addressTroubles'];
 }
 
-/** What processes have answered themselves, beside the one that tells of the cluster. */
+/** The replies of nodes and routers that were queried directly, in addition to the cluster-wide status. */
 export interface DirectReplies {
-  /** By id. */
+  /** The nodes' own status replies, by node id. */
   readonly nodes?: ReadonlyMap<string, StatusReply>;
   readonly routers?: readonly RouterSummary[];
 }
 
 type NodeReplies = NonNullable<DirectReplies['nodes']>;
 
-/** What a node of any build may have among its figures. */
+/** The fields that the stats of a node may contain. Older builds omit some of them. */
 export interface NodeStatusFields {
   readonly version: string;
   readonly pid: number;
@@ -95,7 +110,10 @@ export interface NodeStatusFields {
   readonly controllerAttached: boolean;
 }
 
-/** Returns the figures of the storage in a node's own status; null in one of a router, or of an older node. */
+/**
+ * Returns the storage stats in a node's own status reply. Returns null for the reply of a router or an older
+ * node.
+ */
 export function storageIn(status: StatusReply): StorageStats | null {
   return statsFromStatus<{ storage: StorageStats }>(status).storage ?? null;
 }
@@ -104,7 +122,7 @@ function summarizeNodes(status: StatusReply, replies: NodeReplies): NodeSummary[
   const { nodes = [], records = [] } = status.topology ?? {};
   const { protocols } = statsFromStatus<RouterStats>(status);
   const hasNoController = lacksController(status);
-  // A node that is asked may still remember who was forgotten.
+  // Filter out removed nodes: if the status came from a node, its topology may still list them.
   const members = nodes.filter(({ membership }) => membership !== 'NODE_GONE');
   return members.map(({ id, address, clientAddress, zone, pid, boot, alive, reason, membership }) => {
     const nodeReply = replies.get(id);
@@ -121,13 +139,16 @@ function summarizeNodes(status: StatusReply, replies: NodeReplies): NodeSummary[
       leads: records.filter(({ leader }) => leader?.node === id).length,
       votes: records.filter(({ voters }) => voters.some((voter) => voter.node === id)).length,
       storage: nodeReply === undefined ? null : storageIn(nodeReply),
-      // The node's own word is the later one.
+      // Prefer the node's own report, which is more recent than the router's.
       ...summarizeSecurity((nodeReply?.nodes.find((node) => node.id === id) ?? stats)?.security),
     };
   });
 }
 
-/** Returns why partitions are not served, as a router says; nothing of a status that is not a router's. */
+/**
+ * Returns a router's reasons why partitions are unavailable, by partition. Empty if the status did not come
+ * from a router.
+ */
 export function unavailableIn(status: StatusReply): ReadonlyMap<number, string> {
   const { unavailable = [] } = statsFromStatus<RouterStats>(status);
   return new Map(unavailable.map(({ partition, reason }) => [partition, reason]));
@@ -155,7 +176,7 @@ function summarizePartitions(status: StatusReply, replies: NodeReplies): Partiti
   }));
 }
 
-/** Returns what is shown of a status, and of what the processes say themselves. */
+/** Builds the cluster summary from a status reply and the direct replies of nodes and routers. */
 export function summarizeStatus(status: StatusReply, replies: DirectReplies = {}): StatusSummary {
   const { nodes = new Map(), routers = routersIn(status) } = replies;
   const { clusterId = '', replicationFactor = 0, acks } = status.topology ?? {};

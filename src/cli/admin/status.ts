@@ -26,7 +26,7 @@ import { requestMoves } from './moves.ts';
 import { fetchMoves, fetchSalts, NODE_TIMEOUT_MS, queryNodes, queryRouters } from './query-processes.ts';
 import { summarizeStatus } from './status-summary.ts';
 
-/** Findings of damage, and ranges of lost keys, that are shown of a node. */
+/** The maximum number of damage findings, and of lost key ranges, that `status` prints per node. */
 const DAMAGE_LINES_MAX = 3;
 
 const COLUMNS_HELP = `
@@ -48,7 +48,8 @@ async function printStatus(givenFlags: StatusFlags): Promise<void> {
     givenFlags,
     async (at, ms) => [at, await statusAt(at, ms, connector)] as const,
   );
-  // Addresses before this one have had their time.
+  // Send further requests only to the address that replied, so that addresses that failed do not cause more
+  // delays.
   const flags = pinToAddress(givenFlags, address);
   const hasNoController = lacksController(reply);
   const records = (reply.topology?.nodes ?? []).map((node) => ({
@@ -74,7 +75,7 @@ async function printStatus(givenFlags: StatusFlags): Promise<void> {
   return print(lines.join('\n'));
 }
 
-/** Tells the nodes in the order in which the ring offers them to a partition, and why each votes or does not. */
+/** Prints the nodes in a partition's hash ring order, with the reason why each is or is not a voter. */
 async function explain(flags: StatusFlags, partition: number): Promise<void> {
   const { choices, moves } = await requestMoves(flags, { order: 'MOVES_EXPLAIN', partition });
   const open = moves.filter((move) => move.partition === partition && move.state !== 'done');

@@ -1,6 +1,7 @@
 /**
- * The command `topology move`: has the controller move the topology between its embedded store and etcd. The router does all of it, so
- * the command may be ended and given again at any time.
+ * Implements `ringkeep topology move`, which makes the controller move the topology between its embedded
+ * store and etcd. The router performs the whole move, so the command can be interrupted and repeated at any
+ * time.
  */
 import { Argument, type Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
@@ -20,7 +21,7 @@ interface MoveFlags extends ClusterOptions {
   readonly dryRun: boolean;
 }
 
-/** Longer than a router waits for all steps together. */
+/** The timeout of the move request. It exceeds the sum of the router's own timeouts for all steps. */
 const MOVE_TIMEOUT_MS = 70_000;
 
 const HELP = `
@@ -46,7 +47,8 @@ function formatResult({ state, from, to, router, records, copy }: MoveTopologyRe
 }
 
 async function move(flags: MoveFlags): Promise<void> {
-  // Only one router is asked for the move: whether a silent one has begun it, nobody knows.
+  // Pick one responsive router and send the move only to it. Trying another after a timeout is unsafe,
+  // because the first may already have started the move.
   const address = await callCluster(flags, (each, timeoutMs, connector) =>
     statusAt(each, timeoutMs, connector).then(() => each),
   );

@@ -1,7 +1,9 @@
 /**
- * An authority in a directory: makes it, signs certificates with it, and renews them. Keys are P-256.
- * INVARIANT: a file is replaced in one step, and a renewal keeps the key: whoever reads at any moment finds a pair that fits.
- * INVARIANT: the authority's key is never overwritten.
+ * Implements a certificate authority (CA) stored in a directory: creates the CA, and issues and renews
+ * certificates. All keys are P-256.
+ * INVARIANT: Files are replaced atomically and a renewal keeps the private key, so a reader always finds a
+ * matching certificate and key during a renewal.
+ * INVARIANT: The CA's private key is never overwritten.
  */
 import {
   createPrivateKey,
@@ -19,31 +21,31 @@ import { type CertificateRole, certificateFiles, readPem } from '../../common/di
 import { RingkeepError } from '../../common/errors.ts';
 import { parseAddress } from '../../wire/dial/index.ts';
 
-/** A certificate that was written. */
+/** The path and expiry of a certificate that was issued or renewed. */
 export interface IssuedCertificate {
   readonly file: string;
-  /** Ms since 1970. */
+  /** When the certificate expires, in milliseconds since the Unix epoch. */
   readonly expiresAt: number;
 }
 
 export interface CertificateRequest {
   readonly role: CertificateRole;
   readonly name: string;
-  /** Names and addresses that clients reach it by; not of users. */
+  /** The host names and IP addresses at which clients reach the server. Not used for user certificates. */
   readonly hosts?: readonly string[];
-  /** Default: a year. Less than none makes one that has run out. */
+  /** The validity in days. Default: 365. A negative value creates an already expired certificate. */
   readonly days?: number;
 }
 
 const DAY_MS = 24 * 3_600_000;
 const CA_DAYS = 3_650;
 const LEAF_DAYS = 365;
-/** Clocks differ. */
+/** How far a certificate's start of validity is set into the past, to tolerate clock skew. */
 const BACKDATE_MS = 3_600_000;
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 const LEAF_FILE = /^(node|router|user|etcd)-.+\.crt$/;
 
-/** It takes longer to load than a cluster to start. */
+/** Loads the X.509 library on demand, because loading it takes longer than starting a cluster. */
 async function loadX509(): Promise<typeof import('@peculiar/x509')> {
   await import('reflect-metadata');
   return import('@peculiar/x509');
@@ -69,7 +71,7 @@ interface Signer {
   readonly subject: X509Certificate['subjectName'] | string;
 }
 
-/** What a certificate says, beside its time. */
+/** The contents of a certificate, apart from its validity period and issuer. */
 interface CertificateContent {
   readonly subject: X509Certificate['subjectName'] | string;
   readonly publicKey: X509Certificate['publicKey'] | Uint8Array<ArrayBuffer>;
@@ -99,7 +101,10 @@ async function sign(
   return { file, expiresAt: certificate.notAfter.getTime() };
 }
 
-/** Returns the authority of a directory; `ca.crt` may hold others beside it. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Loads the CA of a directory. `ca.crt` may also hold the certificates of other CAs.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 async function openCa(
   directory: string,
 ): Promise<Signer & { readonly all: X509Certificate[]; readonly own: X509Certificate }> {
@@ -118,12 +123,15 @@ async function openCa(
     if (own !== undefined && key.asymmetricKeyDetails?.namedCurve === 'prime256v1')
       return { key, subject: own.subjectName, all, own };
   } catch {
-    // Told below.
+    // A parse failure is reported by the error thrown below.
   }
   throw invalidArgument(`${keyFile} and ${certFile} are not a CA created by \`ringkeep certs init\``);
 }
 
-/** Makes an authority. @throws RingkeepError INVALID_ARGUMENT if the directory has one */
+/**
+ * Creates a CA in a directory.
+ * @throws RingkeepError INVALID_ARGUMENT if the directory already has one
+ */
 export async function initCa(directory: string, days = CA_DAYS): Promise<IssuedCertificate> {
   const x509 = await loadX509();
   const [file, keyFile] = [join(directory, 'ca.crt'), join(directory, 'ca.key')];
@@ -149,7 +157,10 @@ function checkHost(host: string): { type: 'ip' | 'dns'; value: string } {
   return { type: 'dns', value: value.toLowerCase() };
 }
 
-/** Makes a key and a certificate, in the place of those that are there. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Creates a private key and a certificate signed by the CA, replacing any existing files.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export async function issue(
   directory: string,
   { role, name, hosts = [], days = LEAF_DAYS }: CertificateRequest,
@@ -175,17 +186,23 @@ export async function issue(
   return sign(files.cert, { subject, publicKey, extensions }, days, ca);
 }
 
-/** What is renewed. */
+/** Selects which certificates `renew` renews, and for how long. */
 export interface RenewOptions {
-  /** Default: a year. */
+  /** The new validity in days. Default: 365. */
   readonly days?: number;
-  /** Only what ends within so many days; default: all holders. The authority is renewed where it would end before them. */
+  /**
+   * Renews only certificates that expire within this many days. By default, all leaf certificates are
+   * renewed, and the CA certificate too if it would expire before them.
+   */
   readonly withinDays?: number;
-  /** Says by the name of a file whether it is renewed; default: all are. */
+  /** Decides by file name whether a certificate is renewed. By default, all are. */
   readonly shouldRenew?: (file: string) => boolean;
 }
 
-/** Signs the certificates of a directory anew, with their keys and names. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Renews the certificates in a directory, keeping their keys and names.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export async function renew(
   directory: string,
   { days = LEAF_DAYS, withinDays, shouldRenew = () => true }: RenewOptions = {},
@@ -214,7 +231,8 @@ export async function renew(
     } catch {
       throw invalidArgument(`${file} holds no certificate`);
     }
-    // Whatever was put here must not get the authority's signature.
+    // Renew only certificates that this CA signed, so that a foreign file placed in the directory does not
+    // get the CA's signature.
     const isSignedByCa = await old.verify({ publicKey: ca.own.publicKey, signatureOnly: true });
     if (isSignedByCa && expiresWithin(old, withinDays ?? Number.POSITIVE_INFINITY))
       renewed.push(await sign(file, contentOf(old), days, ca));

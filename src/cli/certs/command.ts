@@ -1,6 +1,7 @@
 /**
- * The command `certs`: an authority and its certificates in one directory, and what to do with the files. No cluster is asked.
- * INVARIANT: no key is replaced without `--force`, and the authority's never.
+ * Implements `ringkeep certs`, which manages a CA and its certificates in one directory and prints
+ * instructions for deploying the files. It never contacts a cluster.
+ * INVARIANT: A private key is replaced only with `--force`, and the CA's key is never replaced.
  */
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -54,7 +55,10 @@ function isHost(name: string): boolean {
   }
 }
 
-/** What to do with the files of a holder, once they are in a folder DIR of its machine. */
+/**
+ * Returns instructions for copying a certificate's files to a folder DIR on its owner's machine, and for
+ * using them there.
+ */
 function usage(role: CertificateRole, name: string): string[] {
   const { ca, cert, key } = certificateFiles('DIR', role, name);
   const destination = role === 'user' ? `that only ${name} can read` : `on the machine of ${name}`;

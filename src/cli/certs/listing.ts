@@ -1,4 +1,7 @@
-/** What the certificates in a directory say, and whether they are of its authority. It reads no key, and needs no library. */
+/**
+ * Lists the certificates in a directory, and checks whether its CA signed them. It reads no private keys and
+ * needs no third-party library.
+ */
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,19 +11,19 @@ import { parseIdentity } from '../../wire/dial/index.ts';
 /** A certificate in the output of `certs list --json`. */
 export interface CertificateSummary {
   readonly file: string;
-  /** This and the name are those of the file. */
+  /** The certificate's role. Like `name`, it is taken from the file name. */
   readonly role: CertificateRole | 'authority';
   readonly name: string;
   readonly hosts: readonly string[];
-  /** Ms since 1970; null: it cannot be read. */
+  /** When the certificate expires, in milliseconds since the Unix epoch. Null if the file cannot be read. */
   readonly expiresAt: number | null;
-  /** Whether its key lies beside it. */
+  /** True if the certificate's key file is in the same directory. */
   readonly hasKey: boolean;
-  /** Why it is of no use here, whatever its time; empty: it is. */
+  /** The reason why the certificate is unusable, apart from expiry. Empty if it is usable. */
   readonly trouble: string;
 }
 
-/** By which a process is reached from its own machine. */
+/** The host names and addresses at which a process is reached from its own machine. */
 export const LOOPBACK_HOSTS: readonly string[] = ['localhost', '127.0.0.1', '::1'];
 
 const FILE = /^(?:ca|(node|router|user|etcd)-(.+))\.crt$/;
@@ -36,12 +39,12 @@ function certificatesIn(file: string): X509Certificate[] {
 
 function hostsOf({ subjectAltName = '' }: X509Certificate): string[] {
   return [...subjectAltName.matchAll(/(?:DNS|IP Address):([^,]+)/g)].map(([, host = '']) =>
-    // A URL writes an IPv6 address in short.
+    // Use the URL parser to convert an IPv6 address to its short form.
     /^[\dA-F:]+:[\dA-F]+$/.test(host) ? new URL(`http://[${host}]`).hostname.slice(1, -1) : host,
   );
 }
 
-/** Returns the certificates of a directory, the authority first. */
+/** Returns the certificates in a directory, the CA's first. */
 export function listCertificates(directory: string): CertificateSummary[] {
   const caCertificates = certificatesIn(join(directory, 'ca.crt'));
   const names = readdirSync(directory).filter((name) => FILE.test(name));

@@ -1,4 +1,7 @@
-/** The command `completion`: prints a shell's script for all commands of the program. It installs nothing. */
+/**
+ * Implements `ringkeep completion`, which prints a shell completion script for all commands. It does not
+ * install the script.
+ */
 import { Argument, type Command } from 'commander';
 import { print } from '../shared/index.ts';
 import { outlineOf } from './outline.ts';

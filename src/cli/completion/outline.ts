@@ -1,17 +1,21 @@
 /**
- * What a shell can offer, read from the definitions of the commands. A value is completed by its choices, or by its placeholder:
- * `<file>`, `<dir>`, or words as in `<on|off>`. Nothing here asks a cluster.
+ * Extracts the commands, options and values for shell completion from the command definitions. A value's
+ * completions come from its declared choices or from its placeholder: `<file>`, `<dir>`, or alternatives such
+ * as `<on|off>`. No cluster is contacted.
  */
 import type { Command, Option } from 'commander';
 
-/** Names of files, of directories, or these words; no words for free text. */
+/**
+ * The completions for a value: file names, directory names, or a list of words. An empty list means free
+ * text.
+ */
 export type Values = 'file' | 'dir' | readonly string[];
 
 export interface OptionOutline {
-  /** Short and long, with their dashes. */
+  /** The option's short and long flags, including their dashes. */
   readonly flags: readonly string[];
   readonly description: string;
-  /** Null if no value has to follow. */
+  /** The completions for the option's value. Null if the option requires no value. */
   readonly values: Values | null;
 }
 
@@ -23,9 +27,9 @@ export interface CommandOutline {
 }
 
 export interface Outline {
-  /** Those before a command. */
+  /** The global options, which come before the command name. */
   readonly options: readonly OptionOutline[];
-  /** An alias is one more. */
+  /** All commands. Each alias is listed as a separate command. */
   readonly commands: readonly CommandOutline[];
 }
 
@@ -43,7 +47,10 @@ function outlineOption({ short, long, description, required, flags, argChoices }
   };
 }
 
-/** A subcommand is completed as an argument, with the options of all. */
+/**
+ * Returns the completions for a command's arguments. Subcommand names are completed as the first argument,
+ * and the options of all subcommands are offered together.
+ */
 function argumentsOf({ commands, registeredArguments }: Command): Values[] {
   if (commands.length > 0) return [commands.map((command) => command.name())];
   return registeredArguments.map((argument) => valuesOf(argument.name(), argument.argChoices));

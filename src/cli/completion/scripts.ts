@@ -1,4 +1,7 @@
-/** The completion scripts of bash (3.2 and newer), zsh and fish. Each holds the whole outline, so that a Tab starts no Node.js. */
+/**
+ * Generates the completion scripts for bash (3.2 and newer), zsh and fish. Each script embeds all commands
+ * and options, so that pressing Tab does not start Node.js.
+ */
 import { shellQuote } from '../shared/index.ts';
 import type { CommandOutline, OptionOutline, Outline, Values } from './outline.ts';
 
@@ -6,7 +9,7 @@ function flagsOf(options: readonly OptionOutline[]): string {
   return options.flatMap(({ flags }) => flags).join(' ');
 }
 
-/** Returns the arms of `_ringkeep_offer` for a command. */
+/** Returns one command's `case` branches for the bash function `_ringkeep_offer`. */
 function bashArms({ name, options, args }: Omit<CommandOutline, 'description'>): string[] {
   const arm = (position: string | number, values: Values) =>
     `    ${name}:${position}) offer=${shellQuote(typeof values === 'string' ? `<${values}>` : values.join(' '))} ;;`;
@@ -160,5 +163,5 @@ complete -c ringkeep -f
 ${[...options.map((option) => line('__fish_use_subcommand', fishOption(option))), ...lines].join('\n')}`;
 }
 
-/** What writes the script, by shell. */
+/** The functions that generate the completion script, by shell name. */
 export const SCRIPTS = { bash, zsh, fish } as const;

@@ -1,16 +1,22 @@
 /**
- * Where a record ends, in each format, found without reading it: so one that is wrong can be left out whole, and an import can go on
- * behind any of them.
+ * Finds where records end in each input format, without parsing them. This lets an import skip an invalid
+ * record as a whole, and resume after any record.
  */
 import { invalidArgument } from '../shared/index.ts';
 
-/** Is shown each byte of an input once, in order. */
+/**
+ * A stateful scanner that finds the ends of records. It must see each byte of the input exactly once, in
+ * order.
+ */
 export interface Boundary {
-  /** The byte that lines are counted by. */
+  /** The byte (LF or CR) that is counted for line numbers. */
   readonly newline: number;
-  /** Returns where, from `from` on, the byte is that ends the open record and is no part of it; -1: not in this chunk. */
+  /**
+   * Returns the index, at or after `from`, of the byte that terminates the current record. That byte is not
+   * part of the record. Returns -1 if the record does not end in this chunk.
+   */
   find(chunk: Uint8Array, from: number): number;
-  /** Throws RingkeepError INVALID_ARGUMENT if the input must not end here. */
+  /** Called at the end of the input. Throws RingkeepError INVALID_ARGUMENT if the input is truncated. */
   finish?(): void;
 }
 
@@ -21,7 +27,7 @@ export const LF = 0x0a;
 export const CR = 0x0d;
 const [QUOTE, BACKSLASH, COMMA, OPEN_LIST, CLOSE_LIST, OPEN, CLOSE] = [...'"\\,[]{}'].map(code);
 
-/** A record is a line. */
+/** Returns the boundary for formats in which each line is one record. */
 export function lineEnds(newline = LF): Boundary {
   return { newline, find: (chunk, from) => chunk.indexOf(newline, from) };
 }
@@ -33,19 +39,23 @@ function byteByByte(isEnd: (byte: number) => boolean): Boundary['find'] {
   };
 }
 
-/** How a table is written. */
+/** The delimiter and quoting rules of a CSV or TSV table. */
 export interface Dialect {
-  /** A character, perhaps with a space behind it. */
+  /** The cell delimiter: one character, optionally followed by a space. */
   readonly delimiter: string;
-  /** False: a quote is a character like any other. */
+  /** If false, quotes are ordinary characters. If true or undefined, cells may be quoted. */
   readonly quotes: boolean | undefined;
 }
 
-/** A record is a line, or several where a cell in quotes has line ends. Between CR and LF there is an empty one. */
+/**
+ * Returns the boundary for tables. A record is one line, or several if a quoted cell contains line breaks. CR
+ * and LF each end a record, so CRLF produces an extra empty record.
+ */
 export function rowEnds(newline: number, { delimiter, quotes = true }: Dialect): Boundary {
   const leading = Buffer.from(`\ufeff${delimiter.slice(1)}`);
   let isQuoted = false;
-  // At the start of a cell, and behind a closing quote, which a second one undoes.
+  // True where a quote opens a quoted section: at the start of a cell, and right after a closing quote (a
+  // doubled quote is an escape).
   let mayOpen = true;
   const find = byteByByte((byte) => {
     if (isQuoted) isQuoted = byte !== QUOTE;
@@ -60,13 +70,17 @@ export function rowEnds(newline: number, { delimiter, quotes = true }: Dialect):
   return { newline, find };
 }
 
-/** A record is an element of a JSON array, or an object that stands by itself on any number of lines. */
+/**
+ * Returns the boundary for JSON input. A record is an element of a JSON array, or a standalone object that
+ * may span several lines.
+ */
 export function elementEnds(newline: number): Boundary {
   let [isInList, isQuoted, isEscaped] = [false, false, false];
   let depth = 0;
   const find = byteByByte((byte) => {
     if (isQuoted) {
-      // No string goes over a line end: in indented JSON a lost quote costs its own element only.
+      // End a string at a newline, which JSON strings cannot contain. In indented JSON, a missing quote then
+      // invalidates only its own element.
       isQuoted = byte !== newline && (isEscaped || byte !== QUOTE);
       isEscaped = !isEscaped && byte === BACKSLASH;
       return false;

@@ -1,10 +1,13 @@
 /**
- * How far an import has come, kept in a small file beside its input, so that the same command goes on where it was
- * interrupted. Done means: every line up to there is acknowledged or was reported as bad.
- * INVARIANT: what is done never skips a line that is not, whatever order writes are acknowledged in (`DonePrefix`).
- * INVARIANT: a checkpoint is used only for the same cluster, keyspace, key and codec, and an input that begins with the same
- * bytes.
- * INVARIANT: bad lines are counted with the position they are before: resuming neither forgets one nor counts one twice.
+ * Records an import's progress in a small checkpoint file next to its input, so that repeating the command
+ * resumes an interrupted import. A line is "done" when its write has been acknowledged or the line has been
+ * reported as bad.
+ * INVARIANT: The recorded position never passes a line that is not done, whatever the order in which writes
+ * are acknowledged (see `DonePrefix`).
+ * INVARIANT: A checkpoint is used only for the same cluster, keyspace, key field and codec, and for an input
+ * that begins with the same bytes.
+ * INVARIANT: The count of bad lines is saved together with the position that it covers, so resuming neither
+ * loses a bad line nor counts one twice.
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { crc32c } from '../../common/crc32c.ts';
@@ -15,16 +18,19 @@ import { type Line, type Position, START } from './line-splitter.ts';
 import type { RecordCodec } from './records.ts';
 
 const FORMAT = 2;
-/** Bad lines that are remembered one by one; of the others only the count is. */
+/** The maximum number of bad lines whose details are kept. Further bad lines are only counted. */
 export const BAD_LINES_KEPT = 20;
 
-/** What must be the same for a checkpoint to count. */
+/** The settings that must be unchanged for an import to use a checkpoint. */
 export interface ImportIdentity {
   readonly cluster: string;
   readonly keyspace: string;
   readonly key: string;
   readonly codec: RecordCodec;
-  /** Further options that change what is stored; empty or absent: none. */
+  /**
+   * The other options that affect how the input is parsed, joined into one string. Empty or absent if none
+   * was given.
+   */
   readonly reading?: string;
 }
 
@@ -35,28 +41,31 @@ export interface BadLine {
   readonly message: string;
 }
 
-/** What is done: every line up to a position, and which of them were left out. */
+/**
+ * The progress of an import: the position up to which every line is done, and the bad lines before that
+ * position.
+ */
 export interface ImportProgress extends Position {
   readonly bad: number;
-  /** The first BAD_LINES_KEPT of them. */
+  /** The details of the first BAD_LINES_KEPT bad lines. */
   readonly badLines: readonly BadLine[];
 }
 
-/** What is done before an import. */
+/** The progress of an import that has not started. */
 export const NO_PROGRESS: ImportProgress = { ...START, bad: 0, badLines: [] };
 
 interface CheckpointFile extends ImportIdentity, ImportProgress {
   readonly format: number;
-  /** CRC32C of the JSON of all the rest; absent in those of earlier builds. */
+  /** The CRC-32C of the JSON of all other fields. Absent in checkpoints written by older builds. */
   readonly crc?: number;
 }
 
-/** The finished beginning of an input whose lines end in any order. */
+/** Tracks the longest prefix of the input in which every line is done, while lines complete in any order. */
 export class DonePrefix {
   #position: Position;
   #bad: number;
   readonly #badLines: BadLine[];
-  /** Lines after the position, in their order. */
+  /** The tracked lines, in input order. Those from index `#first` on are after the done prefix. */
   readonly #pending: { readonly position: Position; done: boolean; bad: BadLine | null }[] = [];
   #first = 0;
 
@@ -66,22 +75,25 @@ export class DonePrefix {
     this.#badLines = [...badLines];
   }
 
-  /** Everything up to here is done. */
+  /** The input position up to which every line is done. */
   get position(): Position {
     return this.#position;
   }
 
-  /** The position with the bad lines up to there. */
+  /** The position up to which every line is done, together with the bad lines before it. */
   get done(): ImportProgress {
     return { ...this.#position, bad: this.#bad, badLines: [...this.#badLines] };
   }
 
-  /** Lines that are remembered behind the first one that is not done. */
+  /** The number of tracked lines, starting from the first line that is not done. */
   get waiting(): number {
     return this.#pending.length - this.#first;
   }
 
-  /** Adds the next line and returns what marks it as done, or as left out. */
+  /**
+   * Starts tracking the next line. Returns a callback that marks the line as done, or as bad if it is given a
+   * `BadLine`.
+   */
   add(line: Line): (bad?: BadLine) => void {
     const { number, end, checksum } = line;
     const entry = { position: { number, end, checksum }, done: false, bad: null as BadLine | null };
@@ -99,7 +111,8 @@ export class DonePrefix {
       if (entry.bad !== null) this.#countBad(entry.bad);
       this.#first++;
     }
-    // Moving the rest down at every step would be quadratic.
+    // Remove finished entries only in bulk, because shifting the array for every line would take quadratic
+    // time.
     if (this.#first > 1_024 && this.#first * 2 > this.#pending.length) {
       this.#pending.splice(0, this.#first);
       this.#first = 0;
@@ -131,8 +144,9 @@ export class Checkpoint {
   }
 
   /**
-   * Returns what was done when the import was interrupted, or null if there is no checkpoint or it is of another import.
-   * @throws RingkeepError INVALID_ARGUMENT if the file is there and is no checkpoint, DAMAGED if it fails its checksum
+   * Returns the saved progress of the interrupted import. Returns null if there is no checkpoint, or if it
+   * belongs to another import.
+   * @throws RingkeepError INVALID_ARGUMENT if the file is not a checkpoint, DAMAGED if it fails its checksum
    */
   read(): ImportProgress | null {
     const text = nullIfMissing(() => readFileSync(this.path, 'utf8'));
@@ -146,7 +160,7 @@ export class Checkpoint {
   }
 
   #parse(text: string): CheckpointFile {
-    // It may be any file that was named by mistake.
+    // Assume nothing about the content: the user may have named an unrelated file by mistake.
     const saved = (parseJson(text) ?? {}) as Partial<CheckpointFile>;
     if (saved.format !== FORMAT || !isProgress(saved))
       throw invalidArgument(`${this.path} is not an import checkpoint; remove it to start over`);
@@ -156,14 +170,17 @@ export class Checkpoint {
     return saved as CheckpointFile;
   }
 
-  /** Writes it, whole or not at all. An older one that a power cut leaves behind only means more to repeat. */
+  /**
+   * Atomically replaces the checkpoint, without fsync. If a power failure leaves an older checkpoint, the
+   * import only repeats more lines.
+   */
   write(done: ImportProgress): void {
     const { number, end, checksum, bad, badLines } = done;
     const saved: CheckpointFile = { format: FORMAT, ...this.#identity, number, end, checksum, bad, badLines };
     replaceFile(this.path, JSON.stringify({ ...saved, crc: crcOf(saved) }), { flush: false });
   }
 
-  /** Removes it: the import is complete. */
+  /** Deletes the checkpoint file. Called when the import is complete. */
   remove(): void {
     rmSync(this.path, { force: true });
   }

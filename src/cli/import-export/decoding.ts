@@ -1,6 +1,7 @@
 /**
- * The bytes of an input as UTF-8: unpacked if they are gzip, converted if they have another encoding.
- * INVARIANT: no code page is guessed, and no byte is replaced: most text is valid in all of them, and means something else in each.
+ * Decodes the input of an import to UTF-8, decompressing gzip and converting other encodings.
+ * INVARIANT: A code page is never guessed and no byte is ever replaced, because most text is valid in every
+ * code page but means something different in each.
  */
 import { pipeline, Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
@@ -9,10 +10,10 @@ import type { RingkeepError } from '../../common/errors.ts';
 import { detectEncoding } from '../../common/text-encoding.ts';
 import { invalidArgument } from '../shared/index.ts';
 
-/** Bytes as they come. */
+/** A stream of byte chunks. */
 export type Chunks = AsyncIterable<Uint8Array>;
 
-/** What cannot be read, by its first bytes. */
+/** Describes the file formats that cannot be imported, keyed by their first four bytes in hex. */
 const UNSUPPORTED_FORMATS = {
   '504b0304': 'a zip archive or a workbook (.xlsx, .ods); unpack it, or save it as CSV',
   d0cf11e0: 'a workbook (.xls); save it as CSV',
@@ -21,7 +22,10 @@ const UNSUPPORTED_FORMATS = {
   '425a6839': 'compressed with bzip2; pipe it through bzcat',
 } as Readonly<Record<string, string>>;
 
-/** Reads until the `head` is `enough` or nothing is left. `all` gives the head again, and the rest. */
+/**
+ * Reads items from `source` until `isEnough` accepts them or the source ends. Returns those items as `head`,
+ * and an iterable `all` that yields them again, followed by the rest.
+ */
 export async function peek<T>(
   source: AsyncIterable<T>,
   isEnough: (head: readonly T[]) => boolean,
@@ -55,7 +59,10 @@ async function* gunzip(chunks: Chunks): Chunks {
   }
 }
 
-/** Returns what decodes a chunk, or without one the rest; to null, if the bytes are not of the encoding. */
+/**
+ * Returns a streaming decoder for an encoding. Calling the decoder without a chunk flushes it. It returns
+ * null if the bytes are invalid in that encoding.
+ */
 function decoderOf(encoding: string): (chunk?: Uint8Array) => string | null {
   if (/^utf-16[lb]e$/.test(encoding)) {
     const strict = new TextDecoder(encoding, { fatal: true });
@@ -67,7 +74,7 @@ function decoderOf(encoding: string): (chunk?: Uint8Array) => string | null {
       }
     };
   }
-  // Node's own decoder takes windows-1252 for Latin-1, and loses the euro sign.
+  // Use iconv, because Node's own decoder treats windows-1252 as Latin-1 and loses the euro sign.
   const lenient = iconv.getDecoder(encoding);
   return (chunk) => {
     const text = chunk === undefined ? (lenient.end() ?? '') : lenient.write(Buffer.from(chunk));
@@ -85,14 +92,14 @@ async function* convertToUtf8(chunks: Chunks, encoding: string): Chunks {
   yield utf8(decode());
 }
 
-/** Whether an encoding of that name can be read. */
+/** Returns true if `name` is a supported text encoding. */
 export function isEncoding(name: string): boolean {
   return !/hex|base64|^_/i.test(name) && iconv.encodingExists(name);
 }
 
 /**
- * Returns an input as UTF-8. What its first bytes show counts before the encoding that is `named`.
- * It and the text reject with RingkeepError INVALID_ARGUMENT.
+ * Decodes an input to UTF-8. An encoding detected from the first bytes overrides `defaultEncoding`. Both this
+ * function and the returned stream can reject with RingkeepError INVALID_ARGUMENT.
  */
 export async function decodeInput(
   input: Chunks,
@@ -107,7 +114,10 @@ export async function decodeInput(
   return { text: isConverted ? convertToUtf8(chunks, encoding) : chunks, isConverted };
 }
 
-/** Returns the error of a line that is not UTF-8, with one of its words in three code pages. */
+/**
+ * Creates the error for a line that is not valid UTF-8. The message shows one of the line's words decoded in
+ * three code pages, to help the user choose one.
+ */
 export function notUtf8Error(line: Uint8Array): RingkeepError {
   const [word = ''] =
     /\w{0,12}[\x80-\xff][\w\x80-\xff]{0,12}/.exec(Buffer.from(line).toString('latin1')) ?? [];

@@ -1,4 +1,7 @@
-/** `import --dry-run`: the first records as they would be stored. It needs no cluster and writes no file. */
+/**
+ * Implements `import --dry-run`, which prints the first records as they would be stored. It needs no cluster
+ * and writes no file.
+ */
 import { CODEC_TAGS } from '../../client/calls/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CODEC_COUNTER, keyJson } from '../../common/text.ts';
@@ -20,7 +23,10 @@ function rowText(line: number, row: Row, json: boolean): string {
   return `{"line":${line},"key":${key},"codec":"${codec}","value":${value}${expiry}}`;
 }
 
-/** Prints them and resolves with the exit status: 1 if one of them would be left out. */
+/**
+ * Prints the input's first records. Resolves with the exit status, which is 1 if any of them would be
+ * rejected.
+ */
 export async function dryRun(input: Input, json: boolean): Promise<number> {
   let [good, bad] = [0, 0];
   for await (const line of input.lines) {

@@ -1,7 +1,9 @@
 /**
- * The file of an export while it is written: `FILE.part`, and after an interruption `FILE.ringkeep-export`, which says how far it is.
- * INVARIANT: a file has its name only once it is complete.
- * INVARIANT: an export goes on only for the same cluster, keyspace and kind of lines, behind bytes that have the checksum noted of them.
+ * Writes the output file of an export. The data goes to `FILE.part`. After an interruption, the checkpoint
+ * `FILE.ringkeep-export` records the progress.
+ * INVARIANT: The file gets its final name only when it is complete.
+ * INVARIANT: An export resumes only with the same cluster, keyspace and line format, and only if the bytes
+ * already written match the recorded checksum.
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { type FileHandle, open, rename } from 'node:fs/promises';
@@ -12,14 +14,14 @@ import { EXPORT_START, type ExportChunk, type ExportOptions, type ExportPosition
 
 const FORMAT = 1;
 
-/** What must be the same for an export to go on. */
+/** The settings that must be unchanged for an interrupted export to resume. */
 export interface ExportIdentity extends ExportOptions {
   readonly cluster: string;
 }
 
-/** See the head of this file. Everything rejects with the system's errors. */
+/** The resumable output file of an export. Its methods reject with the operating system's errors. */
 export class ExportFile {
-  /** Behind what is written. */
+  /** The export position after the last chunk that was written. */
   position = EXPORT_START;
   readonly #path: string;
   readonly #partPath: string;
@@ -39,7 +41,10 @@ export class ExportFile {
     this.#file = await open(this.#partPath, 'w');
   }
 
-  /** Goes on behind an interrupted export, or begins if there is none. Rejects with RingkeepError INVALID_ARGUMENT if it cannot. */
+  /**
+   * Resumes an interrupted export, or starts a new one if there is no checkpoint. Rejects with RingkeepError
+   * INVALID_ARGUMENT if the export cannot be resumed.
+   */
   async resume(identity: ExportIdentity): Promise<void> {
     const text = nullIfMissing(() => readFileSync(this.#checkpointPath, 'utf8'));
     if (text === null) return this.begin();
@@ -76,7 +81,7 @@ export class ExportFile {
     this.position = place;
   }
 
-  /** Gives it its name. */
+  /** Syncs the finished file, renames it to its final name, and removes the checkpoint. */
   async complete(): Promise<void> {
     await this.#file.sync();
     await this.#file.close();
@@ -84,7 +89,7 @@ export class ExportFile {
     rmSync(this.#checkpointPath, { force: true });
   }
 
-  /** Leaves it for `resume`. */
+  /** Closes the partial file and writes a checkpoint from which `resume` can continue. */
   async interrupt(identity: ExportIdentity): Promise<void> {
     await this.#file.close();
     const { partition, cursor, rows }: ExportPosition = this.position;
@@ -99,7 +104,10 @@ export class ExportFile {
     replaceFile(this.#checkpointPath, JSON.stringify({ ...saved, crc: crcOf(saved) }));
   }
 
-  /** Removes it, unless an earlier interruption has left a place to go on from. */
+  /**
+   * Closes and deletes the partial file. The file is kept if an earlier interruption left a checkpoint for
+   * it.
+   */
   async abandon(): Promise<void> {
     await this.#file.close();
     if (nullIfMissing(() => readFileSync(this.#checkpointPath)) === null)

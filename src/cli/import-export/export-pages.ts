@@ -1,6 +1,8 @@
 /**
- * The lines of an export, a page at a time, partition after partition. The next page is read while one is written.
- * INVARIANT: an export that goes on from the place behind a piece yields exactly what would have come after that piece.
+ * Produces the lines of an export one page at a time, partition by partition. The next page is prefetched
+ * while the current one is written.
+ * INVARIANT: An export that resumes from a chunk's position yields exactly the data that would have followed
+ * that chunk.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { RingkeepClient, ScanRow } from '../../client/index.ts';
@@ -8,32 +10,38 @@ import { NO_BYTES } from '../../common/bytes.ts';
 import { invalidArgument, omitUndefined } from '../shared/index.ts';
 import { type Row, rowLine, valueLine } from './export-row.ts';
 
-/** Lines become bytes so many at a time: the pieces of text of a whole page would outlive a collection, and be copied by it. */
+/**
+ * The number of rows encoded into one buffer at a time. The strings of a whole page would survive a garbage
+ * collection, which would then have to copy them.
+ */
 const ROWS_PER_BUFFER = 128;
 
-/** How far an export has come: `rows` in all, the partitions before `partition`, and of that one what lies before `cursor`. */
+/**
+ * The progress of an export. It has exported `rows` rows in total: all partitions before `partition`, and the
+ * keys of that partition before `cursor`.
+ */
 export interface ExportPosition {
   readonly partition: number;
   readonly cursor: Uint8Array;
   readonly rows: number;
 }
 
-/** Where an export begins. */
+/** The position at which a new export starts. */
 export const EXPORT_START: ExportPosition = { partition: 0, cursor: NO_BYTES, rows: 0 };
 
-/** Whole lines, and the place behind them. */
+/** A buffer of complete export lines, and the export position after them. */
 export interface ExportChunk {
   readonly bytes: Buffer;
   readonly position: ExportPosition;
 }
 
-/** What is exported. */
+/** Selects the keyspace to export, and whether lines include keys and metadata. */
 export interface ExportOptions {
   readonly keyspace: string;
   readonly withKeys: boolean;
 }
 
-/** Rows that are not empty, with the place behind them. */
+/** A non-empty page of rows, and the export position after it. */
 interface Page {
   readonly rows: readonly ScanRow[];
   readonly position: ExportPosition;
@@ -62,7 +70,10 @@ async function* pagesFrom(
   }
 }
 
-/** Yields the pieces of an export from `start` on. Rejects as a read does: with CANCELLED soon after `signal`. */
+/**
+ * Yields the chunks of an export, beginning at `start`. Rejects with the errors of a read, including
+ * CANCELLED soon after `signal` aborts.
+ */
 export async function* exportChunks(
   client: RingkeepClient,
   { keyspace, withKeys }: ExportOptions,
@@ -80,12 +91,13 @@ export async function* exportChunks(
   let prefetched = pages.next();
   while (!next.done) {
     const { rows, position } = next.value;
-    // Which row is the last one is known only from the page after it.
+    // Wait for the next page first, because only it shows whether this page holds the export's last row.
     next = await prefetched;
     prefetched = pages.next();
-    // Looked at when it is needed; until then its failure is nobody's.
+    // Prevent an unhandled rejection. The error is thrown later, when the prefetched page is awaited.
     prefetched.catch(() => undefined);
-    // By then its request has left, so the cluster reads while the lines are made.
+    // Wait two event loop turns so that the prefetch request is sent, and the cluster reads while the lines
+    // are formatted.
     for (let turn = 0; turn < 2; turn++) await nextTurn();
     const all = next.done ? rows.with(-1, { ...rows.at(-1)!, rows: position.rows } as ScanRow) : rows;
     const parts: Buffer[] = [];

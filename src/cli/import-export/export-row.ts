@@ -1,11 +1,16 @@
 /**
- * A row of `export --with-keys`, written and read. Format 1 has the first three fields only.
+ * Formats and parses the rows of `export --with-keys`. This is format 2; format 1 has only the first three
+ * fields:
  *
- *   {"key":K,"value":V,"version":7,"$ringkeep":{"format":2,"codec":4,"expiresAt":MS,"bytes":"BASE64","crc":N,"rows":N}}
+ *   {"key":K,"value":V,"version":7,
+ *    "$ringkeep":{"format":2,"codec":4,"expiresAt":MS,"bytes":"BASE64","crc":N,"rows":N}}
  *
- * `codec` is the tag of client/calls/codec.ts. `bytes` is the stored value, where V does not give it to the bit; for msgpack always, which can
- * write a value in several ways. The last row has `rows`, the number of all: a line of its own would break scripts that read rows.
- * INVARIANT: every stored row can be written, also one that its codec cannot decode, and is read back as the same bytes.
+ * Each row is a single line. `codec` is the codec tag from client/calls/codec.ts. `bytes` holds the stored
+ * value if V does not reproduce it exactly, and always for msgpack, which can encode a value in several ways.
+ * Only the last row has `rows`, the total row count; a separate trailer line would break scripts that read
+ * rows.
+ * INVARIANT: Every stored row can be exported, even one that its codec cannot decode, and is imported back as
+ * the same bytes.
  */
 import { CODEC_TAGS, decodeValue, encodeValue } from '../../client/calls/index.ts';
 import type { ScanRow } from '../../client/index.ts';
@@ -15,13 +20,13 @@ import { type Fields, isCount } from '../../common/json-shape.ts';
 import { CODEC_COUNTER, keyJson, textOf, toJson } from '../../common/text.ts';
 import { fieldSource, invalidArgument, isJson, parseExact } from '../shared/index.ts';
 
-/** The field that tells a row of an export from a person's own record. */
+/** The name of the field that distinguishes a row of an export from a user's own record. */
 export const EXPORT_MARKER = '$ringkeep';
 const FORMAT = 2;
 
-/** What is stored under a key. */
+/** A key with its stored value, codec and expiry time. */
 export interface Row extends Pick<ScanRow, 'key' | 'value' | 'codec' | 'expiresAt'> {
-  /** Of the last row of an export: how many it has. */
+  /** The export's total row count. Set only on its last row. */
   readonly rows?: number;
 }
 
@@ -33,16 +38,19 @@ function hasLineEnd(text: string): boolean {
 export function valueLine(row: Row): string {
   if (row.codec === CODEC_TAGS.json) {
     const text = textOf(row.value);
-    // JSON has line ends between its tokens only, so a space does as well.
+    // Valid JSON has line breaks only between tokens, so they can safely be replaced with spaces.
     if (text !== null) return hasLineEnd(text) ? text.replaceAll(/[\r\n]+/g, ' ') : text;
   }
   return toJson(decodeValue(row.codec, row.value));
 }
 
-/** Returns V, and whether the stored bytes follow from it. */
+/**
+ * Returns the JSON text for the `value` field of an exported row, and whether the stored bytes can be
+ * reconstructed exactly from that text.
+ */
 export function formatRowValue(row: Row): { readonly source: string; readonly isExact: boolean } {
   const text = row.codec === CODEC_TAGS.json ? textOf(row.value) : null;
-  // Most rows.
+  // Fast path for the common case: the value is already valid single-line JSON.
   if (text !== null && !hasLineEnd(text) && text.trim() === text && isJson(text))
     return { source: text, isExact: true };
   try {
@@ -50,15 +58,21 @@ export function formatRowValue(row: Row): { readonly source: string; readonly is
     if (row.codec !== CODEC_TAGS.json) return { source, isExact: row.codec !== CODEC_TAGS.msgpack };
     if (isJson(source)) return { source, isExact: false };
   } catch {
-    // Clients in other languages can store anything under any tag.
+    // Fall back to raw bytes: clients in other languages can store any bytes under any codec tag.
   }
   return { source: toJson(row.value), isExact: false };
 }
 
-/** The head of the row before, with its checksum: most rows have the same, and its bytes take a tenth of a row's time to make. */
+/**
+ * Caches the previous row's checksum prefix (codec, expiry, key length, value text) and its CRC. Most rows
+ * share the same prefix, and encoding it takes a tenth of the time spent on a row.
+ */
 let lastHead = { codec: -1, expiresAt: 0, keyBytes: 0, source: '', crc: 0 };
 
-/** `source`: V where it stands beside `bytes`, so that an edit of it is not passed over. */
+/**
+ * Computes the checksum of an exported row. If the row has a `bytes` field, `source` is the text of its
+ * `value` field, so that an edit of that text is detected instead of ignored.
+ */
 function crcOf({ key, value, codec, expiresAt }: Row, source: string): number {
   const last = lastHead;
   const keyBytes = key.length;
@@ -74,7 +88,7 @@ function crcOf({ key, value, codec, expiresAt }: Row, source: string): number {
   return crc32c(value, crc32c(key, lastHead.crc));
 }
 
-/** Returns a row as one line, without its end. */
+/** Formats a row as one export line, without a newline. */
 export function rowLine(row: Row & { readonly version: number }): string {
   const { source, isExact } = formatRowValue(row);
   const expiry = row.expiresAt ? `,"expiresAt":${row.expiresAt}` : '';
@@ -88,7 +102,7 @@ function refuse(reason: string): never {
   throw invalidArgument(reason);
 }
 
-/** Returns the bytes of `{"$base64":"..."}`; null for all else. */
+/** Decodes an object of the form `{"$base64":"..."}` to bytes. Returns null for any other value. */
 function bytesOf(value: unknown): Uint8Array | null {
   const text = (value as Fields | null | undefined)?.$base64;
   if (typeof text !== 'string' || Object.keys(value as Fields).length > 1) return null;
@@ -114,7 +128,7 @@ function encodeRowValue(codec: number, value: unknown, source: string): Uint8Arr
 }
 
 /**
- * Reads a marked row: `fields` as parsed from `line`.
+ * Parses an exported row that has the `$ringkeep` marker. `fields` is the parsed JSON of `line`.
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function parseMarkedRow(fields: Fields, line: string): Row {
@@ -146,7 +160,8 @@ export function parseMarkedRow(fields: Fields, line: string): Row {
 }
 
 /**
- * Reads a row of format 1, which names no codec: bytes become bytes, what contains bytes msgpack, the rest `usual`.
+ * Parses an exported row of format 1, which records no codec. A `$base64` value is stored as bytes, a value
+ * that contains one as msgpack, and any other value with `defaultCodec`.
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function parseLegacyRow(fields: Fields, line: string, defaultCodec: number): Row {

@@ -1,6 +1,6 @@
 /**
- * The command `export`: every value of a keyspace as JSON Lines, partition after partition. Each page is a
- * linearizable read; all of them together are no snapshot.
+ * Implements `ringkeep export`, which writes every value of a keyspace as JSON Lines, partition by partition.
+ * Each page is a linearizable read, but the export as a whole is not a snapshot.
  */
 import { existsSync } from 'node:fs';
 import { stat, writeFile } from 'node:fs/promises';
@@ -27,10 +27,13 @@ interface ExportFlags extends KeyspaceFlags {
   readonly resume: boolean;
 }
 
-/** One partition's page may have to wait for a failover. */
+/** The default timeout for reading one page. It is long because the read may have to wait for a failover. */
 const TIMEOUT_MS = 60_000;
 
-/** Writes the pieces from a place on; resolves with whether it has come to their end. */
+/**
+ * Writes an export's chunks to a destination, choosing the start position. Resolves to true if the export is
+ * complete, and to false if it was interrupted.
+ */
 type Sink = (
   chunks: (start: ExportPosition, signal?: AbortSignal) => AsyncGenerator<ExportChunk>,
   cluster: string,
@@ -44,7 +47,10 @@ async function isSpecialFile(path: string): Promise<boolean> {
   }
 }
 
-/** Shows how far `place` is, and guesses the whole from the first partition: keys are spread by their hashes. */
+/**
+ * Shows the export's progress bar. The total is extrapolated from the first partition's key count, because
+ * hashing spreads keys evenly.
+ */
 function showExportProgress(
   client: RingkeepClient,
   keyspace: string,
@@ -55,12 +61,14 @@ function showExportProgress(
   const estimateTotal = async (): Promise<void> => {
     total = (await client.partitions()) * (await countPartition(context, 0));
   };
-  // A cluster that cannot count gets a line without a bar.
+  // If the keys cannot be counted, the progress line is shown without a bar.
   estimateTotal().catch(() => undefined);
   return showProgress(() => ({ count: position().rows, of: 'records', total }));
 }
 
-/** Ctrl-C leaves a file that `--resume` goes on with. */
+/**
+ * Returns a sink that writes to a regular file. Ctrl-C leaves a partial file that `--resume` can continue.
+ */
 function fileSink(path: string, flags: ExportFlags): Sink {
   return async (chunks, cluster) => {
     const { keyspace, withKeys } = flags;
@@ -82,7 +90,7 @@ function fileSink(path: string, flags: ExportFlags): Sink {
 }
 
 async function openSink(path: string, flags: ExportFlags, command: Command): Promise<Sink> {
-  // Of a file that is there, only the folder has to be writable.
+  // Check only new paths. An existing file is replaced by a rename, so only its directory has to be writable.
   if (path !== '-' && !existsSync(path)) requireWritable(path);
   if (path !== '-' && !(await isSpecialFile(path))) return fileSink(path, flags);
   if (flags.resume) command.error('error: --resume needs a file; an export to a pipe cannot be resumed');
@@ -103,7 +111,7 @@ async function runExport(path: string, flags: ExportFlags, command: Command): Pr
     let hide = (): void => {};
     async function* chunks(start: ExportPosition, signal?: AbortSignal): AsyncGenerator<ExportChunk> {
       position = start;
-      // Not among lines that go to the same terminal.
+      // Show no progress bar if the exported lines go to the same terminal.
       if (isProgressVisible() && !(path === '-' && process.stdout.isTTY))
         hide = showExportProgress(client, flags.keyspace, () => position);
       for await (const chunk of exportChunks(client, flags, start, signal)) {

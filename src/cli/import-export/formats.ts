@@ -1,6 +1,7 @@
 /**
- * What an input is, by its content: JSON Lines, a JSON array or a table; and its records as lines, with what reads each.
- * What is none of them counts as JSON Lines, whose lines then say what is wrong.
+ * Detects an input's format from its content (JSON Lines, a JSON array or a table), splits the input into
+ * records, and provides the parser for them. An unrecognized input is treated as JSON Lines, so that the
+ * errors for its lines explain the problem.
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { IMPORT_LINE_BYTES_MAX, IMPORT_ROW_BYTES_MAX } from '../../common/limits.ts';
@@ -14,26 +15,32 @@ import { type Line, LineSplitter } from './line-splitter.ts';
 import { mayRestore, parseRecord, type RecordOptions } from './records.ts';
 import { formatNames, type Header, rowReader } from './table.ts';
 
-/** Formats by the names that `--format` takes. */
+/** The input formats that `--format` accepts. */
 export const FORMATS = ['jsonl', 'json', 'csv', 'tsv'] as const;
 
-/** What a person has said of an input. */
+/** The options that the user gave for reading an input. */
 export interface ReaderOptions extends RecordOptions, TableOptions {
   readonly format?: (typeof FORMATS)[number];
   readonly encoding?: string;
-  /** Is told what may be a mistake, perhaps more than once. */
+  /** Receives warnings about likely mistakes. The same warning may be reported more than once. */
   readonly warn?: (message: string) => void;
 }
 
 /** An input whose format is known. */
 export interface RecordReader {
-  /** Of a table. */
+  /** The header row if the input is a table, and null otherwise. */
   readonly header: Header | null;
-  /** Whether the lines have another encoding than the input. */
+  /** True if the lines were converted to UTF-8 from another encoding. */
   readonly isConverted: boolean;
-  /** Without title and header. They reject with RingkeepError INVALID_ARGUMENT where the input cannot be read on. */
+  /**
+   * The input's records, without a table's title lines and header. Iteration rejects with RingkeepError
+   * INVALID_ARGUMENT if the rest of the input cannot be read.
+   */
   readonly lines: AsyncIterable<Line>;
-  /** Returns what is stored of a line; null for a blank one. Throws RingkeepError that says what is wrong with it. */
+  /**
+   * Converts a line to the row to store, or to null if the line is blank. Throws a RingkeepError that
+   * describes the problem if the line is invalid.
+   */
   rowOf(line: Line): Row | null;
 }
 
@@ -45,10 +52,16 @@ interface Format {
 }
 
 const HEAD_BYTES = 256 * 1024;
-/** Enough to know the format, so that a pipe that brings a record now and then is not waited for. */
+/**
+ * Matches one complete line of JSON Lines. That is enough to detect the format, so detection does not wait
+ * for a slow pipe to deliver more.
+ */
 const JSON_LINE = /^\ufeff?[ \t]*\{[ \t]*"[^"\n][^\n]*\n/m;
 const TWO_JSON_LINES = /^\{.*\}\r?\n\{/m;
-/** UTF-8 of accents, quotes and Cyrillic, read in a Windows code page. */
+/**
+ * Matches typical mojibake: UTF-8 accents, quotes or Cyrillic letters that were decoded with a Windows code
+ * page.
+ */
 const GARBLED = /[ÃĂ][¤¶¼ŸĽź©¨«§±³]|â€|Р[°µѕё]/;
 const ARRAY = /^\s*\[\s*([{\]]|$)|^\s*[{[][ \t]*[\r\n][\r\n \t]*["\d[]/;
 const ARRAY_THEN_LINES = /^\s*\[[^\n]*\]\r?\n\s*\{/;
@@ -122,7 +135,10 @@ async function* linesOf(
   boundary.finish?.();
 }
 
-/** Reads as much of an input as tells its format. Rejects with RingkeepError INVALID_ARGUMENT. */
+/**
+ * Reads enough of an input to detect its format, and returns a reader for its records. Rejects with
+ * RingkeepError INVALID_ARGUMENT.
+ */
 export async function openReader(input: Chunks, options: ReaderOptions): Promise<RecordReader> {
   const { text, isConverted } = await decodeInput(input, options.encoding);
   let seen = Buffer.alloc(0);

@@ -1,6 +1,7 @@
 /**
- * Which row of a table is its header, and what separates cells: the first row that names the key and fits the rows below it.
- * Where another row could be the header as well, the person is asked.
+ * Detects the header row and the delimiter of a CSV or TSV table. The header is the first row that contains
+ * the key column and matches the width of the rows below it. If another row could also be the header, the
+ * import fails and asks the user to choose.
  */
 import { invalidArgument } from '../shared/index.ts';
 import { type Dialect, rowEnds } from './boundaries.ts';
@@ -8,19 +9,19 @@ import { LineSplitter } from './line-splitter.ts';
 import { cellsOf, countNonBlank, formatNames, type Header, normalizeName } from './table.ts';
 
 const DELIMITERS = [', ', '; ', ',', ';', '\t', '|'];
-/** Rows among which the header is looked for. */
+/** The number of leading rows that are searched for the header. */
 const HEADER_ROWS_MAX = 100;
 
-/** What a person has said of a table. */
+/** The table settings that the user gave on the command line. */
 export interface TableOptions extends Partial<Dialect> {
   readonly key?: string | undefined;
   readonly headerLine?: number;
 }
 
 interface Candidate extends Header {
-  /** Cells, with the empty ones at its end. */
+  /** The number of cells in the row, including trailing empty ones. */
   readonly width: number;
-  /** Of the line behind it. */
+  /** The number of the file line that follows this row. */
   readonly nextLine: number;
 }
 
@@ -39,7 +40,10 @@ function rowsOf(head: Uint8Array, newline: number, dialect: Dialect, fromLine: n
   return rows;
 }
 
-/** A space belongs to the delimiter only if the header has it each time. */
+/**
+ * Returns true if the row really uses its candidate delimiter. A delimiter with a trailing space applies only
+ * if the space follows every separator in the row.
+ */
 function hasItsDelimiter({ line, delimiter, names }: Header): boolean {
   return (
     delimiter.length === 1 ||
@@ -47,14 +51,20 @@ function hasItsDelimiter({ line, delimiter, names }: Header): boolean {
   );
 }
 
-/** Returns the name of the column `key`, in whatever letter case the header has it. */
+/**
+ * Returns the header's spelling of the column `key`, matching case-insensitively. Undefined if there is no
+ * such column.
+ */
 export function columnOf({ names }: Header, key: string | undefined): string | undefined {
   return key === undefined || names.includes(key)
     ? key
     : names.find((name) => normalizeName(name) === normalizeName(key));
 }
 
-/** Returns a row that could be the header too, among the `rows` of its delimiter. */
+/**
+ * Returns another row that could also be the header, if any. `rows` are the rows parsed with the header's
+ * delimiter.
+ */
 function findOtherHeader(
   header: Candidate,
   rows: readonly Candidate[],
@@ -79,7 +89,8 @@ function findOtherHeader(
 }
 
 /**
- * Returns the header in the `head` of an input; if no row names the key, the one that looks most like a header.
+ * Finds the header row in `head`, the first bytes of an input. If no row contains the key column, returns the
+ * row that looks most like a header.
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function findHeader(head: Uint8Array, newline: number, options: TableOptions): Header | undefined {

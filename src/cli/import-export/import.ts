@@ -1,4 +1,7 @@
-/** The command `import`: its options, and where a run begins. */
+/**
+ * Implements `ringkeep import`: defines its options, and determines whether a run starts from the beginning
+ * or from a checkpoint.
+ */
 import { existsSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { BulkLoader } from '../../client/features/index.ts';
@@ -31,7 +34,7 @@ interface ImportFlags extends KeyspaceFlags, Omit<ReaderOptions, 'warn'>, RunFla
   readonly dryRun?: boolean;
 }
 
-/** Long enough for a failover, several of them, within one write. */
+/** The default timeout of one write. It is long enough to cover several failovers. */
 const TIMEOUT_MS = 60_000;
 
 const HELP = `
@@ -46,14 +49,16 @@ Examples:
   ringkeep import backup.jsonl --keyspace users      # output of export --with-keys
 `;
 
-/** Returns what writes rows into a keyspace. */
+/** Returns a function that writes imported rows to a keyspace. */
 function createWriter(keys: KeyOperations, { ack }: ImportFlags): ImporterOptions['put'] {
   const loader = new BulkLoader(keys.context, ack);
   return ({ key, value, codec }, ttlMs, onDone) =>
     loader.put(key, { value, codec, ttlMs: ttlMs ?? 0 }, onDone);
 }
 
-/** Opens what is imported without `--key`; unless that is an export, the command line is wrong. */
+/**
+ * Opens the input of an import without `--key`. Reports a usage error unless the input is a Ringkeep export.
+ */
 async function openExport(file: string, flags: ImportFlags, command: Command): Promise<Input> {
   if (file !== '-' && !existsSync(file))
     command.error(`error: there is no file ${file}; name an export, or a file of records and their --key`);
@@ -77,7 +82,8 @@ async function openExport(file: string, flags: ImportFlags, command: Command): P
 async function openCheckpoint(input: Input, flags: ImportFlags): Promise<Checkpoint | null> {
   const { resume, keyspace, key = '', codec, format, delimiter, quotes, headerLine, oldExport } = flags;
   if (resume === false || (resume === true && input.size === null)) return null;
-  // Not from the status, which only administrators may ask for.
+  // Get the cluster id from the client's connection, because only administrators may request the cluster
+  // status.
   const cluster = await withClient(flags, async ({ context }) => context.cluster.clusterId);
   const reading = [format, delimiter, quotes, headerLine, oldExport && 'old'].join('');
   const path = resume === true ? `${input.name}.ringkeep-import` : resume;

@@ -1,8 +1,8 @@
 /**
- * Writes the records of an input, many at once. It holds a bounded number of records, keeps the order of writes to the
- * same key, counts what it cannot write because of the line itself, and gives up at the first error that is not the
- * line's: retrying is the client's, and what is left is for the next run.
- * INVARIANT: two writes of one key are never open at once, so the last record of a key wins.
+ * Writes the records of an input to the cluster concurrently. It buffers a bounded number of records and
+ * preserves the order of writes to the same key. Invalid lines are counted and skipped. Any other error stops
+ * the import, because the client has already retried; the next run continues with the remaining lines.
+ * INVARIANT: Two writes of the same key are never in flight together, so the last record of a key wins.
  */
 import { toLatin1 } from '../../common/bytes.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
@@ -15,38 +15,49 @@ import type { Line, Position } from './line-splitter.ts';
 import { SecondHeaderError } from './table.ts';
 
 export interface ImporterOptions {
-  /** Returns what is stored of a line, null for a blank one; throws RingkeepError. */
+  /**
+   * Converts a line to the row to store, or to null if the line is blank. Throws RingkeepError if it is
+   * invalid.
+   */
   readonly rowOf: (line: Line) => Row | null;
-  /** Writes that may be open at once. */
+  /** The maximum number of writes in flight. */
   readonly concurrency: number;
-  /** Bad lines that are put up with, those of earlier runs included. */
+  /** The maximum number of bad lines to tolerate, including those of earlier runs. */
   readonly errorsMax: number;
-  /** What earlier runs have done; the lines begin after it. */
+  /** The progress of earlier runs. The input lines start after this position. */
   readonly done: ImportProgress;
-  /** Writes one record. `ended` is told later, with a RingkeepError if it has failed: promises for each record cost a third of the time. */
+  /**
+   * Writes one record and later calls `onDone`, with a RingkeepError if the write failed. It uses a callback
+   * because a promise per record would cost a third of the import's time.
+   */
   readonly put: (row: Row, ttlMs: number | null, onDone: (error?: unknown) => void) => void;
-  /** Told of every bad line; with its bytes, unless they are too many or the import stops before it. */
+  /**
+   * Called for every bad line. `rejectedBytes` is the line's content, or null if the line is too long or
+   * exceeds `errorsMax` and so stops the import.
+   */
   readonly onBadLine: (line: BadLine, rejectedBytes: Uint8Array | null) => void;
-  /** Told once no further lines are wanted, so that a wait for input can be ended. */
+  /**
+   * Called when the importer needs no more lines, so that the caller can cancel a pending read of the input.
+   */
   readonly onStopping: () => void;
 }
 
-/** Counts of this run. */
+/** The line counts of one import run. */
 export interface ImportCounts {
   readonly imported: number;
   readonly blank: number;
-  /** With those of earlier runs. */
+  /** The number of bad lines, including those of earlier runs. */
   readonly bad: number;
-  /** Rows of an export whose time to live is over, if there are any. */
+  /** The number of exported rows that were skipped because they have expired. Absent if there were none. */
   readonly expired?: number;
 }
 
-/** Value bytes that are open at once. */
+/** The limit on the total size of the values in flight. */
 const IN_FLIGHT_BYTES_MAX = 32 * 1024 * 1024;
-/** Lines behind one that is not done yet. */
+/** The maximum number of lines that the importer reads ahead of the oldest unfinished line. */
 const WAITING_MAX = 65_536;
 
-/** Errors that are the line's own: the next line may be fine. */
+/** The error codes that indicate a problem with one line, so that the import can continue with the next. */
 const LINE_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
   'INVALID_ARGUMENT',
   'KEY_TOO_LARGE',
@@ -73,12 +84,12 @@ export class Importer {
     this.#bad = options.done.bad;
   }
 
-  /** What this run and the earlier ones have done. */
+  /** The combined progress of this run and earlier runs. */
   get done(): ImportProgress {
     return this.#prefix.done;
   }
 
-  /** Everything up to here is done. */
+  /** The input position up to which every line has been written or skipped. */
   get position(): Position {
     return this.#prefix.position;
   }
@@ -88,13 +99,13 @@ export class Importer {
     return this.#expired === 0 ? counts : { ...counts, expired: this.#expired };
   }
 
-  /** Takes no further lines; what is open ends, and then `run` rejects with `error`. */
+  /** Stops reading lines. After the writes in flight have finished, `run` rejects with `error`. */
   abort(error: unknown): void {
     this.#fail(error);
     this.#notifyChange();
   }
 
-  /** Takes no further lines; what is open ends. */
+  /** Stops reading lines, and lets the writes in flight finish. */
   stop(): void {
     this.#stopped = true;
     this.#options.onStopping();
@@ -102,8 +113,8 @@ export class Importer {
   }
 
   /**
-   * Imports the lines and resolves when every write has ended, with whether all lines were taken. Rejects with the
-   * first error that is not a line's own, or when there are more bad lines than are put up with.
+   * Imports the lines. Resolves when every write has finished, to true if all lines were processed. Rejects
+   * with the first error that is not specific to a line, or if the number of bad lines exceeds `errorsMax`.
    */
   async run(lines: AsyncIterable<Line>): Promise<boolean> {
     try {
@@ -116,7 +127,7 @@ export class Importer {
         if (this.#isStopping) break;
       }
     } catch (error) {
-      // Once nothing more is wanted, an input that breaks off is as good as its end.
+      // Ignore read errors while stopping, because stopping closes the input.
       if (!this.#isStopping) this.#fail(error);
     }
     while (this.#inFlightKeys.size > 0) await this.#waitForChange();
@@ -128,7 +139,10 @@ export class Importer {
     return this.#stopped || this.#failure !== null;
   }
 
-  /** Returns what is to be written of a line; null: nothing, and the line is settled. */
+  /**
+   * Returns the row to write for a line. Returns null if the line is blank or invalid, in which case it has
+   * already been accounted for.
+   */
   #read(line: Line): Row | null {
     try {
       const row = this.#options.rowOf(line);
@@ -154,7 +168,8 @@ export class Importer {
       this.#expired++;
       return done();
     }
-    // The line is held until the write has ended, in case it is refused.
+    // Count the line's size too: it stays in memory until the write finishes, in case it has to be saved as
+    // rejected.
     const bytes = Math.max(row.value.length, line.bytes!.length);
     this.#inFlightKeys.add(key);
     this.#inFlightBytes += bytes;

@@ -1,6 +1,8 @@
 /**
- * The input of an import: a file, a pipe or stdin, from its beginning or from where an earlier run has come to.
- * INVARIANT: lines are skipped only if the text before them has the checksum that the earlier run took of it.
+ * Opens the input of an import (a file, a pipe or stdin), and skips to the position that an earlier run
+ * reached.
+ * INVARIANT: An import resumes after skipped lines only if their checksum matches the one that the earlier
+ * run recorded.
  */
 import { createReadStream, fstatSync, openSync, statSync } from 'node:fs';
 import { Socket } from 'node:net';
@@ -16,11 +18,14 @@ const STDIN = ['-', '/dev/stdin', '/dev/fd/0'];
 /** An input that can be read once. */
 export interface Input extends RecordReader {
   readonly name: string;
-  /** Length in bytes of a file, which can be read again and has a folder; null for all else. */
+  /**
+   * The input's size in bytes if it is a regular file, which can be reread and has a parent directory. Null
+   * for pipes and other streams.
+   */
   readonly size: number | null;
-  /** Bytes of it that were read so far. */
+  /** Returns the number of bytes read from the input so far. */
   bytesRead(): number;
-  /** Ends a wait for more of it; the lines may then reject. */
+  /** Closes the input, which ends any wait for more data. Iterating over `lines` may then reject. */
   close(): void;
 }
 
@@ -29,14 +34,15 @@ function openStream(path: string): { readonly stream: Readable; readonly size: n
   const stats = statSync(path);
   if (stats.isDirectory()) throw invalidArgument(`${path} is a directory; name a file`);
   const fd = openSync(path, 'r');
-  // Read as a file, a silent pipe would hold a thread, and with it the exit. On macOS a socket misses the end of a named one.
+  // Read a FIFO as a socket: a file read on an idle pipe would block a thread and prevent the process from
+  // exiting. This is done only on Linux, because on macOS a socket misses the end of a named pipe.
   if (stats.isFIFO() && process.platform === 'linux')
     return { stream: new Socket({ fd, writable: false }), size: null };
   const size = stats.isFile() && !/^\/(dev|proc\/\w+)\/fd\//.test(path) ? stats.size : null;
   return { stream: createReadStream(path, { fd, highWaterMark: CHUNK_BYTES }), size };
 }
 
-/** Whether `other` names the file that is read as `path`. */
+/** Returns true if `other` refers to the same file as the input `path`. */
 export function isInputFile(path: string, other: string): boolean {
   const read = STDIN.includes(path) ? fstatSync(0) : statSync(path);
   const named = statSync(other, { throwIfNoEntry: false });
@@ -63,9 +69,12 @@ export async function openInput(path: string, options: ReaderOptions): Promise<I
   };
 }
 
-/** Reads the lines up to a position; resolves with whether they are those that led to it before. */
+/**
+ * Skips the input's lines up to `position`. Resolves to true if their length and checksum match that
+ * position.
+ */
 export async function skipTo({ lines }: Input, position: Position): Promise<boolean> {
-  // Not `for await`, which would end the lines.
+  // Avoid `for await`, which would close the line iterator on return.
   const rest = lines[Symbol.asyncIterator]();
   for (let next = await rest.next(); !next.done; next = await rest.next()) {
     const { end, checksum } = next.value;
@@ -74,7 +83,7 @@ export async function skipTo({ lines }: Input, position: Position): Promise<bool
   return false;
 }
 
-/** Returns the first few lines that are not blank, as text, and the input with all of its lines. */
+/** Returns the first few non-blank lines as text, together with an input that still yields all lines. */
 export async function firstLines(input: Input): Promise<[string[], Input]> {
   const isNonBlank = ({ bytes }: Line): boolean => bytes?.some((byte) => byte > 0x20) ?? false;
   const { head, all } = await peek(

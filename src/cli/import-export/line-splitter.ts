@@ -1,26 +1,32 @@
 /**
- * Bytes to lines, for inputs of any size: a byte order mark at the start, no newline needed at the end. A line is a record as
- * boundaries.ts ends it, which in tables and JSON arrays may be more or less than a line of the file.
- * Each line carries where it ends in the input and the checksum of the input up to there, so that an import can be
- * resumed and can tell that the input is still the same.
- * INVARIANT: it never holds more than `lineBytesMax` bytes of a line; of a longer one only its length is kept.
+ * Splits an input of any size into lines. It strips a leading byte order mark and needs no final newline. A
+ * "line" here is one record as delimited by boundaries.ts, which in tables and JSON arrays may be more or
+ * less than one line of the file. Each line carries its end offset and the checksum of the input up to that
+ * offset, so that an import can resume and verify that the input is unchanged.
+ * INVARIANT: At most `lineBytesMax` bytes of a line are buffered. For a longer line, only its length is kept.
  */
 import { crc32c } from '../../common/crc32c.ts';
 import { type Boundary, CR, lineEnds } from './boundaries.ts';
 
 /** One line of the input. */
 export interface Line {
-  /** Of the line of the file where it begins, from 1. */
+  /** The number of the file line on which this record begins, starting at 1. */
   readonly number: number;
-  /** Without its end and without a byte order mark; null if it is longer than allowed. */
+  /**
+   * The line's content, without its terminator or a byte order mark. Null if the line exceeds the maximum
+   * length.
+   */
   readonly bytes: Uint8Array | null;
-  /** Bytes of the input up to and including the line's end. */
+  /** The number of input bytes up to and including this line's terminator. */
   readonly end: number;
-  /** CRC-32C of those bytes. */
+  /** The CRC-32C of the input from its start up to `end`. */
   readonly checksum: number;
 }
 
-/** Where reading begins: after `end` bytes and `number` lines with that checksum. */
+/**
+ * A position in the input from which reading can resume: after `end` bytes and line `number`, with the
+ * checksum of those bytes.
+ */
 export type Position = Omit<Line, 'bytes'>;
 
 /** The beginning of the input. */
@@ -32,7 +38,7 @@ function startsWithBom(bytes: Uint8Array): boolean {
   return BYTE_ORDER_MARK.every((byte, index) => bytes[index] === byte);
 }
 
-/** Divides chunks into lines. */
+/** Splits a stream of byte chunks into lines. */
 export class LineSplitter {
   readonly #lineBytesMax: number;
   readonly #boundary: Boundary;
@@ -49,7 +55,10 @@ export class LineSplitter {
     this.#boundary = boundary;
   }
 
-  /** Yields the lines that end in `chunk`, each after the one before was consumed. */
+  /**
+   * Yields the lines that end in `chunk`. Each line is split off only after the previous one has been
+   * consumed.
+   */
   *push(chunk: Uint8Array): Generator<Line, void, undefined> {
     let from = 0;
     for (let at = this.#boundary.find(chunk, 0); at >= 0; at = this.#boundary.find(chunk, from)) {
@@ -60,12 +69,14 @@ export class LineSplitter {
     if (from < chunk.length) this.#append(chunk.subarray(from), chunk.length - from);
   }
 
-  /** Yields the last line if it lacks its end. */
+  /** Yields the input's last line if it has no terminator. */
   *finish(): Generator<Line, void, undefined> {
     if (this.#partBytes > 0) yield this.#finish();
   }
 
-  /** Takes bytes of the open line; the first `length` of them are its content. */
+  /**
+   * Appends bytes to the current line. The first `length` bytes are content, and the rest is the terminator.
+   */
   #append(bytes: Uint8Array, length: number): void {
     const { newline } = this.#boundary;
     for (let at = 0; this.#isBlank && at < length; at++) {

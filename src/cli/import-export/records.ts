@@ -1,9 +1,10 @@
 /**
- * A JSON object to a key and the value that is stored: a person's record, or a row of an export.
- * INVARIANT: with codec `json` the value is the line itself, less the space around it: numbers that JavaScript cannot hold,
- * the order of fields and repeated fields all survive.
- * INVARIANT: numbers that are written differently never become the same key: only whole numbers that JavaScript holds
- * exactly, in their plain form, are taken as keys.
+ * Converts a JSON object to the key and value to store. The object is either a user's own record or a row of
+ * an export.
+ * INVARIANT: With the `json` codec, the value is the line itself without surrounding whitespace. Numbers that
+ * JavaScript cannot represent, the order of fields and duplicate fields are all preserved.
+ * INVARIANT: Numbers that are written differently never map to the same key. A numeric key must be a safe
+ * integer in plain decimal form.
  */
 import { CODEC_TAGS, encodeKey, encodeValue } from '../../client/calls/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -15,15 +16,18 @@ import { formatNames } from './table.ts';
 /** Codecs that can hold a JSON record. */
 export type RecordCodec = 'json' | 'msgpack';
 
-/** How records are taken. */
+/** The options that control how records are converted to keys and values. */
 export interface RecordOptions {
-  /** The field that is the key; without one, all records are rows of an export. */
+  /** The name of the field that holds the key. If it is absent, every record must be a row of an export. */
   readonly key?: string | undefined;
   readonly codec: RecordCodec;
   readonly oldExport?: boolean;
 }
 
-/** Whether marked rows are restored. Nobody who imports an export with `--key key` wants its values wrapped. */
+/**
+ * Returns true if rows with the export marker are restored instead of stored as records. That includes
+ * `--key key`, because a user who imports an export that way wants the original values, not whole rows.
+ */
 export function mayRestore({ key = 'key' }: RecordOptions): boolean {
   return key === 'key';
 }
@@ -39,7 +43,8 @@ function keyOf(record: Fields, field: string, text: string): string {
   if (typeof value !== 'number') throw invalidArgument(`field "${field}" is neither text nor a number`);
   const key = String(value);
   const source = fieldSource(text, field);
-  // Read as numbers, 9007199254740993 and 9007199254740992 are the same, and so are 1e2, 100.0 and 100.
+  // Reject inexact or non-canonical numbers: 9007199254740993 and 9007199254740992 parse to the same number,
+  // and so do 1e2, 100.0 and 100.
   if (!Number.isSafeInteger(value) || source !== key) {
     throw invalidArgument(
       `field "${field}" is the number ${source.slice(0, 40)}, which is not exact as a key: quote it`,
@@ -49,8 +54,9 @@ function keyOf(record: Fields, field: string, text: string): string {
 }
 
 /**
- * Returns what is stored of a line. `tidy` may change the space in it, once it is known to be JSON.
- * @throws RingkeepError INVALID_ARGUMENT that says what is wrong with the line
+ * Converts a line to the row to store. `tidy` may change the line's whitespace after it has been validated as
+ * JSON.
+ * @throws RingkeepError INVALID_ARGUMENT with a description of the problem if the line is invalid
  */
 export function parseRecord(line: string, options: RecordOptions, tidy = (json: string) => json): Row {
   const fields = parseJson(line);

@@ -1,6 +1,7 @@
 /**
- * The lines that an import leaves out, in a file that the same options import once they are mended: a table with its header, all else
- * as JSON Lines. It is made at the first such line; where the input has no folder that can be written, in a temporary one.
+ * Writes the lines that an import rejects to a file, which can be imported with the same options once the
+ * lines are fixed. A table keeps its header, and all other formats are written as JSON Lines. The file is
+ * created at the first rejected line, next to the input if possible and otherwise in a temporary directory.
  */
 import { appendFileSync, closeSync, fstatSync, mkdtempSync, openSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,17 +17,17 @@ export class RejectedLines {
   readonly #requestedPath: string | undefined;
   readonly #isResumed: boolean;
   #fd: number | null = null;
-  /** Null as long as there is no such file. */
+  /** The path of the file of rejected lines. Null until the file has been created. */
   path: string | null = null;
 
-  /** `isResumed`: the file has the lines of earlier runs, which stay. */
+  /** With `isResumed`, lines are appended, so that the rejected lines of earlier runs are kept. */
   constructor(input: Input, requestedPath: string | undefined, isResumed: boolean) {
     this.#input = input;
     this.#requestedPath = requestedPath;
     this.#isResumed = isResumed;
   }
 
-  /** Adds a line. Throws the system's error. */
+  /** Appends a rejected line to the file. Throws the operating system's error if that fails. */
   add(line: Uint8Array): void {
     this.#fd ??= this.#begin();
     const flat =
@@ -43,7 +44,7 @@ export class RejectedLines {
     try {
       if (this.#input.size !== null) return this.#open(`${this.#input.name}.rejected`);
     } catch {
-      // The summary says where they are instead.
+      // Fall back to a temporary directory. The import's summary shows the file's path.
     }
     return this.#open(join(mkdtempSync(join(tmpdir(), 'ringkeep-import-')), 'rejected'));
   }
@@ -52,7 +53,7 @@ export class RejectedLines {
     const { header, isConverted } = this.#input;
     const fd = openSync(path, this.#isResumed ? 'a' : 'w', 0o600);
     if (fstatSync(fd).size === 0) {
-      // A mark counts before --encoding.
+      // Write a byte order mark. It overrides `--encoding`, so the same options read this file as UTF-8.
       if (isConverted) appendFileSync(fd, '\ufeff');
       if (header !== null) appendFileSync(fd, Buffer.concat([header.line.bytes!, END]));
     }

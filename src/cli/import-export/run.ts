@@ -1,6 +1,8 @@
 /**
- * One run of an import: puts the input, the importer, the checkpoint and the file of rejected lines together, and says how it went.
- * INVARIANT: the checkpoint is removed only when every line was taken; in every other case it stays or is written.
+ * Runs one import: connects the input, the importer, the checkpoint and the file of rejected lines, and
+ * prints the summary.
+ * INVARIANT: The checkpoint is removed only after every line has been processed. In every other case it is
+ * kept or updated.
  */
 import { EXIT, print, printJson, printNote, showProgress } from '../shared/index.ts';
 import { BAD_LINES_KEPT, type BadLine, type Checkpoint, type ImportProgress } from './checkpoint.ts';
@@ -8,12 +10,12 @@ import { type ImportCounts, Importer, type ImporterOptions } from './importer.ts
 import type { Input } from './input.ts';
 import { RejectedLines } from './rejected-lines.ts';
 
-/** The options of the command that a run goes by. */
+/** The options of `ringkeep import` that affect an import run. */
 export interface RunFlags {
   readonly json: boolean;
   readonly concurrency: number;
   readonly maxErrors: number;
-  /** A path, true for the default one, or false for none. */
+  /** The path of the checkpoint file, true for the default path, or false for no checkpoint. */
   readonly resume: string | boolean;
   readonly rejected?: string;
   readonly key?: string | undefined;
@@ -21,7 +23,10 @@ export interface RunFlags {
   readonly warn: (message: string) => void;
 }
 
-/** Where a run begins. `done`: what earlier runs have done, up to where the input goes on. */
+/**
+ * The starting state of an import run. `done` is the progress of earlier runs, and `input` continues from
+ * that position.
+ */
 export interface ImportStart {
   readonly input: Input;
   readonly done: ImportProgress;
@@ -30,21 +35,21 @@ export interface ImportStart {
 
 const CHECKPOINT_MS = 1_000;
 
-/** What came of a run. */
+/** The result of an import run, as printed at its end. */
 interface Summary extends ImportCounts {
   readonly lines: number;
   readonly bytes: number;
-  /** Line after which this run began; 0: the beginning. */
+  /** The line number after which this run resumed. 0 if it started at the beginning. */
   readonly resumedAfterLine: number;
   readonly complete: boolean;
   readonly ms: number;
-  /** The first BAD_LINES_KEPT of the bad ones. */
+  /** The first BAD_LINES_KEPT lines that could not be imported. */
   readonly badLines: readonly BadLine[];
-  /** Where this run has put bad lines. */
+  /** The path of the file to which this run wrote the rejected lines. */
   readonly rejected?: string;
 }
 
-/** Returns what tells a person, once each, what they should know and what stops nothing. */
+/** Returns a function that prints non-fatal warnings to stderr, each distinct message only once. */
 export function createWarnOnce(json: boolean): (message: string) => void {
   const warned = new Set<string>();
   return (message) => {
@@ -66,7 +71,7 @@ function summaryText(
   return rejected === undefined ? text : `${text}; fix the bad lines in ${rejected}, and import that file`;
 }
 
-/** Reads, writes, remembers how far it came. */
+/** One run of an import. It reads the input, writes the records to the cluster, and saves checkpoints. */
 export class ImportRun {
   readonly #flags: RunFlags;
   readonly #start: ImportStart;
@@ -75,7 +80,7 @@ export class ImportRun {
   readonly #startedAt = performance.now();
   #checkpoint: Checkpoint | null;
   #rejected: RejectedLines | null;
-  /** Rows of the export, once its last one has told them. */
+  /** The row count declared by the export's last row. Undefined until that row has been read. */
   #exportedRows: number | undefined;
 
   constructor(put: ImporterOptions['put'], start: ImportStart, flags: RunFlags) {
@@ -100,7 +105,7 @@ export class ImportRun {
     });
   }
 
-  /** Resolves with the exit status; rejects with what stopped the import. */
+  /** Runs the import and resolves with the exit status. Rejects with the error that stopped the import. */
   async run(): Promise<number> {
     const { input } = this.#start;
     const stop = () => this.#importer.stop();
@@ -133,7 +138,10 @@ export class ImportRun {
     return this.#importer.counts.bad > 0 ? EXIT.FAILED : EXIT.OK;
   }
 
-  /** Only warns: a part of an export may be what was wanted. */
+  /**
+   * Warns if the imported export is incomplete. This is not an error, because the user may want to import
+   * only a part.
+   */
   #warnIfIncomplete(): void {
     const { imported, expired = 0, bad } = this.#importer.counts;
     const { input, done } = this.#start;
@@ -146,7 +154,10 @@ export class ImportRun {
       this.#flags.warn(`${input.name} has ${rowsSeen} of the ${this.#exportedRows} rows that were exported`);
   }
 
-  /** Writes the checkpoint, or removes it. Returns the error if that fails for one that was asked for by name. */
+  /**
+   * Saves the checkpoint, or removes it if the import is complete. If that fails, returns the error for a
+   * checkpoint named with `--resume`, and only warns for the default checkpoint.
+   */
   #saveCheckpoint(complete: boolean): unknown {
     const { done } = this.#importer;
     try {

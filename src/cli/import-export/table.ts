@@ -1,7 +1,8 @@
 /**
- * The rows of CSV and TSV as JSON objects. Which of them is the header is header.ts.
- * INVARIANT: cells stay text, as they are written: `007`, `1.10` and `1,5` are nobody's to interpret.
- * INVARIANT: a row whose cells do not match the header is refused, never shifted or filled up.
+ * Converts the rows of CSV and TSV input to JSON objects. header.ts determines which row is the header.
+ * INVARIANT: Cells are kept as text, exactly as written. Values such as `007`, `1.10` and `1,5` are never
+ * interpreted as numbers.
+ * INVARIANT: A row whose cells do not match the header is rejected, never shifted or padded.
  */
 import Papa from 'papaparse';
 import { RingkeepError } from '../../common/errors.ts';
@@ -11,20 +12,23 @@ import type { Dialect } from './boundaries.ts';
 import { notUtf8Error } from './decoding.ts';
 import type { Line } from './line-splitter.ts';
 
-/** A row that is, or may be, the header. */
+/** A table's header row, or a candidate for it. */
 export interface Header extends Dialect {
   readonly line: Line;
-  /** Some may be empty; the last one is not. */
+  /** The column names. Some may be empty, but the last one never is. */
   readonly names: readonly string[];
 }
 
-/** Of a row behind which the others would be misread: it ends the import. */
+/**
+ * The error for a second header with a different column order. It aborts the import, because the following
+ * rows would be misread.
+ */
 export class SecondHeaderError extends RingkeepError {}
 
-/** Returns the cells of a row; null if its quotes are wrong. */
+/** Splits a row into cells. Returns null if its quoting is invalid. */
 export function cellsOf(row: string, { delimiter, quotes }: Dialect): string[] | null {
   if (delimiter.length > 1) {
-    // Who types a space behind delimiters leaves one out now and then.
+    // Treat the space after the delimiter as optional, because hand-written files sometimes omit it.
     const bare = delimiter[0]!;
     const padding = new RegExp(`(${bare}) ?("[^"]*(?:""[^"]*)*")?`, 'g');
     return cellsOf(`${bare}${row}`.replace(padding, '$1$2').slice(1), { delimiter: bare, quotes });
@@ -34,14 +38,14 @@ export function cellsOf(row: string, { delimiter, quotes }: Dialect): string[] |
   return errors.length === 0 && data.length === 2 ? data[0]! : null;
 }
 
-/** Returns how many cells are not blank. */
+/** Returns the number of cells that are not blank. */
 export const countNonBlank = (cells: readonly string[]): number =>
   cells.filter((cell) => cell.trim() !== '').length;
 
-/** Returns a name as it is compared. */
+/** Normalizes a column name for comparison, ignoring case, surrounding whitespace and Unicode form. */
 export const normalizeName = (name: string): string => name.trim().normalize().toLowerCase();
 
-/** Returns the names of fields or columns for a message. */
+/** Formats a list of field or column names for an error message, truncating long lists and names. */
 export function formatNames(names: readonly string[]): string {
   const some = names.slice(0, 12).map((name) => JSON.stringify(name.slice(0, 40)));
   return [...some, ...(names.length > some.length ? ['...'] : [])].join(', ') || 'none';
@@ -56,7 +60,7 @@ function parseCells(row: string, header: Header): string[] {
     throw invalidArgument(
       `a cell begins with a quote and does not end with one${taken}; --no-quotes reads quotes as text`,
     );
-  // Databases write TSV without quoting.
+  // Databases write TSV without quoting, so a row that spans several complete-looking lines is ambiguous.
   const isCompleteRow = (line: string): boolean => line.split('\t').length === names.length;
   if (delimiter === '\t' && quotes === undefined && lines.length > 1 && lines.every(isCompleteRow))
     throw invalidArgument(
@@ -73,8 +77,10 @@ function parseCells(row: string, header: Header): string[] {
 }
 
 /**
- * Returns what makes JSON of a row; null of an empty one, and of the header if it is repeated.
- * @throws RingkeepError INVALID_ARGUMENT, here for the header and there for a row
+ * Returns a function that converts a table row to JSON. That function returns null for an empty row or a
+ * repeated header.
+ * @throws RingkeepError INVALID_ARGUMENT for an invalid header; the returned function throws it for an
+ * invalid row
  */
 export function rowReader(header: Header): (row: string) => string | null {
   const { line, names } = header;

@@ -1,6 +1,6 @@
 /**
- * The command `batch`: several operations on keys of one hash tag, all or nothing, from lines of JSON. Values are stored with the
- * codec `json`, their numbers as they are written.
+ * Implements `ringkeep batch`, which reads operations as JSON lines and applies them atomically to keys with
+ * the same hash tag. Values are stored with the `json` codec, and their numbers are kept exactly as written.
  */
 import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
@@ -49,7 +49,7 @@ function parseOperation(line: string, number: number): BatchOperation {
   return operation as BatchOperation;
 }
 
-/** Reads one operation per line; what is wrong with them the SDK says. */
+/** Parses one batch operation per line. The SDK validates the operations later. */
 function parseOperations(input: Uint8Array): BatchOperation[] {
   const text = decodeText(input);
   if (text === null) throw invalidArgument('the batch is not UTF-8 text, nor UTF-16; save it as UTF-8');

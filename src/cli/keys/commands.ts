@@ -1,7 +1,8 @@
 /**
- * The commands for one key: `put`, `get`, `incr`, `add`, `expire` and `persist`. How text becomes a value is input-value.ts, the way
- * back is format-value.ts.
- * INVARIANT: bytes read from stdin are stored as they are, and `get` prints bytes as they are stored, with nothing added.
+ * Implements the single-key commands `put`, `get`, `incr`, `add`, `expire` and `persist`. input-value.ts
+ * converts input to a stored value, and format-value.ts converts it back to text.
+ * INVARIANT: Bytes read from stdin are stored unchanged, and `get` prints stored bytes unchanged, with
+ * nothing added.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { CodecName } from '../../client/calls/index.ts';
@@ -52,7 +53,7 @@ async function readInput(): Promise<Uint8Array> {
   for await (const chunk of process.stdin) {
     chunks.push(chunk);
     length += chunk.length;
-    // Far enough to be refused as too large, and no further.
+    // Stop reading once the input is certain to be rejected as too large.
     if (length > 2 * VALUE_BYTES_CEILING) break;
   }
   return Buffer.concat(chunks);
@@ -134,7 +135,7 @@ function withExpiry(command: Command): Command {
     .hook('preAction', reserveExitOne);
 }
 
-/** Adds the commands of this file. */
+/** Adds the commands `put`, `get`, `incr`, `add`, `expire` and `persist`. */
 export function addKeyCommands(program: Command, setStatus: SetStatus): void {
   const codec = new Option(
     '--codec <codec>',

@@ -1,8 +1,11 @@
-/** Counts keys for `scan --count` and `clear`, with a progress bar where one is seen. */
+/** Counts keys for `scan --count` and `clear`, with a progress bar if stderr is a terminal. */
 import { type CountOptions, countRows } from '../../client/features/index.ts';
 import { isProgressVisible, type KeyOperations, showProgress } from '../shared/index.ts';
 
-/** Resolves with the number of keys that begin with `prefix`. Rejects as `count` of the SDK does. */
+/**
+ * Resolves with the number of keys that begin with `prefix`. Rejects with the same errors as the SDK's
+ * `count`.
+ */
 export function countKeys(
   keyspace: KeyOperations,
   prefix: string,

@@ -1,6 +1,8 @@
 /**
- * The commands `del` and `clear`. Before several keys go, a person is told how many, and asked; a script is not.
- * INVARIANT: unless somebody has answered the question, a whole keyspace goes only with `--all`: an unset variable looks like no prefix.
+ * Implements `ringkeep del` and `ringkeep clear`. Before deleting several keys at a terminal, they show the
+ * count and ask for confirmation. Scripts are never prompted.
+ * INVARIANT: Deleting a whole keyspace requires either `--all` or an interactive confirmation, because an
+ * unset shell variable looks like an empty prefix.
  */
 import type { Command } from 'commander';
 import { clearPrefix } from '../../client/features/index.ts';
@@ -58,7 +60,7 @@ function printDeleted(deleted: number, client: RingkeepClient, flags: DeletionFl
   return print(`deleted ${formatKeyCount(deleted)}`);
 }
 
-/** Deletes keys, tells of each that has failed, and resolves with the exit status. */
+/** Deletes the named keys, reports each deletion that fails, and resolves with the exit status. */
 function deleteKeys(named: readonly string[], flags: DeletionFlags, command: Command): Promise<number> {
   const first = named[0]!;
   if (named.length === 1)
@@ -81,7 +83,10 @@ function deleteKeys(named: readonly string[], flags: DeletionFlags, command: Com
   });
 }
 
-/** Clears with a progress bar; resolves with the number of deleted keys. */
+/**
+ * Deletes the keys that begin with `prefix` while showing a progress bar. Resolves with the number of deleted
+ * keys.
+ */
 function clearWithProgress(
   target: KeyOperations,
   prefix: string,
@@ -106,7 +111,8 @@ function clearKeys(prefix: string, flags: DeletionFlags, command: Command): Prom
   return inKeyspace(flags, async (target, client) => {
     let found: number | null = null;
     if (shouldConfirm(flags)) found = await countKeys(target, prefix);
-    // Only for the bar.
+    // Without a confirmation prompt, the count is needed only for the progress bar, so a failure to count is
+    // ignored.
     else if (isProgressVisible()) found = (await countKeys(target, prefix).catch(() => null)) || null;
     if (found && shouldConfirm(flags)) {
       const scopeText =

@@ -1,7 +1,9 @@
 /**
- * A stored value as `get`, `scan` and `watch` print it. JSON is compact, with names and text as `JSON.stringify` writes them.
- * INVARIANT: no value is shown as another one: numbers of JSON keep their letters, what JSON has no word for is named, as in
- * `{"$number":"NaN"}`, and what its codec cannot read is shown as its bytes.
+ * Formats a stored value for `get`, `scan` and `watch`. JSON is printed compactly, with field names and
+ * strings escaped as by `JSON.stringify`.
+ * INVARIANT: A value is never displayed as a different value. JSON numbers keep their exact digits, values
+ * that JSON cannot express are tagged, as in `{"$number":"NaN"}`, and a value that its codec cannot decode is
+ * shown as bytes.
  */
 import { CODEC_TAGS, decodeValue } from '../../client/calls/index.ts';
 import type { Stored } from '../../client/features/index.ts';
@@ -9,15 +11,18 @@ import { RingkeepError } from '../../common/errors.ts';
 import { textOf, toJson } from '../../common/text.ts';
 import { replaceNumbers } from '../shared/index.ts';
 
-/** The two forms of a value. */
+/** The two printable forms of a stored value. */
 export interface FormattedValue {
-  /** On one line. */
+  /** The value as single-line JSON. */
   readonly json: string;
-  /** Text and bytes as they are; else as `json`. */
+  /** The raw value if it is a string or bytes. Otherwise the same text as `json`. */
   readonly bare: string | Uint8Array;
 }
 
-/** Each number goes through the parser as its place in a list. */
+/**
+ * Compacts JSON without rounding its numbers: each number is replaced by a list index while the text is
+ * parsed, and restored afterwards.
+ */
 function compact(json: string): string {
   const numbers: string[] = [];
   const parsed = JSON.parse(replaceNumbers(json, (number) => `${numbers.push(number) - 1}`));
@@ -38,17 +43,17 @@ function jsonOf(value: unknown): string {
   return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${jsonOf(field)}`).join(',')}}`;
 }
 
-/** Returns how a value is printed. */
+/** Returns the printable forms of a stored value. */
 export function formatValue({ codec, value: bytes }: Stored): FormattedValue {
   try {
     const value = decodeValue(codec, bytes);
     const json = codec === CODEC_TAGS.json ? compact(textOf(bytes)!) : jsonOf(value);
-    // UTF-8 has no form for half of a surrogate pair; JSON has.
+    // A string with a lone surrogate is printed as JSON, which can escape it. UTF-8 cannot encode it.
     if (value instanceof Uint8Array || (typeof value === 'string' && !/\p{Surrogate}/u.test(value)))
       return { json, bare: value };
     return { json, bare: codec !== CODEC_TAGS.json && isNonFinite(value) ? `${value}` : json };
   } catch (error) {
-    // RangeError: it is nested deeper than the stack goes.
+    // A RangeError means that the value is nested deeply enough to overflow the stack.
     if (!(error instanceof RingkeepError || error instanceof RangeError)) throw error;
     return { json: toJson(bytes), bare: bytes };
   }

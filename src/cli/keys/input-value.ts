@@ -1,6 +1,6 @@
 /**
- * What a person types into `put`, as a value: which codec it gets, and the bytes that are stored. The way back to text is
- * format-value.ts.
+ * Converts the input of `ringkeep put` into a stored value, by choosing its codec and encoding its bytes.
+ * format-value.ts does the reverse.
  */
 import { InvalidArgumentError } from 'commander';
 import { CODEC_TAGS, type CodecName, encodeValue, isCodecName } from '../../client/calls/index.ts';
@@ -8,7 +8,7 @@ import { textOf } from '../../common/text.ts';
 import { decodeText, encodingFromBom } from '../../common/text-encoding.ts';
 import { invalidArgument, isJson, parseExact } from '../shared/index.ts';
 
-/** Bytes with the tag of their codec, as they are stored. */
+/** A value in its stored form: the encoded bytes and the tag of their codec. */
 export interface EncodedValue {
   readonly bytes: Uint8Array;
   readonly codec: number;
@@ -21,15 +21,17 @@ export function parseCodec(text: string): CodecName {
 }
 
 /**
- * Encodes what a person gave as a value. JSON is kept as it was written, in UTF-8 and without a byte order mark.
- * `auto` is JSON if it is JSON, else text, else bytes.
- * @throws RingkeepError INVALID_ARGUMENT if it is not what `codec` says
+ * Encodes user input as a value. JSON is kept as written, but in UTF-8 and without a byte order mark. The
+ * codec `auto` selects JSON if the input is valid JSON, otherwise a string if it is UTF-8, and otherwise
+ * bytes.
+ * @throws RingkeepError INVALID_ARGUMENT if the input is not valid for `codec`
  */
 export function encodeInput(input: Uint8Array, codec: CodecName | 'auto'): EncodedValue {
   if (codec === 'bytes') return { bytes: input, codec: CODEC_TAGS.bytes };
   const isUtf8 = textOf(input) !== null;
   const text = decodeText(input);
-  // Without a mark, a few bytes of anything may look like a number in UTF-16.
+  // Without a byte order mark, accept UTF-16 only if it starts like a JSON object or array, because a few
+  // arbitrary bytes can look like a number in UTF-16.
   const isText =
     text !== null && (encodingFromBom(input) !== null || !input.includes(0) || /^\s*[[{]/.test(text));
   if (codec !== 'string' && isText && isJson(text)) {

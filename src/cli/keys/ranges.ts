@@ -1,6 +1,8 @@
 /**
- * The commands `scan` and `watch`: keys of a keyspace in their order, and what changes of them, a line each.
- * INVARIANT: a line is whole, and written before the next change is asked for: a reader that is slow slows the watch down, and nothing else.
+ * Implements `ringkeep scan`, which prints keys in order, and `ringkeep watch`, which prints changes to keys.
+ * Both print one line per result.
+ * INVARIANT: Each line is written completely before the next change is requested, so a slow reader slows down
+ * only its own watch.
  */
 import { type Command, Option } from 'commander';
 import { type Stored, scanStored, watchStored } from '../../client/features/index.ts';
@@ -51,18 +53,18 @@ function boundsOf({ gt, gte, lt, lte }: RangeFlags): RangeOptions {
   return omitUndefined({ gt, gte, lt, lte });
 }
 
-/** Whether text can stand between tabs on a line of a terminal. */
+/** Returns true if the text has no control characters, and so can be printed in a tab-separated line. */
 function isPrintable(text: string): boolean {
   return !/\p{Cc}/u.test(text);
 }
 
-/** A value on one line: text as it is where that is a line, else JSON. */
+/** Formats a value for a single line: plain text if it has no control characters, and JSON otherwise. */
 function valueText(value: Stored): string {
   const { json, bare } = formatValue(value);
   return typeof bare === 'string' && isPrintable(bare) ? bare : json;
 }
 
-/** Returns what a scan has met as a line: JSON, or the key and a tab before its value. */
+/** Formats a scanned entry as one line: a JSON object, or the key and the value separated by a tab. */
 function entryLine(entry: ScannedKey & { readonly value?: Stored | undefined }, json: boolean): string {
   const { key, keyBytes, version, expiresAt, value: stored } = entry;
   const name = isPrintable(key) && !key.includes('\ufffd') ? key : keyJson(keyBytes);
@@ -113,7 +115,7 @@ async function watch(prefix: string, flags: WatchFlags): Promise<void> {
     try {
       await changes.ready();
       await printChanges(changes, flags);
-      // With JSON, every line has it.
+      // With `--json`, every line already includes the resume token.
       if (!flags.json) printNote(`to resume from here: --from ${changes.token}`);
     } finally {
       process.off('SIGINT', stop).off('SIGTERM', stop);

@@ -1,4 +1,4 @@
-/** What the commands that write have in common: their options, and how they show a receipt. */
+/** Provides what the write commands share: their options and the output of a write's receipt. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { Ack, Key, Receipt } from '../../client/index.ts';
 import {
@@ -14,7 +14,7 @@ import {
   reserveExitOne,
 } from '../shared/index.ts';
 
-/** A command has those that make sense for it. */
+/** The flags of all write commands. Each command defines only those that apply to it. */
 export interface WriteFlags extends KeyspaceFlags {
   readonly ack?: Ack;
   readonly idempotencyKey?: string;
@@ -24,10 +24,10 @@ export interface WriteFlags extends KeyspaceFlags {
   readonly ttl?: number;
 }
 
-/** What holds a write, by its level. */
+/** Describes, for each durability level, which disks hold an acknowledged write. */
 export const DURABILITY_TEXT = { leader: "the leader's disk", quorum: 'a quorum of disks', all: 'all disks' };
 
-/** Returns the options that were given as the SDK takes them. */
+/** Converts the write flags that were given into the SDK's write options. */
 export function writeOptions({ ack, idempotencyKey, ifAbsent, ifExists, ifVersion, ttl }: WriteFlags) {
   return omitUndefined({ ack, idempotencyKey, ifAbsent, ifExists, ifVersion, ttlMs: ttl });
 }
@@ -44,18 +44,18 @@ function parseVersion(text: string): number {
   throw new InvalidArgumentError('A version must be a positive integer.');
 }
 
-/** The option `--if-version`. */
+/** Creates the `--if-version` option. */
 export function ifVersionOption(): Option {
   const text = 'only if the key has this version, as shown by `get --json`';
   return new Option('--if-version <version>', text).argParser(parseVersion);
 }
 
-/** Whether a write was given a condition. */
+/** Returns true if the flags make the write conditional. */
 export function hasCondition({ ifAbsent, ifExists, ifVersion }: WriteFlags): boolean {
   return Boolean(ifAbsent || ifExists || ifVersion);
 }
 
-/** Adds the options of a condition. */
+/** Adds the options for conditional writes: `--if-absent`, `--if-exists` and `--if-version`. */
 export function withConditions(command: Command): Command {
   return command
     .addHelpText(
@@ -70,12 +70,15 @@ export function withConditions(command: Command): Command {
     .addOption(ifVersionOption());
 }
 
-/** Says what a condition that did not hold has met. */
+/** Describes the state of a key whose write condition failed. Version 0 means that the key is absent. */
 export function formatKeyState(key: Key, version: number): string {
   return `${key} ${version === 0 ? 'is absent' : `has version ${version}`}`;
 }
 
-/** Writes one key and shows what became of it. Resolves with the exit status: 1 if its condition did not hold. */
+/**
+ * Writes one key and prints the result. Resolves with the exit status, which is 1 if the write's condition
+ * failed.
+ */
 export function writeKey(
   verb: 'wrote' | 'deleted' | 'changed',
   key: string,

@@ -1,7 +1,7 @@
 /**
- * The commands `node` and `router`: one process each, for machines of their own; `up` starts the same two.
- * Options are checked for their form here and for their sense where they are used. How such a process lives and ends is
- * process.ts.
+ * Implements `ringkeep node` and `ringkeep router`, which each run one server process. They are meant for
+ * dedicated machines, and `up` starts the same commands. Only the syntax of options is checked here; the code
+ * that uses an option checks its meaning. process.ts handles the process's lifecycle.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ACKS } from '../../client/calls/index.ts';
@@ -31,13 +31,16 @@ import { type ProcessFlags, runService } from './process.ts';
 import { type SecurityFlags, securityFromFlags, startWithPrivateFiles, withSecurity } from './security.ts';
 
 const NODES_MAX = 1_000;
-/** Sizes of logs: a few records to a terabyte. */
+/** Parses byte counts, such as log sizes, from 4 KiB (a few records) to 1 TiB. */
 const bytes = integerParser(4_096, 2 ** 40);
-/** A second to a month. */
+/** Parses intervals in milliseconds, from one second to one month. */
 const interval = integerParser(1_000, 31 * 24 * 3_600_000);
 const protocol = integerParser(PROTOCOL_MIN, PROTOCOL_MAX);
 
-/** Flags that are handed on as they are, since node and router have options of these names. */
+/**
+ * The flags that are passed on unchanged, because `NodeOptions` and `RouterOptions` have fields of the same
+ * names.
+ */
 type CommonName =
   | 'id'
   | 'listen'
@@ -89,7 +92,8 @@ function parseRouterUrl(url: string): readonly string[] {
 }
 
 function collectRouters(text: string, earlier: readonly string[]): readonly string[] {
-  // Taken for an address, a URL would leave the node waiting in silence.
+  // Accept a URL too. If it were treated as HOST:PORT, the node would wait for that router without reporting
+  // an error.
   return [...earlier, ...(/^(ringkeeps?|https?):\/\//.test(text) ? parseRouterUrl(text) : [text])];
 }
 
@@ -159,7 +163,7 @@ export function addNodeCommand(program: Command, setStatus: SetStatus): void {
         ...(join && { joins: true }),
         security: securityFromFlags(flags),
       };
-      // Loaded only where it runs: a router and the help do without it.
+      // Import the node's code only when it starts, so that `router` and the help do not load it.
       const start = async (log: Log) =>
         startWithPrivateFiles((await import('../../node/node.ts')).startNode, { ...options, log });
       setStatus(await runService('node', flags, start));
@@ -202,7 +206,7 @@ export function addRouterCommand(program: Command, setStatus: SetStatus): void {
       integerParser(1, REPLICATION_FACTOR_MAX),
     )
     .addOption(newClusterAckOption())
-    // For tests only: the SDK's watches count on the default credit.
+    // This option is for tests only, because the SDK's watches rely on the default flow-control credit.
     .addOption(
       fromEnv('--stream-in-flight-max <n>', 'maximum requests in flight per stream', 'STREAM_IN_FLIGHT_MAX')
         .argParser(integerParser(1, STREAM_IN_FLIGHT_MAX))

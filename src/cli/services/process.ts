@@ -1,10 +1,11 @@
 /**
- * The process around a node or a router: says when it is ready, stops in good order when it is asked to, ends when it
- * has failed, and never outlives the `ringkeep up` that started it.
+ * Runs the process that hosts a node or a router. The process reports when it is ready, shuts down gracefully
+ * on request, exits when the service fails, and never outlives the `ringkeep up` that started it.
  *
- * A process started by `up` has its stdin tied to it:  `stop MS\n` asks for a stop with that grace,  end of file means
- * that `up` is gone, however it went. Ctrl-C of a terminal reaches such a process too; that signal is left to `up`.
- * INVARIANT: after the first request to stop, the process ends within the grace and STOP_SLACK_MS.
+ * `up` controls its children through their stdin. The line `stop MS\n` requests a stop with that grace
+ * period, and end of file means that `up` has exited, for whatever reason. Ctrl-C in a terminal also reaches
+ * the children, but they ignore it and let `up` handle it.
+ * INVARIANT: After the first stop request, the process exits within the grace period plus STOP_SLACK_MS.
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { DRAIN_MS } from '../../common/limits.ts';
@@ -25,28 +26,30 @@ interface Service {
   readonly id: string;
   readonly address: string;
   readonly httpAddress: string | null;
-  /** Stops in good order, handing over for at most `graceMs`. */
+  /** Shuts the service down gracefully, spending at most `graceMs` on handing over its work. */
   stop(graceMs: number): Promise<void>;
-  /** Resolves when it has failed and the process must end. */
+  /** Resolves with the error when the service has failed and the process must exit. */
   readonly failed: Promise<Error>;
 }
 
-/** The options that concern the process, and not what runs in it. */
+/** The options that configure the process itself, rather than the node or router that runs in it. */
 export interface ProcessFlags {
   readonly json: boolean;
-  /** Either says that it speaks TLS. */
+  /** The service uses TLS if `certs` or `tlsCert` is set. */
   readonly certs?: string;
   readonly tlsCert?: string;
   readonly logLevel?: LogLevel;
-  /** Process that this one must not outlive. */
+  /** The pid of the parent process. This process exits when the parent does. */
   readonly parentPid?: number;
 }
 
-/** Closing files after the grace. */
+/** The extra time after the shutdown grace period for closing files. */
 const STOP_SLACK_MS = 1_500;
 const COMMAND_BYTES_MAX = 1024;
 
-/** Ends this process when its parent is gone; calls `stop` when it asks for it. */
+/**
+ * Exits this process when its parent is gone, and calls `stop` when the parent requests a stop through stdin.
+ */
 function watchParent(parentPid: number, log: Log, stop: (graceMs: number) => void): void {
   const onParentGone = (how: string) => {
     log.warn('parent_gone', { parentPid, how });
@@ -61,7 +64,7 @@ function watchParent(parentPid: number, log: Log, stop: (graceMs: number) => voi
   });
   process.stdin.on('end', () => onParentGone('its pipe is closed'));
   process.stdin.on('error', () => onParentGone('its pipe is broken'));
-  // The pipe is enough on its own, unless something else holds its other end open.
+  // Also poll the parent pid: stdin does not close if another process still holds the pipe's write end.
   onSlowTick(() => {
     if (process.ppid !== parentPid) onParentGone('it has ended');
   });
@@ -76,22 +79,27 @@ function exitOnBugs(log: Log): void {
   process.on('unhandledRejection', end);
 }
 
-/** Runs a service until it fails, and resolves with the exit status; a stop exits the process itself. Rejects as `start` does. */
+/**
+ * Runs a service until it fails, and then resolves with the exit status. A requested stop exits the process
+ * directly. Rejects if `start` rejects.
+ */
 export async function runService(
   kind: 'node' | 'router',
   { json, logLevel, parentPid, certs, tlsCert }: ProcessFlags,
   start: (log: Log) => Promise<Service>,
 ): Promise<number> {
-  // Standard output carries the ready line alone. Pipes and files are written synchronously here.
+  // Log to stderr, because stdout carries only the ready line. Writes to pipes and files are synchronous
+  // here.
   const destination = { write: (line: string) => process.stderr.write(line) };
   const log = createLog({ process: kind, ...omitUndefined({ level: logLevel }), destination });
   let service: Service | null = null;
   let isStopping = false;
 
-  /** Stops within `graceMs`; a later call can only make it shorter. */
+  /** Stops the service within `graceMs`. A later call can only shorten the deadline. */
   const stop = (graceMs: number): void => {
     if (service === null) process.exit(EXIT.OK);
-    // Recovery copes with an end at any moment; being late is worse than being untidy.
+    // Force the exit if the shutdown is slow. Recovery handles an exit at any moment, so a late exit is worse
+    // than an unclean one.
     setTimeout(() => {
       log.warn('stop_too_slow', { graceMs });
       process.exit(EXIT.OK);
@@ -124,6 +132,7 @@ export async function runService(
   await printResult({ json }, { event: 'ready', id, address, http, pid: process.pid }, text);
   const failure = await service.failed;
   const status = printError(failure, json);
-  // An operating error is for whoever started it to put right: starting it again would not help.
+  // An operational error gets its normal exit status rather than BUG: the operator must fix the cause, and a
+  // restart would not help.
   return failure instanceof RingkeepError ? status : EXIT.BUG;
 }

@@ -1,4 +1,7 @@
-/** The options that make a node or a router secure, and what the process does for its files then. */
+/**
+ * Defines the security options of `ringkeep node` and `ringkeep router`, and restricts the file permissions
+ * of a secure process.
+ */
 import { chmodSync } from 'node:fs';
 import { type Command, Option } from 'commander';
 import type { SecurityOptions } from '../../wire/auth/index.ts';
@@ -13,7 +16,7 @@ export interface SecurityFlags {
   readonly auditLog?: string;
 }
 
-/** Adds the options. */
+/** Adds the TLS and audit log options to a command. */
 export function withSecurity(command: Command): Command {
   return command
     .option('--certs <dir>', 'enable TLS and authentication with the files from `ringkeep certs`')
@@ -25,14 +28,18 @@ export function withSecurity(command: Command): Command {
     .option('--audit-log <file>', 'the audit log; default: audit.jsonl in the data directory');
 }
 
-/** Returns what the flags say; undefined: nothing. */
+/** Converts the security flags to `SecurityOptions`. Returns undefined if none of the flags is set. */
 export function securityFromFlags(flags: SecurityFlags): SecurityOptions | undefined {
   const { certs, tlsCa: ca, tlsCert: cert, tlsKey: key, tlsMin, allowPlain, auditLog } = flags;
   const options = { certs, ca, cert, key, tlsMin, allowPlain, auditLog };
   return Object.values(options).some((value) => value !== undefined) ? options : undefined;
 }
 
-/** Starts a process whose files, if it is secure, no other user of the machine gets at. Only a start shows that the directory is its own. */
+/**
+ * Starts a service and, if it is secure, makes its files inaccessible to other users. The data directory's
+ * mode is changed only after the start, because only a successful start proves that the directory belongs to
+ * this service.
+ */
 export async function startWithPrivateFiles<
   Options extends { security: unknown; dataDirectory?: string },
   Service,
@@ -43,7 +50,8 @@ export async function startWithPrivateFiles<
   try {
     if (options.dataDirectory !== undefined) chmodSync(options.dataDirectory, 0o700);
   } catch (error) {
-    // A volume that belongs to somebody else; what is made in it is this user's alone.
+    // The directory may be a volume owned by another user. The umask still keeps the files created in it
+    // private.
     if (!['EPERM', 'ENOENT'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
   }
   return service;

@@ -1,4 +1,7 @@
-/** The command `waldump`: what a node's write-ahead log holds, for people who look into trouble. Read-only. */
+/**
+ * Implements `ringkeep waldump`, which prints the contents of a node's write-ahead log for troubleshooting.
+ * It changes nothing.
+ */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
@@ -31,7 +34,7 @@ function formatDetails(line: DumpLine & { kind: 'record' }): string {
   return line.type === 'entry' ? ` ${line.payloadBytes} bytes${line.copy ? ' (copy)' : ''}` : '';
 }
 
-/** Returns a line of the dump for people. */
+/** Formats one line of the WAL dump as readable text. */
 export function dumpText(line: DumpLine): string {
   switch (line.kind) {
     case 'manifest':
@@ -52,7 +55,10 @@ function matchesPartition(line: DumpLine, partition: number | undefined): boolea
   return partition === undefined || line.kind !== 'record' || line.partition === partition;
 }
 
-/** Finds the log in a node's data directory, or in the log's own directory. */
+/**
+ * Returns the disk of the node that owns the WAL. `directory` is the node's data directory or its `wal`
+ * subdirectory.
+ */
 function locate(directory: string): NodeDisk {
   const path = resolve(directory);
   if (existsSync(join(path, WAL_NAME))) return new NodeDisk(path);
@@ -60,7 +66,10 @@ function locate(directory: string): NodeDisk {
   throw invalidArgument(`${directory} is not the data directory of a node, such as ringkeep-data/n1`);
 }
 
-/** Adds the command `waldump`. `done` is told its exit status: 1 if there are bytes that are no record. */
+/**
+ * Adds the command `waldump`. It exits with status 1 if the log has bytes that are not a valid record, or the
+ * manifest has a problem.
+ */
 export function addWaldumpCommand(program: Command, setStatus: SetStatus): void {
   withJson(program.command('waldump').description("print a node's write-ahead log; changes nothing"))
     .argument('<dir>', 'data directory of a node')

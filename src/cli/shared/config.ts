@@ -1,7 +1,8 @@
 /**
- * The user's configuration: contexts, each a cluster with the way into it. It may have been edited by hand.
- * INVARIANT: it is written whole or not at all, for its owner alone.
- * INVARIANT: no message repeats what a file holds: that may be a token.
+ * Reads and writes the user's configuration file, which holds contexts: named cluster URLs with their
+ * credentials. The file may have been edited by hand, so it is validated when read.
+ * INVARIANT: The configuration file is replaced atomically, and only its owner can read it.
+ * INVARIANT: Error messages never quote a file's contents, because the contents may be a token.
  */
 import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -13,20 +14,23 @@ import { messageWithoutCode } from '../../wire/protocol/index.ts';
 import { invalidArgument } from './format-text.ts';
 import { parseJson } from './json-source.ts';
 
-/** Whom to trust and what to show. All but `token` and `servername` are paths. */
+/**
+ * The saved TLS trust settings and client credentials. All fields except `token` and `servername` are file
+ * paths.
+ */
 export interface StoredCredentials {
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
   readonly servername?: string | undefined;
   readonly tokenFile?: string | undefined;
-  /** Of `ringkeep login`; it counts before the others. */
+  /** The token saved by `ringkeep login`. It takes precedence over the other credentials. */
   readonly token?: string | undefined;
 }
 
 export interface Context extends StoredCredentials {
   readonly url: string;
-  /** What the login was given for its `token`: `password` or `token`. */
+  /** The kind of credential with which `ringkeep login` obtained `token`: `password` or `token`. */
   readonly tokenBy?: string | undefined;
 }
 
@@ -38,7 +42,7 @@ export interface Config {
 const PATHS = ['ca', 'cert', 'key', 'tokenFile'];
 const FIELDS = ['url', ...PATHS, 'servername', 'token', 'tokenBy'];
 
-/** Returns the path of the file, which need not be there. */
+/** Returns the path of the configuration file. The file may not exist. */
 export function configFile(): string {
   const { RINGKEEP_CONFIG, XDG_CONFIG_HOME = '', HOME } = process.env;
   if (RINGKEEP_CONFIG) return resolve(RINGKEEP_CONFIG);
@@ -50,12 +54,15 @@ function homeOfAccount(): string {
   try {
     return homedir();
   } catch {
-    // In a container the user may have no account.
+    // In a container, the user id may have no account and therefore no home directory.
     return '/nonexistent';
   }
 }
 
-/** Returns the text of a file, or of stdin for 0, however it was saved. `what` names it in errors. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Reads a UTF-8 or UTF-16 text file, or stdin if `file` is 0. `label` names the input in error messages.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export function readTextFile(label: string, file: string | 0): string {
   let text: string | null;
   try {
@@ -67,9 +74,12 @@ export function readTextFile(label: string, file: string | 0): string {
   return text;
 }
 
-/** Returns the one line of a file, or of stdin for `-`, without its end. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Reads a one-line password or token from a file, or from stdin if `file` is `-`, and strips the line ending.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export function readSecret(kind: 'password' | 'token', file: string): string {
-  // What names no file may be the secret itself.
+  // Print the path in errors only if the file exists: the user may have passed the secret itself instead.
   const label = file === '-' ? 'stdin' : `the ${kind} file${existsSync(file) ? ` ${file}` : ''}`;
   const secret = readTextFile(label, file === '-' ? 0 : file).replace(/[\r\n]+$/, '');
   if (secret === '') throw invalidArgument(`${label} is empty`);
@@ -108,7 +118,10 @@ function parseContext(file: string, name: string, fields: unknown): Context {
   return Object.fromEntries(entries);
 }
 
-/** Returns the configuration; without a file an empty one. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Reads the configuration file. Returns an empty configuration if the file does not exist.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export function readConfig(): Config {
   const file = configFile();
   const text = existsSync(file) ? readTextFile(file, file) : '';
@@ -126,7 +139,10 @@ export function readConfig(): Config {
   return { current, contexts: new Map(read) };
 }
 
-/** Returns the context of that name. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Returns the context called `name`.
+ * @throws RingkeepError INVALID_ARGUMENT if there is no such context
+ */
 export function requireContext({ contexts }: Config, name: string): Context {
   const context = contexts.get(name);
   if (context !== undefined) return context;
@@ -134,7 +150,9 @@ export function requireContext({ contexts }: Config, name: string): Context {
   throw invalidArgument(`there is no context ${name}: ${configFile()} has ${known}`);
 }
 
-/** Writes JSON that no other user can read; through a link, to where that leads. */
+/**
+ * Atomically writes a JSON file that only its owner can read. If `path` is a symlink, writes to its target.
+ */
 export function writePrivate(path: string, value: object): void {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   const file = existsSync(path) ? realpathSync(path) : path;

@@ -1,4 +1,7 @@
-/** How a command reaches its cluster: by a client that is always closed, or by the calls of administration. */
+/**
+ * Connects commands to their cluster, either through an SDK client that is always closed afterwards, or
+ * through admin RPCs.
+ */
 import { type ConnectOptions, connect, type Keyspace, type RingkeepClient } from '../../client/index.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { maskUrl } from '../../common/secrets.ts';
@@ -12,7 +15,10 @@ import {
 import { type ClusterEndpoint, resolveCluster } from './endpoint.ts';
 import type { ClusterOptions, KeyspaceFlags } from './options.ts';
 
-/** A cluster that cannot be reached at all is reported after this, though a request may take longer. */
+/**
+ * How long to wait for a cluster's first reply before reporting it as unreachable, even if the request
+ * timeout is longer.
+ */
 export const FIRST_REPLY_TIMEOUT_MS = 3_000;
 
 /**
@@ -23,7 +29,7 @@ function firstReplyTimeoutMs({ timeout }: ClusterOptions, { access }: ClusterEnd
   return access.password === undefined ? Math.min(timeout, FIRST_REPLY_TIMEOUT_MS) : timeout;
 }
 
-/** Returns what was met at the address itself: the innermost error, without codes in front. */
+/** Returns the message of the innermost connection error, without error codes and gRPC boilerplate. */
 function reasonOf(error: RingkeepError): string {
   let innermost = error;
   while (innermost.cause instanceof RingkeepError) innermost = innermost.cause;
@@ -34,8 +40,9 @@ function reasonOf(error: RingkeepError): string {
 }
 
 /**
- * Returns the error of a cluster that cannot be reached: what is wrong there, such as a name that is not found, a refused
- * connection or a node in the place of a router, and what to do. Other errors are returned as they are.
+ * Converts a connection failure or timeout into a "no cluster answers" error. The message gives the cause
+ * (such as an unknown host name, a refused connection, or a node where a router was expected) and what to do.
+ * Other errors are returned unchanged.
  */
 export function unreachableError(url: string, error: RingkeepError): RingkeepError {
   if (error.code !== 'UNAVAILABLE' && error.code !== 'DEADLINE_EXCEEDED') return error;
@@ -48,7 +55,10 @@ const ADVICE: Partial<Record<string, string>> = {
   TLS_FAILED: 'check --url and --tls-ca',
 };
 
-/** As `unreachable`; says too what helps against a refusal, and which context has led there. */
+/**
+ * Works like `unreachableError`, but also adds advice for authentication and TLS failures, and the name of
+ * the context in use.
+ */
 export function connectionError({ url, context }: ClusterEndpoint, original: RingkeepError): RingkeepError {
   const error = unreachableError(url, original);
   const advice = ADVICE[error.code];
@@ -58,8 +68,9 @@ export function connectionError({ url, context }: ClusterEndpoint, original: Rin
 }
 
 /**
- * Runs `use` with a connected client and closes it afterwards. `use` waits for every operation that it starts.
- * @throws RingkeepError UNAVAILABLE when the cluster cannot be reached, and what `use` throws
+ * Runs `use` with a connected client and closes the client afterwards. `use` must await every operation that
+ * it starts.
+ * @throws RingkeepError UNAVAILABLE if the cluster cannot be reached, and any error that `use` throws
  */
 export async function withClient<T>(
   options: ClusterOptions,
@@ -76,7 +87,8 @@ export async function withClient<T>(
   }
   try {
     const result = await use(client);
-    // Most commands have exited by then, which ends the connection at no cost; closing it is a tenth of their time.
+    // Defer the close. Most commands exit first, which ends the connection for free, whereas closing the
+    // client takes a tenth of their run time.
     setImmediate(() => client.close());
     return result;
   } catch (error) {
@@ -88,7 +100,7 @@ export async function withClient<T>(
 /** The operations that the default keyspace and named ones share. */
 export type KeyOperations = Pick<Keyspace, keyof Keyspace & keyof RingkeepClient>;
 
-/** As `withClient`, in the keyspace that the command names. */
+/** Works like `withClient`, but passes `use` the keyspace that `--keyspace` selects. */
 export function inKeyspace<T>(
   flags: KeyspaceFlags,
   use: (keys: KeyOperations, client: RingkeepClient) => Promise<T>,
@@ -111,7 +123,10 @@ export function statusAt(
   return connector.adminStatus(address, makeHello({ role: 'client' }), timeoutMs);
 }
 
-/** Asks the cluster's addresses, one after the other, until one answers. Rejects with the last RingkeepError. */
+/**
+ * Tries `call` on each of the cluster's addresses in turn until one succeeds. If all fail, rejects with the
+ * last RingkeepError.
+ */
 export async function callCluster<T>(
   options: ClusterOptions,
   call: (address: string, timeoutMs: number, connector: Connector) => Promise<T>,
@@ -124,7 +139,8 @@ export async function callCluster<T>(
       return await call(address, timeoutMs, endpoint.connector);
     } catch (error) {
       failure = error;
-      // The others would say the same, or hide it by their silence.
+      // Stop at an authentication or permission error: other routers would return the same error, or hide it
+      // behind a timeout.
       if (error instanceof RingkeepError && /^(UNAUTHENTICATED|PERMISSION_DENIED)$/.test(error.code)) break;
     }
   }
@@ -132,12 +148,18 @@ export async function callCluster<T>(
   throw failure instanceof RingkeepError ? connectionError(endpoint, failure) : failure;
 }
 
-/** Asks the cluster's addresses, one after the other, for its status. Rejects with the last RingkeepError. */
+/**
+ * Requests the status from each of the cluster's addresses in turn until one replies. If all fail, rejects
+ * with the last RingkeepError.
+ */
 export function clusterStatus(options: ClusterOptions): Promise<StatusReply> {
   return callCluster(options, statusAt);
 }
 
-/** Returns the figures in a status. Any may be missing: the process may be of another kind, or older. */
+/**
+ * Parses the stats in a status reply. Any field may be missing, because the process may be of another kind
+ * (node or router) or run an older version.
+ */
 export function statsFromStatus<Stats>({ json }: StatusReply): Partial<Stats> {
   return json === '' ? {} : JSON.parse(json);
 }

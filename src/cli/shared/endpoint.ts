@@ -1,8 +1,10 @@
 /**
- * Which cluster a command means, and how it gets in: by its flags, else by the environment, else by what is stored, which is a context
- * or the note of a secure `up`. A context that `--context` names counts as a flag.
- * INVARIANT: stored credentials are used only for a URL all of whose addresses are stored with them, and only with TLS.
- * INVARIANT: the URL that comes out has no credentials in it.
+ * Determines which cluster a command connects to, and with which credentials. Flags take precedence, then
+ * environment variables, then stored settings (a context, or the record of a secure `ringkeep up`). A context
+ * selected with `--context` ranks as a flag.
+ * INVARIANT: Stored credentials are used only over TLS, and only if every address in the URL is among the
+ * addresses stored with them.
+ * INVARIANT: The URL of a resolved endpoint contains no credentials.
  */
 import { type AccessOptions, credentialsOf } from '../../client/api/index.ts';
 import { readPem } from '../../common/disk/certificate-files.ts';
@@ -13,28 +15,28 @@ import { invalidArgument } from './format-text.ts';
 import { type LocalCluster, localClusters } from './local-clusters.ts';
 import { type AccessFlags, omitUndefined } from './options.ts';
 
-/** The way into a cluster. */
+/** The URL, credentials and connector that a command needs to connect to a cluster. */
 export interface ClusterEndpoint {
-  /** It may be printed. */
+  /** The cluster URL. It contains no credentials, so it is safe to print. */
   readonly url: string;
-  /** For `connect`; empty for an open cluster. */
+  /** The TLS and credential options to pass to `connect`. Empty for an open cluster (one without TLS). */
   readonly access: AccessOptions;
-  /** For the calls of administration. */
+  /** The connector for admin RPCs, configured with the same credentials. */
   readonly connector: Connector;
   /** The name of the context that is used. */
   readonly context?: string;
 }
 
-/** What is stored of the cluster that a command means. */
+/** The cluster that a command addresses, with the settings stored for it, if any. */
 export interface ClusterTarget {
-  /** As it was given. */
+  /** The URL as the user or the context gave it. It may contain credentials. */
   readonly url: string;
   readonly context?: string;
   readonly local?: LocalCluster;
   readonly stored?: Context;
 }
 
-/** Who signs in; one way of these. */
+/** The credentials for a login. Only one method is used: a token, a password or a client certificate. */
 export type LoginCredentials = Pick<StoredCredentials, 'token' | 'tokenFile' | 'cert' | 'key'> & {
   readonly username?: string | undefined;
   readonly password?: string | undefined;
@@ -46,12 +48,12 @@ function addressesOf(url: string): string[] {
   return parseClusterUrl(url).map(formatAddress);
 }
 
-/** Returns a URL with TLS and without credentials. */
+/** Converts a cluster URL to its `ringkeeps://` (TLS) form, without credentials. */
 export function secureUrl(url: string): string {
   return `ringkeeps://${addressesOf(url).join(',')}`;
 }
 
-/** Tells whether a URL names no address but those of `own`. */
+/** Returns true if every address in `url` also appears in the URL `own`. */
 export function isAddressSubset(url: string, own: string): boolean {
   const normalize = (text: string) =>
     addressesOf(text).map((address) => address.toLowerCase().replace(/^localhost:/, '127.0.0.1:'));
@@ -59,7 +61,10 @@ export function isAddressSubset(url: string, own: string): boolean {
   return normalize(url).every((address) => known.includes(address));
 }
 
-/** The context of a URL that was given: the current one, or the only one with these addresses. */
+/**
+ * Finds the context for an explicitly given URL: the only context that has the URL's addresses or, if several
+ * do, the current one.
+ */
 function contextAt(url: string): Pick<ClusterTarget, 'context' | 'stored'> {
   const { current, contexts } = readConfig();
   const matching = [...contexts].filter(([, one]) => isAddressSubset(url, one.url));
@@ -67,12 +72,15 @@ function contextAt(url: string): Pick<ClusterTarget, 'context' | 'stored'> {
   return match === undefined ? {} : { context: match[0], stored: match[1] };
 }
 
-/** Returns the name of the context that counts where no URL is given. */
+/** Returns the name of the context to use when no URL is given, or null if there is none. */
 export function currentContext(): string | null {
   return fromEnvironment('CONTEXT') ?? readConfig().current;
 }
 
-/** Returns the URL that a command means, and what is stored for it. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Returns the URL that a command should connect to, with the settings stored for that URL.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export function findTarget(flags: AccessFlags): ClusterTarget {
   const { url, urlFrom = 'cli' } = flags;
   const context = flags.context ?? (urlFrom === 'default' ? currentContext() : null);
@@ -95,7 +103,7 @@ export function findTarget(flags: AccessFlags): ClusterTarget {
   return { url, ...(parseUrlAccess(url).isSecure && contextAt(url)) };
 }
 
-/** Returns what the flags say of trust and credentials. */
+/** Returns the TLS trust settings and credentials given in command-line flags. */
 export function credentialsFromFlags(flags: AccessFlags): StoredCredentials {
   const { tlsCa: ca, tlsCert: cert, tlsKey: key, tlsServername: servername, tokenFile } = flags;
   if ((cert === undefined) !== (key === undefined))
@@ -103,7 +111,7 @@ export function credentialsFromFlags(flags: AccessFlags): StoredCredentials {
   return omitUndefined({ ca, cert, key, servername, tokenFile });
 }
 
-/** Returns what the environment says of them. */
+/** Returns the TLS trust settings and credentials given in the RINGKEEP_* environment variables. */
 export function credentialsFromEnv(): StoredCredentials & LoginCredentials {
   const [ca, cert, key, token, username, password] = [
     'CA',
@@ -116,18 +124,24 @@ export function credentialsFromEnv(): StoredCredentials & LoginCredentials {
   return omitUndefined({ ca, cert, key, token, ...(token === undefined && { username, password }) });
 }
 
-/** The same for a cluster that was found: nothing, if that is by a context and RINGKEEP_URL names another one. */
+/**
+ * Returns the environment's credentials for a target. Returns none if the target comes from a context and
+ * RINGKEEP_URL names another cluster, because the credentials then belong to that cluster.
+ */
 export function envCredentialsFor({ url, context }: ClusterTarget): StoredCredentials & LoginCredentials {
   const own = fromEnvironment('URL');
   return context !== undefined && own !== undefined && !isAddressSubset(url, own) ? {} : credentialsFromEnv();
 }
 
-/** Tells whether something names who signs in. */
+/** Returns true if the credentials identify a user, by token, token file, user name or certificate. */
 export function hasIdentity({ token, tokenFile, username, cert }: LoginCredentials): boolean {
   return (token ?? tokenFile ?? username ?? cert) !== undefined;
 }
 
-/** Returns the way into a secure cluster with just these credentials. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Builds the endpoint of a secure cluster from exactly these credentials, without fallbacks.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export function secureEndpoint(
   url: string,
   { ca, servername }: StoredCredentials,
@@ -149,12 +163,16 @@ export function secureEndpoint(
   return { url: secureUrl(url), access, connector: createConnector(credentialsOf(undefined, access)) };
 }
 
-/** Returns the way into an open cluster. */
+/** Builds the endpoint of an open cluster, which uses neither TLS nor credentials. */
 export function plainEndpoint(url: string): ClusterEndpoint {
   return { url, access: {}, connector: createConnector(null) };
 }
 
-/** Returns the way to what was found; `signIn` takes the place of all other credentials. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Builds the endpoint for a target from `findTarget`. If given, `credentials` overrides all other
+ * credentials.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export function resolveEndpoint(
   flags: AccessFlags,
   target: ClusterTarget,
@@ -186,7 +204,7 @@ export function resolveEndpoint(
 const resolved = new WeakMap<AccessFlags, ClusterEndpoint>();
 
 /**
- * Returns the cluster that a command means, and the way into it; the same each time for the same flags.
+ * Returns the endpoint of the cluster that a command's flags select. The result is cached per `flags` object.
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function resolveCluster(flags: AccessFlags & { readonly reach?: ClusterEndpoint }): ClusterEndpoint {
@@ -195,7 +213,7 @@ export function resolveCluster(flags: AccessFlags & { readonly reach?: ClusterEn
   return endpoint;
 }
 
-/** Returns the flags for one address of their cluster, with the same credentials. */
+/** Returns a copy of `flags` that connects only to `address`, with the same credentials. */
 export function pinToAddress<Flags extends AccessFlags>(
   flags: Flags,
   address: string,

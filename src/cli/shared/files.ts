@@ -1,6 +1,7 @@
 /**
- * Files that commands read and write. Those that a command line names are checked before work is spent that a wrong name would lose,
- * and without being opened: a name may be that of a pipe. The errors keep the system's codes.
+ * Checks and writes the files that commands use. Paths given on the command line are checked before the
+ * command does work that a wrong path would waste. The checks do not open the file, because the path may be a
+ * pipe. Errors keep the operating system's error codes.
  */
 import { accessSync, constants, existsSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -9,14 +10,14 @@ function refuse(code: string, text: string): never {
   throw Object.assign(new Error(`${code}: ${text}`), { code });
 }
 
-/** Throws ENOENT or EISDIR, with the path, unless it names a file. */
+/** Throws ENOENT if `path` does not exist, or EISDIR if it is a directory. The message includes the path. */
 export function requireFile(path: string): void {
   const found = statSync(path, { throwIfNoEntry: false });
   if (found === undefined) refuse('ENOENT', `there is no file ${path}`);
   if (found.isDirectory()) refuse('EISDIR', `${path} is a directory; name a file`);
 }
 
-/** Throws unless a file can be written at `path`, if one is given. */
+/** Throws if no file can be written at `path`. Does nothing if `path` is undefined. */
 export function requireWritable(path: string | undefined): void {
   if (path === undefined) return;
   const folder = dirname(path);
@@ -26,7 +27,7 @@ export function requireWritable(path: string | undefined): void {
   accessSync(exists ? path : folder, constants.W_OK);
 }
 
-/** Returns what `read` does; null if its file is not there. */
+/** Returns the result of `read`, or null if `read` fails with ENOENT. */
 export function nullIfMissing<T>(read: () => T): T | null {
   try {
     return read();
@@ -36,7 +37,7 @@ export function nullIfMissing<T>(read: () => T): T | null {
   }
 }
 
-/** Writes a file of text and a line end, whole or not at all. */
+/** Atomically replaces a file with `text` followed by a newline. */
 export function replaceFile(path: string, text: string, options = { flush: true }): void {
   writeFileSync(`${path}.tmp`, `${text}\n`, options);
   renameSync(`${path}.tmp`, path);

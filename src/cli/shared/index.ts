@@ -1,4 +1,7 @@
-/** What commands share: their common options, the connection to a cluster, output and exit statuses. No command is in here. */
+/**
+ * Exports the code that commands share: common options, cluster connections, output and exit statuses. This
+ * module defines no commands.
+ */
 export * from './config.ts';
 export * from './connection.ts';
 export * from './endpoint.ts';

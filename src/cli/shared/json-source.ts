@@ -1,10 +1,10 @@
 /**
- * JSON as it is written. `JSON.parse` rounds numbers, so what is stored is cut from the text instead. Apart from
- * `parseJson` and `isJson`, the functions take valid JSON only.
+ * Processes JSON as source text. `JSON.parse` rounds numbers, so values to be stored are extracted from the
+ * text instead. All functions except `parseJson` and `isJson` require valid JSON.
  */
 import { invalidArgument } from './format-text.ts';
 
-/** Returns the value of a text; undefined if it is not JSON. */
+/** Parses JSON text. Returns undefined if the text is not valid JSON. */
 export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
@@ -13,12 +13,12 @@ export function parseJson(text: string): unknown {
   }
 }
 
-/** Whether text is one JSON value. */
+/** Returns true if `text` is exactly one JSON value. */
 export function isJson(text: string): boolean {
   return parseJson(text) !== undefined;
 }
 
-/** Returns where the string ends that begins at `from`: behind its closing quote. */
+/** Returns the index just past the closing quote of the JSON string that starts at `from`. */
 function endOfString(text: string, from: number): number {
   let at = from;
   for (;;) {
@@ -40,17 +40,20 @@ function mapOutsideStrings(text: string, change: (part: string) => string): stri
   return changed + change(text.slice(from));
 }
 
-/** Replaces the numbers of JSON. */
+/** Replaces each number literal in JSON text with the result of `replace`. Strings are left unchanged. */
 export function replaceNumbers(text: string, replace: (digits: string) => string): string {
   return mapOutsideStrings(text, (part) => part.replace(/-?\d[\d.eE+-]*/g, replace));
 }
 
-/** Returns JSON without the space between its tokens. */
+/** Removes the whitespace between the tokens of JSON text. */
 export function compactJson(text: string): string {
   return mapOutsideStrings(text, (part) => part.replace(/\s+/g, ''));
 }
 
-/** Returns the text of an object's last field of that name, the one that `JSON.parse` takes; empty if there is none. */
+/**
+ * Returns the source text of a field's value in a JSON object, or an empty string if the field is absent. If
+ * the name occurs twice, the last occurrence wins, as in `JSON.parse`.
+ */
 export function fieldSource(text: string, field: string): string {
   let [depth, nameAt, valueAt] = [0, text.indexOf('{') + 1, 0];
   let source = '';
@@ -68,7 +71,10 @@ export function fieldSource(text: string, field: string): string {
   return source;
 }
 
-/** Whether a number needs a bigint. Throws if neither that nor a double holds it. */
+/**
+ * Returns true if a number literal must be represented as a bigint. Throws if it fits neither a 64-bit
+ * integer nor a double.
+ */
 function needsBigInt(digits: string): boolean {
   const number = Number(digits);
   if (/[.e]/i.test(digits)) {
@@ -83,11 +89,12 @@ function needsBigInt(digits: string): boolean {
 }
 
 /**
- * Parses JSON with whole numbers beyond 2^53 as bigints and fractions as doubles. `revive` may replace each part.
- * @throws RingkeepError INVALID_ARGUMENT for a number beyond 64 bits, or nesting beyond the stack
+ * Parses JSON, returning integers beyond 2^53 as bigints and fractions as doubles. `revive` can replace each
+ * parsed value.
+ * @throws RingkeepError INVALID_ARGUMENT if a number exceeds 64 bits, or the nesting overflows the stack
  */
 export function parseExact(text: string, revive = (part: unknown) => part): unknown {
-  // Begins the strings that carry big integers through `JSON.parse`.
+  // Big integers pass through `JSON.parse` as strings that start with this unique prefix.
   const bigIntMarker = crypto.randomUUID();
   const quoted = replaceNumbers(text, (digits) =>
     needsBigInt(digits) ? `"${bigIntMarker}${digits}"` : digits,

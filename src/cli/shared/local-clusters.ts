@@ -1,26 +1,31 @@
 /**
- * The notes by which commands find the way into the secure clusters that `ringkeep up` runs for this user, from any folder:
- * one file for each `up`, beside the configuration.
- * INVARIANT: a note counts only while the process that wrote it runs, so one that is left behind disturbs no later cluster.
+ * Keeps a record of each secure cluster that `ringkeep up` runs for this user, so that commands find its
+ * credentials from any working directory. Each `up` process writes one file, in a folder next to the
+ * configuration file.
+ * INVARIANT: A record is used only while the process that wrote it is running, so a leftover record cannot
+ * affect a later cluster.
  */
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Context, configFile, writePrivate } from './config.ts';
 
-/** A note. */
+/** The record of one running secure `up`: its URL, its credentials and the identity of its process. */
 export interface LocalCluster extends Context {
   readonly pid: number;
-  /** See `birthOf`. */
+  /** The start time of the `up` process, which distinguishes it from a later process with the same pid. */
   readonly birth: string;
 }
 
 const folder = (): string => `${configFile()}.up`;
 const fileOf = (pid: number): string => join(folder(), `${pid}.json`);
 
-/** Returns what tells a process from a later one with its pid, where the system says it; null: it does not run. */
+/**
+ * Returns a process's start time, which distinguishes it from a later process with the same pid. Returns an
+ * empty string on systems other than Linux, and null if the process is not running.
+ */
 function processStartTime(pid: number): string | null {
   try {
-    // Signal 0 only asks.
+    // Signal 0 only checks that the process exists.
     process.kill(pid, 0);
     if (process.platform !== 'linux') return '';
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
@@ -46,24 +51,24 @@ function readRecord(name: string): LocalCluster[] {
     const record: LocalCluster = JSON.parse(readFileSync(join(folder(), name), 'utf8'));
     return typeof record.url === 'string' && name === `${record.pid}.json` ? [record] : [];
   } catch {
-    // Its `up` has just ended.
+    // The `up` process has just exited and removed its record file.
     return [];
   }
 }
 
 const isRunning = ({ pid, birth }: LocalCluster): boolean => processStartTime(pid) === birth;
 
-/** Returns the clusters that run. Never throws. */
+/** Returns the records of the secure `up` clusters that are still running. Never throws. */
 export function localClusters(): LocalCluster[] {
   return readRecords().filter(isRunning);
 }
 
-/** Writes a note anew. */
+/** Writes a local cluster's record file, replacing any earlier one. */
 export function saveLocalCluster(record: LocalCluster): void {
   writePrivate(fileOf(record.pid), record);
 }
 
-/** Leaves the note of this process until it exits, and removes those of processes that were killed. */
+/** Writes this process's record and removes it on exit. Also removes the records left by killed processes. */
 export function registerLocalCluster(context: Context): void {
   const { pid } = process;
   for (const record of readRecords()) if (!isRunning(record)) rmSync(fileOf(record.pid), { force: true });

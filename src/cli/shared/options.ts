@@ -1,25 +1,30 @@
-/** What commands are defined with: the options that several of them have, and parsers of their values. */
+/**
+ * Provides the building blocks of command definitions: options that several commands share, and parsers for
+ * option values.
+ */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { Ack } from '../../client/index.ts';
 import { REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
 
-/** Sets the exit status of a command; without a call it is 0. */
+/** Sets a command's exit status. The status is 0 if this function is never called. */
 export type SetStatus = (status: number) => void;
 
 /** Adds commands to the program. */
 export type AddCommands = (program: Command, setStatus: SetStatus) => void | Promise<void>;
 
-/** Where a cluster is looked for when nothing says otherwise. */
+/** The cluster URL to use when no flag, environment variable or context specifies one. */
 export const URL_DEFAULT = 'ringkeep://127.0.0.1:7400';
 
-/** Levels of acknowledgement, as options name them. */
+/** The acknowledgement levels that `--ack` accepts. */
 export const ACK_LEVELS: readonly Ack[] = ['leader', 'quorum', 'all'];
 
-/** What a command line says of its cluster; `resolveCluster` tells what that comes to. */
+/**
+ * The command-line flags that select a cluster and credentials. `resolveCluster` turns them into an endpoint.
+ */
 export interface AccessFlags {
-  /** It may have credentials in it, and a context may take its place. */
+  /** The cluster URL. It may contain credentials, and a context may override it. */
   readonly url: string;
-  /** Default: `cli`. */
+  /** The source of `url`: the `--url` flag, RINGKEEP_URL or the built-in default. Absent means `cli`. */
   readonly urlFrom?: 'cli' | 'env' | 'default';
   readonly context?: string | undefined;
   readonly tlsCa?: string;
@@ -35,14 +40,17 @@ export interface ClusterOptions extends AccessFlags {
   readonly json: boolean;
 }
 
-/** Options of every command that works in a keyspace; the empty name is the default one. */
+/** Options of every command that works in a keyspace. An empty `keyspace` selects the default keyspace. */
 export interface KeyspaceFlags extends ClusterOptions {
   readonly keyspace: string;
 }
 
 type Defined<T> = { [K in keyof T]?: Exclude<T[K], undefined> };
 
-/** Returns the fields that are set: optional options are left out, never undefined. */
+/**
+ * Returns a copy of `record` without its undefined fields, for APIs whose optional fields must be absent
+ * rather than undefined.
+ */
 export function omitUndefined<T extends object>(record: T): Defined<T> {
   return Object.fromEntries(Object.entries(record).filter(([, value]) => value !== undefined)) as Defined<T>;
 }
@@ -66,13 +74,16 @@ const UNITS_MS: Readonly<Record<string, number>> = {
   d: 86_400_000,
 };
 
-/** Returns the milliseconds of a number with its unit, as in 15m; NaN of anything else. */
+/** Converts a duration with a unit, such as `15m`, to milliseconds. Returns NaN for any other text. */
 export function parseDurationMs(text: string): number {
   const [, digits, unit = ''] = /^(\d{1,15})(ms|s|m|h|d)$/.exec(text) ?? [];
   return Number(digits) * (UNITS_MS[unit] ?? Number.NaN);
 }
 
-/** Returns a parser of such times in [min, max]. */
+/**
+ * Returns a parser that converts a duration such as `15m` to milliseconds and requires it to be in [min,
+ * max].
+ */
 export function durationParser(min: string, max: string): (text: string) => number {
   return (text) => {
     const ms = parseDurationMs(text);
@@ -93,7 +104,7 @@ export function withJson(command: Command): Command {
   return command.option('--json', 'print JSON', false);
 }
 
-/** Adds the options that say whom to trust and what to show. */
+/** Adds the options for TLS verification and client credentials: the `--tls-*` options and `--token-file`. */
 export function withCredentials(command: Command): Command {
   const option = (flags: string, text: string) => new Option(flags, text).helpGroup('Secure clusters:');
   return command
@@ -104,7 +115,7 @@ export function withCredentials(command: Command): Command {
     .addOption(option('--token-file <file>', 'a file with a token'));
 }
 
-/** Adds `--url` and `--context`, which find the cluster, and the credentials. */
+/** Adds `--url` and `--context`, which select the cluster, and the credential options. */
 export function withUrl(command: Command): Command {
   const url = new Option(
     '--url <url>',
@@ -117,7 +128,7 @@ export function withUrl(command: Command): Command {
   return withCredentials(command);
 }
 
-/** Adds the options that find the cluster, and `--json`. */
+/** Adds the options that select a cluster and credentials, plus `--timeout` and `--json`. */
 export function withCluster(command: Command, timeoutMs: number = REQUEST_TIMEOUT_MS): Command {
   const text = 'timeout of one request, including retries';
   return withJson(
@@ -125,13 +136,13 @@ export function withCluster(command: Command, timeoutMs: number = REQUEST_TIMEOU
   );
 }
 
-/** Adds the same, and `--keyspace`. */
+/** Adds the options of `withCluster`, plus `--keyspace`. */
 export function withKeyspace(command: Command, timeoutMs?: number): Command {
   withCluster(command, timeoutMs);
   return command.option('--keyspace <name>', 'named keyspace instead of the default one', '');
 }
 
-/** The option `--ack` of a write. */
+/** Creates the `--ack` option for commands that write. */
 export function ackOption(): Option {
   const text =
     'acknowledge a write when it is on the disks of the leader, of a quorum, or of all voters ' +
@@ -139,7 +150,7 @@ export function ackOption(): Option {
   return new Option('--ack <level>', text).choices(ACK_LEVELS);
 }
 
-/** The option `--ack` of what forms a cluster. */
+/** Creates the `--ack` option for commands that create a cluster. It sets the cluster's default level. */
 export function newClusterAckOption(): Option {
   const text = 'default acknowledgement level of writes in a new cluster (default: quorum)';
   return new Option('--ack <level>', text).choices(ACK_LEVELS);

@@ -1,7 +1,8 @@
 /**
- * What the commands print and how they end: results on stdout, notes and errors on stderr, an exit status.
- * INVARIANT: with `--json` every line on stdout and every error line on stderr is one JSON value.
- * INVARIANT: a reader that goes away (`| head`) ends a command quietly, and does not end a service.
+ * Handles the output and exit status of commands. Results go to stdout; notes and errors go to stderr.
+ * INVARIANT: With `--json`, every line on stdout and every error line on stderr is one JSON value.
+ * INVARIANT: If the reader of the output closes the pipe (as in `| head`), a command exits quietly, but a
+ * service keeps running.
  */
 import { DiskError } from '../../common/disk/disk.ts';
 import {
@@ -15,8 +16,12 @@ import { maskSecrets } from '../../common/secrets.ts';
 import { messageWithoutCode } from '../../wire/protocol/index.ts';
 
 /**
- * Exit statuses. `FAILED` is the answer no, such as an absent key, or an operating error of a call that has no such answer; `UNANSWERED` is an
- * operating error of one that has. `USAGE` is a command line that makes no sense, `UNDECIDED` a check that did not come to an end.
+ * The exit statuses of commands.
+ * - `FAILED`: a negative answer, such as an absent key. Commands that have no negative answer use it for
+ *   operational errors.
+ * - `UNANSWERED`: an operational error in a command that uses `FAILED` for a negative answer.
+ * - `USAGE`: an invalid command line.
+ * - `UNDECIDED`: a check that did not reach a conclusion.
  */
 export const EXIT = {
   OK: 0,
@@ -28,7 +33,10 @@ export const EXIT = {
   INTERRUPTED: 130,
 } as const;
 
-/** The code of an error whose code is none of ours: the system's name of it, such as EACCES. */
+/**
+ * The printable parts of an operational error. `code` is a Ringkeep error code or, if none applies, the
+ * system's code, such as EACCES.
+ */
 export interface ErrorSummary {
   readonly code: ErrorCode | string;
   readonly message: string;
@@ -41,7 +49,10 @@ const ERASE = '\r\u001b[K';
 let isLineShown = false;
 let errorStatus: number = EXIT.FAILED;
 
-/** Says that status 1 is an answer of this process: from now on an operating error ends it with `UNANSWERED`, wherever it is met. */
+/**
+ * Reserves exit status 1 for the command's negative answer. From now on, any operational error in this
+ * process exits with `UNANSWERED` instead.
+ */
 export function reserveExitOne(): void {
   errorStatus = EXIT.UNANSWERED;
 }
@@ -62,34 +73,37 @@ export function printJson(value: object): Promise<void> {
   return write(`${JSON.stringify(value)}\n`);
 }
 
-/** Prints what came of a command: `value` with `--json`, else `text`. */
+/** Prints a command's result: `value` as JSON if `--json` is set, and `text` otherwise. */
 export function printResult(flags: { readonly json: boolean }, value: object, text: string): Promise<void> {
   return flags.json ? printJson(value) : print(text);
 }
 
-/** Returns rows, the head first, with their columns under each other. */
+/** Formats rows as a table with aligned columns. The first row is the header. */
 export function formatTable(rows: readonly (readonly string[])[]): string {
   const widths = rows[0]?.map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0))) ?? [];
   const line = (row: readonly string[]) => row.map((cell, column) => cell.padEnd(widths[column] ?? 0));
   return rows.map((row) => line(row).join('  ').trimEnd()).join('\n');
 }
 
-/** Returns a text for stdout in red, if that is a terminal or FORCE_COLOR is set, and NO_COLOR is not. */
+/** Colors text red if stdout is a terminal or FORCE_COLOR is set, unless NO_COLOR is set. */
 export function red(text: string): string {
   const { NO_COLOR, FORCE_COLOR, TERM } = process.env;
   const isColorEnabled = FORCE_COLOR ? FORCE_COLOR !== '0' : process.stdout.isTTY && TERM !== 'dumb';
   return isColorEnabled && !NO_COLOR ? `\u001b[31m${text}\u001b[39m` : text;
 }
 
-/** Writes a line to stderr, for people; nothing depends on it. */
+/** Writes an informational line to stderr. Such lines are meant for people, not for scripts to parse. */
 export function printNote(text: string): void {
   process.stderr.write(`${isLineShown ? ERASE : ''}${text}\n`);
 }
 
-/** Redraws a line on stderr until the returned function is called; on a terminal only, so that logs of scripts stay readable. */
+/**
+ * Periodically redraws a status line on stderr until the returned function is called. Does nothing unless
+ * stderr is a terminal, so that logs of scripts stay readable.
+ */
 export function showStatusLine(text: () => string): () => void {
   if (!process.stderr.isTTY) return () => {};
-  // A line that wraps cannot be drawn over.
+  // Truncate the line to the terminal width, because a wrapped line cannot be overwritten.
   const draw = () => process.stderr.write(`${ERASE}${text().slice(0, (process.stderr.columns || 200) - 1)}`);
   const timer = setInterval(draw, REDRAW_MS);
   isLineShown = true;
@@ -100,7 +114,7 @@ export function showStatusLine(text: () => string): () => void {
   };
 }
 
-/** Ends a command quietly when the reader of its output goes away. */
+/** Makes the process exit quietly when the reader of its stdout closes the pipe. */
 export function exitOnClosedOutput(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') process.exit(EXIT.OK);
@@ -109,7 +123,7 @@ export function exitOnClosedOutput(): void {
   process.stderr.on('error', () => {});
 }
 
-/** Lets a service go on when nobody reads what it prints. */
+/** Ignores errors on stdout, so that a service keeps running after the reader of its output has gone. */
 export function ignoreClosedOutput(): void {
   process.stdout.removeAllListeners('error');
   process.stdout.on('error', () => {});
@@ -121,7 +135,10 @@ const BY_ERRNO: Readonly<Record<string, ErrorCode>> = {
   ELOCKED: 'DIRECTORY_IN_USE',
 };
 
-/** Returns what is shown of an operating error, or null if it is none: then it is a bug. */
+/**
+ * Returns the printable summary of an operational error. Returns null for any other error, which indicates a
+ * bug.
+ */
 export function summarizeError(error: unknown): ErrorSummary | null {
   if (error instanceof RingkeepError) {
     return { code: error.code, message: messageWithoutCode(error), outcome: error.outcome };
@@ -150,12 +167,15 @@ export function printError(error: unknown, json: boolean): number {
   return errorStatus;
 }
 
-/** Returns whether somebody sees a question, and can answer it: a script is never left waiting. */
+/**
+ * Returns true if stdin and stderr are terminals. Commands prompt only then, so that a script never blocks on
+ * a question.
+ */
 export function isInteractive(): boolean {
   return Boolean(process.stdin.isTTY && process.stderr.isTTY);
 }
 
-/** Asks on stderr, and resolves with whether the answer is yes. */
+/** Prompts with a yes/no question on stderr, and resolves to true if the user answers yes. */
 export async function confirm(question: string): Promise<boolean> {
   const { createInterface } = await import('node:readline');
   process.stderr.write(`${question} [y/N] `);

@@ -1,19 +1,22 @@
 /**
- * A progress bar on stderr, for a terminal only; silent everywhere else, so that logs of scripts stay readable.
+ * Draws a progress bar on stderr. Nothing is drawn unless stderr is a terminal, so that logs of scripts stay
+ * readable.
  */
 import { formatBytes } from '../../common/format.ts';
 import { showStatusLine } from './output.ts';
 
 const BAR_CELLS = 24;
 
-/** How far a command has come. */
+/** The progress of a long-running command. */
 export interface Progress {
-  /** Records or keys, as `of` names them. */
+  /** The number of items processed so far. `of` says whether they are records or keys. */
   readonly count: number;
   readonly of: 'records' | 'keys';
-  /** Where the whole is measured in bytes of an input, not by `count`: those that are done. */
+  /**
+   * The number of input bytes processed so far. Set only if `total` is measured in bytes rather than items.
+   */
   readonly bytes?: number;
-  /** The whole, about; null while it is not known. */
+  /** The estimated total, in bytes if `bytes` is set and in items otherwise. Null while it is unknown. */
   readonly total: number | null;
 }
 
@@ -22,19 +25,25 @@ function formatDuration(seconds: number): string {
   return seconds < 6_000 ? `${Math.round(seconds / 60)} min` : `${(seconds / 3_600).toFixed(1)} h`;
 }
 
-/** Returns the end of a line for so many seconds that are left; nothing where they are not known. */
+/**
+ * Formats the remaining time as a suffix such as `, 5 s left`. Returns an empty string if the time is
+ * unknown.
+ */
 export function formatTimeLeft(seconds: number): string {
   return seconds > 0 && Number.isFinite(seconds) ? `, ${formatDuration(seconds)} left` : '';
 }
 
-/** Returns a bar with its percentage; a `part` above 1 counts as the whole. */
+/** Formats a progress bar with its percentage. A `fraction` above 1 is shown as 100 %. */
 export function formatBar(fraction: number): string {
   const clamped = Math.min(1, fraction);
   const cells = Math.floor(clamped * BAR_CELLS);
   return `[${'#'.repeat(cells)}${'.'.repeat(BAR_CELLS - cells)}] ${Math.floor(clamped * 100)} %`;
 }
 
-/** Returns the text of a progress line, `seconds` after the command has begun at `first`. */
+/**
+ * Formats a progress line. `first` is the progress when the command started, and `seconds` is the time since
+ * then.
+ */
 export function progressText(now: Progress, seconds: number, first: Progress): string {
   const { count, of, bytes, total } = now;
   const rate = seconds > 0 ? Math.round((count - first.count) / seconds) : 0;
@@ -52,7 +61,7 @@ export function showProgress(progress: () => Progress): () => void {
   return showStatusLine(() => progressText(progress(), (performance.now() - startedAt) / 1_000, first));
 }
 
-/** Whether progress is shown, and so worth finding out. */
+/** Returns true if the progress bar is displayed, so that callers can skip measuring progress otherwise. */
 export function isProgressVisible(): boolean {
   return process.stderr.isTTY === true;
 }

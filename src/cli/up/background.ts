@@ -1,7 +1,8 @@
 /**
- * Both ends of `up --background`. The command starts a second `up` in a session of its own, which no terminal's end reaches, passes on
- * what that writes to stderr, and leaves when it is handed the greeting. So errors and exit statuses are those of a plain `up`.
- * INVARIANT: a start that fails or is interrupted leaves no process behind.
+ * Implements both sides of `up --background`. The command starts a second `up` in its own session, so that
+ * closing the terminal does not stop it. The command forwards that process's stderr, and exits when it
+ * receives the startup banner. Errors and exit statuses are therefore those of a foreground `up`.
+ * INVARIANT: A start that fails or is interrupted leaves no process behind.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -9,15 +10,18 @@ import { RingkeepError } from '../../common/errors.ts';
 import { EXIT, print } from '../shared/index.ts';
 import { PROGRAM } from './child.ts';
 
-/** The signals at which `up` stops. */
+/** The signals that stop `up`. */
 export const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-/** Starts `ringkeep up ARGS` apart from this process. Resolves with an exit status when it is ready, or has ended. */
+/**
+ * Starts `ringkeep up ARGS` as a detached process. Resolves with an exit status when that process is ready or
+ * has exited.
+ */
 export async function startInBackground(args: readonly string[]): Promise<number> {
   const child = spawn(process.execPath, [...process.execArgv, PROGRAM, 'up', '--handed-over', ...args], {
     detached: true,
     windowsHide: true,
-    // Nothing is inherited: `$(ringkeep up --background)` waits for all who hold its pipe.
+    // Inherit no stdio, because `$(ringkeep up --background)` waits until every process has closed its pipe.
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
   });
   child.stderr?.pipe(process.stderr);
@@ -35,7 +39,10 @@ export async function startInBackground(args: readonly string[]): Promise<number
   throw new RingkeepError('SHUTTING_DOWN', `the cluster was ${how} before it was ready`);
 }
 
-/** Hands the greeting to the command that waits for it. If that was killed, the cluster runs on: `down` finds it. */
+/**
+ * Sends the startup banner to the waiting `up --background` command. If that command was killed, the cluster
+ * keeps running, and `down` can still stop it.
+ */
 export function sendBanner(banner: string): void {
   process.send?.(banner, () => {});
 }

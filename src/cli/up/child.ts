@@ -1,6 +1,7 @@
 /**
- * One child process of `up`: a node or a router, its log file, its ready line, and why it ended. Restarting is the
- * supervisor's. The child's stdin is what ties it to this process: see ../services/process.ts.
+ * Spawns one child process of `up` (a node or a router), writes its log file, and parses its ready line and
+ * the reason for its exit. Restarts are handled in supervised-process.ts. The child's stdin ties its lifetime
+ * to this process; see ../services/process.ts.
  */
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -9,40 +10,43 @@ import { RingkeepError } from '../../common/errors.ts';
 import { isErrorCode } from '../../wire/protocol/index.ts';
 import { parseJson } from '../shared/index.ts';
 
-/** The file that starts the command line. */
+/** The path of the `ringkeep` executable script. */
 export const PROGRAM = fileURLToPath(new URL('../../../bin/ringkeep.js', import.meta.url));
 const LINE_BYTES_MAX = 64 * 1024;
 
-/** A child's ready line. */
+/** The JSON line that a child process prints to stdout when it is ready. */
 export interface ReadyLine {
   readonly id: string;
-  /** HOST:PORT as bound. */
+  /** The address that the process has bound, as HOST:PORT. */
   readonly address: string;
   readonly http: string | null;
   readonly pid: number;
 }
 
-/** Why a child ended. */
+/** The reason why a child process exited. */
 export interface ChildExit {
-  /** For people: a signal, or the last error it wrote, or its exit status. */
+  /**
+   * A readable description of the exit: the signal, or the exit status with the last error that the child
+   * logged.
+   */
   readonly reason: string;
-  /** The operating error it ended with, if it wrote one. */
+  /** The operational error that the child reported before exiting. Null if it reported none. */
   readonly error: RingkeepError | null;
 }
 
-/** A process that was started. */
+/** A handle to a spawned child process. */
 export interface Child {
   readonly pid: number;
-  /** Resolves when it is ready; never, if it ends before. */
+  /** Resolves when the child is ready. Never settles if the child exits first. */
   readonly ready: Promise<ReadyLine>;
-  /** Resolves once it is gone and everything it wrote has been read. Never rejects. */
+  /** Resolves when the child has exited and all its output has been read. Never rejects. */
   readonly exited: Promise<ChildExit>;
-  /** Asks it to stop within `graceMs`. */
+  /** Asks the child to stop within `graceMs`. */
   stop(graceMs: number): void;
   kill(): void;
 }
 
-/** Calls `onLine` for every line; longer ones than LINE_BYTES_MAX lose their beginning. */
+/** Calls `onLine` for every line of the stream. A line longer than LINE_BYTES_MAX may lose its beginning. */
 function eachLine(stream: NodeJS.ReadableStream, onLine: (line: string) => void): void {
   let rest = '';
   stream.on('data', (chunk: Buffer) => {
@@ -60,7 +64,7 @@ interface LoggedError {
   readonly message?: unknown;
 }
 
-/** A line of a child's stderr, as far as it matters here. */
+/** The fields that this file uses from a JSON line on a child's stderr. */
 interface LogLine {
   readonly level?: unknown;
   readonly event?: unknown;
@@ -86,8 +90,8 @@ function reasonOf(code: number | null, signal: NodeJS.Signals | null, text: stri
 }
 
 /**
- * Starts `ringkeep ARGS` as a child, with the flags of Node that this process has, whose stderr goes to `log`. `onRefused` is told
- * the first time that the cluster which it tries to join refuses it.
+ * Starts `ringkeep ARGS` as a child process with this process's Node.js flags, and writes its stderr to
+ * `log`. Calls `onRefused` the first time that the cluster refuses to let the child join.
  */
 export function startChild(
   name: string,
@@ -106,7 +110,7 @@ export function startChild(
   child.stderr.on('data', (chunk: Buffer) => log.write(chunk));
   eachLine(child.stderr, (line) => {
     const parsed = parse<LogLine>(line);
-    // A crash of the JavaScript engine itself speaks plain text.
+    // Keep lines that are not JSON too: a crash of the JavaScript engine is reported as plain text.
     if (parsed === undefined) lastText = line.trim() || lastText;
     const { event, level, error } = parsed ?? {};
     if (error === undefined || error === null) return;
@@ -117,7 +121,7 @@ export function startChild(
     refusal = toError(name, error);
     if (refusal !== null) onRefused(refusal);
   });
-  // The other end may be gone; its end is reported by `close`.
+  // Ignore write errors: the child may already have exited, which the `close` event reports.
   child.stdin.on('error', () => {});
   const ready = new Promise<ReadyLine>((resolve) => {
     eachLine(child.stdout, (line) => {
@@ -127,7 +131,7 @@ export function startChild(
   });
   const exited = new Promise<ChildExit>((resolve) => {
     child.on('error', (error) => {
-      // Without a pid it never ran and `close` may not come.
+      // A child without a pid never started, and may not emit `close`.
       if (child.pid === undefined) resolve({ reason: `cannot be started: ${error.message}`, error: null });
     });
     child.on('close', (code, signal) => {

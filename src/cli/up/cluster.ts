@@ -1,8 +1,9 @@
 /**
- * A cluster of child processes on this machine: the routers and the nodes. Starts them in order, waits until the
- * cluster takes writes, and ends them all within STOP_MS_MAX. A new cluster needs all its nodes; one that exists needs a leader
- * for every partition, and the other nodes are started again and again.
- * INVARIANT: when `stop` has resolved, no process of it is left.
+ * Runs a cluster's routers and nodes as child processes on this machine. It starts them in order, waits until
+ * the cluster accepts writes, and stops them all within STOP_MS_MAX. A new cluster needs all its nodes to
+ * start. An existing cluster needs only a leader for every partition, and nodes that fail to start are
+ * retried.
+ * INVARIANT: When `stop` has resolved, none of the cluster's processes is still running.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Ack } from '../../client/index.ts';
@@ -22,16 +23,16 @@ import { certsIn, ensureCertificates, routerEndpoint } from './secure.ts';
 import { ANY_ADDRESS, type ProcessReporter, SupervisedProcess } from './supervised-process.ts';
 
 export interface ClusterFlags {
-  /** Port of the first router; 0 takes a free one. */
+  /** The port of the first router. 0 selects a free port. */
   readonly port: number;
   readonly logLevel: LogLevel | undefined;
-  /** Time until the cluster must take writes, in ms. */
+  /** The startup timeout in milliseconds: the cluster must accept writes within this time. */
   readonly startMs: number;
-  /** Default acknowledgement of a new cluster; undefined: quorum. */
+  /** The default acknowledgement level of a new cluster. Undefined means `quorum`. */
   readonly ack: Ack | undefined;
-  /** Of a secure cluster: it takes plain text too. */
+  /** If true, a secure cluster also accepts connections without TLS. */
   readonly allowPlain?: boolean;
-  /** Further flags of `ringkeep node`. */
+  /** Additional flags to pass to `ringkeep node`. */
   readonly nodeArgs?: readonly string[];
 }
 
@@ -40,42 +41,56 @@ export interface RunningProcess extends ReadyLine {
   readonly data: string;
 }
 
-/** A cluster that takes writes. */
+/** Describes a cluster that has started and accepts writes. */
 export interface ReadyCluster {
   readonly url: string;
   readonly clusterId: string;
   readonly nodes: readonly RunningProcess[];
   readonly routers: readonly RunningProcess[];
-  /** Nodes that it has started without; they are not among `nodes`. */
+  /** The nodes that were not attached when the cluster became ready. They are not listed in `nodes`. */
   readonly absent: readonly { readonly id: string; readonly reason: string }[];
 }
 
-/** How a start stands. */
+/** The progress of the cluster's startup, as of one status poll. */
 interface StartupState {
   readonly topology: Topology | null;
-  /** Why it takes no writes; null: it does. */
+  /** The reason why the cluster does not accept writes yet. Null if it does. */
   readonly missing: string | null;
-  /** Nodes that are not attached. */
+  /** The nodes that have not attached to the controller. */
   readonly unattached: readonly SupervisedProcess[];
-  /** What the routers wait for among themselves. */
+  /**
+   * What the routers are still waiting for: a controller or other routers. Null or absent if nothing is known
+   * to be missing.
+   */
   readonly awaited?: string | null;
 }
 
-/** Between two looks while processes start, which need the processors, and once all of them run. */
+/**
+ * The intervals between status polls: longer while processes are starting and need the CPU, and shorter once
+ * all of them are running.
+ */
 const STARTING_POLL_MS = 100;
 const STATUS_POLL_MS = 25;
-/** So long a node is waited for that has neither attached nor failed, once the others do without it. */
+/**
+ * How long to wait for a node that has neither attached nor failed, once the cluster accepts writes without
+ * it.
+ */
 const STRAGGLER_MS = 10_000;
 const SCALE_POLL_MS = 250;
 const STATUS_TIMEOUT_MS = 1_000;
-/** Open requests may end; handing leaderships over is pointless when every node stops. */
+/**
+ * The shutdown grace period. It lets pending requests finish, but is short because handing over leadership is
+ * pointless when all nodes stop.
+ */
 const NODE_GRACE_MS = 300;
 const ROUTER_GRACE_MS = 300;
-/** After this a process is killed. Together below what a user is promised, 8 s. */
+/**
+ * The times after which stopping nodes and routers are killed. Their sum is below the 8 s promised to users.
+ */
 const NODES_STOP_MS = 4_000;
 const ROUTER_STOP_MS = 2_000;
 
-/** Settles as `work` does, or resolves with null when that has taken `ms`. */
+/** Settles like `work`, or resolves with null if `work` takes longer than `ms`. */
 function withTimeout<T>(ms: number, work: Promise<T>): Promise<T | null> {
   return Promise.race([work, delay(Math.max(0, ms), null, { ref: false })]);
 }
@@ -94,7 +109,7 @@ async function stopAll(
   clearTimeout(killTimer);
 }
 
-/** See the head of this file. */
+/** Starts, scales and stops the routers and nodes of `ringkeep up` as supervised child processes. */
 export class Cluster {
   readonly #layout: Layout;
   readonly #flags: ClusterFlags;
@@ -104,9 +119,9 @@ export class Cluster {
   #stopping: Promise<void> | null = null;
   #scaleTimer: NodeJS.Timeout | undefined;
   #started = false;
-  /** When the cluster must take writes. */
+  /** The time, on the `performance.now()` clock, by which the cluster must accept writes. */
   #deadline = 0;
-  /** What the start waits for, for people. */
+  /** What the startup is currently waiting for, as text for the status line. */
   waitingFor = 'the router';
 
   constructor(layout: Layout, flags: ClusterFlags, reporter: ProcessReporter) {
@@ -116,7 +131,10 @@ export class Cluster {
     this.#routers = layout.routers.names.map((name) => this.#newRouter(name));
   }
 
-  /** Starts everything; resolves when the cluster takes writes. Rejects with what prevents it; then call `stop`. */
+  /**
+   * Starts all processes and resolves when the cluster accepts writes. If it rejects, the caller must call
+   * `stop`.
+   */
   async start(): Promise<ReadyCluster> {
     this.#deadline = performance.now() + this.#flags.startMs;
     if (this.#layout.secure) await this.#ensureCertificates();
@@ -154,14 +172,19 @@ export class Cluster {
     return this.#layout.secure ? routerEndpoint(this.#layout.directory, address) : plainEndpoint(address);
   }
 
-  /** Rejects if the cluster was stopped meanwhile: nothing may be started then. */
+  /**
+   * Issues any missing certificates. Rejects if the cluster was stopped meanwhile, because no process may be
+   * started after a stop.
+   */
   async #ensureCertificates(): Promise<void> {
     const { directory, routers } = this.#layout;
     await ensureCertificates(directory, [...routers.names, ...this.#layout.nodeNames()]);
     if (this.#stopping !== null) throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
   }
 
-  /** The one with the embedded store comes first: the others are told its address. */
+  /**
+   * Starts the routers. The router with the embedded store starts first, because the others need its address.
+   */
   async #startRouters(): Promise<void> {
     const owner = this.#layout.routers.topologyOwner();
     const first = this.#router('router' in owner ? owner.router : 'router');
@@ -173,7 +196,10 @@ export class Cluster {
     await this.#startAll(this.#routers.filter((router) => router !== first));
   }
 
-  /** Rejects with the error that one of them ends with, or if one does not say in time that it listens. */
+  /**
+   * Starts the processes. Rejects with the error of one that exits, or if one is not ready by the startup
+   * deadline.
+   */
   async #startAll(processes: readonly SupervisedProcess[]): Promise<void> {
     const started = Promise.all(processes.map((process) => process.start()));
     if ((await withTimeout(this.#deadline - performance.now(), started)) !== null) return;
@@ -208,7 +234,7 @@ export class Cluster {
     return Promise.race([this.#whenWritable(), refused]);
   }
 
-  /** Does what `ringkeep scale` asks for, one thing after the other. */
+  /** Polls for `ringkeep scale` requests and executes them one at a time. */
   #pollScaleRequests(): void {
     const nodes = this.#layout.takeScaleRequest();
     const done = nodes === null ? Promise.resolve() : this.#scale(nodes);
@@ -218,7 +244,10 @@ export class Cluster {
     });
   }
 
-  /** Starts the nodes that are missing, or ends those that are too many: nothing is left on them. Never rejects. */
+  /**
+   * Starts or stops nodes to reach the given count. `ringkeep scale` has already drained the nodes that are
+   * stopped. Never rejects.
+   */
   async #scale(nodes: number): Promise<void> {
     const { shape } = this.#layout;
     this.#layout.shape = { ...shape, nodes };
@@ -226,7 +255,8 @@ export class Cluster {
     if (nodes > shape.nodes) {
       try {
         if (this.#layout.secure) await this.#ensureCertificates();
-        // Before any of them runs, and may vote: an `up` after this one, whenever this one is killed, starts them.
+        // Save the new node count before the added nodes run and can become voters, so that the next `up`
+        // starts them even if this one is killed.
         this.#layout.save(this.#addresses(), true);
       } catch (error) {
         this.#layout.shape = shape;
@@ -253,25 +283,26 @@ export class Cluster {
     this.#layout.save(this.#addresses(), true);
   }
 
-  /** Ends all processes, the nodes first. Idempotent; never rejects. */
+  /** Stops all processes, the nodes first. Idempotent; never rejects. */
   stop(): Promise<void> {
     this.#stopping ??= this.#stopProcesses();
     return this.#stopping;
   }
 
-  /** Ends all processes at once. */
+  /** Kills all processes immediately. */
   kill(): void {
     for (const process of [...this.#nodes, ...this.#routers]) process.kill();
   }
 
-  /** Ends a process at once, and starts it again. */
+  /** Kills the named process, which is then restarted. */
   restart(name: string): void {
     [...this.#nodes, ...this.#routers].find(({ spec }) => spec.name === name)?.restart();
   }
 
   async #stopProcesses(): Promise<void> {
     clearTimeout(this.#scaleTimer);
-    // A signal to the whole process group may end them before their turn.
+    // Disable router restarts now: a signal to the whole process group may stop the routers while the nodes
+    // are still stopping.
     for (const router of this.#routers) router.disableRestart();
     await stopAll(this.#nodes, NODE_GRACE_MS, NODES_STOP_MS);
     await stopAll(this.#routers, ROUTER_GRACE_MS, ROUTER_STOP_MS);
@@ -286,7 +317,10 @@ export class Cluster {
     return this.#supervise(name, listen, 'router', () => [...shape, ...writes, ...this.#topologyFlags(name)]);
   }
 
-  /** Made at every start of a router: the topology may have been moved since the last one. */
+  /**
+   * Returns a router's `--topology` flag. It is computed at every start of the router, because the topology
+   * may have been moved since the last start.
+   */
   #topologyFlags(name: string): string[] {
     const owner = this.#layout.routers.topologyOwner();
     if ('url' in owner) return ['--topology', owner.url];
@@ -330,7 +364,10 @@ export class Cluster {
     return { id: spec.name, address, http, pid, data: spec.dataDirectory };
   }
 
-  /** Throws why nodes have failed, if there is no quorum without them. `settled`: the others have had their time to attach. */
+  /**
+   * Throws the errors of the failed nodes if the cluster has no quorum without them. `isSettled` is true once
+   * the other nodes have had enough time to attach.
+   */
   #requireQuorum(
     topology: Topology | null,
     unattached: readonly SupervisedProcess[],
@@ -347,7 +384,10 @@ export class Cluster {
     }
   }
 
-  /** Resolves once the cluster takes writes, and no node is worth waiting for any more. */
+  /**
+   * Resolves when the cluster accepts writes and every node has attached, failed or exceeded its waiting
+   * time.
+   */
   async #whenWritable(): Promise<StartupState> {
     const deadline = this.#deadline;
     let leaderlessAt = performance.now();

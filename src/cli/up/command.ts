@@ -1,7 +1,8 @@
 /**
- * The command `up`: a cluster on this machine, until it is told to stop. The processes are cluster.ts, the directory is layout.ts, what
- * it says is reporter.ts.
- * INVARIANT: it ends within STOP_MS_MAX of the first signal, with status 0 if the cluster ended in order.
+ * Implements `ringkeep up`, which runs a cluster on this machine until it is asked to stop. cluster.ts runs
+ * the processes, layout.ts owns the data directory, and reporter.ts produces the output.
+ * INVARIANT: `up` exits within STOP_MS_MAX of the first stop signal, with status 0 if the cluster shut down
+ * cleanly.
  */
 import { type Command, Option } from 'commander';
 import type { Ack } from '../../client/index.ts';
@@ -36,7 +37,7 @@ interface UpFlags extends RequestedShape {
   readonly ephemeral: boolean;
   readonly background: boolean;
   readonly allowPlain?: boolean;
-  /** This is the process that `--background` has started. */
+  /** True in the detached `up` process that `--background` starts. */
   readonly handedOver?: boolean;
   readonly port: number;
   readonly startTimeout: number;
@@ -45,10 +46,13 @@ interface UpFlags extends RequestedShape {
 }
 
 const START_MS = 120_000;
-/** The last resort, should ending in good order hang: the children end by themselves when this process is gone. */
+/**
+ * The time after which `up` exits even if the graceful shutdown hangs. The child processes exit by themselves
+ * once their parent is gone.
+ */
 const STOP_MS_MAX = 7_500;
 
-/** Resolves with the first signal to stop; further ones call `again`. */
+/** Resolves with the first stop signal. Each further signal calls `onRepeat`. */
 function waitForStopSignal(onRepeat: () => void): Promise<NodeJS.Signals> {
   return new Promise((resolve) => {
     let isSignalled = false;
@@ -70,7 +74,7 @@ function addPortAdvice(error: unknown): unknown {
   });
 }
 
-/** Shows what a start waits for, once it has taken a second, until the returned function is called. */
+/** Shows what the startup is waiting for, from the first second on, until the returned function is called. */
 function showWaiting(cluster: Cluster): () => void {
   const startedAt = performance.now();
   return showStatusLine(() => {
@@ -94,7 +98,8 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
     restart: (name) => cluster.restart(name),
   });
   const downRequested = watchdog.run().then(() => 'ringkeep down');
-  // An orderly end would write into what may be a new cluster's directory by now.
+  // If the watchdog fails, kill the processes: a graceful shutdown would write into a directory that may by
+  // now belong to a new cluster.
   downRequested.catch(() => cluster.kill());
   const stopRequested = Promise.race([waitForStopSignal(() => cluster.kill()), downRequested]);
   try {
@@ -126,7 +131,7 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
   }
 }
 
-/** The options that were typed, without `--background`. */
+/** Returns the options that the user gave on the command line, except `--background`. */
 function explicitOptions(command: Command): string[] {
   return command.options.flatMap((option) => {
     const name = option.attributeName();
@@ -135,7 +140,10 @@ function explicitOptions(command: Command): string[] {
   });
 }
 
-/** Returns `--topology` as routers write it, before anything is made of it. Rejects with RingkeepError INVALID_ARGUMENT. */
+/**
+ * Validates the `--topology` value and converts it to the canonical form that routers use. Runs before
+ * anything is created. Rejects with RingkeepError INVALID_ARGUMENT.
+ */
 async function normalizeTopology(text: string | undefined): Promise<string | undefined> {
   if (text === undefined || text === 'embedded') return text;
   const { formatEtcdUrl, isEtcdUrl, parseEtcdUrl } = await import('../../wire/etcd/index.ts');

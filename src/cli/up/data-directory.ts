@@ -1,6 +1,7 @@
 /**
- * How `down`, `logs` and `scale` find the cluster of an `up`: by its data directory, which is relative to where they are typed.
- * A cluster nearby is suggested, never taken in the place of the one that was named.
+ * Lets `down`, `logs` and `scale` find an `up` cluster by its data directory, relative to the working
+ * directory. If the directory holds no cluster, a nearby cluster is suggested in the error, but never used
+ * instead.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
@@ -9,14 +10,14 @@ import { invalidArgument, shellQuote } from '../shared/index.ts';
 
 /** The data directory when none is named. */
 export const DATA_DEFAULT = './ringkeep-data';
-/** The file by which a data directory of `up` is known. */
+/** The name of the file that marks a directory as a data directory of `up`. */
 export const SHAPE_NAME = 'up.json';
-/** The folder of its logs. */
+/** The name of the log folder inside the data directory. */
 export const LOGS_NAME = 'logs';
-/** Of a secure one: the folder of its certificates, and the variables by which programs get in. */
+/** The names of a secure cluster's certificate folder and of the env file with credentials for programs. */
 export const CERTS_NAME = 'certs';
 export const ENV_NAME = 'ringkeep.env';
-/** The name of a file among the logs; the group is its process. */
+/** Matches the name of a log file. The capture group is the name of the process that wrote it. */
 export const LOG_FILE = /^(up|router\d*|n\d+)\.log(?:\.1)?$/;
 
 /** Adds `--data`. */
@@ -30,7 +31,10 @@ export function shortPath(path: string): string {
   return short === '' || short.startsWith('..') ? path : `./${short}`;
 }
 
-/** Returns `ringkeep COMMAND` for a data directory, as it can be pasted into a shell here. */
+/**
+ * Returns the `ringkeep COMMAND` line for a data directory, ready to paste into a shell in the working
+ * directory.
+ */
 export function commandFor(command: string, directory: string): string {
   const path = shortPath(directory);
   if (path === DATA_DEFAULT) return `ringkeep ${command}`;
@@ -47,7 +51,7 @@ function findNearbyCluster(directory: string): string | undefined {
   try {
     for (const name of readdirSync(parent)) candidates.push(join(parent, name));
   } catch {
-    // Nothing is suggested from a folder that cannot be read.
+    // The parent folder cannot be read, so no sibling directories are suggested.
   }
   for (let at = parent; at !== dirname(at); at = dirname(at)) candidates.push(at, join(at, DATA_DEFAULT));
   return candidates.find(hasCluster);

@@ -1,7 +1,8 @@
 /**
- * What was deleted from the data directory of `up`, what follows from that, and the words for it. Files that are missing inside a
- * node's store or log are damage, which the node finds itself (docs/DAMAGE.md).
- * INVARIANT: nothing is written or deleted here; what may be deleted is only told.
+ * Detects data that was deleted from the data directory of `up`, assesses the consequences, and formats the
+ * messages for the user. Files missing inside a node's store or log count as damage, which the node detects
+ * itself (docs/DAMAGE.md).
+ * INVARIANT: This file never writes or deletes anything. It only advises the user on what can be deleted.
  */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,7 +13,10 @@ import { readTopology, TOPOLOGY_NAME } from '../../node/meta/index.ts';
 import { CERTS_NAME } from './data-directory.ts';
 import { isRouter } from './routers.ts';
 
-/** Tells whether nothing is at a path. What cannot be looked at is not known to be gone. */
+/**
+ * Returns true only if `path` is known not to exist. A path that cannot be inspected does not count as
+ * missing.
+ */
 export function isMissing(path: string): boolean {
   try {
     statSync(path);
@@ -22,13 +26,15 @@ export function isMissing(path: string): boolean {
   }
 }
 
-/** Returns those of the processes, which have all run before, whose data is gone. */
+/**
+ * Returns the processes in `names` whose data is missing. The caller passes processes that have run before.
+ */
 export function findWiped(directory: string, names: readonly string[]): string[] {
   const markerFiles = (name: string) => (isRouter(name) ? ['topology'] : ['FORMAT', 'FORMAT.copy']);
   return names.filter((name) => markerFiles(name).every((mark) => isMissing(join(directory, name, mark))));
 }
 
-/** The newest topology that the nodes have kept. */
+/** Returns the topology with the highest revision among those that the nodes have stored on disk. */
 function newestStoredTopology(directory: string, names: readonly string[]): Topology | undefined {
   return names
     .filter((name) => existsSync(join(directory, name, TOPOLOGY_NAME)))
@@ -36,19 +42,22 @@ function newestStoredTopology(directory: string, names: readonly string[]): Topo
     .sort((a, b) => b.revision - a.revision)[0];
 }
 
-/** Returns how to give a cluster up. */
+/** Returns the advice on how to discard the cluster and start an empty one. */
 export function recreateAdvice(directory: string): string {
   return `For a new, empty cluster, delete all of ${directory} and run \`ringkeep up\` again`;
 }
 
-/** What a cluster cannot do without. */
+/** A loss of data from which the cluster cannot recover. */
 export interface DataLoss {
   readonly error: RingkeepError;
-  /** No partition is left. */
+  /** True if every partition is lost. */
   readonly isTotal: boolean;
 }
 
-/** Returns what the cluster of the processes `names` loses with the data of the `emptied` ones; null: nothing. */
+/**
+ * Assesses the effect of losing the data of the `wiped` processes, in a cluster made of the processes
+ * `names`. Returns null if the cluster can recover everything.
+ */
 export function assessLoss(
   directory: string,
   names: readonly string[],
@@ -57,7 +66,7 @@ export function assessLoss(
   if (wiped.length === 0) return null;
   const survivors = names.filter((name) => !isRouter(name) && !wiped.includes(name));
   const records = newestStoredTopology(directory, survivors)?.records ?? [];
-  // One of two voters has every acknowledged write.
+  // With two voters, either one has every acknowledged write, so one survivor is enough.
   const isLost = (set: readonly { readonly node: string }[]) =>
     set.filter(({ node }) => !wiped.includes(node)).length < (set.length === 2 ? 1 : quorumSize(set.length));
   const lost = records.filter(({ voters, previousVoters }) => isLost(voters) && isLost(previousVoters));
@@ -74,7 +83,9 @@ export function assessLoss(
   return { error, isTotal: lost.length === records.length };
 }
 
-/** Returns what becomes of an emptied process that the cluster can do without. */
+/**
+ * Returns the message for a process whose data was deleted but can be rebuilt from the rest of the cluster.
+ */
 export function formatWiped(directory: string, name: string): string {
   const path = join(directory, name);
   const happened = `the data of ${name} was deleted or moved`;
@@ -84,14 +95,17 @@ export function formatWiped(directory: string, name: string): string {
     : `${happened}: it is rebuilt from the other nodes`;
 }
 
-/** Returns what to do with a directory that has the folders `names` of a cluster, and not its `file` with the shape. */
+/**
+ * Returns recovery advice for a directory that still has a cluster's process folders (`names`), but has lost
+ * the `file` that records the cluster's shape.
+ */
 export function formatMissingShape(directory: string, file: string, names: readonly string[]): string {
   const happened = `${directory} has parts of a cluster (${names.join(', ')}), but its ${file} is gone`;
   const topology = newestStoredTopology(directory, names);
   if (topology === undefined || topology.partitions === 0) return `${happened}. ${recreateAdvice(directory)}`;
   const { partitions, replicationFactor } = topology;
   const nodes = topology.nodes.filter(({ membership }) => membership !== 'NODE_GONE').length;
-  // One of the further routers may have the topology.
+  // Count the additional routers too, because one of them may hold the topology.
   const routers = Math.max(1, ...names.filter(isRouter).map((name) => Number(name.slice('router'.length))));
   const more = routers > 1 ? { routers } : {};
   const kind = existsSync(join(directory, CERTS_NAME)) ? { format: 2, secure: true } : { format: 1 };

@@ -1,6 +1,8 @@
 /**
- * The command `down`: asks the `up` of a data directory to stop, by a file there, and waits for its end.
- * INVARIANT: no process is signalled. Whether an `up` runs is told by the directory's lock, which cannot go stale as a pid does.
+ * Implements `ringkeep down`, which asks a running `up` to stop by creating a file in its data directory, and
+ * then waits for it to exit.
+ * INVARIANT: No process is sent a signal. The directory's lock determines whether an `up` is running, because
+ * a lock, unlike a pid, cannot become stale.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -18,12 +20,15 @@ interface DownFlags {
 
 const POLL_MS = 50;
 const TIMEOUT_MS = 30_000;
-/** Longer than an `up` takes to stop. Afterwards the lock alone counts: the pid may be of another container. */
+/**
+ * How long a live pid is taken as proof that `up` is still running. This exceeds the time `up` needs to stop.
+ * Afterwards only the lock is checked, because the pid may come from another container.
+ */
 const PID_TRUSTED_MS = 10_000;
 
 function isProcessAlive(pid: number): boolean {
   try {
-    // Signal 0 only asks.
+    // Signal 0 only checks that the process exists.
     process.kill(pid, 0);
     return process.platform !== 'linux' || !/^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'));
   } catch {
@@ -31,7 +36,10 @@ function isProcessAlive(pid: number): boolean {
   }
 }
 
-/** Stops the `up` of a directory; false if none ran. Rejects with RingkeepError DEADLINE_EXCEEDED; the request then stands. */
+/**
+ * Stops the `up` that runs in `directory`. Returns false if none was running. Rejects with RingkeepError
+ * DEADLINE_EXCEEDED on timeout, in which case the stop request stays in effect.
+ */
 export async function stopUp(directory: string, timeoutMs: number): Promise<boolean> {
   if (!(await isInUse(directory))) return false;
   const pid = readPid(directory);
@@ -40,7 +48,8 @@ export async function stopUp(directory: string, timeoutMs: number): Promise<bool
   for (;;) {
     await delay(POLL_MS);
     const waitedMs = performance.now() - requestedAt;
-    // Trying the lock writes into the directory, which an ephemeral cluster is removing.
+    // Check the pid first: testing the lock writes into the directory, which an ephemeral cluster may be
+    // removing.
     const isRunning = pid !== null && waitedMs < Math.min(timeoutMs, PID_TRUSTED_MS) && isProcessAlive(pid);
     if (!isRunning && !(await isInUse(directory))) return true;
     if (waitedMs < timeoutMs) continue;

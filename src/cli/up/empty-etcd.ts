@@ -1,7 +1,9 @@
 /**
- * The look into etcd before `up` starts nodes that have no data. A topology that is there is that of an earlier `up`, or of somebody
- * else's cluster: the nodes would be taken for its n1, n2, ... that have lost their disks.
- * INVARIANT: etcd is only asked through a router, which has the certificates and the user.
+ * Checks that etcd holds no topology before `up` starts nodes that have no data. An existing topology belongs
+ * to an earlier `up` or to another cluster, which would mistake the new nodes for its own n1, n2, ... after a
+ * disk loss.
+ * INVARIANT: etcd is queried only through a router, because the router has the certificates and the etcd
+ * user.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
@@ -15,14 +17,15 @@ import {
   statusAt,
 } from '../shared/index.ts';
 
-/** Enough for an etcd to elect, and for the lease of a router that was killed to run out. */
+/** Long enough for etcd to elect a leader, and for the lease of a killed router to expire. */
 const TIMEOUT_MS = 10_000;
 const STATUS_TIMEOUT_MS = 2_000;
 const POLL_MS = 25;
 
 /**
- * Resolves once the router that is reached is the controller of an empty store, or `isStopped`.
- * Rejects with RingkeepError INVALID_ARGUMENT if `etcd` has a cluster, NOT_READY if it does not answer.
+ * Waits until the router at the endpoint is the controller of an empty store, or until `isStopped` returns
+ * true. Rejects with RingkeepError INVALID_ARGUMENT if `etcd` already holds a cluster, or NOT_READY on
+ * timeout.
  */
 export async function requireEmptyEtcd(
   { url, connector }: ClusterEndpoint,

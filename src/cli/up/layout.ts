@@ -1,19 +1,20 @@
 /**
- * The data directory of `ringkeep up`:
+ * Owns the data directory of `ringkeep up`, which has this layout:
  *
- *     DIR/up.json     shape of the cluster and the ports it used last
- *     DIR/scale.json  how many nodes `ringkeep scale` wants the running `up` to run
- *     DIR/stop        `ringkeep down` wants the running `up` to stop
- *     DIR/up.pid      pid of the running `up`; stays behind if that is killed
- *     DIR/lock/       held by the running `up`
+ *     DIR/up.json     the cluster's shape and the addresses that it used last
+ *     DIR/scale.json  the node count that `ringkeep scale` requests from the running `up`
+ *     DIR/stop        created by `ringkeep down` to ask the running `up` to stop
+ *     DIR/up.pid      the pid of the running `up`; left behind if that process is killed
+ *     DIR/lock/       the lock held by the running `up`
  *     DIR/router/ DIR/router2/ ... DIR/n1/ DIR/n2/ ...     one data directory per process
- *     DIR/certs/ DIR/ringkeep.env     of a secure cluster: see secure.ts
+ *     DIR/certs/ DIR/ringkeep.env     the credentials of a secure cluster; see secure.ts
  *     DIR/logs/       NAME.log and NAME.log.1 of every process, and of `up` itself
  *
- * INVARIANT: a directory with other people's files is refused, never filled.
- * INVARIANT: partitions and the replication factor of a cluster never change here once its nodes were started, and nodes become fewer
- * only at the word of `scale`, which has seen that nothing is left on them.
- * INVARIANT: a cluster that was secure once is never started open.
+ * INVARIANT: A directory that contains unrelated files is rejected and never written to.
+ * INVARIANT: Once a cluster's nodes have started, its partition count and replication factor never change
+ * here. The node count decreases only at the request of `scale`, which has verified that the removed nodes
+ * hold no replicas.
+ * INVARIANT: A cluster that has once been secure is never started without security.
  */
 import {
   existsSync,
@@ -49,17 +50,20 @@ import { assessLoss, findWiped, formatMissingShape, formatWiped, isMissing } fro
 import { type RouterShape, Routers, routerNames } from './routers.ts';
 import { ANY_ADDRESS } from './supervised-process.ts';
 
-/** Only a secure cluster has the later one: builds that would start it open refuse it. */
+/**
+ * The format versions of up.json. Only secure clusters use version 2, so that older builds, which would start
+ * them without security, reject the file.
+ */
 const FORMAT = 2;
 const FORMAT_INSECURE = 1;
 const STOP_NAME = 'stop';
 const PID_NAME = 'up.pid';
 const SCALE_NAME = 'scale.json';
 
-/** What was asked for on the command line; undefined: not said. */
+/** The cluster shape requested on the command line. A field is undefined if its option was not given. */
 export type RequestedShape = Partial<Shape> & RouterShape & { readonly secure?: boolean };
 
-/** What a cluster is made of. */
+/** The size of a cluster: its node count, replication factor and partition count. */
 export interface Shape {
   readonly nodes: number;
   readonly replicationFactor: number;
@@ -72,16 +76,16 @@ export type Addresses = Readonly<Record<string, string>>;
 interface UpFile extends Shape, RouterShape {
   readonly format: number;
   readonly secure?: boolean;
-  /** Nodes of this shape were started. */
+  /** True once nodes have been started with this shape, after which the shape is fixed. */
   readonly formed: boolean;
   readonly addresses: Addresses;
 }
 
 const NODES_DEFAULT = 3;
-/** Nodes that one `up` runs. */
+/** The maximum number of nodes that one `up` runs. */
 export const NODES_MAX = 64;
 
-/** Returns the names of so many nodes: n1, n2, ... */
+/** Returns the names of the first `nodes` nodes: n1, n2, ... */
 export function nodeNames(nodes: number): string[] {
   return Array.from({ length: nodes }, (_, index) => `n${index + 1}`);
 }
@@ -95,7 +99,10 @@ function newShape(requested: RequestedShape): Shape {
   return { nodes, replicationFactor, partitions };
 }
 
-/** What `up` does not change of a cluster that exists, with its name and what to do instead. */
+/**
+ * The settings that `up` cannot change in an existing cluster, each with its display name and advice for the
+ * user.
+ */
 const IMMUTABLE_FIELDS = [
   [
     'replicationFactor',
@@ -105,7 +112,7 @@ const IMMUTABLE_FIELDS = [
   ['partitions', 'partitions', 'leave --partitions out, or start a new cluster with --data'],
 ] as const;
 
-/** Returns the shape of an existing cluster with what was asked for. */
+/** Applies the requested options to an existing cluster's shape. Throws if a change is not allowed. */
 function mergeShape(saved: UpFile, requested: RequestedShape): Shape {
   for (const [field, name, advice] of IMMUTABLE_FIELDS) {
     const value = requested[field] ?? saved[field];
@@ -147,7 +154,7 @@ function parse(text: string, path: string): UpFile {
   return { format, secure, formed, nodes, replicationFactor, partitions, routers, topology, addresses };
 }
 
-/** Whether `up` makes such an entry, and nothing is lost without it. */
+/** Returns true if the directory entry is one that `up` creates and that holds no cluster data. */
 function isDisposable(directory: string, name: string): boolean {
   if (name === CERTS_NAME) return existsSync(join(directory, name, 'ca.crt'));
   if (name !== LOGS_NAME)
@@ -156,7 +163,10 @@ function isDisposable(directory: string, name: string): boolean {
   return statSync(logs).isDirectory() && readdirSync(logs).every((file) => LOG_FILE.test(file));
 }
 
-/** Whether an entry may be the data directory of a process. What is not is never suggested for deletion. */
+/**
+ * Returns true if the entry looks like the data directory of a node or router. The user is never advised to
+ * delete any other entry.
+ */
 function isProcessDirectory(directory: string, name: string): boolean {
   const path = join(directory, name);
   if (!/^(router\d*|n\d+)$/.test(name) || !statSync(path).isDirectory()) return false;
@@ -181,26 +191,29 @@ function lockFileOf(directory: string): string {
   return join(directory, LOCK_NAME, 'LOCK');
 }
 
-/** Does what the cluster can run without, as on a full disk. */
+/** Runs an action that the cluster does not depend on, and ignores failures such as a full disk. */
 function ignoreErrors(action: () => void): void {
   try {
     action();
   } catch {}
 }
 
-/** The open directory of one `up`. */
+/** The opened and locked data directory of one `up`. */
 export class Layout {
   readonly directory: string;
   readonly ephemeral: boolean;
   readonly secure: boolean;
-  /** It was open, and is saved as such until it has run securely once. */
+  /**
+   * True if an open cluster is being started with `--secure`. It is still saved as open until it has started
+   * securely once.
+   */
   isSwitchingToTls: boolean;
   shape: Shape;
   readonly routers: Routers;
-  /** Whether it already held a cluster. */
+  /** True if the directory already held a cluster when it was opened. */
   readonly existed: boolean;
   readonly addresses: Addresses;
-  /** What was found deleted, or moved, when it was opened. */
+  /** Warnings about data that was found deleted or moved when the directory was opened. */
   readonly warnings: string[] = [];
   readonly #lock: DirectoryLock;
   readonly #lockInode: number;
@@ -227,7 +240,7 @@ export class Layout {
     this.#saved = saved;
   }
 
-  /** Whether the directory at its path is still the one that was locked. */
+  /** Returns true if the directory at this path is still the one that this process locked. */
   isLockHeld(): boolean {
     const path = lockFileOf(this.directory);
     try {
@@ -237,12 +250,15 @@ export class Layout {
     }
   }
 
-  /** Whether `down` asks for the end. */
+  /** Returns true if `ringkeep down` has requested a stop. */
   isStopRequested(): boolean {
     return existsSync(join(this.directory, STOP_NAME));
   }
 
-  /** The processes that are known to have run, and so to have had data; none before a node has. */
+  /**
+   * Returns the names of the processes that are known to have run, and so should have data. Empty until a
+   * node has run.
+   */
   processesWithData(): string[] {
     const nodes = this.nodeNames().filter(
       (name) => (this.#saved?.addresses[name] ?? ANY_ADDRESS) !== ANY_ADDRESS,
@@ -252,29 +268,32 @@ export class Layout {
     return 'router' in owner ? [owner.router, ...nodes] : nodes;
   }
 
-  /** Whether no node has any data. */
+  /** Returns true if no node has any data. */
   isBlank(): boolean {
     return findWiped(this.directory, this.nodeNames()).length === this.shape.nodes;
   }
 
-  /** Those of its own files that are gone. */
+  /** Returns which of up.json and the log folder are missing from the directory. */
   missingFiles(): string[] {
     return [SHAPE_NAME, LOGS_NAME].filter((name) => isMissing(join(this.directory, name)));
   }
 
-  /** Makes them again; false if that cannot be done now. */
+  /** Recreates up.json and the log folder. Returns false if either is still missing. */
   restoreFiles(): boolean {
     this.restoreLogs();
     ignoreErrors(() => this.save(this.#saved?.addresses ?? {}, this.#saved?.formed ?? false));
     return this.missingFiles().length === 0;
   }
 
-  /** Makes the folder of the logs again, but never the directory itself. */
+  /** Recreates the log folder, but never the data directory itself. */
   restoreLogs(): void {
     ignoreErrors(() => mkdirSync(join(this.directory, LOGS_NAME)));
   }
 
-  /** Takes what `scale` asks for, once; null: nothing that is not so already. */
+  /**
+   * Consumes a pending `scale` request and returns its node count. Returns null if there is no request or the
+   * count is unchanged.
+   */
   takeScaleRequest(): number | null {
     const path = join(this.directory, SCALE_NAME);
     const text = nullIfMissing(() => readFileSync(path, 'utf8'));
@@ -284,22 +303,22 @@ export class Layout {
     return isCount(nodes) && nodes !== this.shape.nodes ? nodes : null;
   }
 
-  /** Data directory of a process. */
+  /** Returns the data directory of the named process. */
   dataOf(name: string): string {
     return join(this.directory, name);
   }
 
-  /** Log file of a process. */
+  /** Returns the path of the named process's log file. */
   logOf(name: string): string {
     return join(this.directory, LOGS_NAME, `${name}.log`);
   }
 
-  /** Node names: n1, n2, ... */
+  /** Returns the names of the cluster's nodes: n1, n2, ... */
   nodeNames(): string[] {
     return nodeNames(this.shape.nodes);
   }
 
-  /** Writes the shape and the addresses, whole or not at all. `formed`: the shape is not to change any more. */
+  /** Atomically writes the shape and the addresses to up.json. `formed` marks the shape as fixed. */
   save(addresses: Addresses, formed: boolean): void {
     const kind =
       this.secure && !this.isSwitchingToTls ? { format: FORMAT, secure: true } : { format: FORMAT_INSECURE };
@@ -308,7 +327,10 @@ export class Layout {
     this.#saved = saved;
   }
 
-  /** Gives the directory free and removes it if it is ephemeral. Every process in it must have ended. */
+  /**
+   * Unlocks the directory, and removes it if it is ephemeral. All of the cluster's processes must have
+   * exited.
+   */
   async close(): Promise<void> {
     if (this.isLockHeld())
       for (const name of [PID_NAME, STOP_NAME]) ignoreErrors(() => rmSync(join(this.directory, name)));
@@ -317,7 +339,7 @@ export class Layout {
   }
 }
 
-/** Returns the URL of routers. */
+/** Returns the cluster URL for the given router addresses. */
 export function urlOf(addresses: readonly string[], secure = false): string {
   return `ringkeep${secure ? 's' : ''}://${addresses.join(',')}`;
 }
@@ -327,7 +349,10 @@ function savedUrl(saved: UpFile | null): string | null {
   return addresses.length === 0 ? null : urlOf(addresses, saved?.secure);
 }
 
-/** What is told of a directory by the one who reads it while an `up` runs in it. Rejects with RingkeepError. */
+/**
+ * Reads the node count and URL of the `up` that runs in a directory, for use by another process. Throws
+ * RingkeepError if there is no cluster or it has not started yet.
+ */
 export function readRunning(directory: string): { readonly nodes: number; readonly url: string } {
   const saved = readSaved(findCluster(directory));
   const url = savedUrl(saved);
@@ -338,17 +363,23 @@ export function readRunning(directory: string): { readonly nodes: number; readon
   return { nodes: saved.nodes, url };
 }
 
-/** Asks the `up` that runs in a directory for so many nodes. */
+/** Asks the `up` that runs in a directory to change its node count to `nodes`. */
 export function requestScale(directory: string, nodes: number): void {
   replaceFile(join(directory, SCALE_NAME), JSON.stringify({ nodes }));
 }
 
-/** Asks the `up` that runs in a directory to stop. The file is empty, so that a full disk takes it. */
+/**
+ * Asks the `up` that runs in a directory to stop. The request file is empty, so that it can be created on a
+ * full disk.
+ */
 export function requestStop(directory: string): void {
   writeFileSync(join(directory, STOP_NAME), '');
 }
 
-/** Returns the pid that the last `up` of a directory has left there, which may be another process's by now. */
+/**
+ * Returns the pid that the last `up` recorded in a directory, or null. The pid may since have been reused by
+ * another process.
+ */
 export function readPid(directory: string): number | null {
   try {
     const pid = Number(readFileSync(join(directory, PID_NAME), 'utf8'));
@@ -362,7 +393,10 @@ function isInUseError(error: unknown): boolean {
   return error instanceof RingkeepError && error.code === 'DIRECTORY_IN_USE';
 }
 
-/** Tells whether an `up` runs in a directory, by trying its lock. Not for the process that holds it, which would lose it. */
+/**
+ * Returns true if an `up` runs in a directory, by trying to take its lock. The process that holds the lock
+ * must not call this, because it would lose the lock.
+ */
 export async function isInUse(directory: string): Promise<boolean> {
   if (isMissing(lockFileOf(directory))) return false;
   try {
@@ -386,7 +420,10 @@ async function acquireDirectory(directory: string): Promise<DirectoryLock> {
   }
 }
 
-/** Returns what was deleted since the last run. Throws RingkeepError DAMAGED if that was too much. */
+/**
+ * Returns warnings about data that was deleted since the last run. Throws RingkeepError DAMAGED if the
+ * cluster cannot recover from the loss.
+ */
 function checkDeletedData(layout: Layout): string[] {
   const { directory } = layout;
   const names = layout.processesWithData();
@@ -420,19 +457,21 @@ function makeDirectory(data: string | null): string {
 }
 
 /**
- * Opens or creates the data directory; `data` null makes a temporary one that `close` removes.
- * Rejects with RingkeepError INVALID_ARGUMENT, DIRECTORY_IN_USE, FORMAT_TOO_NEW, DAMAGED, or DiskError.
+ * Opens or creates the data directory. If `data` is null, creates a temporary directory that `close` removes.
+ * Rejects with RingkeepError INVALID_ARGUMENT, DIRECTORY_IN_USE, FORMAT_TOO_NEW or DAMAGED, or with
+ * DiskError.
  */
 export async function openLayout(data: string | null, requested: RequestedShape): Promise<Layout> {
   if (data === null) newShape(requested);
   const directory = makeDirectory(data === null ? null : resolve(data));
-  // Before the lock leaves a trace in a directory that is somebody else's.
+  // Validate the directory before locking it, so that no lock files are left in an unrelated directory.
   readSaved(directory);
   const lock = await acquireDirectory(directory);
   try {
     const saved = readSaved(directory);
     const layout = new Layout(directory, data === null, requested, saved, lock);
-    // Asked of an `up` that has ended since: whoever asked has given up.
+    // Remove the pid file and the scale and stop requests of an earlier `up`. Their senders are no longer
+    // waiting.
     for (const name of [SCALE_NAME, STOP_NAME, PID_NAME]) rmSync(join(directory, name), { force: true });
     layout.warnings.push(...layout.routers.warnings, ...checkDeletedData(layout));
     if (
@@ -445,7 +484,7 @@ export async function openLayout(data: string | null, requested: RequestedShape)
     layout.routers.removeStaleLocations();
     ignoreErrors(() => writeFileSync(join(directory, PID_NAME), `${process.pid}\n`));
     makeDirectories(join(directory, LOGS_NAME));
-    // So that a directory in which `up` is interrupted is known again.
+    // Write up.json now, so that the directory is recognized later even if this start is interrupted.
     if (saved === null) layout.save({}, false);
     return layout;
   } catch (error) {

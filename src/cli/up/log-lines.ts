@@ -1,7 +1,9 @@
 /**
- * Lines of the processes' logs (../../common/log.ts) as entries that can be merged by time, and as `logs` prints them. A log also
- * holds lines that are no events: the error that a process ends with, and the plain text of a crash.
- * INVARIANT: an entry is printed as one line without control characters, whatever a client has put into a name or a message.
+ * Parses the processes' log lines (see ../../common/log.ts) into entries that can be merged by time, and
+ * formats them for `ringkeep logs`. A log also holds lines that are not events: the error with which a
+ * process exits, and the plain text of a crash.
+ * INVARIANT: An entry is printed as one line without control characters, whatever a client has put into a
+ * name or a message.
  */
 import { parseJson } from '../shared/index.ts';
 
@@ -9,14 +11,17 @@ import { parseJson } from '../shared/index.ts';
 export interface LogEntry {
   /** The process that wrote it: up, router, n1, ... */
   readonly source: string;
-  /** Milliseconds since 1970. A line without a time has that of its neighbour; Infinity if there is none. */
+  /**
+   * The entry's time in milliseconds since the Unix epoch. A line without a timestamp takes that of a
+   * neighbouring line, or Infinity if no line has one.
+   */
   readonly at: number;
-  /** Plain text is `{text}`. */
+  /** The fields of the JSON line. A plain-text line is represented as `{ text }`. */
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
 function parseLine(line: string): LogEntry['fields'] {
-  // JSON may be cut off by a crash or a full disk.
+  // Parsing can fail, because a crash or a full disk may have truncated the JSON line.
   const fields = line.startsWith('{') ? parseJson(line) : undefined;
   return (fields ?? { text: line }) as LogEntry['fields'];
 }
@@ -32,7 +37,10 @@ export function parseEntries(source: string, lines: readonly string[]): LogEntry
   });
 }
 
-/** Escapes what a terminal would obey, or would break or turn a line at. JSON stays JSON. */
+/**
+ * Escapes control characters, line separators and bidirectional text controls, which a terminal would
+ * interpret. Valid JSON remains valid.
+ */
 function escapeControls(text: string): string {
   return text.replace(
     /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu,
@@ -52,10 +60,10 @@ function formatPairs(fields: object, prefix = ''): string[] {
   );
 }
 
-/** Returns an entry for people: time, process, level, event, and its fields as NAME=VALUE. */
+/** Formats a log entry as readable text: time, process, level, event, and the other fields as NAME=VALUE. */
 export function entryText({ source, fields }: LogEntry): string {
   const { time = '-', level = '-', event, text, process: _kind, node, ...rest } = fields;
-  // A router's event may be about a node.
+  // Show the `node` field only if it differs from the logging process, as in a router's event about a node.
   const about = node === undefined || node === source ? {} : { node };
   const head = [formatField(time).padEnd(24), source.padEnd(6), formatField(level).toUpperCase().padEnd(5)];
   const messageParts = [event, text].filter((part) => typeof part === 'string');

@@ -1,7 +1,8 @@
 /**
- * Reads what a RotatingFile has written, and then what it adds. A file stays open between reads, so that its end is found
- * whatever its name has become.
- * INVARIANT: every whole line is returned once and in order, unless more than two rotations happen between two reads.
+ * Reads the existing contents of a RotatingFile log, and then follows what is appended. Files stay open
+ * between reads, so that the rest of a file can be read even after rotation has renamed it.
+ * INVARIANT: Every complete line is returned once and in order, unless more than two rotations happen between
+ * two reads.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { nullIfMissing } from '../shared/index.ts';
@@ -20,7 +21,7 @@ function open(path: string): OpenFile | null {
 
 function readAppended(file: OpenFile): Buffer {
   const { size } = fstatSync(file.descriptor);
-  // Somebody has emptied it.
+  // The file was truncated, so read it again from the start.
   if (size < file.offset) file.offset = 0;
   const bytes = Buffer.allocUnsafe(size - file.offset);
   const length = readSync(file.descriptor, bytes, 0, bytes.length, file.offset);
@@ -28,10 +29,13 @@ function readAppended(file: OpenFile): Buffer {
   return bytes.subarray(0, length);
 }
 
-/** The reader of `path` and `path.1`; neither has to exist. */
+/** Reads the log file `path` and its rotated predecessor `path.1`. Neither file has to exist. */
 export class LogTail {
   readonly #path: string;
-  /** The files of the last read, the older first. While they are open, no other file gets their inodes. */
+  /**
+   * The files of the last read, oldest first. Keeping them open prevents other files from reusing their
+   * inodes.
+   */
   #files: OpenFile[] = [];
   #partialLine: Buffer = Buffer.alloc(0);
 
@@ -39,9 +43,10 @@ export class LogTail {
     this.#path = path;
   }
 
-  /** Returns the whole lines that are new. */
+  /** Returns the complete lines that were added since the last read. */
   read(): string[] {
-    // The newer first: a rotation in between then gives one file twice, and leaves none out.
+    // Open the newer file first. If a rotation happens between the two opens, one file is then seen twice,
+    // and none is missed.
     const named = [open(this.#path), open(`${this.#path}.1`)].reverse().filter((file) => file !== null);
     const files = this.#files;
     for (const file of named) {
@@ -56,7 +61,7 @@ export class LogTail {
     return bytes.toString('utf8', 0, end).split('\n').slice(0, -1);
   }
 
-  /** Closes the files, and returns a last line that has no end, or the empty string. */
+  /** Closes the files. Returns the last line if it has no newline, and otherwise an empty string. */
   close(): string {
     for (const { descriptor } of this.#files.splice(0)) closeSync(descriptor);
     return this.#partialLine.toString('utf8');

@@ -1,6 +1,7 @@
 /**
- * The command `logs`: what the processes of an `up` have logged, merged by time. It reads files only, so the cluster need not run.
- * Following a file is log-tail.ts, the form of a line log-lines.ts.
+ * Implements `ringkeep logs`, which prints the logs of the processes of an `up` cluster, merged by time. It
+ * only reads files, so the cluster need not be running. log-tail.ts follows a file, and log-lines.ts parses
+ * and formats lines.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -31,7 +32,10 @@ function last<T>(count: number, all: readonly T[]): T[] {
   return all.slice(Math.max(0, all.length - count));
 }
 
-/** The logs of a data directory: of the processes `names`, or, without any, of all that there are and will be. */
+/**
+ * Reads the logs in a data directory for the processes in `names`. If `names` is empty, it reads the logs of
+ * all processes, including those that start later.
+ */
 export class ClusterLogs {
   readonly #folder: string;
   readonly #names: readonly string[];
@@ -42,7 +46,8 @@ export class ClusterLogs {
     this.#folder = resolve(data, LOGS_NAME);
     this.#names = names;
     const known = sourcesIn(this.#folder);
-    // Logs may be all that is left of a cluster, and tell why.
+    // Require a cluster only if there are no logs: the logs may be all that is left of it, and may explain
+    // why.
     if (known.length === 0) findCluster(data);
     const unknown = names.find((name) => !known.includes(name));
     if (unknown === undefined) return;
@@ -50,14 +55,18 @@ export class ClusterLogs {
     throw invalidArgument(`there is no log of ${JSON.stringify(unknown)}; ${others}`);
   }
 
-  /** Returns the last `count` of the new entries, the oldest first. `isLast` closes the files, and takes lines without an end too. */
+  /**
+   * Returns the last `count` entries added since the previous read, oldest first. With `isLast`, also returns
+   * lines that have no newline yet, and closes the files.
+   */
   read(count: number, isLast: boolean): LogEntry[] {
     for (const name of this.#names.length > 0 ? this.#names : sourcesIn(this.#folder)) {
       if (!this.#tails.has(name)) this.#tails.set(name, new LogTail(join(this.#folder, `${name}.log`)));
     }
     const entries = [...this.#tails].flatMap(([name, tail]) => {
       const lines = [...tail.read(), isLast ? tail.close() : ''].filter((line) => line.trim() !== '');
-      // Only what may be shown is parsed, from the event on that gives it a time.
+      // Parse only the lines that may be printed, starting at the nearest line with a timestamp, which the
+      // lines after it can inherit.
       let from = Math.max(0, lines.length - count);
       while (from > 0 && !lines[from]?.includes('"time":')) from -= 1;
       return parseEntries(name, lines.slice(from));

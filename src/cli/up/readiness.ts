@@ -1,11 +1,15 @@
 /**
- * Whether a cluster takes writes: every process of it is known under its present pid, and every partition has an
- * established leader in a process that still runs. A record of before a restart names boots that are gone.
+ * Decides whether the cluster of `up` accepts writes: every process must be registered under its current pid,
+ * and every partition must have an established leader in a running process. Boot numbers are compared because
+ * a partition record from before a restart refers to processes that no longer exist.
  */
 import type { Topology } from '../../common/topology.ts';
 import type { RouterStats } from '../../router/index.ts';
 
-/** Returns the boots of the nodes that are attached under their present `pids`, by id. */
+/**
+ * Returns a map from node id to boot number, for the nodes that are attached under their current pid in
+ * `pids`.
+ */
 export function attachedBoots(
   topology: Topology | null,
   pids: ReadonlyMap<string, number>,
@@ -14,7 +18,10 @@ export function attachedBoots(
   return new Map(attached.map(({ id, boot }) => [id, boot]));
 }
 
-/** Returns what the routers `names` wait for, by the status of one: a controller, or that it has heard of them all; null: nothing. */
+/**
+ * Returns what the routers are still waiting for, according to one router's stats: a controller, or those
+ * routers in `names` that have not registered yet. Returns null if the routers are ready.
+ */
 export function pendingRouters(
   { routers = [], waitingFor = '' }: Partial<RouterStats>,
   names: readonly string[],
@@ -23,7 +30,10 @@ export function pendingRouters(
   return names.filter((name) => !routers.some(({ id }) => id === name)).join(', ') || null;
 }
 
-/** Returns whether some partition has no majority of its voters without the `failed` nodes, nor of its previous ones. */
+/**
+ * Returns true if, without the `failed` nodes, some partition has a majority of neither its current nor its
+ * previous voters.
+ */
 export function lacksQuorum(topology: Topology | null, failed: readonly string[]): boolean {
   return (topology?.records ?? []).some(({ voters, previousVoters }) =>
     [voters, previousVoters].every(
@@ -33,8 +43,8 @@ export function lacksQuorum(topology: Topology | null, failed: readonly string[]
 }
 
 /**
- * Returns what is still missing, for people, or null when the cluster takes writes. `pids` are the nodes' by id; `reasons`
- * are why partitions are not served, as the router says.
+ * Returns a readable reason why the cluster does not accept writes yet, or null if it does. `pids` maps node
+ * ids to pids. `reasons` maps unavailable partitions to the reason that the router reports.
  */
 export function notReadyReason(
   topology: Topology | null,

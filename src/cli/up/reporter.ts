@@ -1,7 +1,9 @@
 /**
- * What `up` says: its greeting, and what happens to its processes, as text or as JSON lines (`ready` once, then `ended`, `restarted` and
- * `warning`, and of `scale`: `joined`, `left` and `failed`). All of it goes into the log `up` too: in the background nobody else listens.
- * INVARIANT: lines of JSON wait for the ready line, which scripts take the first line for.
+ * Produces the output of `up`: the startup banner and process events, as text or as JSON lines. The JSON
+ * events are `ready` (once), then `ended`, `restarted` and `warning`, and for `scale` also `joined`, `left`
+ * and `failed`. Every event is also written to up.log, which is the only record in background mode.
+ * INVARIANT: JSON events are buffered until the `ready` line is printed, because scripts expect it to be the
+ * first line.
  */
 import { join } from 'node:path';
 import { RotatingFile } from '../../common/disk/rotating-file.ts';
@@ -22,7 +24,7 @@ import { CERTS_NAME, commandFor, ENV_NAME, LOGS_NAME, shortPath } from './data-d
 import type { Layout } from './layout.ts';
 import type { ProcessReporter } from './supervised-process.ts';
 
-/** Whether a command without `--url` finds the cluster. */
+/** Returns true if a command without `--url` would connect to the cluster at `url`. */
 function isFoundByDefault(url: string): boolean {
   try {
     return url.replace('ringkeeps:', 'ringkeep:') === URL_DEFAULT && currentContext() === null;
@@ -74,13 +76,13 @@ function formatBanner(layout: Layout, ready: ReadyCluster, background: boolean):
   ].join('\n');
 }
 
-/** See the head of this file. */
+/** Reports the events of `up` to the user, as text or JSON lines, and writes them to up.log. */
 export class UpReporter implements ProcessReporter {
   readonly log: Log;
   readonly #layout: Layout;
   readonly #json: boolean;
   readonly #background: boolean;
-  /** Null once the ready line is out. */
+  /** The JSON events held back until the `ready` line is printed. Null after that. */
   #bufferedEvents: object[] | null = [];
 
   constructor(layout: Layout, { json, background }: { json: boolean; background: boolean }) {
@@ -95,7 +97,7 @@ export class UpReporter implements ProcessReporter {
     this.log = createLog({ process: 'up', level: 'info', destination: { write } });
   }
 
-  /** Tells people, and no script. */
+  /** Prints an informational line to stderr, unless `--json` is set. */
   note(text: string): void {
     if (!this.#json) printNote(text);
   }

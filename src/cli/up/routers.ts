@@ -1,8 +1,10 @@
 /**
- * The routers of `up`: their names, and which of them, or which etcd, has the topology. `ringkeep topology move` changes that behind the
- * back of `up`, and leaves a note in the directory of every router that has seen it (src/router/election/topology-location.ts).
- * INVARIANT: the notes count for more than what `up` remembers, and than its option.
- * INVARIANT: the router that has the embedded store is never left out.
+ * Tracks the routers of `up`: their names, and which router or etcd holds the topology.
+ * `ringkeep topology move` changes the location without notifying `up`, and leaves a location file
+ * (TOPOLOGY-AT) in the directory of every router that saw the move
+ * (src/router/election/topology-location.ts).
+ * INVARIANT: The routers' location files take precedence over both up.json and the `--topology` option.
+ * INVARIANT: The router that holds the embedded store is always among the routers that are started.
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,25 +13,28 @@ import { invalidArgument } from '../shared/index.ts';
 const LOCATION_FILE = 'TOPOLOGY-AT';
 const EMBEDDED = 'embedded';
 
-/** Routers that one `up` runs. */
+/** The maximum number of routers that one `up` runs. */
 export const ROUTERS_MAX = 9;
 
-/** What `up` remembers of its routers, or is asked for; absent: one, with the embedded store, or not said. */
+/**
+ * The router settings, as saved in up.json or requested on the command line. In up.json, absent fields mean
+ * one router with the embedded store. In a request, they mean that the option was not given.
+ */
 export interface RouterShape {
   readonly routers?: number;
-  /** As `--topology` says it. */
+  /** The topology's location, in the format of the `--topology` option. */
   readonly topology?: string;
 }
 
-/** Who has the topology: one of the routers, or something that `up` does not run. */
+/** The holder of the topology: one of the routers of `up`, or an external etcd or router given by its URL. */
 export type TopologyOwner = { readonly router: string } | { readonly url: string };
 
-/** Returns the names of so many routers: router, router2, ... */
+/** Returns the names of the first `routers` routers: router, router2, ... */
 export function routerNames(routers: number): string[] {
   return Array.from({ length: routers }, (_, index) => (index === 0 ? 'router' : `router${index + 1}`));
 }
 
-/** Tells the name of a router from that of a node. */
+/** Returns true if a process name belongs to a router rather than a node. */
 export function isRouter(name: string): boolean {
   return /^router\d*$/.test(name);
 }
@@ -38,12 +43,15 @@ function isEtcd(location: string | undefined): location is string {
   return location?.startsWith('etcd') === true;
 }
 
-/** Of a URL as routers write it: empty for the default. */
+/** Returns the key prefix of a canonical etcd URL, or an empty string for the default prefix. */
 function prefixOf(url: string): string {
   return url.split('/').slice(3).join('/');
 }
 
-/** What a router's note says. Of one that cannot be read, the router itself tells. */
+/**
+ * Returns the topology location in a router's TOPOLOGY-AT file, or undefined if the file is missing or
+ * unreadable. The router itself reports an unreadable file.
+ */
 function readLocation(directory: string, name: string): string | undefined {
   try {
     return `${JSON.parse(readFileSync(join(directory, name, LOCATION_FILE), 'utf8')).at}`;
@@ -52,16 +60,19 @@ function readLocation(directory: string, name: string): string | undefined {
   }
 }
 
-/** The routers of one directory. */
+/** The routers of one `up` data directory, and the location of their topology. */
 export class Routers {
   readonly names: readonly string[];
-  /** That the option does not count. */
+  /** Warnings for the user that the `--topology` option is ignored. */
   readonly warnings: string[] = [];
   readonly #directory: string;
-  /** Where the topology was last known to be; undefined: not in etcd. */
+  /** The URL of the etcd that last held the topology. Undefined if the topology is not in etcd. */
   #etcd: string | undefined;
 
-  /** `saved` is null for a new cluster. Throws RingkeepError INVALID_ARGUMENT for what cannot be changed by a start. */
+  /**
+   * Combines the saved and the requested router settings. `saved` is null for a new cluster. Throws
+   * RingkeepError INVALID_ARGUMENT if the request needs a change that cannot be made at startup.
+   */
   constructor(directory: string, saved: RouterShape | null, requested: RouterShape) {
     this.#directory = directory;
     const { topology } = saved ?? requested;
@@ -89,7 +100,10 @@ export class Routers {
     this.warnings.push(`--topology is ignored: the topology was moved to ${at}`);
   }
 
-  /** The members may be others. Under another prefix there is another cluster, or nothing of this one's settings. */
+  /**
+   * Accepts new addresses for etcd's members. The key prefix must stay the same, because another prefix holds
+   * either a different cluster or none of this cluster's settings.
+   */
   #updateEtcdMembers(url: string): void {
     if (prefixOf(url) !== prefixOf(this.#etcd!)) {
       const advice = 'to change the prefix, `ringkeep topology move` it to embedded and from there';
@@ -98,18 +112,21 @@ export class Routers {
     this.#etcd = url;
   }
 
-  /** What is to be remembered: nothing of one router with the embedded store. */
+  /** The router settings to save in up.json. Empty for a single router with the embedded store. */
   get shape(): RouterShape {
     const routers = this.names.length;
     return { ...(routers > 1 && { routers }), ...(this.#etcd !== undefined && { topology: this.#etcd }) };
   }
 
-  /** Returns who has the topology now. */
+  /** Returns the router or external URL that currently holds the topology. */
   topologyOwner(): TopologyOwner {
     return this.#ownerAmong(this.names);
   }
 
-  /** Removes the notes of routers that have missed a move, and would look for the topology where it was. None may run. */
+  /**
+   * Removes the location files of routers that missed a topology move and would look in the old location. No
+   * router may be running.
+   */
   removeStaleLocations(): void {
     const isInEtcd = 'url' in this.topologyOwner() && isEtcd(this.#etcd);
     for (const name of this.names) {
@@ -121,13 +138,16 @@ export class Routers {
 
   #ownerAmong(names: readonly string[]): TopologyOwner {
     const locations = names.map((name) => readLocation(this.#directory, name));
-    // Only the router with the embedded store moves it away, so a note that says `embedded` is never stale.
+    // Only the router with the embedded store can move the topology out of it, so a location file that says
+    // `embedded` is never stale.
     const holder = locations.indexOf(EMBEDDED);
     const etcd = holder < 0 ? locations.find(isEtcd) : undefined;
     if (etcd !== undefined) this.#etcd ??= etcd;
     else if (locations.some((location) => location !== undefined)) this.#etcd = undefined;
     if (this.#etcd !== undefined) return { url: this.#etcd };
-    // Else it has never moved, or its router has lost its directory and rebuilds it; or all follow a router of somebody else's.
+    // If no location file says `embedded`, the owner is the first router without such a file: the topology
+    // never moved, or that router lost its directory and rebuilds it. If every router has a file, they all
+    // follow an external router.
     const router = names[holder < 0 ? locations.indexOf(undefined) : holder];
     return router === undefined ? { url: locations[0]! } : { router };
   }

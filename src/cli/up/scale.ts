@@ -1,7 +1,8 @@
 /**
- * The command `scale`: more or fewer nodes in the cluster of a running `ringkeep up`. It tells that `up` how many to run (layout.ts), and
- * the cluster which nodes are to leave; the moves are the controller's.
- * INVARIANT: a node is ended, and then forgotten, only when nothing is left on it.
+ * Implements `ringkeep scale`, which adds nodes to or removes nodes from the cluster of a running
+ * `ringkeep up`. It sends that `up` the new node count (see layout.ts) and marks the nodes that are to leave.
+ * The controller moves the replicas.
+ * INVARIANT: A node is stopped, and then removed from the cluster, only after it holds no more replicas.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
@@ -36,10 +37,10 @@ interface ScaleFlags {
   readonly json: boolean;
 }
 
-/** The cluster of a running `up`. */
+/** The connection options and data directory of a running `up` cluster. */
 type Target = ClusterOptions & { readonly directory: string; readonly reach: ClusterEndpoint };
 
-/** Asks `up` for so many nodes, and waits until exactly these run. */
+/** Asks `up` to run the given number of nodes, and waits until exactly those nodes are alive. */
 async function runNodes(options: Target, nodes: number): Promise<void> {
   requestScale(options.directory, nodes);
   const deadline = performance.now() + START_MS;
@@ -62,7 +63,10 @@ async function grow(options: Target, before: number, nodes: number): Promise<Mov
   return rebalanceAll(options);
 }
 
-/** Moves everything to where it belongs. Rejects with RingkeepError NOT_READY if that cannot be, or somebody aborts it. */
+/**
+ * Moves all replicas to their target nodes. Rejects with RingkeepError NOT_READY if a replica cannot be moved
+ * or the moves are aborted.
+ */
 async function rebalanceAll(options: ClusterOptions): Promise<MovesSummary> {
   const summary = await moveAll(options);
   const { done, total, stuck } = summary;
@@ -79,7 +83,10 @@ async function rebalanceAll(options: ClusterOptions): Promise<MovesSummary> {
   return summary;
 }
 
-/** A `scale` that was interrupted at its very end has left the nodes that it has taken away in the cluster's list. */
+/**
+ * Removes stopped, empty nodes beyond the target count from the cluster's membership. A `scale` that was
+ * interrupted just before it finished leaves such nodes behind.
+ */
 async function forgetStopped(options: Target, nodes: number): Promise<void> {
   const { nodes: known = [], records = [] } = (await clusterStatus(options)).topology ?? {};
   const beyond = nodeNames(NODES_MAX).slice(nodes);
@@ -118,7 +125,10 @@ async function shrink(options: Target, before: number, nodes: number): Promise<M
   return plans.find(({ plan }) => plan !== '') ?? plans[0]!;
 }
 
-/** A `scale` to fewer nodes that was interrupted leaves such nodes, and so does `drain`: which it was, only a person knows. */
+/**
+ * Warns about running nodes that are marked as leaving. They are not reactivated automatically, because only
+ * the user knows whether `drain` or an interrupted scale-down marked them.
+ */
 async function warnAboutDrained(options: Target): Promise<void> {
   for (const { id, alive, membership } of (await clusterStatus(options)).topology?.nodes ?? [])
     if (alive && membership === 'NODE_LEAVING')
@@ -132,8 +142,9 @@ function targetOf(directory: string): Target {
 }
 
 /**
- * Makes the `up` that runs in a directory run so many nodes, and resolves when every replica is where it belongs, with the plan that has
- * brought it there. Rejects with RingkeepError NOT_READY when something cannot be, or somebody aborts it, INVALID_ARGUMENT.
+ * Scales the `up` cluster in `directory` to the given number of nodes. Resolves with a summary of the moves
+ * when every replica is on its target node. Rejects with RingkeepError NOT_READY if a step cannot complete or
+ * the moves are aborted, or with INVALID_ARGUMENT.
  */
 export async function scaleTo(directory: string, nodes: number): Promise<MovesSummary> {
   const { nodes: before } = readRunning(directory);
@@ -154,7 +165,8 @@ export function addScaleCommand(program: Command): void {
     )
     .action(async (flags: ScaleFlags) => {
       const directory = findCluster(flags.data);
-      // Another cluster may listen at the address that this one had.
+      // Check the directory lock before connecting: if this cluster has stopped, another may now use its
+      // address.
       if (!(await isInUse(directory))) {
         const text = `the cluster in ${directory} is not running; start it with \`${commandFor('up', directory)}\``;
         throw new RingkeepError('UNAVAILABLE', text, 'not_applied');

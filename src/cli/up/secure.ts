@@ -1,7 +1,8 @@
 /**
- * What makes the cluster of `up` secure: an authority and certificates in DIR/certs, files that are closed to other users, and the ways in
- * for `up` itself, for commands and for programs.
- * INVARIANT: certificates that are good are left alone, and looking at them loads no library.
+ * Sets up security for the cluster of `ringkeep up`: a CA and certificates in DIR/certs, file permissions
+ * that exclude other users, and credentials for `up` itself, for commands and for programs.
+ * INVARIANT: Valid certificates that are not due for renewal are left unchanged, and checking them does not
+ * load the X.509 library.
  */
 import { chmodSync, existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,10 +21,13 @@ import { CERTS_NAME, ENV_NAME, shortPath } from './data-directory.ts';
 import { isRouter } from './routers.ts';
 
 const DAY_MS = 24 * 3_600_000;
-/** Before anybody warns of them. */
+/** Certificates are renewed this long before they expire, which is before expiry warnings begin. */
 const RENEW_WITHIN_MS = 2 * CERTIFICATE_WARNING_MS;
 
-/** Those of other users were given the life that they have. */
+/**
+ * Returns true for the certificate files of servers and of the admin user. Other users' certificates keep the
+ * lifetime that was deliberately chosen for them.
+ */
 const isAutoRenewed = (file: string): boolean => !file.startsWith('user-') || file === `user-${ADMIN}.crt`;
 
 /** Returns the folder of the certificates. */
@@ -31,7 +35,10 @@ export function certsIn(directory: string): string {
   return join(directory, CERTS_NAME);
 }
 
-/** Gives the processes `names` and the first user certificates that last. Rejects with RingkeepError INVALID_ARGUMENT. */
+/**
+ * Ensures that the processes in `names` and the admin user have valid certificates, and renews those that
+ * expire soon. Rejects with RingkeepError INVALID_ARGUMENT.
+ */
 export async function ensureCertificates(directory: string, names: readonly string[]): Promise<void> {
   const certs = certsIn(directory);
   if (!['ca.crt', 'ca.key'].some((name) => existsSync(join(certs, name)))) await initCa(certs);
@@ -54,12 +61,13 @@ export async function ensureCertificates(directory: string, names: readonly stri
     ({ role, name, expiresAt }) =>
       isAutoRenewed(`${role}-${name}.crt`) && expiresAt! < Date.now() + RENEW_WITHIN_MS,
   );
-  // Who has taken the authority's key away renews them there, and is warned by `status`.
+  // If the user has moved the CA key elsewhere, they must renew certificates there; `status` warns about the
+  // expiry.
   if (isDue && existsSync(join(certs, 'ca.key')))
     await renew(certs, { withinDays: RENEW_WITHIN_MS / DAY_MS, shouldRenew: isAutoRenewed });
 }
 
-/** Does the same every day, for as long as this process runs. */
+/** Checks the certificates once a day while this process runs, and renews those that expire soon. */
 export function scheduleRenewal(directory: string, warn: (text: string) => void): void {
   const check = () =>
     ensureCertificates(directory, []).catch((error) =>
@@ -74,28 +82,37 @@ function restrictMode(path: string, isDirectory: boolean): void {
     for (const entry of isDirectory ? readdirSync(path, { withFileTypes: true }) : [])
       if (!entry.isSymbolicLink()) restrictMode(join(path, entry.name), entry.isDirectory());
   } catch (error) {
-    // Somebody else's, as a volume and its lost+found may be.
+    // Ignore EPERM: a mounted volume and its lost+found directory may belong to another user.
     if ((error as NodeJS.ErrnoException).code !== 'EPERM') throw error;
   }
 }
 
-/** Closes a directory to other users, with all that is in it and all that this process makes from now on. */
+/**
+ * Denies other users access to a directory, its contents, and all files that this process creates from now
+ * on.
+ */
 export function makePrivate(directory: string): void {
   process.umask(0o077);
   restrictMode(directory, true);
 }
 
-/** Returns the way in with the first router's certificate, which counts before any user is known, and whatever becomes of them. */
+/**
+ * Returns an endpoint that authenticates with the first router's certificate. That certificate is accepted
+ * before any user exists, and regardless of later changes to users.
+ */
 export function routerEndpoint(directory: string, url: string): ClusterEndpoint {
   const files = certificateFiles(certsIn(directory), 'router', 'router');
   return secureEndpoint(url, files, files);
 }
 
-/** Tells commands and programs how the first user gets in. The cluster runs without that, too. */
+/**
+ * Publishes the admin user's credentials to commands (in a local cluster record) and to programs (in an env
+ * file). A failure only causes a warning, because the cluster can run without them.
+ */
 export function publishCredentials(directory: string, url: string, warn: (text: string) => void): void {
   const files = certificateFiles(certsIn(directory), 'user', ADMIN);
   const envFile = join(directory, ENV_NAME);
-  // Quoted so that Node.js and shells read the same.
+  // Quote the values so that Node.js (`--env-file`) and shells parse them identically.
   const lines = Object.entries({ url, ...files }).map(
     ([name, value]) => `RINGKEEP_${name.toUpperCase()}=${value.includes("'") ? `"${value}"` : `'${value}'`}`,
   );

@@ -1,54 +1,61 @@
 /**
- * One process that is kept running: its first start, which may fail, and then a restart after every end, with a pause
- * that grows while it keeps ending soon. The same address is used again as long as it is free.
+ * Keeps one child process of `up` running. The first start may fail. After that, the process is restarted
+ * whenever it exits, with a delay that grows while it keeps exiting early. The process keeps its address as
+ * long as that address is free.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RotatingFile } from '../../common/disk/rotating-file.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { type Child, type ChildExit, type ReadyLine, startChild } from './child.ts';
 
-/** How a process is started. */
+/** The settings for starting a supervised process. */
 export interface ProcessSpec {
   readonly name: string;
-  /** Address to listen on at first. */
+  /** The address to listen on at the first start. */
   readonly listen: string;
-  /** Whether another port may be taken when that one is not free. */
+  /** Whether the process may use another port if the port in `listen` is taken. */
   readonly portMayChange: boolean;
   readonly logPath: string;
   readonly dataDirectory: string;
-  /** Its command line, given the address to listen on. */
+  /** Returns the process's command-line arguments for a given listen address. */
   readonly args: (listen: string) => readonly string[];
 }
 
-/** Told about ends and restarts. */
+/** Receives notifications when supervised processes exit, restart, join or leave. */
 export interface ProcessReporter {
   ended(name: string, pid: number, reason: string, restartMs: number): void;
   restarted(name: string, ready: ReadyLine, reason: string): void;
-  /** A node was added, taken away, or could not be added, as `scale` had asked for. */
+  /**
+   * `joined`, `left` and `failed` report that a node was added, was removed, or could not be added, usually
+   * at the request of `ringkeep scale`.
+   */
   joined(name: string, ready: ReadyLine): void;
   left(name: string): void;
   failed(name: string, reason: string): void;
 }
 
-/** Any free port of this machine's loopback. */
+/** The listen address that selects any free loopback port. */
 export const ANY_ADDRESS = '127.0.0.1:0';
 
 const RESTART_MS_MIN = 100;
 const RESTART_GROWTH = 3;
 const RESTART_MS_MAX = 10_000;
-/** A process that ran this long starts anew with the shortest pause. */
+/** If a process ran this long before exiting, its restart delay is reset to the minimum. */
 const HEALTHY_MS = 30_000;
-/** Processes of an `up` that was killed need a moment to notice and to let go of their directories. */
+/**
+ * How long to retry when a data directory is locked. The children of a killed `up` need a moment to notice
+ * and release their directories.
+ */
 const DIRECTORY_WAIT_MS = 5_000;
 const DIRECTORY_POLL_MS = 100;
 
-/** A process that has ended so often is not counted on for a start of the cluster. */
+/** After this many exits a process counts as failed, and the cluster's startup no longer waits for it. */
 const EXITS_MAX = 3;
 
-/** Refusals that waiting does not mend. */
+/** The error codes with which the cluster rejects a process permanently. Retrying does not help. */
 const PERMANENT_ERRORS: ReadonlySet<string> = new Set(['WRONG_CLUSTER', 'WRONG_NODE', 'VERSION_MISMATCH']);
 
-/** See the head of this file. */
+/** A node or router that runs as a child process and is restarted whenever it exits. */
 export class SupervisedProcess {
   readonly spec: ProcessSpec;
   readonly #reporter: ProcessReporter;
@@ -61,7 +68,7 @@ export class SupervisedProcess {
   #supervision: Promise<void> = Promise.resolve();
   #exits = 0;
   #failure: RingkeepError | null = null;
-  /** Resolves if the cluster refuses this process for good. */
+  /** Resolves with the error if the cluster permanently rejects this process. */
   readonly refused: Promise<RingkeepError>;
   #refuse: (error: RingkeepError) => void = () => {};
 
@@ -75,22 +82,30 @@ export class SupervisedProcess {
     });
   }
 
-  /** Its ready line, the newest one; null while it does not run. */
+  /**
+   * The ready line (id, address and pid) of the current child process. Null while the process is not running.
+   */
   get running(): ReadyLine | null {
     return this.#ready;
   }
 
-  /** Where it listens, or will when it runs again. */
+  /** The address on which the process listens, or will listen after its next start. */
   get address(): string {
     return this.#listen;
   }
 
-  /** Why it cannot be counted on: its last start has failed, the cluster refuses it, or it keeps ending. */
+  /**
+   * The reason why the process counts as failed: its last start failed, the cluster rejects it, or it keeps
+   * exiting. Null if it has not failed.
+   */
   get failure(): RingkeepError | null {
     return this.#failure;
   }
 
-  /** Starts it for the first time, and again and again if that fails. `onReady` is told if the first start succeeds. */
+  /**
+   * Starts the process, and keeps retrying if the start fails. Calls `onReady` only if the first start
+   * succeeds.
+   */
   startWithRetries(onReady: (ready: ReadyLine) => void): void {
     this.start().then(onReady, () => {
       if (this.#child !== null) this.#supervision = this.#supervise(this.#child);
@@ -101,7 +116,10 @@ export class SupervisedProcess {
     return error ?? new RingkeepError('INTERNAL', `${this.spec.name} ${reason}; see ${this.spec.logPath}`);
   }
 
-  /** Starts it for the first time. Rejects with the error it ended with. */
+  /**
+   * Starts the process for the first time. If it exits before it is ready, rejects with the error that it
+   * reported.
+   */
   async start(): Promise<ReadyLine> {
     const deadline = performance.now() + DIRECTORY_WAIT_MS;
     while (!this.#stop.signal.aborted) {
@@ -121,29 +139,29 @@ export class SupervisedProcess {
     throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
   }
 
-  /** Starts it no more when it ends. */
+  /** Prevents the process from being restarted when it exits. */
   disableRestart(): void {
     this.#stop.abort();
   }
 
-  /** Asks it to stop within `graceMs`, and starts it no more. */
+  /** Asks the process to stop within `graceMs`, and disables restarts. */
   stop(graceMs: number): void {
     this.disableRestart();
     this.#child?.stop(graceMs);
   }
 
-  /** Ends it at once, and starts it no more. */
+  /** Kills the process immediately, and disables restarts. */
   kill(): void {
     this.disableRestart();
     this.#child?.kill();
   }
 
-  /** Ends it at once; it is started again as after any end. */
+  /** Kills the process immediately. It is then restarted as after any other exit. */
   restart(): void {
     this.#child?.kill();
   }
 
-  /** Resolves when it has ended for good, after `stop` or `kill`. */
+  /** Resolves when the process has exited and will not be restarted. Call it after `stop` or `kill`. */
   async waitForExit(): Promise<void> {
     await this.#child?.exited;
     await this.#supervision;
@@ -158,7 +176,7 @@ export class SupervisedProcess {
     return this.#child;
   }
 
-  /** Resolves with null if it ends before it is ready. */
+  /** Resolves with the child's ready line, or with null if the child exits before it is ready. */
   async #whenStarted(child: Child): Promise<ReadyLine | null> {
     this.#ready = await Promise.race([child.ready, child.exited.then(() => null)]);
     this.#listen = this.#ready?.address ?? this.#listen;

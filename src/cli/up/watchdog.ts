@@ -1,7 +1,9 @@
 /**
- * The watch of a running `up` over its directory: for the request of `down`, and for what is deleted under it. Processes can go on
- * writing to files that have no name any more, and would acknowledge writes that no later start finds.
- * INVARIANT: a loss is acted on when two looks in a row have seen the same: an `rm -r` that is under way is not taken for a small loss.
+ * Monitors the data directory of a running `up` for a stop request from `down`, and for deleted files.
+ * Processes can keep writing to deleted files, and would then acknowledge writes that are gone after the next
+ * start.
+ * INVARIANT: The watchdog acts on a deletion only after two consecutive checks see the same state, so that an
+ * `rm -r` in progress is not mistaken for a small loss.
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { assessLoss, findWiped, formatWiped, recreateAdvice } from './data-loss.ts';
@@ -9,15 +11,15 @@ import type { Layout } from './layout.ts';
 
 const CHECK_INTERVAL_MS = 200;
 
-/** What a watchdog does about a loss that the cluster survives. */
+/** The actions that the watchdog takes after a data loss that the cluster survives. */
 export interface WatchdogActions {
   warn(text: string): void;
   restart(name: string): void;
 }
 
-/** See the head of this file. */
+/** Polls the data directory of `up` for stop requests and deleted files. */
 export class Watchdog {
-  /** Whether the processes have had their time to make their directories. */
+  /** True once the cluster has started, so that every process has had time to create its directory. */
   started = false;
   readonly #layout: Layout;
   readonly #actions: WatchdogActions;
@@ -30,7 +32,9 @@ export class Watchdog {
     this.#actions = actions;
   }
 
-  /** Looks again and again. Resolves when `down` asks; rejects with what `look` throws. */
+  /**
+   * Checks the directory periodically. Resolves when `down` requests a stop, and rejects if `check` throws.
+   */
   run(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#timer = setInterval(() => {
@@ -44,12 +48,12 @@ export class Watchdog {
     });
   }
 
-  /** Looks no more. */
+  /** Stops the periodic checks. */
   stop(): void {
     clearInterval(this.#timer);
   }
 
-  /** Looks once for what was deleted. Throws RingkeepError DAMAGED if the cluster must not go on. */
+  /** Checks once for deleted files. Throws RingkeepError DAMAGED if the cluster must stop. */
   check(): void {
     const layout = this.#layout;
     const { directory } = layout;

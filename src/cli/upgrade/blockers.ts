@@ -1,7 +1,10 @@
 /**
- * Whether one process of a cluster may be stopped now, and what that costs even then. Pure: survey.ts has asked, plan.ts gives the order.
- * INVARIANT: a voter counts only by its own word, that it has what was committed a moment ago. What is not known is waited for.
- * INVARIANT: what no waiting mends, as with a replication factor of 2, is a warning and not a wait.
+ * Decides whether a node or router may be stopped now, and warns about the effects that stopping it has even
+ * then. The code is pure: survey.ts collects the data, and plan.ts orders the restarts.
+ * INVARIANT: A voter counts as caught up only if it reports itself that it has the recently committed
+ * entries. Unknown state blocks the stop.
+ * INVARIANT: A problem that waiting cannot fix, such as a replication factor of 2, is a warning and not a
+ * blocker.
  */
 import {
   type NodeRecord,
@@ -14,10 +17,10 @@ import {
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
 import type { RouterSummary } from '../admin/format-routers.ts';
 
-/** What a node says of itself. */
+/** The state that a node reports about itself. */
 export interface NodeSelfReport {
   readonly id: string;
-  /** Null: it tells none, as earlier builds. */
+  /** The node's package version. Null for older builds, which do not report it. */
   readonly version: string | null;
   readonly protocol: number | null;
   readonly controllerAttached: boolean;
@@ -26,27 +29,27 @@ export interface NodeSelfReport {
   readonly replicas: readonly ReplicaReport[];
 }
 
-/** A cluster at one moment. */
+/** A snapshot of the cluster's state, as collected for planning an upgrade. */
 export interface ClusterSurvey {
   readonly topology: Topology | null;
-  /** Why there is no controller; null: there is one. */
+  /** The reason why there is no controller. Null if there is one. */
   readonly noController: string | null;
-  /** What the controller waits for; empty: nothing. */
+  /** What the controller is waiting for. Empty if it is not waiting. */
   readonly waitingFor: string;
   readonly routers: readonly RouterSummary[];
-  /** Addresses of the URL at which nobody answers, besides those of `routers`. */
+  /** The addresses in the cluster URL that did not reply and do not belong to any of `routers`. */
   readonly silent: readonly string[];
-  /** Those that have answered, by id. */
+  /** The reports of the nodes that replied, by node id. */
   readonly nodes: ReadonlyMap<string, NodeSelfReport>;
-  /** The highest commit index of each partition, of a moment before the `nodes` have answered. */
+  /** The highest commit index of each partition, sampled shortly before the reports in `nodes`. */
   readonly committed: ReadonlyMap<number, number>;
-  /** Why partitions are not served, as the controller says. */
+  /** The controller's reasons why partitions are unavailable, by partition. */
   readonly unavailable: ReadonlyMap<number, string>;
-  /** Open moves of a plan that runs; null: not known. */
+  /** The number of unfinished moves in the running plan. Null if it is unknown. */
   readonly moves: number | null;
 }
 
-/** Something that is waited for. */
+/** A condition that must clear before a process may be stopped. */
 export interface Blocker {
   readonly kind:
     | 'cluster'
@@ -61,7 +64,7 @@ export interface Blocker {
   readonly text: string;
 }
 
-/** Whether a process may be stopped: if nothing is waited for. */
+/** The decision on whether a process may be stopped. It may be stopped if `waits` is empty. */
 export interface StopDecision {
   readonly waits: readonly Blocker[];
   readonly warnings: readonly string[];
@@ -81,14 +84,14 @@ export function membersOf({ topology }: ClusterSurvey): NodeRecord[] {
   return (topology?.nodes ?? []).filter(({ membership }) => membership !== 'NODE_GONE');
 }
 
-/** Returns the partitions on which a node votes. */
+/** Returns the partitions in which a node is a current or previous voter. */
 export function votingPartitions({ topology }: ClusterSurvey, id: string): PartitionRecord[] {
   return (topology?.records ?? []).filter(({ voters, previousVoters }) =>
     [...voters, ...previousVoters].some(({ node }) => node === id),
   );
 }
 
-/** Returns why a node cannot be counted on; null: it can. */
+/** Returns the reason why a node cannot serve as a healthy voter, or null if it can. */
 function unavailableReason(survey: ClusterSurvey, id: string): string | null {
   const record = survey.topology?.nodes.find((node) => node.id === id);
   const selfReport = survey.nodes.get(id);
@@ -110,7 +113,10 @@ function isCaughtUp(survey: ClusterSurvey, { partition }: PartitionRecord, voter
   return report.commitIndex >= (survey.committed.get(partition) ?? Number.POSITIVE_INFINITY);
 }
 
-/** By the leader's own word too: the record of one that has just restarted is still `established`. */
+/**
+ * Returns true if the partition has an established leader. The leader must confirm this itself, because the
+ * topology record still says `established` just after the leader restarts.
+ */
 function hasLeader(survey: ClusterSurvey, { leader, established, epoch }: PartitionRecord): boolean {
   const report = leader === null ? undefined : reportOf(survey, { id: leader.replica, node: leader.node });
   return established && report?.ledEpoch === epoch && report.established && !report.paused;
@@ -128,7 +134,10 @@ function leaderBlockers(survey: ClusterSurvey, records: readonly PartitionRecord
   ];
 }
 
-/** What is wrong with the voters of these partitions, node by node, but for the node `except`. */
+/**
+ * Returns a blocker for each voter node of these partitions that is unavailable or lagging, ignoring the node
+ * `except`.
+ */
 function voterBlockers(
   survey: ClusterSurvey,
   records: readonly PartitionRecord[],
@@ -150,12 +159,15 @@ function sortNames(ids: readonly string[]): string[] {
   return [...ids].sort(compareNames);
 }
 
-/** Orders names as people do: n2 before n10. */
+/** Compares names in natural order, so that n2 sorts before n10. */
 export function compareNames(one: string, other: string): number {
   return one.localeCompare(other, 'en', { numeric: true });
 }
 
-/** Returns what makes the rest of a survey worthless: the topology is not the present one. */
+/**
+ * Returns the blockers that mean the surveyed topology may be out of date or incomplete, which makes the rest
+ * of the survey unreliable.
+ */
 export function controlBlockers({ noController, topology, waitingFor }: ClusterSurvey): Blocker[] {
   if (noController !== null) return [{ kind: 'controller', text: `there is no controller: ${noController}` }];
   if (waitingFor !== '') return [{ kind: 'cluster', text: `the controller waits for ${waitingFor}` }];
@@ -192,7 +204,10 @@ function routerBlockers({ routers, silent }: ClusterSurvey, except?: string): Bl
   );
 }
 
-/** Returns all that is missing until every process is there, every partition led and every voter level. */
+/**
+ * Returns the blockers that keep the cluster from being fully healthy: missing processes, partitions without
+ * a leader, and lagging voters.
+ */
 export function healthBlockers(survey: ClusterSurvey): Blocker[] {
   const records = survey.topology?.records ?? [];
   return [...routerBlockers(survey), ...voterBlockers(survey, records), ...leaderBlockers(survey, records)];
@@ -211,13 +226,13 @@ function nodeWarnings(topology: Topology | null, records: readonly PartitionReco
   return warnings;
 }
 
-/** Returns whether a node may be stopped now. */
+/** Decides whether a node may be stopped now. */
 export function decideNodeStop(survey: ClusterSurvey, id: string): StopDecision {
   const records = votingPartitions(survey, id);
   const warnings = nodeWarnings(survey.topology, records);
   const control = controlBlockers(survey);
   if (control.length > 0) return { waits: control, warnings };
-  // Nothing depends on a node that is down.
+  // A node that is already down may always be stopped, because nothing depends on it.
   const isDown =
     !survey.nodes.has(id) && survey.topology?.nodes.some((node) => node.id === id && !node.alive);
   if (isDown) return { waits: [], warnings: [] };
@@ -241,7 +256,10 @@ export function decideNodeStop(survey: ClusterSurvey, id: string): StopDecision 
   return { waits, warnings };
 }
 
-/** Whether more routers than one are meant to run. One that restarts is listed nowhere, so this goes by what hints at it. */
+/**
+ * Returns true if the cluster appears to be set up with more than one router. This is a heuristic, because a
+ * restarting router is not listed anywhere.
+ */
 function expectsManyRouters({ routers, silent, topology }: ClusterSurvey): boolean {
   return routers.length + silent.length > 1 || routers.some(usesEtcd) || (topology?.routers?.length ?? 0) > 0;
 }
@@ -259,7 +277,10 @@ function routerWarnings(survey: ClusterSurvey, router: RouterSummary, isAlone: b
   ];
 }
 
-/** Returns whether a router may be stopped now. `isSingle`: it is known that no other one is to come. */
+/**
+ * Decides whether a router may be stopped now. `isSingle` is true if the user has confirmed that there is no
+ * other router.
+ */
 export function decideRouterStop(
   survey: ClusterSurvey,
   router: RouterSummary,

@@ -1,6 +1,7 @@
 /**
- * The commands `upgrade plan` and `upgrade check`: they look (survey.ts), judge (plan.ts), wait if they are asked to, and tell. They
- * restart nothing: how a process is installed and started is known only to who runs it.
+ * Implements `ringkeep upgrade plan` and `upgrade check`. They collect the cluster's state (survey.ts),
+ * evaluate it (plan.ts), optionally wait, and print the result. They never restart a process, because only
+ * the operator knows how processes are installed and started.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
@@ -112,7 +113,7 @@ function checkText(check: Check): string {
   return [answer, ...waitLines(check), ...warningLines(check)].join('\n');
 }
 
-/** Returns a function that tells on stderr what is waited for, whenever that is something else than before. */
+/** Returns a function that prints the current blockers to stderr whenever new ones appear. */
 function createWaitReporter(json: boolean): (waits: readonly Blocker[]) => void {
   let reported: readonly string[] = [];
   return (waits) => {
@@ -124,7 +125,10 @@ function createWaitReporter(json: boolean): (waits: readonly Blocker[]) => void 
   };
 }
 
-/** Judges the cluster; with `--wait` until nothing is waited for, also while no router answers. Rejects with RingkeepError. */
+/**
+ * Surveys the cluster and returns the result of `decide`. With `--wait`, repeats until there are no blockers,
+ * even while no router replies. Rejects with RingkeepError.
+ */
 async function pollDecision<T extends StopDecision>(
   flags: UpgradeFlags,
   decide: (survey: ClusterSurvey, target: Target) => T,

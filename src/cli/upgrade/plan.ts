@@ -1,8 +1,10 @@
 /**
- * The steps of a rolling upgrade, and which of them may be taken now. Pure, and without a memory: all follows from one survey, so an
- * upgrade can be left and taken up at any time.
- * INVARIANT: a step is offered only while the cluster is whole, so never before the process of the last one is back and has caught up.
- * INVARIANT: nodes come first, zone by zone, so that a router's new features find nodes that know them; the controller comes last.
+ * Computes the steps of a rolling upgrade, and which step may be taken now. The code is pure and stateless:
+ * everything is derived from one survey, so an upgrade can be paused and resumed at any time.
+ * INVARIANT: A step is offered only while the cluster is fully healthy, and therefore never before the
+ * previously restarted process is back and has caught up.
+ * INVARIANT: Nodes are upgraded first, zone by zone, so that they support any new features that an upgraded
+ * router uses. The controller is upgraded last.
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { usesEtcd } from '../../common/topology.ts';
@@ -19,34 +21,42 @@ import {
   votingPartitions,
 } from './blockers.ts';
 
-/** What the cluster is to be brought to. */
+/** The version and protocol to which the cluster is being upgraded. */
 export interface Target {
   readonly version: string;
   readonly protocol: number;
-  /** It has one router on purpose. */
+  /** True if the cluster deliberately has only one router (`--single-router`). */
   readonly singleRouter: boolean;
 }
 
-/** One process. The JSON is a contract for scripts: fields are added, never renamed or removed. */
+/**
+ * One process to restart in an upgrade plan. Scripts depend on this JSON, so fields may be added but never
+ * renamed or removed.
+ */
 export interface Step {
   readonly kind: 'node' | 'router' | 'etcd';
-  /** Of a member of etcd: its address. */
+  /** The id of the node or router. For an etcd member, its address. */
   readonly id: string;
   readonly address: string;
   readonly zone: string;
   readonly pid: number | null;
   readonly controller: boolean;
-  /** Null: it tells none, and is older; or it does not answer. */
+  /**
+   * The package version that the process runs. Null if it did not reply, or is too old to report a version.
+   */
   readonly version: string | null;
   readonly protocol: number | null;
-  /** `unknown`: it does not answer. `manual`: Ringkeep does not judge it. */
+  /**
+   * The upgrade state of the process. `unknown` means that it did not reply. `manual` marks an etcd member,
+   * whose state Ringkeep does not evaluate.
+   */
   readonly state: 'done' | 'next' | 'pending' | 'unknown' | 'manual';
 }
 
 /** The output of `upgrade plan --json`. */
 export interface Plan extends StopDecision {
   readonly version: string;
-  /** `ready`: `next` may be restarted now. */
+  /** The overall state of the upgrade. `ready` means that the process in `next` may be restarted now. */
   readonly state: 'ready' | 'waiting' | 'complete';
   readonly next: Step | null;
   readonly steps: readonly Step[];
@@ -89,7 +99,7 @@ function decideStop(survey: ClusterSurvey, { kind, id }: Step, target: Target): 
   return decideRouterStop(survey, survey.routers.find((router) => router.id === id)!, target.singleRouter);
 }
 
-/** Whether `one` is a later version than `other`. A release is later than its candidates. */
+/** Returns true if `one` is a later version than `other`. A release is later than its release candidates. */
 function isLater(one: string, other: string): boolean {
   const partsOf = (version: string) => version.replace(/\+.*/, '').split(/-(.*)/);
   const [[numbers = '', tag = ''], [otherNumbers = '', otherTag = '']] = [partsOf(one), partsOf(other)];
@@ -97,7 +107,10 @@ function isLater(one: string, other: string): boolean {
   return otherTag !== '' && (tag === '' || compareNames(tag, otherTag) > 0);
 }
 
-/** A loop that restarts with the installed build would never end. */
+/**
+ * Returns a blocker if a process runs a newer version than this command. Otherwise a script that restarts
+ * processes with the installed build would loop forever.
+ */
 function buildBlockers(steps: readonly Step[], target: Target): Blocker[] {
   const later = steps.find(({ version }) => version !== null && isLater(version, target.version));
   if (later === undefined) return [];
@@ -119,7 +132,10 @@ function stepWarnings(survey: ClusterSurvey, step: Step, target: Target): readon
   return [];
 }
 
-/** Names the nodes that keep the protocol gate down after all that runs was upgraded. */
+/**
+ * Returns warnings about unreachable nodes that keep the new protocol disabled after all running processes
+ * have been upgraded.
+ */
 function gateWarnings({ topology }: ClusterSurvey, steps: readonly Step[], target: Target): string[] {
   const gate = topology?.protocolGate || target.protocol;
   if (gate >= target.protocol || steps.some(({ state }) => state === 'pending')) return [];
@@ -145,14 +161,14 @@ function blockersBefore(
   if (control.length > 0) return control;
   const clusterBlockers = [...buildBlockers(all, target), ...healthBlockers(survey)];
   const stepBlockers = step === undefined ? [] : decideStop(survey, step, target).waits;
-  // Of the same kind, the whole has told more.
+  // Omit a step's blocker if there is a cluster-wide blocker of the same kind, which is more informative.
   return [
     ...clusterBlockers,
     ...stepBlockers.filter(({ kind }) => !clusterBlockers.some((wait) => wait.kind === kind)),
   ];
 }
 
-/** Returns the plan. */
+/** Computes the upgrade plan from a survey of the cluster. */
 export function planUpgrade(survey: ClusterSurvey, target: Target): Plan {
   const all = stepsOf(survey, target);
   const first = all.find(({ state }) => state === 'pending');
@@ -165,7 +181,10 @@ export function planUpgrade(survey: ClusterSurvey, target: Target): Plan {
   return { version: target.version, state, next, waits, warnings, steps };
 }
 
-/** Returns whether the node or router `id` may be stopped now, whatever it runs. Throws RingkeepError INVALID_ARGUMENT if there is none. */
+/**
+ * Decides whether the node or router `id` may be stopped now, regardless of its version. Throws RingkeepError
+ * INVALID_ARGUMENT if there is no such process.
+ */
 export function checkStop(survey: ClusterSurvey, id: string, target: Target): Check {
   const ringkeepSteps = stepsOf(survey, target).filter(({ kind }) => kind !== 'etcd');
   const named = ringkeepSteps.filter((step) => step.id === id);

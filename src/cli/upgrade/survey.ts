@@ -1,6 +1,7 @@
 /**
- * The look at a running cluster by which an upgrade is planned: asks routers and nodes, of any build, and decides nothing.
- * Nodes are asked twice. Under load no follower is ever level with its leader, so it is held against what was committed a moment ago.
+ * Collects the state of a running cluster for planning an upgrade. It queries routers and nodes of any
+ * version, and makes no decisions. Nodes are queried twice: under load a follower always lags slightly behind
+ * its leader, so its commit index is compared with the highest one from the first query.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
@@ -30,12 +31,14 @@ import {
 } from '../shared/index.ts';
 import type { ClusterSurvey, NodeSelfReport } from './blockers.ts';
 
-/** Between the two looks at the nodes: a follower that needs longer for an entry has not caught up. */
+/**
+ * The delay between the two queries of the nodes. A follower that lags by more than this has not caught up.
+ */
 const CATCH_UP_MS = 500;
 
-/** What the addresses of the URL have answered. */
+/** The results of querying the status at every address in the cluster URL. */
 interface UrlReplies {
-  /** Of a router that knows a controller, if one does. */
+  /** The reply to rely on: that of a router that knows a controller or, failing that, of the first router. */
   readonly best: { readonly address: string; readonly status: StatusReply };
   readonly routers: readonly UrlReplies['best'][];
   readonly silent: readonly string[];
@@ -71,7 +74,10 @@ function parseSelfReport(status: StatusReply): NodeSelfReport {
   return { id, version, protocol, controllerAttached, draining, diskFull, replicas: status.replicas };
 }
 
-/** Also those that count as down, which may be back. An answer of another node at the address is none. */
+/**
+ * Queries all nodes, including those recorded as down, which may be back. A reply from a different node at a
+ * node's address is ignored.
+ */
 async function queryAllNodes(
   { connector }: ClusterEndpoint,
   topology: Topology | null,
@@ -85,7 +91,9 @@ async function queryAllNodes(
   );
 }
 
-/** Returns how many moves of a plan that runs are not done; null: the controller does not say. */
+/**
+ * Returns the number of unfinished moves in the running plan, or null if the controller does not report it.
+ */
 async function countOpenMoves(flags: ClusterOptions): Promise<number | null> {
   try {
     const { state, moves } = await requestMoves(flags, { order: 'MOVES_TELL' });
@@ -98,7 +106,10 @@ async function countOpenMoves(flags: ClusterOptions): Promise<number | null> {
   }
 }
 
-/** Rejects with RingkeepError UNAVAILABLE if no router of the URL answers, INVALID_ARGUMENT if it names none. */
+/**
+ * Collects the state of the cluster's routers and nodes. Rejects with RingkeepError UNAVAILABLE if no router
+ * in the URL replies, or INVALID_ARGUMENT if the URL contains only nodes.
+ */
 export async function surveyCluster(flags: ClusterOptions): Promise<ClusterSurvey> {
   const timeoutMs = Math.min(flags.timeout, ROUTER_TIMEOUT_MS);
   const endpoint = resolveCluster(flags);
@@ -128,7 +139,8 @@ export async function surveyCluster(flags: ClusterOptions): Promise<ClusterSurve
     queryRouters(known, timeoutMs, endpoint.connector),
     hasNoController ? 0 : countOpenMoves(pinToAddress(flags, address)),
   ]);
-  // A router that has just started answers before the controller lists it; a controller of an earlier build lists none.
+  // Include routers that replied but are not listed: a router that has just started replies before the
+  // controller lists it, and an older controller lists no routers.
   const unlisted = own.filter(({ id }) => !routers.some((router) => router.id === id));
   const { waitingFor = '' } = statsFromStatus<RouterStats>(status);
   return {

@@ -1,7 +1,8 @@
 /**
- * What an order makes of a policy. Secrets come in as their hashes.
- * INVARIANT: nothing names a role, a user or a provider that is not there, so a name that is used again inherits nothing.
- * INVARIANT: one user at least, beside those of providers, administers the cluster.
+ * Applies change requests to an access policy. Secrets are already hashed when they arrive here.
+ * INVARIANT: the policy never refers to a role, user or provider that does not exist, so a reused name
+ * inherits nothing.
+ * INVARIANT: at least one user who does not belong to an identity provider can administer the cluster.
  */
 import { RingkeepError } from '../errors.ts';
 import { KEYSPACE_BYTES_MAX, LOGINS_MAX, POLICY_BYTES_MAX } from '../limits.ts';
@@ -20,7 +21,10 @@ import {
 import type { PolicyRequest, PolicyRequestName, PolicySummary } from './requests.ts';
 import { Rights } from './rights.ts';
 
-/** An order whose `password` is a hash by now; those about tokens have become one of two. */
+/**
+ * A policy request that is ready to apply. Its `password` is already hashed, and requests about tokens have
+ * been converted to `addToken` or `revokeToken`.
+ */
 export type PolicyChange =
   | PolicyRequest<Exclude<PolicyRequestName, 'show' | 'whoami' | 'can' | 'login' | 'logout' | 'createToken'>>
   | { readonly order: 'addToken'; readonly token: Token };
@@ -68,7 +72,8 @@ function applyGrant(
     ({ keyspace, prefix }) => keyspace === grant.keyspace && prefix === grant.prefix,
   );
   const oldRights = old?.rights ?? [];
-  // To say nothing would leave a wider grant in force behind the back of who meant to end it.
+  // Fail rather than do nothing. Otherwise a wider grant could stay in force while the caller believes that
+  // the access was revoked.
   if (order === 'disallow' && !grant.rights.some((right) => oldRights.includes(right)))
     refuse(`role ${name} has no such grant: specify the keyspace and prefix exactly as they were granted`);
   const rights = RIGHTS.filter((right) =>
@@ -187,7 +192,10 @@ function validatePolicy(policy: Policy): void {
   if (!users.some(administers)) refuse('nobody would be left to administer the cluster');
 }
 
-/** Returns the changed policy, without the tokens that have run out by `now`. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Returns the policy with a change applied, and without the tokens that have expired by `now`.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export function applyChange(policy: Policy, change: PolicyChange, now: number): Policy {
   const applied = apply(policy, change);
   const next = { ...applied, tokens: applied.tokens.filter(({ expiresAt }) => (expiresAt ?? now) >= now) };
@@ -201,7 +209,7 @@ export function applyChange(policy: Policy, change: PolicyChange, now: number): 
   return next;
 }
 
-/** Returns what an administrator is shown. */
+/** Returns the policy as shown to administrators: without hashes, and including the built-in role. */
 export function summarizePolicy(
   { users, roles, tokens, providers, rates }: Policy,
   revision: number,

@@ -1,4 +1,4 @@
-/** Who may do what: the policy of a cluster, how it is changed, and what it allows. Pure. */
+/** This module defines a cluster's access policy, how it is changed, and what it allows. It does no I/O. */
 export * from './changes.ts';
 export * from './policy.ts';
 export * from './requests.ts';

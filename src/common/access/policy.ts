@@ -1,7 +1,8 @@
 /**
- * The policy of a secure cluster: users, roles, tokens, identity providers and rates. It is one document in the cluster's record, pushed
- * with the topology to nodes and routers, and to nobody else.
- * INVARIANT: it holds hashes of secrets, never a secret.
+ * Defines the access policy of a secure cluster: users, roles, tokens, identity providers and rate limits.
+ * The policy is one document in the cluster's record. It is pushed with the topology to nodes and routers
+ * only.
+ * INVARIANT: the policy holds only hashes of secrets, never the secrets themselves.
  */
 import type { StoredAccess } from '../topology.ts';
 
@@ -11,7 +12,10 @@ export type Right = (typeof RIGHTS)[number];
 /** Rights to the keys that begin with `prefix`. */
 export interface Grant {
   readonly rights: readonly Right[];
-  /** Null: all keyspaces; empty: the default one. */
+  /**
+   * The keyspace that the grant applies to. Null means all keyspaces; the empty string is the default
+   * keyspace.
+   */
   readonly keyspace: string | null;
   readonly prefix: string;
 }
@@ -22,27 +26,27 @@ export interface Role {
 }
 
 export interface User {
-  /** `PROVIDER:NAME` for somebody whom an identity provider knows. */
+  /** The user's name. Users of an identity provider are named `PROVIDER:NAME`. */
   readonly name: string;
   readonly roles: readonly string[];
-  /** Its hash; null: no password signs this user in. */
+  /** Hash of the user's password. Null if the user cannot log in with a password. */
   readonly password: string | null;
 }
 
-/** Times are ms since 1970. */
+/** An access token, stored as a hash. Times are in ms since the Unix epoch. */
 export interface Token {
   readonly id: string;
   readonly user: string;
   readonly hash: string;
   readonly createdAt: number;
-  /** Null: never. */
+  /** Time at which the token expires. Null if it never expires. */
   readonly expiresAt: number | null;
-  /** Made by `ringkeep login`: it ends with the password that it was given for. */
+  /** True if `ringkeep login` created the token. Such a token is revoked when the user's password changes. */
   readonly isLogin: boolean;
   readonly note: string;
 }
 
-/** Who signs JSON Web Tokens, and what is checked in them. */
+/** An identity provider that issues JSON Web Tokens, with the settings for validating them. */
 export interface Provider {
   readonly name: string;
   readonly issuer: string;
@@ -52,14 +56,19 @@ export interface Provider {
   readonly clockSkewSeconds: number;
   readonly userClaim: string;
   readonly groupsClaim: string;
-  /** Which role the members of a group have. */
+  /** Maps the provider's groups to the roles that their members receive. */
   readonly groups: readonly { readonly group: string; readonly role: string }[];
 }
 
-/** What a user or a keyspace may take per second, at each router and node; 0: any amount. */
+/**
+ * A limit on the requests and bytes per second of a user or keyspace, enforced separately at each router and
+ * node. 0 means unlimited.
+ */
 export interface Rate {
   readonly of: 'user' | 'keyspace';
-  /** Of users `*`: each one who has no rate of their own. */
+  /**
+   * Name of the user or keyspace. The user name `*` applies to each user who has no individual rate limit.
+   */
   readonly name: string;
   readonly requests: number;
   readonly bytes: number;
@@ -67,7 +76,7 @@ export interface Rate {
 
 export interface Policy {
   readonly users: readonly User[];
-  /** Without the built-in one. */
+  /** The custom roles. The built-in `admin` role is not included. */
   readonly roles: readonly Role[];
   readonly tokens: readonly Token[];
   readonly providers: readonly Provider[];
@@ -79,7 +88,9 @@ export const ADMIN = 'admin';
 export const ADMIN_ROLE: Role = { name: ADMIN, grants: [{ rights: RIGHTS, keyspace: null, prefix: '' }] };
 export const EVERY_USER = '*';
 
-/** What holds until somebody changes it: one administrator, who signs in by certificate. */
+/**
+ * The policy in effect until it is first changed: a single administrator, who authenticates by certificate.
+ */
 export const INITIAL_POLICY: Policy = {
   users: [{ name: ADMIN, roles: [ADMIN], password: null }],
   roles: [],
@@ -88,12 +99,12 @@ export const INITIAL_POLICY: Policy = {
   rates: [],
 };
 
-/** Returns the policy that a topology carries. */
+/** Parses the policy stored in a topology. Returns the initial policy if none is stored. */
 export function parsePolicy(access: StoredAccess | null | undefined): Policy {
   return access ? JSON.parse(access.policy) : INITIAL_POLICY;
 }
 
-/** Returns those of the roles that have one of these names. */
+/** Returns the roles with the given names, including the built-in `admin` role if it is named. */
 export function rolesNamed({ roles }: Pick<Policy, 'roles'>, names: readonly string[]): Role[] {
   return [ADMIN_ROLE, ...roles].filter(({ name }) => names.includes(name));
 }

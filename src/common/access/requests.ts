@@ -1,7 +1,7 @@
 /**
- * What can be asked of the policy by `Admin.Access`, as JSON, and what is answered. An order is checked here for its form; whether it fits the
- * policy is for changes.ts to say.
- * INVARIANT: a refusal names the field, never what it held: that may be a password.
+ * Defines the JSON requests and responses of `Admin.Access`, and validates the form of requests. changes.ts
+ * checks whether a request is consistent with the current policy.
+ * INVARIANT: a validation error names the field but never its value, which may be a password.
  */
 import { RingkeepError } from '../errors.ts';
 import { KEY_BYTES_MAX, KEYSPACE_BYTES_MAX, PASSWORD_LENGTH } from '../limits.ts';
@@ -16,7 +16,7 @@ import {
 } from './policy.ts';
 import { type Explanation, OPERATION_RIGHTS, type OperationName } from './rights.ts';
 
-/** The fields of each order, beside `order`, its name. */
+/** The fields of each kind of policy request, apart from `order`, which names the kind. */
 interface RequestFields {
   show: object;
   whoami: object;
@@ -44,28 +44,31 @@ export type PolicyRequest<Name extends PolicyRequestName = PolicyRequestName> = 
   [N in Name]: Readonly<{ order: N } & RequestFields[N]>;
 }[Name];
 
-/** The policy without its hashes. */
+/** The access policy without its password and token hashes. */
 export interface PolicySummary extends Pick<Policy, 'roles' | 'providers' | 'rates'> {
   readonly revision: number;
   readonly users: readonly (Omit<User, 'password'> & { readonly hasPassword: boolean })[];
   readonly tokens: readonly Omit<Token, 'hash'>[];
 }
 
-/** Who a caller is. */
+/** The identity of an authenticated caller. */
 export interface Identity {
   readonly user: string;
   readonly by: 'certificate' | 'password' | 'token' | 'provider';
   readonly roles: readonly string[];
-  /** Ms since 1970; null: never. */
+  /** Time at which the caller's credential expires, in ms since the Unix epoch. Null if it never expires. */
   readonly expiresAt: number | null;
 }
 
-/** A change that is stored. */
+/** The response to a policy change that has been stored. */
 export interface ChangeResult {
   readonly revision: number;
-  /** Nodes and routers that have not confirmed it: they go by the old policy until they are reached. */
+  /**
+   * Nodes and routers that have not confirmed the change. They enforce the old policy until they can be
+   * reached.
+   */
   readonly behind: readonly string[];
-  /** The one time that a new token is told. */
+  /** A newly created token. This is the only time that its secret is returned. */
   readonly token?: { readonly id: string; readonly secret: string; readonly expiresAt: number | null };
 }
 
@@ -77,7 +80,10 @@ export type PolicyResponse<Name extends PolicyRequestName> = Name extends 'show'
       ? Explanation
       : ChangeResult;
 
-/** None of them has a secret key that a verifier would hold too. */
+/**
+ * The JWT signature algorithms that identity providers may use. All are asymmetric, so a verifier never holds
+ * a signing key.
+ */
 export const PROVIDER_ALGORITHMS: readonly string[] = [
   ...['RS', 'PS', 'ES'].flatMap((family) => [256, 384, 512].map((bits) => family + bits)),
   'EdDSA',
@@ -86,7 +92,10 @@ export const PROVIDER_ALGORITHMS: readonly string[] = [
 const DAY_MS = 24 * 3_600_000;
 const LIST_MAX = 256;
 
-/** What a field must be, in words, and whether a value is that. */
+/**
+ * The validation rule for a field: a description for error messages, and a predicate that accepts valid
+ * values.
+ */
 type FieldRule = readonly [what: string, holds: (value: unknown) => boolean];
 
 const matching = (description: string, pattern: RegExp): FieldRule => [
@@ -185,7 +194,10 @@ const FIELD_RULES: { readonly [N in PolicyRequestName]: Record<keyof RequestFiel
 export const POLICY_REQUEST_NAMES = Object.keys(FIELD_RULES) as PolicyRequestName[];
 const REQUEST_LENGTH_MAX = 128 * 1024;
 
-/** Reads an order; it has exactly the fields of its kind. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Parses a policy request, which must have exactly the fields of its kind.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export function parsePolicyRequest(json: string): PolicyRequest {
   const refuse = (reason: string): never => {
     throw new RingkeepError('INVALID_ARGUMENT', reason);

@@ -1,11 +1,15 @@
 /**
- * What some roles allow.
- * INVARIANT: nothing is allowed that no grant names; a range is allowed only where one grant covers all of it.
+ * Evaluates which operations a set of roles allows.
+ * INVARIANT: only what a grant explicitly names is allowed. A key range is allowed only if a single grant
+ * covers all of it.
  */
 import { NO_BYTES } from '../bytes.ts';
 import { RIGHTS, type Right, type Role } from './policy.ts';
 
-/** One right to the keys from `prefix` up to `end`; an empty `end` is none. */
+/**
+ * The keys to which a role has one right: from `prefix` up to but excluding `end`. An empty `end` means no
+ * upper bound.
+ */
 interface Scope {
   readonly role: string;
   readonly keyspace: string | null;
@@ -13,7 +17,10 @@ interface Scope {
   readonly end: Buffer;
 }
 
-/** Returns the first key behind all that begin with a text; UTF-8 has no byte 0xff. */
+/**
+ * Returns the first key after all keys that begin with `prefix`. Incrementing the last byte cannot overflow,
+ * because UTF-8 never contains 0xff.
+ */
 export function prefixEnd(prefix: string): Buffer {
   const end = Buffer.from(prefix);
   if (end.length > 0) end[end.length - 1]! += 1;
@@ -25,10 +32,13 @@ function hasPrefix(key: Uint8Array, prefix: Buffer): boolean {
   return true;
 }
 
-/** Its methods return the name of a role that allows what is asked, or undefined. */
+/**
+ * The combined rights of a set of roles. The `roleFor...` methods return the name of a role that grants the
+ * access, or undefined if none does.
+ */
 export class Rights {
   readonly #scopes: Record<Right, Scope[]> = { read: [], write: [], watch: [], administer: [] };
-  /** Whether all is allowed, so that nothing needs a look. */
+  /** True if the roles grant every right to every key, so that permission checks can be skipped. */
   readonly allowsEverything: boolean;
 
   constructor(roles: readonly Role[]) {
@@ -47,7 +57,10 @@ export class Rights {
     return undefined;
   }
 
-  /** To all keys with `from <= key < to`; an empty bound is none, the keyspace null is all of them. */
+  /**
+   * Returns a role that grants a right to all keys with `from <= key < to`. An empty bound leaves that side
+   * open, and a null keyspace means all keyspaces.
+   */
   roleForRange(
     right: Right,
     keyspace: string | null,
@@ -60,17 +73,17 @@ export class Rights {
       ?.role;
   }
 
-  /** To any key of a keyspace. */
+  /** Returns a role that grants a right to at least one key of a keyspace. */
   roleForAnyKey(right: Right, keyspace: string): string | undefined {
     return this.#scopes[right].find((scope) => (scope.keyspace ?? keyspace) === keyspace)?.role;
   }
 
-  /** Whether the cluster itself may be administered. */
+  /** Whether the roles allow administering the cluster itself. */
   get isAdmin(): boolean {
     return this.roleForRange('administer', null) !== undefined;
   }
 
-  /** Whether these allow all that the others do. */
+  /** Returns whether these rights allow everything that `others` allows. */
   includes(others: Rights): boolean {
     return RIGHTS.every((right) =>
       others.#scopes[right].every(({ keyspace, prefix, end }) =>
@@ -80,7 +93,10 @@ export class Rights {
   }
 }
 
-/** What `ringkeep can` is asked about, with the rights that each needs. Scans and watches are of the keys that begin with a prefix. */
+/**
+ * The operations that `ringkeep can` checks, with the rights that each needs. For scans and watches, the
+ * given key is a prefix.
+ */
 export const OPERATION_RIGHTS = {
   get: ['read'],
   put: ['write'],
@@ -101,7 +117,7 @@ export interface Explanation {
   readonly needs: readonly { readonly right: Right; readonly role: string | null }[];
 }
 
-/** Tells whether an operation is allowed, and why. */
+/** Returns whether an operation is allowed, and which role grants each right that it needs. */
 export function explain(
   rights: Rights,
   operation: OperationName,

@@ -1,13 +1,19 @@
-/** Files of certificates and keys: what they are called in a directory that `ringkeep certs` has made, and how one is read. */
+/**
+ * Defines the names of the certificate and key files in a directory created by `ringkeep certs`, and reads
+ * PEM files.
+ */
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { RingkeepError } from '../errors.ts';
 import { decodeText } from '../text-encoding.ts';
 
-/** Whom a certificate is for. Its subject has `OU=ringkeep-ROLE` and `CN=NAME`. */
+/**
+ * The kind of holder that a certificate is issued to. The certificate's subject has `OU=ringkeep-ROLE` and
+ * `CN=NAME`.
+ */
 export type CertificateRole = 'node' | 'router' | 'user' | 'etcd';
 
-/** Paths of the authority's certificates, of one's own, and of its key. */
+/** Paths of the CA certificates, the holder's certificate, and the holder's private key. */
 export interface CertificateFiles {
   readonly ca: string;
   readonly cert: string;
@@ -16,17 +22,22 @@ export interface CertificateFiles {
 
 const PEM_BYTES_MAX = 4 * 1024 * 1024;
 
-/** Returns the paths that a holder has in a directory. */
+/** Returns the paths of a certificate holder's files in a directory. */
 export function certificateFiles(directory: string, role: CertificateRole, name: string): CertificateFiles {
   const stem = join(directory, `${role}-${name}`);
   return { ca: join(directory, 'ca.crt'), cert: `${stem}.crt`, key: `${stem}.key` };
 }
 
-/** Returns the text of a file in PEM, however an editor has saved it. `what` names it in errors. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Reads a PEM file, tolerating the encodings and whitespace that editors produce. `label` names the file in
+ * error messages.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export function readPem(label: string, file: string): string {
   const invalidFile = (reason: string, cause?: unknown) =>
     new RingkeepError('INVALID_ARGUMENT', `${label} ${file} ${reason}`, 'not_applied', { cause });
-  // Somebody has given the contents in the place of the path; that may be a key.
+  // The caller passed PEM contents instead of a path. They may be a private key, so keep them out of the
+  // error.
   if (file.includes('-----BEGIN '))
     throw new RingkeepError('INVALID_ARGUMENT', `${label} takes the path of a file`);
   let text: string | null;

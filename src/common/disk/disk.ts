@@ -1,9 +1,10 @@
 /**
- * The one interface to storage bytes. `node-disk.ts` is the real one, and the only module that imports `node:fs` for storage;
- * clusters in tests have `memory-disk.ts`, and the simulation `sim-disk.ts`, which loses unsynced sectors at a crash.
- * Blocking calls are for start-up and rare maintenance; the hot path uses the callback calls.
- * Callbacks, not promises: the simulator runs them from its own event queue.
- * Errors carry a `DiskError.code`; nothing is retried here.
+ * Defines `Disk`, the interface for storage I/O. `node-disk.ts` implements it on the real file system. Test
+ * clusters use `memory-disk.ts`, and the simulation uses `sim-disk.ts`, which loses unsynced sectors in a
+ * crash.
+ * Blocking calls are for start-up and rare maintenance; the hot path uses the asynchronous calls. These take
+ * callbacks rather than returning promises, so that the simulator can run them from its own event queue.
+ * Errors carry a `DiskError.code`, and nothing is retried at this level.
  */
 
 /** `ESTALE` is the error of a read from a view that the store has revoked. */
@@ -29,7 +30,7 @@ export interface DiskFile {
   sync(done: Callback): void;
   /** Reads up to `length` bytes at `offset`; fewer only at the end of the file. */
   read(offset: number, length: number, done: Callback<Uint8Array>): void;
-  /** Cuts the file to `length` bytes, blocking; not durable before `sync`. */
+  /** Truncates the file to `length` bytes, blocking. The change is not durable until `sync`. */
   truncateSync(length: number): void;
   sizeSync(): number;
   closeSync(): void;
@@ -37,19 +38,25 @@ export interface DiskFile {
 
 /** A directory tree. Paths are relative to the root the disk was made with, with `/` separators. */
 export interface Disk {
-  /** Opens for reading and writing; `create` makes it when absent (durable after `syncDirectorySync`). */
+  /**
+   * Opens a file for reading and writing. With `create`, a missing file is created; the creation is durable
+   * after `syncDirectorySync`.
+   */
   openSync(path: string, create: boolean): DiskFile;
-  /** Names in a directory, sorted; an absent directory is empty. */
+  /** Returns the sorted names in a directory, or an empty list if the directory does not exist. */
   listSync(directory: string): string[];
   makeDirectorySync(path: string): void;
   existsSync(path: string): boolean;
   readSync(path: string): Uint8Array;
-  /** Writes beside, fsyncs, renames over and fsyncs the directory. */
+  /**
+   * Replaces a file atomically and durably: writes and fsyncs a temporary file, renames it over the target,
+   * and fsyncs the directory.
+   */
   replaceSync(path: string, contents: Uint8Array): void;
   renameSync(from: string, to: string): void;
   removeSync(path: string): void;
   /** fsync of the directory, so that creates, renames and removes in it survive a power cut. */
   syncDirectorySync(path: string): void;
-  /** Bytes free for this user. */
+  /** Returns the free disk space available to the current user, in bytes. */
   freeBytesSync(): number;
 }

@@ -1,22 +1,22 @@
 /**
- * Opens LevelDB: the one module that imports `level` for data, and the one place that knows its error codes
- * and property names. It owns neither keys nor ordering; `src/node/store/level-store.ts` and
- * `src/router/store/embedded-topology-store.ts` do. Checked against the LevelDB 1.20 that classic-level 3 ships
- * (file names below are in its `deps/leveldb`).
+ * Opens LevelDB databases. This is the only module that imports `level` for data, and the only one that knows
+ * its error codes and property names. Key layout and ordering belong to `src/node/store/level-store.ts` and
+ * `src/router/store/embedded-topology-store.ts`. The code was checked against LevelDB 1.20, which
+ * classic-level 3 ships; the C++ file names below refer to its `deps/leveldb`.
  */
 import { Level } from 'level';
 import { assert } from '../errors.ts';
 import { DiskError, type DiskErrorCode } from './disk.ts';
 
-/** Sizes of one LevelDB. All in bytes, save `openFilesMax`. */
+/** The size settings of one LevelDB. All are in bytes, except `openFilesMax`. */
 export interface LevelOptions {
-  /** Uncompressed blocks kept in memory. */
+  /** Size of the in-memory cache of uncompressed blocks. */
   readonly cacheBytes: number;
-  /** Memtable size; up to two are held, and the log grows as far. */
+  /** Size of a memtable. LevelDB holds up to two, and its log file grows to the same size. */
   readonly writeBufferBytes: number;
   /** Table file size; larger means fewer files and longer single compactions. */
   readonly tableBytesMax: number;
-  /** Table files held open. */
+  /** Maximum number of table files that LevelDB keeps open. */
   readonly openFilesMax: number;
 }
 
@@ -29,15 +29,18 @@ interface LevelControls {
 /** An open LevelDB with bytes for keys and values, ordered by unsigned byte. */
 export type LevelDatabase = Level<Uint8Array, Uint8Array> & LevelControls;
 
-/** What LevelDB says about its tables. */
+/** LevelDB's statistics about its table files. */
 export interface LevelStats {
   /** Files in level 0: writes are slowed at 8 and stop at 12 until compaction has caught up. */
   readonly level0Files: number;
-  /** Bytes in all tables, to the MiB per level. */
+  /** Total size of all tables in bytes. Each level's size is rounded to whole MiB. */
   readonly tableBytes: number;
-  /** Bytes in the tables of the deepest level that has any, to the MiB. */
+  /** Size in bytes of the deepest non-empty level, rounded to whole MiB. */
   readonly deepestBytes: number;
-  /** Bytes of tables that flushes and compactions have written since the opening, to the MiB per level; LevelDB's log not. */
+  /**
+   * Bytes of tables that flushes and compactions have written since the database was opened, excluding
+   * LevelDB's log. Each level's total is rounded to whole MiB.
+   */
   readonly tableBytesWritten: number;
 }
 
@@ -64,15 +67,17 @@ export async function openLevel(directory: string, options: LevelOptions): Promi
   return database;
 }
 
-/** Reads how full the levels are. Cheap; takes LevelDB's mutex for a moment. */
+/**
+ * Reads the file counts and sizes of LevelDB's levels. The call is cheap, but briefly takes LevelDB's mutex.
+ */
 export function readStats(database: Pick<LevelDatabase, 'getProperty'>): LevelStats {
   return parseStats(database.getProperty('leveldb.stats'));
 }
 
-/** Returns the figures in the text of the property `leveldb.stats` (db/db_impl.cc, GetProperty). */
+/** Parses the text of the `leveldb.stats` property (db/db_impl.cc, GetProperty). */
 export function parseStats(text: string): LevelStats {
-  // "Level Files Size(MB) Time(sec) Read(MB) Write(MB)" below three heading lines; empty levels may be left
-  // out.
+  // After three header lines, each line has the columns "Level Files Size(MB) Time(sec) Read(MB) Write(MB)".
+  // Empty levels may be omitted.
   let level0Files = 0;
   let mebibytes = 0;
   let deepest = 0;
@@ -101,10 +106,16 @@ const CODES: Readonly<Record<string, DiskErrorCode>> = {
   LEVEL_IO_ERROR: 'EIO',
 };
 
-/** What it says, as text only, of a table that is gone, and of a read beyond the end of one (util/env_posix.cc). */
+/**
+ * Matches LevelDB's error messages for a missing table file and for a read past the end of one. These errors
+ * have no code of their own (util/env_posix.cc).
+ */
 const UNREADABLE = /\.(ldb|sst): (No such file or directory|Invalid argument)$/;
 
-/** Whether LevelDB has met a file that is not what it wrote, or misses a table: it will meet it again, also after another start. */
+/**
+ * Returns whether a LevelDB error indicates a corrupted file or a missing table. Such errors recur, even
+ * after a restart.
+ */
 export function isCorruption(error: unknown): boolean {
   for (let cause = error; cause instanceof Error; cause = cause.cause)
     if (('code' in cause && cause.code === 'LEVEL_CORRUPTION') || UNREADABLE.test(cause.message)) return true;
@@ -112,8 +123,8 @@ export function isCorruption(error: unknown): boolean {
 }
 
 /**
- * Translates an error of LevelDB, or a chain of causes that holds one, to a DiskError that says `what`
- * failed.
+ * Converts a LevelDB error, or an error with one in its chain of causes, to a DiskError. `context` describes
+ * the operation that failed.
  */
 export function toDiskError(error: unknown, context: string): DiskError {
   if (error instanceof DiskError) return error;
@@ -124,8 +135,8 @@ export function toDiskError(error: unknown, context: string): DiskError {
     const found = 'code' in cause ? CODES[String(cause.code)] : undefined;
     if (found !== undefined) code = found;
   }
-  // LevelDB hands errno on as text only (util/env_posix.cc, IOError), in the C locale: no code says "disk
-  // full".
+  // LevelDB reports errno only as text in the C locale (util/env_posix.cc, IOError), so a full disk must be
+  // recognized by the message.
   if (text.endsWith('No space left on device') || text.endsWith('Disk quota exceeded')) code = 'ENOSPC';
   return new DiskError(code, text === '' ? context : `${context}: ${text}`, error);
 }

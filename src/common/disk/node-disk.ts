@@ -1,9 +1,9 @@
 /**
- * `Disk` on a real file system: the one module that imports `node:fs` for storage bytes, and the lock of a
- * data directory. Owns the mapping of errno to `DiskErrorCode` and the loops over short reads and writes;
- * retries nothing, caches no contents and knows no file format.
- * INVARIANT: `write` ends without an error only if the kernel took every byte; `sync` is fdatasync and runs
- * once, since after a failed one the kernel may have dropped the dirty pages (Rebello et al., USENIX ATC
+ * Implements `Disk` on the real file system, and the lock on a data directory. It is the only `Disk` that
+ * uses `node:fs`. It maps errno values to `DiskErrorCode` and loops over short reads and writes. It does not
+ * retry failures, cache contents or know any file format.
+ * INVARIANT: `write` succeeds only if the kernel accepted every byte. `sync` is fdatasync and is never
+ * retried, because after a failure the kernel may have dropped the dirty pages (Rebello et al., USENIX ATC
  * 2020).
  */
 import { spawnSync } from 'node:child_process';
@@ -19,18 +19,18 @@ const CODES: Readonly<Record<string, DiskErrorCode>> = {
   ENOSPC: 'ENOSPC',
   EDQUOT: 'ENOSPC',
   EIO: 'EIO',
-  // A file system that met an error remounts itself read-only: the same news.
+  // A file system remounts itself read-only after an I/O error, so EROFS is treated as EIO.
   EROFS: 'EIO',
 };
 
-/** Maps an error of `node:fs`. */
+/** Converts an error from `node:fs` to a DiskError. */
 export function diskError(cause: unknown): DiskError {
   if (cause instanceof DiskError) return cause;
   const { code, message } = cause as NodeJS.ErrnoException;
   return new DiskError(CODES[code ?? ''] ?? 'EOTHER', message, cause);
 }
 
-/** Runs a blocking call and maps what it throws. */
+/** Runs a blocking call and converts any error that it throws to a DiskError. */
 export function withDiskErrors<T>(call: () => T): T {
   try {
     return call();
@@ -63,17 +63,20 @@ function writeAllSync(descriptor: number, contents: Uint8Array): void {
 }
 
 /**
- * Writes up to this size go into the page cache within the call: copying them takes less of the processor, and of the event
- * loop's time, than handing them to another thread. The disk is waited for in `sync`.
+ * Writes up to this size go to the page cache synchronously, because copying them costs less CPU and
+ * event-loop time than handing them to a worker thread. Only `sync` waits for the disk.
  */
 const SYNC_WRITE_BYTES_MAX = 256 * 1024;
-/** One that takes longer than this, ms, has met a device that cannot keep up: for a while another thread waits for it. */
+/**
+ * A synchronous write that takes longer than this indicates an overloaded device. Writes then use a worker
+ * thread for SYNC_WRITE_PAUSE_MS.
+ */
 const SYNC_WRITE_SLOW_MS = 5;
 const SYNC_WRITE_PAUSE_MS = 1_000;
 
 class NodeFile implements DiskFile {
   readonly #descriptor: number;
-  /** When writes may be done within the call again, on the monotonic clock. */
+  /** Time at which synchronous writes are allowed again, in ms on the monotonic clock. */
   #syncWritesResumeAt = 0;
 
   constructor(descriptor: number) {
@@ -206,7 +209,7 @@ export class NodeDisk implements Disk {
       }
       fs.renameSync(temporary, target);
     } catch (error) {
-      // The half-written copy would hold space that a full disk needs.
+      // Remove the partial temporary file, which would waste space on a disk that may be full.
       fs.rmSync(temporary, { force: true });
       throw diskError(error);
     }
@@ -238,8 +241,9 @@ const USUAL_BLOCK_BYTES = 4096;
 const STAT_TIMEOUT_MS = 10_000;
 
 /**
- * Returns the unit in which statfs(2) counts. On Linux that is `frsize`, which not every Node tells; `bsize` is the best size of a
- * transfer, 1 MiB on virtiofs. Only an unusual one is worth a process to ask, and stands if `stat` gives no answer.
+ * Returns the block size in which statfs(2) counts. On Linux that is `frsize`, which some Node.js versions do
+ * not report; `bsize` is only the preferred I/O size, for example 1 MiB on virtiofs. The `stat` command is
+ * spawned only if `bsize` is unusually large, and `bsize` is used if that fails.
  */
 export function blockBytes(path: string, { bsize, frsize }: { bsize: number; frsize?: number }): number {
   if (frsize) return frsize;
@@ -248,10 +252,13 @@ export function blockBytes(path: string, { bsize, frsize }: { bsize: number; frs
   return Number(spawnSync('stat', ['-f', '-c', '%S', resolve(path)], options).stdout) || bsize;
 }
 
-/** btrfs, ZFS and bcachefs, by their numbers in Linux's statfs(2). */
+/** The Linux statfs(2) type numbers of the copy-on-write file systems btrfs, ZFS and bcachefs. */
 const COPY_ON_WRITE_TYPES: ReadonlySet<number> = new Set([0x9123683e, 0x2fc12fc1, 0xca451a4e]);
 
-/** Tells whether the file system of `path` is known to take new blocks for what is overwritten, as APFS on macOS does too. */
+/**
+ * Returns whether the file system of `path` is known to be copy-on-write, so that overwriting data allocates
+ * new blocks. This includes APFS on macOS.
+ */
 export function copiesOnWrite(path: string): boolean {
   return (
     process.platform === 'darwin' || COPY_ON_WRITE_TYPES.has(withDiskErrors(() => fs.statfsSync(path).type))
@@ -259,8 +266,8 @@ export function copiesOnWrite(path: string): boolean {
 }
 
 /**
- * Opens a directory to fsync it. On macOS Node does that with F_FULLFSYNC, which empties the drive's cache, also of what
- * a library has left there by a plain fsync. Rejects with the system's error.
+ * Opens a directory so that it can be fsynced. On macOS, Node.js uses F_FULLFSYNC, which flushes the drive's
+ * whole cache, including data that a library synced with plain fsync. Rejects with the system error.
  */
 export function openDirectory(path: string): Promise<Pick<fs.promises.FileHandle, 'sync' | 'close'>> {
   return fs.promises.open(path, 'r');
@@ -276,16 +283,16 @@ function syncPath(path: string): void {
 }
 
 /**
- * Makes a directory and its parents, one after the other; one that is there already is fine. Throws the system's
- * error, EEXIST or ENOTDIR if there is a file in its place or in its parent's.
+ * Creates a directory and its missing parents, one at a time. An existing directory is not an error. Throws
+ * the system error, which is EEXIST or ENOTDIR if the path or a parent is a file.
  *
- * Not `mkdirSync` with `recursive`: where mkdir(2) says ENOENT though the parent is there, as /proc does, Node goes
- * back and forth between the two for ever (seen with Node 20).
+ * This avoids `mkdirSync` with `recursive`: if mkdir(2) returns ENOENT although the parent exists, as in
+ * /proc, Node.js alternates between parent and child forever (seen with Node.js 20).
  */
 export function makeDirectories(path: string, mode = 0o777): void {
   const missing: string[] = [];
   let existing = resolve(path);
-  // A dangling link is not missing: making it says EEXIST.
+  // Use lstat so that a dangling symbolic link counts as existing; mkdir would fail on it with EEXIST.
   while (fs.lstatSync(existing, { throwIfNoEntry: false }) === undefined) {
     missing.push(existing);
     existing = dirname(existing);
@@ -294,7 +301,7 @@ export function makeDirectories(path: string, mode = 0o777): void {
     try {
       fs.mkdirSync(directory, { mode });
     } catch (error) {
-      // Somebody else may have made it meanwhile.
+      // Another process may have created the directory in the meantime.
       if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
     }
   }
@@ -303,8 +310,8 @@ export function makeDirectories(path: string, mode = 0o777): void {
 }
 
 /**
- * Makes a data directory and its parents. Throws RingkeepError INVALID_ARGUMENT, with the reason, when it
- * cannot.
+ * Creates a data directory and its parents, and checks that it is readable and writable. Throws RingkeepError
+ * INVALID_ARGUMENT with the reason on failure.
  */
 export function makeDataDirectory(path: string): void {
   try {
@@ -318,7 +325,7 @@ export function makeDataDirectory(path: string): void {
 
 /** A held directory lock. */
 export interface DirectoryLock {
-  /** Gives the directory free; the process's end does the same. */
+  /** Releases the directory lock. It is also released when the process exits. */
   release(): Promise<void>;
 }
 
@@ -326,16 +333,18 @@ export interface DirectoryLock {
 export const LOCK_NAME = 'lock';
 
 /**
- * Takes the exclusive lock of the directory `path`, made if absent, for this process until `release` or the
- * process's end, however it ends. Throws `RingkeepError` DIRECTORY_IN_USE when another process (or this one)
- * holds it.
+ * Takes an exclusive lock on the directory `path`, creating the directory if necessary. The lock is held
+ * until `release` or until the process ends in any way. Throws `RingkeepError` DIRECTORY_IN_USE if any
+ * process, including this one, already holds it.
  *
- * The lock is an empty LevelDB in `path/lock`: opening one takes a kernel lock (`fcntl` F_SETLK) on its LOCK
- * file, which is the only such lock that Node can reach without native code of ours. The kernel drops it with
- * the process, so nothing goes stale. What else was weighed: a pid file is racy between looking and writing,
- * and pids are reused and differ between containers; a socket file stays behind after a crash and cannot be
- * replaced atomically; an abstract socket exists on Linux only, and once per network namespace; a port says
- * nothing about a directory.
+ * The lock is an empty LevelDB in `path/lock`. Opening it takes a kernel lock (`fcntl` F_SETLK) on its LOCK
+ * file, the only such lock available to Node.js without custom native code. The kernel releases it when the
+ * process ends, so it never goes stale.
+ *
+ * The alternatives are worse. A pid file has a race between checking and writing, and pids are reused and
+ * differ between containers. A socket file remains after a crash and cannot be replaced atomically. An
+ * abstract socket exists only on Linux, and only within one network namespace. A port is not tied to a
+ * directory.
  */
 export async function lockDirectory(path: string): Promise<DirectoryLock> {
   try {
@@ -343,7 +352,8 @@ export async function lockDirectory(path: string): Promise<DirectoryLock> {
   } catch (error) {
     const lock = join(path, LOCK_NAME);
     if (error instanceof RingkeepError || !fs.existsSync(join(lock, 'CURRENT'))) throw error;
-    // Its other files hold nothing, and may be damaged. LOCK stays, so that two who do this still exclude each other.
+    // The lock database's other files hold no data and may be damaged, so delete them. Keep LOCK, so that two
+    // processes doing this still exclude each other.
     withDiskErrors(() => {
       for (const name of fs.readdirSync(lock))
         if (name !== 'LOCK') fs.rmSync(join(lock, name), { force: true });

@@ -1,13 +1,17 @@
 /**
- * A log file of bounded size: when it is full it becomes `NAME.1`, that one `NAME.2`, and so on as far as they are kept.
- * INVARIANT: trouble with the disk loses log lines, never the process that writes them.
+ * Writes a log file of bounded size. A full file is renamed to `NAME.1`, the previous `NAME.1` to `NAME.2`,
+ * and so on up to the number of backups.
+ * INVARIANT: disk errors may lose log lines, but never crash the process that writes them.
  */
 import { closeSync, existsSync, fstatSync, openSync, renameSync, writeSync } from 'node:fs';
 
 /** Size of one log file, in bytes. */
 export const LOG_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Appends to a file and rotates it. Writes are synchronous, so that the last words of a process are kept. */
+/**
+ * Appends to a file and rotates it. Writes are synchronous, so that the last lines before a process exits are
+ * not lost.
+ */
 export class RotatingFile {
   readonly #path: string;
   readonly #bytesMax: number;
@@ -15,17 +19,17 @@ export class RotatingFile {
   #file: number | null = null;
   #bytes = 0;
 
-  /** `kept`: full files beside the one that is written. */
+  /** Creates the writer. `backupCount` is the number of full files kept in addition to the current one. */
   constructor(path: string, bytesMax: number = LOG_BYTES_MAX, backupCount = 1) {
     this.#backupCount = backupCount;
     this.#path = path;
     this.#bytesMax = bytesMax;
   }
 
-  /** Appends whole pieces; a piece is never divided between two files. Returns whether it was written. */
+  /** Appends a chunk, which is never split across two files. Returns whether the whole chunk was written. */
   write(chunk: Uint8Array): boolean {
     try {
-      // A file that somebody has deleted would take lines that nobody can read.
+      // Reopen the file if it was deleted; otherwise further lines would go to a file that nobody can read.
       if (this.#file !== null && fstatSync(this.#file).nlink === 0) this.close();
       let file = this.#file ?? this.#open();
       if (this.#bytes > 0 && this.#bytes + chunk.length > this.#bytesMax) {
@@ -52,7 +56,7 @@ export class RotatingFile {
     try {
       closeSync(file);
     } catch {
-      // The file is given up either way.
+      // Ignore the error: the descriptor is no longer used either way.
     }
   }
 

@@ -1,13 +1,17 @@
 /**
- * The blocks that LevelDB's tables are made of, as bytes (doc/table_format.md of LevelDB 1.20). No I/O.
+ * Encodes and decodes the blocks of LevelDB's table files (doc/table_format.md of LevelDB 1.20). It does no
+ * I/O.
  *
- *   table    blocks of rows | filter | list of filters | index | footer
+ *   table    data blocks | filter block | list of filters (metaindex) | index | footer
  *   stored   contents, raw or Snappy | u8 compression | u32 masked CRC32C of both
  *   block    entries | u32 offset of each restart | u32 number of restarts
- *   entry    varint bytes shared with the key before (0 at a restart) | varint other bytes | varint bytes of the value | key | value
- *   key      row key | tag: u8 1 value, 0 deletion | u56 sequence. In order of row keys, then the newest first
- *   index    a restart for each block of rows: a key at or above its last one; its handle (varint offset, varint bytes)
- *   footer   handles of the list of filters and of the index, zeroes up to 40 bytes | u64 magic
+ *   entry    varint key bytes shared with the previous key (0 at a restart) | varint unshared key bytes |
+ *            varint value bytes | unshared part of the key | value
+ *   key      row key | tag: u8 type (1 value, 0 deletion) | u56 sequence
+ *            Sorted by row key, then newest first.
+ *   index    one restart per data block: a key at or above the block's last key, and the block's handle
+ *            (varint offset, varint bytes)
+ *   footer   handles of the list of filters and of the index, zero-padded to 40 bytes | u64 magic
  */
 
 import { uncompressSync } from 'snappy';
@@ -19,16 +23,19 @@ export const FOOTER_BYTES = 48;
 export const TAG_BYTES = 8;
 const MAGIC = 0xdb4775248b80fb57n;
 const RAW = 0;
-/** Buffers of the library's own take twice as long to make and to free. */
+/**
+ * Copy the output into ordinary buffers, because the Snappy library's own buffers take twice as long to
+ * allocate and free.
+ */
 const SNAPPY_OPTIONS = { copyOutputData: true };
 
-/** Where a block is stored; `bytes` with its trailer. */
+/** The location of a block in a table file. `bytes` includes the block's trailer. */
 export interface BlockHandle {
   readonly offset: number;
   readonly bytes: number;
 }
 
-/** Reads whole numbers of variable length. */
+/** Reads variable-length integers (varints) from a buffer. */
 export class VarintReader {
   readonly bytes: Buffer;
   at: number;
@@ -53,7 +60,7 @@ export class VarintReader {
     return { offset: this.next(), bytes: this.next() + TRAILER_BYTES };
   }
 
-  /** A copy of the bytes behind their length. */
+  /** Reads a length-prefixed byte string and returns a copy of it. */
   lengthPrefixed(): Buffer {
     const length = this.next();
     this.at += length;
@@ -61,7 +68,7 @@ export class VarintReader {
   }
 }
 
-/** Encodes what `Varints` reads. */
+/** Encodes numbers as varints, in the format that `VarintReader` reads. */
 export function encodeVarints(...numbers: readonly number[]): Buffer {
   const bytes: number[] = [];
   for (let rest of numbers) {
@@ -71,12 +78,17 @@ export function encodeVarints(...numbers: readonly number[]): Buffer {
   return Buffer.from(bytes);
 }
 
-/** Orders the row key of a key with a tag against `key`. */
+/**
+ * Compares the row key within a tagged key to `key`. Returns a negative number, zero or a positive number.
+ */
 export function compareTagged(tagged: Uint8Array, key: Uint8Array): number {
   return compareAt(tagged, 0, tagged.length - TAG_BYTES, key);
 }
 
-/** Returns the first number below `count` that is not `isBefore`, or `count`. */
+/**
+ * Finds, by binary search, the first position below `count` for which `isBefore` is false. Returns `count` if
+ * there is none.
+ */
 export function lowerBound(count: number, isBefore: (at: number) => boolean): number {
   let low = 0;
   for (let high = count; low < high; ) {
@@ -87,12 +99,15 @@ export function lowerBound(count: number, isBefore: (at: number) => boolean): nu
   return low;
 }
 
-/** Returns a checksum as it is stored: one of bytes that hold a checksum would be weak. */
+/** Masks a CRC for storage, as LevelDB does, because a CRC over data that contains plain CRCs is weak. */
 export function maskCrc(crc: number): number {
   return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;
 }
 
-/** Returns the checksum of a stored block, which lies in `[from, to)`; null: the block does not match it. */
+/**
+ * Verifies the stored block in `[from, to)` and returns its checksum. Returns null if the checksum does not
+ * match.
+ */
 export function verifyBlockChecksum(bytes: Buffer, from = 0, to = bytes.length): number | null {
   const end = to - 4;
   if (end - from < 1 || to > bytes.length) return null;
@@ -100,7 +115,10 @@ export function verifyBlockChecksum(bytes: Buffer, from = 0, to = bytes.length):
   return maskCrc(crc32cBetween(bytes, from, end)) === checksum ? checksum : null;
 }
 
-/** Returns the contents of a stored block that matches its checksum, in memory of their own unless they are `fleeting`. */
+/**
+ * Returns the uncompressed contents of a stored block whose checksum has been verified. The result has its
+ * own memory unless `isTransient` is true, in which case it may be a view of `stored`.
+ */
 export function decompressBlock(stored: Buffer, isTransient = false): Buffer {
   const contents = stored.subarray(0, -TRAILER_BYTES);
   if (stored[contents.length] !== RAW) return uncompressSync(contents, SNAPPY_OPTIONS) as Buffer;
@@ -110,14 +128,16 @@ export function decompressBlock(stored: Buffer, isTransient = false): Buffer {
   return copy;
 }
 
-/** Returns what a footer points to; null: it is none. */
+/** Returns the block handles in a table footer, or null if the bytes are not a valid footer. */
 export function decodeFooter(footer: Buffer): { filters: BlockHandle; index: BlockHandle } | null {
   if (footer.length !== FOOTER_BYTES || footer.readBigUInt64LE(FOOTER_BYTES - 8) !== MAGIC) return null;
   const reader = new VarintReader(footer);
   return { filters: reader.handle(), index: reader.handle() };
 }
 
-/** Returns a table without a filter of stored blocks of rows; `last` is the last key in each, with its tag. */
+/**
+ * Builds a table file without a filter from stored data blocks. `last` is the last tagged key of each block.
+ */
 export function encodeTable(blocks: readonly { readonly stored: Buffer; readonly last: Buffer }[]): Buffer {
   let offset = 0;
   const allocateHandle = ({ length }: Buffer): Buffer => {
@@ -131,7 +151,7 @@ export function encodeTable(blocks: readonly { readonly stored: Buffer; readonly
   return Buffer.concat([...blocks.map(({ stored }) => stored), filters, index, footer]);
 }
 
-/** Returns a row key with its tag. */
+/** Returns a row key followed by LevelDB's tag, which holds the entry type and sequence number. */
 export function taggedKey(key: Uint8Array, sequence: number, isDeletion: boolean): Buffer {
   const tagged = Buffer.concat([key], key.length + TAG_BYTES);
   tagged.writeBigUInt64LE((BigInt(sequence) << 8n) | (isDeletion ? 0n : 1n), key.length);
@@ -156,15 +176,18 @@ export function encodeBlock(pairs: readonly (readonly [Buffer, Buffer])[]): Buff
   return stored;
 }
 
-/** The key of the entry that was read last, of whichever block. */
+/** Buffer shared by all `BlockReader`s. It holds the key of the entry that any of them read most recently. */
 let sharedKey = Buffer.alloc(256);
 
-/** Reads the contents of a block. All readers put keys together in one buffer: walk one block at a time, within one event. */
+/**
+ * Iterates over the entries of a block. All readers assemble keys in one shared buffer, so read only one
+ * block at a time, without yielding to the event loop.
+ */
 export class BlockReader {
   readonly restarts: number;
   readonly #varints: VarintReader;
   readonly #end: number;
-  /** Of the present entry, with its tag. */
+  /** Length of the current entry's key, including its tag. */
   #keyBytes = 0;
   #valueAt = 0;
 
@@ -174,7 +197,7 @@ export class BlockReader {
     this.#end = contents.length - 4 * this.restarts - 4;
   }
 
-  /** Moves to the next entry; false: there is none. */
+  /** Moves to the next entry. Returns false at the end of the block. */
   next(): boolean {
     const reader = this.#varints;
     if (reader.at >= this.#end) return false;
@@ -191,7 +214,10 @@ export class BlockReader {
     return true;
   }
 
-  /** The first restart whose row key is not below `key`, or `restarts`. In an index: the block where that row would begin. */
+  /**
+   * Returns the first restart whose row key is at or above `key`, or `restarts` if there is none. In an index
+   * block, this identifies the data block in which that row would begin.
+   */
   findRestart(key: Uint8Array): number {
     const reader = this.#varints;
     let low = 0;
@@ -204,38 +230,38 @@ export class BlockReader {
     return low;
   }
 
-  /** The handle that is the value at a restart. */
+  /** Returns the block handle stored as the value of the entry at a restart. */
   handleAt(restart: number): BlockHandle {
     const keyBytes = this.#keyAt(restart);
     this.#varints.at += keyBytes;
     return this.#varints.handle();
   }
 
-  /** All handles of an index, or of a list of filters. */
+  /** Returns all block handles in an index block or a list of filters. */
   handles(): BlockHandle[] {
     return Array.from({ length: this.#end === 0 ? 0 : this.restarts }, (_, at) => this.handleAt(at));
   }
 
-  /** Moves to the first entry whose row key is not below `key`; false: there is none. */
+  /** Moves to the first entry whose row key is at or above `key`. Returns false if there is none. */
   seek(key: Uint8Array): boolean {
     this.#moveTo(Math.max(0, this.findRestart(key) - 1));
     while (this.next()) if (this.compare(key) >= 0) return true;
     return false;
   }
 
-  /** Orders the present row key against `key`. */
+  /** Compares the current entry's row key to `key`. Returns a negative number, zero or a positive number. */
   compare(key: Uint8Array): number {
     return compareAt(sharedKey, 0, this.#keyBytes - TAG_BYTES, key);
   }
 
-  /** A copy of the present row key, with so many bytes of its tag. */
+  /** Returns a copy of the current entry's row key, followed by the first `tagBytes` bytes of its tag. */
   key(tagBytes = 0): Buffer {
     const key = Buffer.allocUnsafe(this.#keyBytes - TAG_BYTES + tagBytes);
     this.copyKey(key, 0, key.length);
     return key;
   }
 
-  /** Of the present row key. */
+  /** Length of the current entry's row key, without its tag. */
   get keyBytes(): number {
     return this.#keyBytes - TAG_BYTES;
   }
@@ -249,7 +275,7 @@ export class BlockReader {
     return sharedKey[this.#keyBytes - TAG_BYTES] === 0;
   }
 
-  /** Where in the block the present value begins, and ends. */
+  /** Offset in the block at which the current entry's value begins. It ends at `valueEnd`. */
   get valueAt(): number {
     return this.#valueAt;
   }
@@ -263,7 +289,7 @@ export class BlockReader {
     return sharedKey.readUIntLE(at, 3) + sharedKey.readUInt32LE(at + 3) * 2 ** 24;
   }
 
-  /** A view on the block; null: the entry is a deletion. */
+  /** Returns the current entry's value as a view into the block, or null if the entry is a deletion. */
   value(): Buffer | null {
     return this.isDeletion ? null : this.#varints.bytes.subarray(this.#valueAt, this.valueEnd);
   }
@@ -272,7 +298,7 @@ export class BlockReader {
     this.#varints.at = this.#varints.bytes.readUInt32LE(this.#end + 4 * restart);
   }
 
-  /** Moves to the bytes of the key at a restart, and returns how many they are. */
+  /** Positions the reader at the key of a restart entry, and returns the key's length in bytes. */
   #keyAt(restart: number): number {
     this.#moveTo(restart);
     this.#varints.next();

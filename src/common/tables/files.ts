@@ -1,6 +1,7 @@
 /**
- * The files in a store's directory, beside LevelDB's own use of them. Not behind `Disk`: the simulation has a store of its own,
- * and these calls (hard links, reads within the call) are needed nowhere else. Everything fails with a DiskError.
+ * Provides direct access to the files in a store's directory, alongside LevelDB's own access. It does not go
+ * through `Disk`, because the simulation has its own store and no other code needs these calls (hard links,
+ * synchronous reads). All failures are DiskErrors.
  */
 import * as fs from 'node:fs';
 import { join } from 'node:path';
@@ -10,9 +11,9 @@ import { diskError, withDiskErrors } from '../disk/node-disk.ts';
 
 const CHUNK_BYTES = 1024 * 1024;
 
-/** A file of the store is not what was written. */
+/** The error for a store file that is corrupted, missing or unreadable. */
 export class StoreDamage extends DiskError {
-  /** Its name; empty: not known. */
+  /** Name of the damaged file. Empty if it is not known. */
   readonly file: string;
   readonly problem: string;
 
@@ -23,7 +24,10 @@ export class StoreDamage extends DiskError {
   }
 }
 
-/** Resolves with the damage that a promise is rejected with, instead. */
+/**
+ * Returns a promise that resolves with the StoreDamage if `promise` rejects with one. Other rejections pass
+ * through.
+ */
 export function catchDamage<T>(promise: Promise<T>): Promise<T | StoreDamage> {
   return promise.catch((error: unknown) => {
     if (error instanceof StoreDamage) return error;
@@ -41,7 +45,7 @@ function throwDiskError(cause: unknown): never {
   throw diskError(cause);
 }
 
-/** A file that is open for reading, and stays readable when its name is removed. */
+/** A file that is open for reading. It stays readable after it is unlinked. */
 export class OpenFile {
   readonly name: string;
   readonly #descriptor: number;
@@ -65,7 +69,7 @@ export class OpenFile {
     throw new StoreDamage(this.name, 'it is truncated');
   }
 
-  /** The same, on another thread. */
+  /** Fills `into` with the bytes at `offset`, asynchronously on a worker thread. */
   read(into: Buffer, offset: number): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       fs.read(this.#descriptor, into, 0, into.length, offset, (error, count) => {
@@ -76,18 +80,21 @@ export class OpenFile {
     });
   }
 
-  /** Makes durable what somebody else has written to it. */
+  /** Makes the data that another writer has written to this file durable (fdatasync). */
   sync(): Promise<void> {
     return promisify(fs.fdatasync)(this.#descriptor).catch(throwDiskError);
   }
 
-  /** Once, when no read is under way. Nothing was written, so an error tells nothing. */
+  /**
+   * Closes the file. Call it once, when no read is in progress. Errors are ignored, since nothing was
+   * written.
+   */
   close(): void {
     fs.close(this.#descriptor, () => {});
   }
 }
 
-/** The directory of a store. */
+/** Lists, reads and replaces the files in a store's directory. */
 export class StoreFiles {
   readonly directory: string;
 
@@ -100,12 +107,15 @@ export class StoreFiles {
     return withDiskErrors(() => fs.readdirSync(this.directory));
   }
 
-  /** False also where the making of one was interrupted. */
+  /**
+   * Returns whether the directory contains a LevelDB database. A database whose creation was interrupted does
+   * not count.
+   */
   hasDatabase(): boolean {
     return this.list().some((name) => /^CURRENT$|\.ldb$/.test(name));
   }
 
-  /** Undefined: there is no such file. */
+  /** Returns a file's stats, or undefined if the file does not exist. */
   stat(name: string): fs.Stats | undefined {
     return withDiskErrors(() => fs.statSync(join(this.directory, name), { throwIfNoEntry: false }));
   }
@@ -136,7 +146,10 @@ export class StoreFiles {
     }
   }
 
-  /** Gives a file a second name; false: it is gone, the name is taken, or the file system has no hard links. */
+  /**
+   * Creates a hard link to a file. Resolves to false if the file is gone, the link name is taken, or the file
+   * system does not support hard links.
+   */
   link(name: string, linkName: string): Promise<boolean> {
     return new Promise((resolve) => {
       fs.link(join(this.directory, name), join(this.directory, linkName), (error) => resolve(error === null));
@@ -148,7 +161,7 @@ export class StoreFiles {
       await fs.promises.rm(join(this.directory, name), { force: true }).catch(throwDiskError);
   }
 
-  /** Replaces a file in one step. It is durable then, and so are all names in the directory. */
+  /** Replaces a file atomically. On success, the file and all entries of the directory are durable. */
   async replace(name: string, contents: Uint8Array): Promise<void> {
     const temporary = join(this.directory, 'NEXT.tmp');
     try {

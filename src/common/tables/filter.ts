@@ -1,11 +1,13 @@
 /**
- * The Bloom filters in LevelDB's tables, which tell that a block does not have a row key (doc/table_format.md). No I/O.
+ * Queries the Bloom filters in LevelDB's tables, which can prove that a block does not contain a row key
+ * (doc/table_format.md). It does no I/O.
  *
- *   block    filters | u32 offset of each | u32 offset of these | u8 n: filter i is of the blocks that begin in [i, i + 1) * 2^n
- *   filter   bits | u8 probes
+ *   block    filters | u32 offset of each filter | u32 offset of that offset array | u8 n
+ *            Filter i covers the data blocks that begin in [i, i + 1) * 2^n.
+ *   filter   bits | u8 number of probes
  */
 
-/** Tells whether the block of rows at `offset` may have a key with this hash. */
+/** Returns whether the data block at `offset` may contain a key with this hash. */
 export function mayContain(filters: Buffer, offset: number, hash: number): boolean {
   const end = filters.length - 5;
   const at = filters.readUInt32LE(end) + 4 * (offset >>> filters[end + 4]!);

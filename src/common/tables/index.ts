@@ -1,4 +1,7 @@
-/** LevelDB's files, read and checked by us: tables, their blocks and filters, the MANIFEST. */
+/**
+ * This module reads and verifies LevelDB's files without LevelDB: tables, their blocks and filters, and the
+ * MANIFEST.
+ */
 export {
   type BlockHandle,
   BlockReader,

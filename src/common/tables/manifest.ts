@@ -1,10 +1,10 @@
 /**
- * The two lists of a store's tables, as bytes: LevelDB's MANIFEST (doc/log_format.md, db/version_edit.cc), and our own, CHECKED,
- * of the last tables that were found whole.
+ * Encodes and decodes the two files that list a store's tables: LevelDB's MANIFEST (doc/log_format.md,
+ * db/version_edit.cc), and Ringkeep's CHECKED, which lists the tables that were last verified as intact.
  *
- *   MANIFEST   frames of 32 KiB, of fragments: u32 masked CRC32C of type and bytes | u16 length | u8 type | bytes
- *              a record, of one fragment or several, is an edit: fields behind varint tags
- *   CHECKED    u32 CRC32C of the rest | msgpack `Checked`
+ *   MANIFEST   32 KiB frames of fragments: u32 masked CRC32C of type and bytes | u16 length | u8 type | bytes
+ *              One or more fragments form a record. A record is an edit: fields preceded by varint tags.
+ *   CHECKED    u32 CRC32C of the rest | msgpack `CheckedList`
  */
 import { Packr } from 'msgpackr';
 import { crc32c } from '../crc32c.ts';
@@ -14,43 +14,55 @@ import { StoreDamage, type StoreFiles } from './files.ts';
 export const CHECKED_NAME = 'CHECKED';
 export const CURRENT_NAME = 'CURRENT';
 
-/** What is known of a table without reading it. */
+/** The metadata of a table, which is available without reading the table's file. */
 export interface TableEntry {
   readonly number: number;
   readonly level: number;
   readonly bytes: number;
-  /** Its first and last key, with their tags. */
+  /** The table's first key (`smallest`) and last key (`largest`), including their tags. */
   readonly smallest: Buffer;
   readonly largest: Buffer;
-  /** Of the checksums of its blocks of rows; absent: it was never checked. */
+  /** Digest of the checksums of the table's data blocks. Absent if the table has never been verified. */
   readonly digest?: number;
 }
 
-/** What a MANIFEST says, up to a place in it. */
+/** The state described by a MANIFEST's records up to a given offset. */
 export interface TableList {
-  /** Its number, and the end of the last record that counts. */
+  /** The MANIFEST's file number. `end` is the offset just after the last record included in this list. */
   readonly manifest: number;
   readonly end: number;
-  /** What was written to LevelDB's logs below this one is in the tables. */
+  /** LevelDB's current log file number. All writes in lower-numbered logs are in the tables. */
   readonly log: number;
-  /** No row in them has a higher one; -1: not told. */
+  /**
+   * Upper bound on the sequence numbers of the rows in the tables. -1 if the MANIFEST has not recorded one.
+   */
   readonly sequence: number;
-  /** `sequence` when the last flush ended, and the one before: a flush has all that was written when the one before it ended. */
+  /**
+   * The value of `sequence` when the last flush ended (`flushing`) and when the previous one ended
+   * (`flushed`). All writes up to `flushed` are in the tables, because a flush includes everything written
+   * before the previous flush ended.
+   */
   readonly flushing: number;
   readonly flushed: number;
   readonly tables: readonly TableEntry[];
 }
 
-/** What CHECKED holds. */
+/** The contents of the CHECKED file. */
 export interface CheckedList extends TableList {
-  /** A table was found damaged while the store was open: nothing that LevelDB has made since this list counts. */
+  /**
+   * Set if a table was found damaged while the store was open. No file that LevelDB has produced since this
+   * list can then be trusted.
+   */
   readonly met?: { readonly file: string; readonly problem: string };
   /**
    * Set by builds that take no LevelDB snapshot: every key's newest version is in the first table that a get searches.
    * It vouches only for the MANIFEST that this list names. Earlier builds drop the field or begin another MANIFEST.
    */
   readonly ordered?: true;
-  /** Where rows were cut out, as long as the replicas may not know it. */
+  /**
+   * Key ranges whose rows were removed because of damage. They are kept until the replicas are known to have
+   * recorded the loss.
+   */
   readonly lost: readonly { readonly from: Uint8Array; readonly to: Uint8Array }[];
 }
 
@@ -69,7 +81,10 @@ const TAG = {
 } as const;
 const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false });
 
-/** Returns the name of a table's file, or of a link that keeps it: while it is read, or for a person to look at. */
+/**
+ * Returns the file name of a table, or of a hard link that preserves the table while it is being read
+ * (`kept`) or for manual inspection (`damaged`).
+ */
 export function tableName({ number }: TableEntry, suffix: 'ldb' | 'kept' | 'damaged' = 'ldb'): string {
   return `${`${number}`.padStart(6, '0')}.${suffix}`;
 }
@@ -86,7 +101,7 @@ export function decodeCurrent(bytes: Buffer): number {
   return Number(number);
 }
 
-/** Returns the list at the start of a MANIFEST. */
+/** Returns the empty table list that precedes the first record of a MANIFEST. */
 export function emptyList(manifest: number): TableList {
   return { manifest, end: 0, log: 0, sequence: -1, flushing: 0, flushed: 0, tables: [] };
 }
@@ -106,7 +121,10 @@ export async function installManifest(files: StoreFiles, list: TableList): Promi
   await files.replace(CURRENT_NAME, Buffer.from(`${manifestName(list.manifest)}\n`));
 }
 
-/** Returns a list with the records in `bytes`, which follow its end; the last one may be unfinished. Throws StoreDamage. */
+/**
+ * Applies MANIFEST records to a table list and returns the new list. `bytes` starts at offset `list.end`; an
+ * incomplete last record is ignored. Throws StoreDamage.
+ */
 export function applyManifestRecords(list: TableList, bytes: Buffer): TableList {
   const state = { ...list, tables: new Map(list.tables.map((table) => [table.number, table])) };
   let fragments: Buffer[] = [];
@@ -185,7 +203,7 @@ function applyEdit(
   }
 }
 
-/** Returns a MANIFEST that says what a list does. Its own number is the highest of all files. */
+/** Encodes a table list as a MANIFEST. The MANIFEST's number must be the highest file number in the store. */
 function encodeManifest({ manifest, log, sequence, tables }: TableList): Buffer {
   const lengthPrefixed = (bytes: Buffer): Buffer[] => [encodeVarints(bytes.length), bytes];
   const edit = Buffer.concat([

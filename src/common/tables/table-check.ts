@@ -1,6 +1,7 @@
 /**
- * Reads a table from end to end and holds every block against its checksum, without unpacking rows. What it finds is what later
- * reads go by: the checksum of each block, so that a whole block of another table is not taken for this one's.
+ * Reads a LevelDB table completely and verifies the checksum of every block, without decompressing the rows.
+ * The result lists each block's checksum. Later reads compare against that list, so that an intact block from
+ * another table is not mistaken for one of this table.
  */
 import { crc32c } from '../crc32c.ts';
 import { diskError } from '../disk/node-disk.ts';
@@ -15,32 +16,35 @@ import {
 import { type OpenFile, StoreDamage, StoreFiles } from './files.ts';
 import { CURRENT_NAME, decodeCurrent, readManifest, type TableEntry, tableName } from './manifest.ts';
 
-/** Read at a time: a fraction of a millisecond of the event loop. */
+/** Bytes read and verified at a time. This blocks the event loop for a fraction of a millisecond. */
 const WINDOW_BYTES = 1024 * 1024;
 
-/** That of the last check, for the next one: each new megabyte brings a full collection of the heap nearer. */
+/**
+ * The read buffer of the previous check, kept for reuse, because every newly allocated megabyte brings a full
+ * garbage collection closer.
+ */
 let spareWindow: Buffer | null = null;
 
-/** A block that was found whole. */
+/** The location and checksum of a block that passed verification. */
 export interface CheckedBlock extends BlockHandle {
   readonly checksum: number;
 }
 
-/** What a whole table is made of. */
+/** The verified blocks of an intact table. */
 export interface TableLayout {
   readonly index: CheckedBlock;
   readonly filter: CheckedBlock | null;
-  /** Of the blocks of rows, in order. */
+  /** The checksums of the table's data blocks, in file order. */
   readonly checksums: Uint32Array;
   readonly digest: number;
 }
 
-/** Returns the digest of a table whose blocks of rows have these checksums. */
+/** Returns a table's digest, computed from the checksums of its data blocks. */
 export function digestOf(checksums: Uint32Array): number {
   return crc32c(new Uint8Array(checksums.buffer));
 }
 
-/** Checks the file of a table. Rejects with StoreDamage. */
+/** Verifies a table file and returns its layout. Rejects with StoreDamage. */
 export async function checkTable(file: OpenFile, entry: TableEntry): Promise<TableLayout> {
   const { size } = file.stat();
   if (size !== entry.bytes)
@@ -95,16 +99,16 @@ async function checkDataBlocks(
   return checksums;
 }
 
-/** Opens a table by its name, and checks it. Rejects with StoreDamage. */
+/** Opens the file of a table, verifies it and closes it. Rejects with StoreDamage. */
 export async function openAndCheckTable(files: StoreFiles, entry: TableEntry): Promise<TableLayout> {
   const file = files.open(tableName(entry));
   return checkTable(file, entry).finally(() => file.close());
 }
 
 /**
- * Checks the MANIFEST and all tables of a LevelDB that is not open, if there is one, and that its logs can be read: LevelDB
- * takes a log that it cannot open or read for an empty one, and deletes it (db/db_impl.cc, RecoverLogFile). Rejects with a
- * DiskError, StoreDamage included.
+ * Verifies the MANIFEST and all tables of a closed LevelDB, if the directory contains one. Also checks that
+ * its log files are readable, because LevelDB treats a log that it cannot open or read as empty and deletes
+ * it (db/db_impl.cc, RecoverLogFile). Rejects with a DiskError, which may be a StoreDamage.
  */
 export async function checkDatabase(directory: string): Promise<void> {
   const files = new StoreFiles(directory);
@@ -116,7 +120,10 @@ export async function checkDatabase(directory: string): Promise<void> {
   for (const name of logs) await files.read(name).catch(ignoreMissingFile);
 }
 
-/** A log that has gone since it was listed was flushed by a process that has the database open; its lock will say so. */
+/**
+ * Ignores the error for a log file that has disappeared since it was listed. Another process that has the
+ * database open has flushed it, and taking the database lock will report that.
+ */
 function ignoreMissingFile(error: unknown): void {
   if (!(error instanceof StoreDamage) || diskError(error.cause).code !== 'ENOENT') throw error;
 }

@@ -1,4 +1,7 @@
-/** All that a node decides, without its I/O: events in, effects out. Begin with node-core.ts, then replica-driver.ts. */
+/**
+ * The node core contains all of a node's decision logic and does no I/O: it consumes events and produces
+ * effects. Start reading at node-core.ts, then replica-driver.ts.
+ */
 
 export type { CoreEvent, Effects, NodeCoreOptions } from './host/index.ts';
 export { Salting } from './hot-keys/index.ts';

@@ -1,5 +1,6 @@
 /**
- * All that exists only while a replica leads, put together: it begins, ticks and ends as one. No part knows this file.
+ * Groups the components that exist only while a replica is the leader, so that they start, tick and end
+ * together. None of the components imports this file.
  */
 
 import type { PartitionRecord } from '../../common/topology.ts';
@@ -8,21 +9,21 @@ import { type LeaderContext, type ReadViews, Watches, type WatchLimiter } from '
 import { CatchUp, Expiry, Leader, ReadIndex, type Replica, WritePath } from './replication/index.ts';
 import { ScrubRound, type ScrubScheduler } from './scrub/index.ts';
 
-/** The controller is told the indexes this often when nothing else happens. */
+/** The interval at which a leader reports its log indexes to the controller if nothing else changes. */
 export const REPORT_INTERVAL_MS = 1_000;
 
-/** What the reads, hot keys and scrubs of all replicas of a node have in common. */
+/** The resources that all replicas of a node share for reads, hot keys and scrubs. */
 export interface NodeResources {
   readonly scrubs: ScrubScheduler;
   readonly views: ReadViews;
   readonly watches: WatchLimiter;
-  /** Gets that were answered by what was read for another one, since the start. */
+  /** The number of gets since process start that reused the store read of another get. */
   sharedReads: number;
-  /** Bytes of the copies of hot keys that are held here. */
+  /** The total size in bytes of the hot-key copies that this node holds. */
   keyCopyBytes: number;
 }
 
-/** One replica's time as leader of one epoch. */
+/** Holds the leader components of one replica for the duration of one epoch. */
 export class Leadership implements LeaderContext {
   readonly leader: Leader;
   readonly writes: WritePath;
@@ -51,7 +52,7 @@ export class Leadership implements LeaderContext {
     return this.leader.isQuiescent && this.writes.isIdle && this.expiry.isIdle && this.scrubs.isIdle;
   }
 
-  /** Heartbeats and deadlines. */
+  /** Runs the periodic work of every leader component, such as sending heartbeats and enforcing deadlines. */
   tick(now: number): void {
     this.leader.tick();
     this.writes.throttle = this.#catchUp.tick();
@@ -67,7 +68,7 @@ export class Leadership implements LeaderContext {
     this.leader.replica.markDirty();
   }
 
-  /** Everything that waits is answered. */
+  /** Shuts down every leader component and answers all pending requests. */
   end(): void {
     this.writes.end();
     this.readIndex.end();

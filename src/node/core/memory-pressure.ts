@@ -1,30 +1,40 @@
-/** What the replicas of a node hold in memory that is not applied yet or has to be remembered, and which bounds that has reached. */
+/**
+ * Measures the memory that a node's replicas use for unapplied log entries and dedup tables, and reports
+ * which memory limits are exceeded.
+ */
 
 import { SESSION_BYTES_MAX } from '../../common/limits.ts';
 import type { Replica } from './replication/index.ts';
 
-/** Entries of led partitions that are not applied yet, bytes: what a quorum of slow followers can make a node hold. */
+/**
+ * The maximum size of the unapplied entries of all partitions that this node leads. It bounds the memory that
+ * slow followers can make a leader hold by delaying the quorum.
+ */
 const LEADER_UNAPPLIED_BYTES_MAX = 32 * 1024 * 1024;
 /**
- * Committed entries that are not applied yet, bytes. Uncommitted ones do not count: only taking more lets them commit,
- * so a bound on them could stop a cluster for good (each node full of what the others wait for). Their leaders bound
- * them.
+ * The maximum size of a node's committed but unapplied entries. Uncommitted entries do not count, because a
+ * follower may have to accept more entries before they can commit. Limiting them could deadlock the cluster,
+ * with each node full of entries that wait for the other nodes. Their leaders limit them instead.
  */
 const COMMITTED_UNAPPLIED_BYTES_MAX = 96 * 1024 * 1024;
 
-/** Which bounds are reached. */
+/** Tracks which of the node's memory limits are exceeded. */
 export class MemoryPressure {
-  /** By what is led here. */
+  /** True if the unapplied entries of the partitions that this node leads exceed their memory limit. */
   overloaded = false;
-  /** By the deduplication tables. */
+  /** True if the dedup tables of all replicas together exceed their memory limit. */
   dedupFull = false;
-  /** By what is committed and waits to be applied. */
+  /** True if the committed but unapplied entries of all replicas exceed their memory limit. */
   applyBehind = false;
-  /** The deduplication tables as they were last seen, by partition, and their sum. */
+  /** The last measured size of each partition's dedup table. `#dedupBytes` is their sum. */
   readonly #dedupBytesByPartition = new Map<number, number>();
   #dedupBytes = 0;
 
-  /** Weighs all replicas of the node, or only those that are not at rest: the others have nothing to apply, and do not change. */
+  /**
+   * Recomputes the flags from the memory use of `drivers`. These are all replicas of the node if `isFullScan`
+   * is true, and otherwise only the awake ones: a quiescent replica has nothing to apply and its memory use
+   * does not change.
+   */
   update(drivers: Iterable<{ readonly replica: Replica }>, isFullScan: boolean): void {
     let leaderBytes = 0;
     let committedBytes = 0;

@@ -1,7 +1,8 @@
 /**
- * A node without its I/O: all its replicas, its view of the topology, its open requests, its bounds. Events in, effects
- * out (host/effects.ts). The shell around it (src/node/shell) and the simulator carry the effects out.
- * INVARIANT: whatever leaves was decided here or below; the shell takes no decisions.
+ * The top level of a node's logic, without I/O. `NodeCore` owns the node's replicas, its cached topology, its
+ * open requests and its resource limits. It consumes events and produces effects (host/effects.ts), which the
+ * shell (src/node/shell) or the simulator executes.
+ * INVARIANT: every output of the node is decided by the core; the shell makes no decisions.
  */
 import { toLatin1 } from '../../common/bytes.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
@@ -46,13 +47,20 @@ import { type CoreStats, collectLeaderStats } from './stats.ts';
 import { DiskHeadroom, TransferBudget, WalHolds } from './transfers/index.ts';
 import { checkClient, checkRequest, hasCrossPartitionKey, partitionFor } from './validation.ts';
 
-/** Generations of one process run: boot * this + a counter, as a u32: 262,144 boots. Every snapshot attempt takes one. */
+/**
+ * The number of generations available to one boot of a node. A generation is the u32
+ * `boot * GENERATIONS_PER_BOOT + counter`, which allows 262,144 boots. Every attempt to install a snapshot
+ * uses one generation.
+ */
 export const GENERATIONS_PER_BOOT = 16_384;
 
-/** Ticks are not punctual: a beat may come so much before its time, ms. */
+/** An idle heartbeat may fire this much before it is due, because ticks do not arrive exactly on time. */
 const IDLE_HEARTBEAT_SLACK_MS = 50;
 
-/** All that a node decides. Every event may add effects; `advance` precedes each with the current times. */
+/**
+ * Makes all decisions of a node. The caller sets the current time with `advanceClock` before each event, and
+ * every event may queue effects.
+ */
 export class NodeCore implements Host {
   readonly options: NodeCoreOptions;
   readonly replicas: ReplicaSet;
@@ -62,13 +70,14 @@ export class NodeCore implements Host {
   isIdleHeartbeatTick = false;
   #nextIdleHeartbeatAt = 0;
   durableLsn = 0;
-  /** Keys and values of all writes of clients that took effect in the replicas here, since this process began. */
+  /** The total key and value bytes of client writes that took effect on this node since process start. */
   clientBytes = 0;
   diskFull = false;
   overloaded = false;
   applyBehind = false;
   dedupFull = false;
   #effects: Effects = emptyEffects();
+  /** The LSN of the last record appended to the WAL, which may not be durable yet. */
   #lastLsn = 0;
   #nextGenerationOffset = 1;
   readonly transfers: TransferBudget;
@@ -80,13 +89,18 @@ export class NodeCore implements Host {
   readonly diskHeadroom: DiskHeadroom;
   readonly walHolds: WalHolds;
   #draining = false;
+  /** True once a topology has named this process start. Until then, seals and peer messages are ignored. */
   #admitted = false;
-  /** Of replicas here to other ones here. */
+  /** Undelivered messages between replicas that are both on this node. */
   #localMessages: PeerMessage[] = [];
-  /** Replaced rather than emptied: V8 puts the new table of an old set into the old generation. */
+  /**
+   * The partitions that need a flush. The set is replaced instead of cleared, because V8 allocates the new
+   * hash table of a long-lived set in the old generation.
+   */
   #dirty = new Set<number>();
+  /** The partitions that have WAL records waiting for an fsync. */
   #awaitingDurable = new Set<number>();
-  /** Partitions that something has happened to since a tick found them at rest. */
+  /** The partitions that run on every tick, because they are busy or had activity since the last tick. */
   #awake = new Set<number>();
   readonly #pressure = new MemoryPressure();
   readonly #requests: OpenRequests;
@@ -125,7 +139,9 @@ export class NodeCore implements Host {
 
   // ---------------------------------------------------------------- events
 
-  /** Sets monotonic and wall time in ms. Wall time feeds log timestamps only. */
+  /**
+   * Sets the monotonic time and the wall-clock time, in ms. Wall-clock time is used only for log timestamps.
+   */
   advanceClock(now: number, wallMs: number): void {
     this.now = Math.max(this.now, now);
     this.wallMs = Math.floor(wallMs);
@@ -140,7 +156,7 @@ export class NodeCore implements Host {
     for (const partition of this.replicas.byPartition.keys()) this.markDirty(partition);
   }
 
-  /** The clock's tick, so many ms later than it was to come. */
+  /** Runs the node's periodic work. `lateMs` is how much later than scheduled the tick fired. */
   tick(lateMs = 0): void {
     this.transfers.refill(this.now, this.#cache.moves.bytesPerSecond, lateMs);
     this.hotKeys.tick(this.now);
@@ -167,12 +183,14 @@ export class NodeCore implements Host {
     return [...this.#awake].flatMap((partition) => this.replicas.drivers.get(partition) ?? []);
   }
 
-  /** A peer link to `node` came up anew: messages sent before may be lost. */
+  /** Handles a new connection to the peer `node`. Messages sent to it earlier may have been lost. */
   onPeerConnected(node: string): void {
     for (const { leader } of this.leaderships()) leader.onReconnected(node);
   }
 
-  /** `node`, whose messages come from now on, speaks this protocol version with us. */
+  /**
+   * Records the protocol version negotiated with the peer `node`, which applies to its subsequent messages.
+   */
   setPeerProtocol(node: string, protocol: number): void {
     this.protocols.set(node, protocol);
   }
@@ -195,8 +213,9 @@ export class NodeCore implements Host {
   }
 
   /**
-   * A full topology or changed records, pushed by a router. Once one names this very run of the node, it is admitted: until
-   * then it answers no Seal and no other node, since its directory may be an old copy that has forgotten what it swore.
+   * Merges a full topology or changed records that a router has pushed. The node is admitted once a topology
+   * names its current process start. Until then it ignores seals and peer messages, because its data
+   * directory could be a stale copy that lacks promises that the node has made.
    */
   onTopology(topology: Topology): void {
     const cached = this.#cache.snapshot();
@@ -222,7 +241,7 @@ export class NodeCore implements Host {
     else if (this.isAdmittedBy(topology)) this.#admit();
   }
 
-  /** Whether a topology names this very run of the node. */
+  /** Returns true if the topology lists this node with its current incarnation and start id (`run`). */
   isAdmittedBy(topology: Topology): boolean {
     const { nodeId, incarnation, run } = this.options;
     return topology.nodes.some(
@@ -244,7 +263,9 @@ export class NodeCore implements Host {
     this.leadershipOf(prepare.partition)?.leader.prepare(prepare);
   }
 
-  /** A validated stream's request; the reply comes with the same connection and request id. */
+  /**
+   * Handles a client request from a validated stream. The reply carries the same connection and request id.
+   */
   request(connection: number, request: Request, clientId: Uint8Array): void {
     const { valueBytesMax } = this.options;
     const handle = createHandle(connection, request, this.now, valueBytesMax);
@@ -299,7 +320,7 @@ export class NodeCore implements Host {
     driver.dispatch(handle, request, client, home);
   }
 
-  /** Says that this node does not lead, and who does as far as it knows. */
+  /** Builds a `NOT_LEADER` error that names the partition's leader, if this node knows it. */
   #notLeaderError(partition: number): RingkeepError {
     const record = this.recordOf(partition);
     const message = `this node ${this.#draining ? 'is stopping and ' : ''}does not lead partition ${partition}`;
@@ -317,7 +338,7 @@ export class NodeCore implements Host {
     this.#requests.closeConnection(connection);
   }
 
-  /** The WAL has fsynced everything up to `lsn`. */
+  /** Handles the notification that the WAL has fsynced all records up to `lsn`. */
   onDurable(lsn: number): void {
     this.durableLsn = lsn;
     if (this.replicas.dropping.length > 0) this.#effects.reports.push(...this.replicas.onDurable());
@@ -337,15 +358,18 @@ export class NodeCore implements Host {
   }
 
   /**
-   * The WAL's size, and the bytes that were written to it since the start, told now and then: drives checkpoints. `firstIndex` tells the first entry that
-   * it has of a partition, at any time.
+   * Handles the periodic report of the WAL's size, which drives checkpoints. `writtenBytes` is the total
+   * written to the WAL since process start. `firstIndex` returns the index of a partition's first entry in
+   * the WAL, and may be called at any later time.
    */
   onWalSize(bytes: number, writtenBytes: number, firstIndex: (partition: number) => number): void {
     this.walHolds.setWrittenBytes(writtenBytes);
     this.#checkpoints.onWalSize(bytes, firstIndex);
   }
 
-  /** Free bytes of the disk, told now and then: whether copies of replicas are taken. */
+  /**
+   * Handles the periodic report of free disk space, which determines whether replica transfers are accepted.
+   */
   onDiskSpace(freeBytes: number): void {
     const { isExhausted: wasExhausted } = this.diskHeadroom;
     this.diskHeadroom.update(freeBytes);
@@ -356,14 +380,17 @@ export class NodeCore implements Host {
     });
   }
 
-  /** Graceful stop: refusals say so; what is led here is served until the controller has handed it over. */
+  /**
+   * Begins a graceful stop. `NOT_LEADER` errors now mention that the node is stopping. The node keeps serving
+   * the partitions that it leads until the controller has handed them over.
+   */
   drain(): void {
     this.#draining = true;
   }
 
-  // ---------------------------------------------------------------- what the shell asks
+  // ---------------------------------------------------------------- queries from the shell
 
-  /** Carries out what is due and hands over all effects since the last call. */
+  /** Flushes all dirty replicas and returns the effects that have accumulated since the last call. */
   takeEffects(): Effects {
     this.#deliverLocalMessages();
     for (let round = 0; this.#dirty.size > 0; round++) {
@@ -384,7 +411,9 @@ export class NodeCore implements Host {
     return effects;
   }
 
-  /** Whether a tick every PULSE_MS is enough for now. Any event may end that. */
+  /**
+   * True if the node is idle, so that one tick every `SLOW_TICK_MS` is enough. Any event can end this state.
+   */
   get isQuiescent(): boolean {
     if (this.#requests.size > 0 || this.#draining || this.#checkpoints.isInProgress) return false;
     return this.#awake.size === 0;
@@ -398,17 +427,20 @@ export class NodeCore implements Host {
     return this.#cache.snapshot();
   }
 
-  /** Reports for a new controller connection: of all replicas, and of those that this run has dropped. */
+  /**
+   * Returns the reports for a new controller connection. They cover all current replicas and the replicas
+   * dropped since process start.
+   */
   initialReports(): ReplicaReport[] {
     return this.replicas.reports();
   }
 
-  /** Reports of all replicas. */
+  /** Returns a report for each current replica. */
   reportAll(): ReplicaReport[] {
     return this.replicas.liveReports();
   }
 
-  /** What this node leads. */
+  /** Returns the leaderships of all partitions that this node leads. */
   leaderships(): Leadership[] {
     return [...this.replicas.drivers.values()].flatMap(({ leadership }) => leadership ?? []);
   }
@@ -417,12 +449,12 @@ export class NodeCore implements Host {
     return this.replicas.drivers.get(partition)?.leadership ?? null;
   }
 
-  /** Partitions that this node leads at present. */
+  /** Returns the number of partitions that this node currently leads. */
   leaderCount(): number {
     return this.leaderships().length;
   }
 
-  /** What metrics tell of this core. */
+  /** Collects the core's statistics for metrics and node status. */
   stats(): CoreStats {
     const { moveLimit, sentBytes, receivedBytes, sentLogBytes, receivedLogBytes } = this.transfers;
     return {
@@ -443,17 +475,20 @@ export class NodeCore implements Host {
     };
   }
 
-  /** Leaderships that another voter could take over. */
+  /** Returns the number of partitions led by this node that have another replica to hand leadership to. */
   pendingHandoverCount(): number {
     return this.leaderships().filter(({ leader }) => leader.progress.size > 0).length;
   }
 
-  /** Stops taking writes where this node still leads; before the end of the process. */
+  /** Stops accepting writes in all partitions that this node still leads. Called before the process exits. */
   pauseLeaderships(): void {
     for (const { leader } of this.leaderships()) leader.pause();
   }
 
-  /** The last step of a graceful stop; it has ended when `isCheckpointing` is false. */
+  /**
+   * Starts a checkpoint, if one is worthwhile, as the last step of a graceful stop. The step is complete when
+   * `isCheckpointing` is false.
+   */
   checkpointBeforeStop(): void {
     this.#checkpoints.beginEarly();
   }
@@ -462,18 +497,18 @@ export class NodeCore implements Host {
     return this.#checkpoints.isInProgress;
   }
 
-  /** Whether nobody waits for an answer and everything that is led here is committed. */
+  /** True if no request is open and every entry of the partitions that this node leads is committed. */
   get isSettled(): boolean {
     const logs = this.leaderships().map(({ leader }) => leader.replica.log);
     return logs.every((log) => log.commitIndex >= log.lastIndex) && this.#requests.size === 0;
   }
 
-  /** lsn of the last record that was given out: the WAL must count the same way. */
+  /** The LSN that the core assigned to its last WAL record. The WAL must assign the same numbers. */
   get appendedLsn(): number {
     return this.#lastLsn;
   }
 
-  // ---------------------------------------------------------------- host of the replicas
+  // ---------------------------------------------------------------- the Host interface for replicas
 
   get logCacheBytes(): number {
     return this.options.logCacheBytes / Math.max(1, this.replicas.byPartition.size);
@@ -509,7 +544,8 @@ export class NodeCore implements Host {
   }
 
   releaseWalHold(replica: string): void {
-    // What was kept for it alone goes soon, also when nobody writes any more.
+    // Request a checkpoint, so that the WAL data retained only for this replica is freed even without new
+    // writes.
     if ((this.walHolds.get(replica)?.heldBytes ?? 0) >= this.options.checkpointBytes)
       this.#checkpoints.requestSoon();
     this.walHolds.end(replica);
@@ -521,7 +557,7 @@ export class NodeCore implements Host {
     else this.#effects.peers.push({ node: to.node, message });
   }
 
-  /** Delivers what replicas of this node tell each other: leaders about copies of hot keys. */
+  /** Delivers messages between replicas on this node, which leaders exchange to manage copies of hot keys. */
   #deliverLocalMessages(): void {
     if (this.#localMessages.length > 0)
       this.onPeerMessages(this.options.nodeId, this.#localMessages.splice(0));
@@ -560,7 +596,7 @@ export class NodeCore implements Host {
     return this.#cache.partitionCount;
   }
 
-  /** A partition's record as this node has heard it. */
+  /** Returns this node's cached record of a partition, or undefined if it has received none. */
   recordOf(partition: number): PartitionRecord | undefined {
     return this.#cache.record(partition);
   }

@@ -10,7 +10,7 @@ import { countCalls, heldBytes, type Request } from '../../wire/protocol/index.t
 import type { RequestHandle } from './host/index.ts';
 import { pageBytes } from './reads/index.ts';
 
-/** The handle of a request that has come at `now`. */
+/** Creates the handle for a request that arrived at `now` (monotonic time in ms). */
 export function createHandle(
   connection: number,
   request: Request,
@@ -30,8 +30,8 @@ export function createHandle(
 }
 
 /**
- * What a request may make this node hold: its own bytes, for a scan the page that is being read for it, and for a touch the
- * value that it keeps.
+ * Estimates the memory in bytes that a request can occupy on this node: the request itself, plus the result
+ * page for a scan, or the existing value for a touch.
  */
 export function requestBytes(request: Request, valueBytesMax: number): number {
   const { scan, touch } = request;
@@ -40,8 +40,9 @@ export function requestBytes(request: Request, valueBytesMax: number): number {
 }
 
 /**
- * The client requests that this node holds open, over all connections: their number and bytes are bounded (G9), each is
- * answered once, and one that was cancelled or whose connection is gone is answered no more.
+ * Tracks the open client requests of all connections and limits their number and total size (guarantee G9).
+ * Each request is answered once. A request gets no further reply after it is cancelled or its connection
+ * closes.
  */
 export class OpenRequests {
   readonly #connections = new Map<number, Map<number, RequestHandle>>();
@@ -59,7 +60,10 @@ export class OpenRequests {
     return this.#count;
   }
 
-  /** Opens a request; false when a bound would be passed or the id is in use on that connection. */
+  /**
+   * Registers a request. Returns false if that would exceed the count or size limit, or if the request id is
+   * already in use on the connection.
+   */
   open(handle: RequestHandle): boolean {
     const { connection, id, bytes } = handle;
     if (this.#count >= this.#countMax || this.#bytes + bytes > this.#bytesMax) return false;
@@ -75,7 +79,7 @@ export class OpenRequests {
     return true;
   }
 
-  /** How long the oldest one that is no watch has been open at `now`; null: there is none. */
+  /** Returns the age at `now` of the oldest open request, ignoring watches, or null if there is none. */
   oldestAgeMs(now: number): number | null {
     let oldest = Number.POSITIVE_INFINITY;
     for (const requests of this.#connections.values())
@@ -83,12 +87,12 @@ export class OpenRequests {
     return oldest > now ? null : now - oldest;
   }
 
-  /** The open request with an id, if there is one. */
+  /** Returns the open request with this id on this connection, or undefined if there is none. */
   find(connection: number, id: number): RequestHandle | undefined {
     return this.#connections.get(connection)?.get(id);
   }
 
-  /** Closes a request; false when it is not open any more. */
+  /** Unregisters a request. Returns false if the request was already closed. */
   close(handle: RequestHandle): boolean {
     const requests = this.#connections.get(handle.connection);
     if (requests === undefined || requests.get(handle.id) !== handle) return false;
@@ -100,7 +104,7 @@ export class OpenRequests {
     return true;
   }
 
-  /** Forgets everything of a connection. */
+  /** Unregisters all open requests of a connection without answering them. */
   closeConnection(connection: number): void {
     const requests = this.#connections.get(connection);
     if (requests === undefined) return;

@@ -1,6 +1,7 @@
 /**
- * Drives one replica: hands each request, message, record and tick to the role or the service that it concerns, begins and ends its
- * leaderships, and says what the controller is told of it. `flush` is the order in which everything becomes due. The rules are in the rooms.
+ * Drives one replica. The driver dispatches each request, peer message, partition record and tick to the
+ * responsible component, starts and ends leaderships, and builds the replica's reports to the controller.
+ * `flush` defines the order in which pending work runs. The protocol rules themselves are in the subfolders.
  */
 
 import { assert } from '../../common/errors.ts';
@@ -14,25 +15,33 @@ import { Follower, type Leader, Replica, type ReplicaInit } from './replication/
 import { ReplicaScrubs } from './scrub/index.ts';
 import { type Entry, isSaltCommand, userKey, type WriteResult } from './state/index.ts';
 
-/** A report without news is repeated so often, in case that it was lost, and from then on only after so long, ms. */
+/**
+ * An unchanged report is repeated this many times in case it was lost. After that, it is sent only once every
+ * `REPORT_UNCHANGED_MS`.
+ */
 const REPORT_REPEATS = 4;
 const REPORT_UNCHANGED_MS = 30_000;
-/** A node with many replicas tells their indexes less often: 200 reports a second in all. */
+/** Stretches the report interval on a node with many replicas, to at most 200 periodic reports per second. */
 const REPORT_MS_PER_REPLICA = 5;
-/** Between two batches of the store for the few writes of a replica, ms. Each has two rows of its own. */
+/**
+ * The minimum interval between store batches of a replica with few writes. Batching saves work because each
+ * batch writes two additional rows of metadata.
+ */
 const STORE_FLUSH_INTERVAL_MS = 100;
 
-/** One replica with its roles and services. */
+/** Connects one replica to its follower, leader, read and scrub components. */
 export class ReplicaDriver {
   readonly replica: Replica;
   readonly follower: Follower;
   readonly scrubs: ReplicaScrubs;
+  /** The leader components, or null while this replica is not the leader. */
   leadership: Leadership | null = null;
   readonly #shared: NodeResources;
   readonly #gets: SharedGets;
   readonly #localReads: LocalReads;
   readonly #quorumReads: QuorumReads;
   #lastReport: { readonly report: ReplicaReport; readonly at: number } | null = null;
+  /** The number of times that the current report has been repeated unchanged. */
   #repeats = 0;
   #nextStoreFlushAt = 0;
 
@@ -54,7 +63,10 @@ export class ReplicaDriver {
 
   // ---------------------------------------------------------------- events
 
-  /** Takes a checked request that needs the leader, which this replica is. `home`: the partition of its key. */
+  /**
+   * Dispatches a validated request that requires the leader. This replica must be the leader. `home` is the
+   * home partition of the request's key.
+   */
   dispatch(handle: RequestHandle, request: Request, client: string, home: number): void {
     const leadership = this.leadership!;
     const { leader, writes, readIndex, watches, salting } = leadership;
@@ -78,14 +90,14 @@ export class ReplicaDriver {
     writes.propose(handle, request, client);
   }
 
-  /** Takes a checked get at a level that needs no leader. */
+  /** Serves a validated get at a read level that does not require the leader. */
   read(handle: RequestHandle, key: Uint8Array, get: GetOperation): void {
     if (get.level === 'READ_STALE') this.follower.onStaleRead();
     if (get.level === 'READ_QUORUM') this.#quorumReads.read(handle, key);
     else this.#localReads.read(handle, key, get);
   }
 
-  /** Takes a message of another replica. */
+  /** Dispatches a message from another replica to the responsible component. */
   onMessage(node: string, message: PeerMessage): void {
     const { replica, follower, leadership } = this;
     if (!replica.usable || message.to !== replica.meta.replica) return;
@@ -123,7 +135,7 @@ export class ReplicaDriver {
     }
   }
 
-  /** Takes a newer record that names this replica. */
+  /** Handles a newer partition record that still includes this replica. */
   onRecord(record: PartitionRecord): void {
     this.replica.record = record;
     this.replica.markDirty();
@@ -133,7 +145,7 @@ export class ReplicaDriver {
     else this.#tryLead();
   }
 
-  /** The WAL is durable further. */
+  /** Handles a completed WAL fsync, which may allow entries to be committed and writes to be acknowledged. */
   onDurable(): void {
     this.replica.onDurable();
     this.leadership?.leader.advanceCommit();
@@ -141,8 +153,8 @@ export class ReplicaDriver {
   }
 
   /**
-   * Whether nothing is due here before the next beat, so that ticks until then are left out. A wrong yes delays by a beat what
-   * a tick does; no guarantee rests on it.
+   * True if the replica has no work due before the next idle heartbeat, so that the node can skip its ticks
+   * until then. A false positive only delays tick work by one idle heartbeat; no guarantee depends on it.
    */
   get isQuiescent(): boolean {
     const { log, machine, hasReads, snapshotBytes } = this.replica;
@@ -169,7 +181,7 @@ export class ReplicaDriver {
     return all.some((reads) => reads?.isIdle === false);
   }
 
-  /** Carries out what has become due through the events since the last flush. */
+  /** Performs the work that the events since the last flush have made possible. */
   flush(): void {
     const { replica } = this;
     if (!replica.usable) return;
@@ -202,9 +214,12 @@ export class ReplicaDriver {
     if (entry.command.kind === 'scrub') this.scrubs.start(entry.index);
   }
 
-  // ---------------------------------------------------------------- beginnings and ends
+  // ---------------------------------------------------------------- leadership changes and shutdown
 
-  /** Leads if the record names this very process run, and the promise was made for that reservation. */
+  /**
+   * Becomes the leader if the partition record names this replica and the current boot of the node as leader,
+   * and the replica has durably promised the record's epoch under the same reservation.
+   */
   #tryLead(): void {
     const { replica } = this;
     const { record, meta, host } = replica;
@@ -233,7 +248,7 @@ export class ReplicaDriver {
     this.#endReads();
   }
 
-  /** Ends for good: the node drops this replica. */
+  /** Shuts the replica down permanently, because the node is dropping it. */
   retire(reason: string): void {
     this.replica.retired = true;
     this.#endReads();
@@ -250,13 +265,16 @@ export class ReplicaDriver {
     this.#gets.end();
   }
 
-  // ---------------------------------------------------------------- what the controller is told
+  // ---------------------------------------------------------------- reports to the controller
 
   report(): ReplicaReport {
     return buildReport(this.replica, this.leadership?.leader);
   }
 
-  /** The report, if the last one is old or something has changed that matters at once. `replicas`: of this node. */
+  /**
+   * Returns a report for the controller if the replica's status has changed or a periodic report is due, and
+   * null otherwise. `replicas` is the number of replicas on this node.
+   */
   takeReport(now: number, replicas: number): ReplicaReport | null {
     const last = this.#lastReport;
     if (last === null || !hasSameStatus(last.report, this.replica, this.leadership?.leader))
@@ -276,7 +294,7 @@ function stateOf({ meta, leading, isLearner }: Replica): ReplicaReport['state'] 
   return isLearner ? 'learner' : 'follower';
 }
 
-/** Builds the report of a replica as it is now. */
+/** Builds the controller report from the replica's current state. */
 function buildReport(replica: Replica, leader: Leader | undefined): ReplicaReport {
   const { meta, log, machine, partition } = replica;
   return {
@@ -297,14 +315,15 @@ function buildReport(replica: Replica, leader: Leader | undefined): ReplicaRepor
     paused: leader?.isPaused ?? false,
     levelTarget: leader?.caughtUpTarget() ?? '',
     levelLearners: leader?.caughtUpLearners() ?? [],
-    // An installed snapshot counts once the base that it has given to the log is durable.
+    // An installed snapshot counts towards `durableEpoch` only once the new log base is durable.
     durableEpoch: replica.promiseDurable ? (log.epochAt(log.durableIndex) ?? 0) : 0,
   };
 }
 
 /**
- * Whether what is told at once is still as in the last report; indexes alone are told with the periodic ones. Asked after
- * every flush, so it builds nothing.
+ * Returns true if the fields that must be reported immediately are unchanged since the last report. Index
+ * changes alone wait for the periodic report. This runs after every flush, so it does not build a report to
+ * compare.
  */
 function hasSameStatus(last: ReplicaReport, replica: Replica, leader: Leader | undefined): boolean {
   const { meta } = replica;

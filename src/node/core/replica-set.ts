@@ -1,7 +1,9 @@
 /**
- * Which replicas this node holds: brings them back after a restart, makes a new one when a record names it, drops one
- * when an established record without previous voters no longer does (docs/internals/protocol.md, "Removal").
- * INVARIANT: an empty replica is created only under an id minted for this very process run, and once (replica-id.ts).
+ * Manages the set of replicas on this node. It restores them after a restart and creates a replica when a
+ * partition record names it. It drops a replica when an established record without previous voters no longer
+ * includes it (docs/internals/protocol.md, "Removal").
+ * INVARIANT: an empty replica is created only with an id that was issued for the current process start, and
+ * only once per id (replica-id.ts).
  */
 import { NO_BYTES } from '../../common/bytes.ts';
 import { DiskError } from '../../common/disk/disk.ts';
@@ -27,29 +29,32 @@ import {
   UnknownEntryError,
 } from './state/index.ts';
 
-/** Returns the durable state of a replica that has promised nothing. */
+/** Returns the durable metadata of a new replica, which has not promised any epoch. */
 export function initialMeta(replica: string, generation: number): ReplicaMeta {
   const promise = { promiseEpoch: 0, reservationId: '', configuration: 0, voters: [], previousVoters: [] };
   return { replica, ...promise, generation, baseIndex: 0, baseEpoch: 0, damaged: false };
 }
 
-/** The replicas of one node by partition. */
+/** Holds the replicas of one node, indexed by partition. */
 export class ReplicaSet {
   readonly byPartition = new Map<number, Replica>();
-  /** What drives each of them. */
+  /** The driver of each replica, indexed by partition. */
   readonly drivers = new Map<number, ReplicaDriver>();
   readonly #host: Host;
   readonly #appendWal: Host['appendWal'];
   readonly #shared: NodeResources;
   readonly #limits: DedupLimits;
-  /** Whose rows are still there, by the record that drops them. */
+  /** Dropped replicas whose rows stay in the store until the WAL `drop` record at `lsn` is durable. */
   readonly dropping: { lsn: number; generation: number; report: ReplicaReport }[] = [];
-  /** Those that this run has dropped durably: their ids never come back, which no later list of what is held would say. */
+  /**
+   * Reports of the replicas that were durably dropped since process start. They tell the controller that
+   * these ids will never return, which a list of the current replicas cannot express.
+   */
   readonly #removed: ReplicaReport[] = [];
   readonly #created = new Set<string>();
   readonly #newestGeneration: number;
 
-  /** `newestGeneration`: no copy made by an earlier process run has a generation at or above it. */
+  /** Creates an empty set. All generations from earlier process starts are below `newestGeneration`. */
   constructor(host: Host, shared: NodeResources, newestGeneration: number) {
     this.#host = host;
     this.#appendWal = host.appendWal.bind(host);
@@ -60,7 +65,7 @@ export class ReplicaSet {
 
   // ---------------------------------------------------------------- restart
 
-  /** Brings back a replica from what the WAL and the store hold. */
+  /** Restores a replica from the contents of the WAL and the store. */
   restore(recovered: RecoveredReplica, input: RestoreInput): void {
     const { partition, meta } = recovered;
     let damage = recovered.damage;
@@ -97,7 +102,11 @@ export class ReplicaSet {
     this.#clearOtherGenerations(partition, meta.generation);
   }
 
-  /** A directory that turned out to be an old copy has another incarnation since: what it held before counts no more. */
+  /**
+   * Returns a damage reason if the replica was created in another incarnation of the data directory, or null
+   * otherwise. A directory that is found to be a stale copy gets a new incarnation, which invalidates its
+   * replicas.
+   */
   #checkIncarnation({ replica }: ReplicaMeta): string | null {
     const createdIn = parseReplicaId(replica)?.incarnation;
     return createdIn === this.#host.options.incarnation
@@ -108,12 +117,13 @@ export class ReplicaSet {
   #restoreDamaged(recovered: RecoveredReplica, reason: string): void {
     const { partition, meta, lastIndex } = recovered;
     const { replica } = this.#addEmpty(partition, meta, lastIndex);
-    // The WAL has marked what it found damaged itself; that is told here like all other damage.
+    // If WAL recovery has already marked the replica as damaged, only the usual damage event remains to be
+    // logged.
     if (replica.usable) replica.markDamaged(reason);
     else this.#host.event({ level: 'error', event: 'replica_damaged', partition, reason });
   }
 
-  /** Removes copies that an interrupted install or switch has left behind. */
+  /** Deletes the partition's other generations, which an interrupted snapshot install or switch can leave. */
   #clearOtherGenerations(partition: number, generation: number): void {
     this.#clearGenerationsBelow(partition, generation);
     const currentRange = storeRange(partition, generation);
@@ -123,14 +133,17 @@ export class ReplicaSet {
     }
   }
 
-  /** Removes every copy of a partition below a generation. */
+  /** Deletes the rows of all generations of a partition below `generation`. */
   #clearGenerationsBelow(partition: number, generation: number): void {
     const { from } = storeRange(partition, 0);
     const { from: to } = storeRange(partition, generation);
     this.#host.store({ kind: 'clear', from, to });
   }
 
-  /** Removes what is left of replicas that were dropped before the restart; after every `restore`. */
+  /**
+   * Deletes the remaining rows of replicas that were dropped before the restart. Call it after all `restore`
+   * calls.
+   */
   clearLeftovers(partitions: number): void {
     for (let partition = 0; partition < partitions; partition++) {
       if (!this.byPartition.has(partition)) this.#clearGenerationsBelow(partition, this.#newestGeneration);
@@ -144,7 +157,7 @@ export class ReplicaSet {
     return driver;
   }
 
-  /** Adds a replica that holds nothing, and whose log ends at `index`. */
+  /** Adds a replica that has no data and whose log ends at `index`. */
   #addEmpty(partition: number, meta: ReplicaMeta, index: number): ReplicaDriver {
     const start = { baseIndex: index, baseEpoch: 0, lastIndex: index, commitIndex: index, logTime: 0 };
     const log = new ReplicaLog(partition, this.#appendWal, start, []);
@@ -153,33 +166,34 @@ export class ReplicaSet {
   }
 
   /**
-   * Clears the rows of dropped replicas once that is durable: a crash before finds the replica, and has to find its rows.
-   * Returns the reports that they are gone.
+   * Deletes the rows of each dropped replica whose `drop` record has become durable, and returns the reports
+   * of these removals. Deleting earlier is unsafe: after a crash, recovery would restore the replica without
+   * its rows.
    */
   onDurable(): ReplicaReport[] {
     const before = this.#removed.length;
     while (this.dropping[0] !== undefined && this.dropping[0].lsn <= this.#host.durableLsn) {
       const { generation, report } = this.dropping.shift()!;
-      // A replica made later gets a higher generation, so nothing is ever written into the range being cleared.
+      // A replica created later gets a higher generation, so nothing is written into the range being cleared.
       this.#clearGenerationsBelow(report.partition, generation + 1);
       this.#removed.push(report);
     }
     return this.#removed.slice(before);
   }
 
-  /** What this node holds, and what this run of it has dropped. */
+  /** Returns reports of the current replicas and of those dropped since process start. */
   reports(): ReplicaReport[] {
     return [...this.liveReports(), ...this.#removed];
   }
 
-  /** What this node holds. */
+  /** Returns reports of the replicas that this node currently holds. */
   liveReports(): ReplicaReport[] {
     return [...this.drivers.values()].map((driver) => driver.report());
   }
 
   // ---------------------------------------------------------------- records
 
-  /** Follows a newer record: hands it to the replica it names, creates or drops one. */
+  /** Applies a newer partition record: passes it to the existing replica, or creates or drops a replica. */
   onRecord(record: PartitionRecord): void {
     const existing = this.drivers.get(record.partition);
     const newId = this.#findCreatableId(record);
@@ -191,7 +205,10 @@ export class ReplicaSet {
     if (newId !== null) this.#create(record, newId);
   }
 
-  /** An id on this node that may still be created: a learner, or a voter of a partition that never had a leader. */
+  /**
+   * Returns the id of a replica in the record that this node may still create, or null. Only a learner, or a
+   * voter of a partition that never had a leader, may be created empty.
+   */
   #findCreatableId(record: PartitionRecord): string | null {
     const { nodeId, incarnation, boot } = this.#host.options;
     const startIdentity = { node: nodeId, incarnation, boot };
@@ -230,7 +247,10 @@ function isMember(record: PartitionRecord, id: string): boolean {
   return [...record.voters, ...record.previousVoters, ...record.learners].some((member) => member.id === id);
 }
 
-/** Only an established record without previous voters proves that a replica it does not name is not needed any more. */
+/**
+ * Returns true if the record proves that the replica is no longer needed. Only an established record without
+ * previous voters can prove that, by not including the replica.
+ */
 function mayDrop(record: PartitionRecord, replica: Replica): boolean {
   if (!record.established || record.previousVoters.length > 0) return false;
   return !isMember(record, replica.meta.replica) && replica.meta.promiseEpoch <= record.epoch;

@@ -1,4 +1,7 @@
-/** Figures of a node core, for metrics and the status of its node. Read when somebody asks; bytes count from the start of the process. */
+/**
+ * Defines the statistics that the node core provides for metrics and node status. They are collected on
+ * demand. Byte counters are cumulative since process start.
+ */
 
 import type { Leadership } from './leadership.ts';
 
@@ -7,36 +10,46 @@ export interface CoreStats {
   readonly leaders: number;
   readonly openRequests: number;
   readonly durableLsn: number;
-  /** Writes are refused for lack of space. */
+  /** True while the node rejects writes because its disk is full. */
   readonly diskFull: boolean;
-  /** Copies of replicas are taken: there is space for them. */
+  /** True if the node has enough free disk space to accept replica transfers. */
   readonly roomForCopies: boolean;
-  /** Gets that were answered by what was read for another one, since the start. */
+  /** The number of gets since process start that reused the store read of another get. */
   readonly sharedReads: number;
-  /** Salted keys of the partitions led here, copies of others' that are held here, and writes that wait for copies to be dropped. */
+  /**
+   * The number of salted keys in the partitions that this node leads. `keyCopies` counts the key copies that
+   * the node holds for other partitions. `writesWaiting` counts the writes that are blocked until key copies
+   * are dropped or a counter that is being salted has been read.
+   */
   readonly saltedKeys: number;
   readonly keyCopies: number;
   readonly writesWaiting: number;
-  /** Of all operations here, what the hottest key and the hottest partition have. */
+  /**
+   * The fraction of this node's operations that go to its hottest key. `hottestPartitionShare` is the same
+   * fraction for its hottest partition.
+   */
   readonly hottestKeyShare: number;
   readonly hottestPartitionShare: number;
-  /** Bytes per second that moves may use now, in each direction. */
+  /** The current rate limit for replica moves, in bytes per second in each direction. */
   readonly moveLimit: number;
-  /** Partitions led here whose writers wait for a replica that is being filled. */
+  /** The number of partitions led by this node that throttle writes so that a replica can catch up. */
   readonly slowedPartitions: number;
-  /** How far values that are due are behind their time, at the worst of the partitions led here, ms. */
+  /** How long the oldest expired value is overdue for removal, across the partitions that this node leads. */
   readonly expiryLatenessMs: number;
-  /** Bytes of rows that scrubs have read. */
+  /** The total bytes of rows that scrubs have read. */
   readonly scrubbedBytes: number;
-  /** Bytes of rows in snapshots. */
+  /** The total bytes of snapshot rows that this node has sent. `receivedBytes` counts those received. */
   readonly sentBytes: number;
   readonly receivedBytes: number;
-  /** Bytes of log entries to and of learners. */
+  /**
+   * The total bytes of log entries sent to learners. `receivedLogBytes` counts the entries that learners on
+   * this node have received.
+   */
   readonly sentLogBytes: number;
   readonly receivedLogBytes: number;
 }
 
-/** Returns the figures that are of what a node leads. */
+/** Aggregates the statistics of the partitions that a node leads. */
 export function collectLeaderStats(leaderships: readonly Leadership[]) {
   const sum = (select: (leadership: Leadership) => number) =>
     leaderships.reduce((total, leadership) => total + select(leadership), 0);

@@ -39,7 +39,7 @@ function invalidArgument(message: string): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', message);
 }
 
-/** Checks everything that can be checked without state; null when the request is well formed. */
+/** Runs all checks of a request that need no state. Returns the error, or null if the request is valid. */
 export function checkRequest(request: Request, valueBytesMax: number): RingkeepError | null {
   const { key, keyspace, operation } = request;
   if (operation === undefined) return invalidArgument('the request has no operation');
@@ -94,7 +94,10 @@ function checkSalt({ salt }: Request): RingkeepError | null {
   return isValidDelta(salt.delta ?? 0) ? null : invalidArgument(INVALID_DELTA_MESSAGE);
 }
 
-/** Whether it is an increment that a sub-counter can take. */
+/**
+ * Returns true if the request is an increment that a sub-counter accepts: one without a result, a time to
+ * live or an idempotency key.
+ */
 function isSubCounterIncrement({ operation, increment, saltSet = 0, idempotencyKey }: Request): boolean {
   const isPlain = operation === 'increment' && increment?.unread === true && increment.ttlMs === 0;
   return isPlain && Number.isSafeInteger(saltSet) && saltSet > 0 && (idempotencyKey?.length ?? 0) === 0;
@@ -114,12 +117,14 @@ function checkRange({ scan, watch, keyspace }: Request): RingkeepError | null {
   return watch && !isNonNegativeInteger(watch.after) ? invalidArgument('indexes start at 1') : null;
 }
 
-/** Whether a request has a place in a deduplication session: neither reads have, nor what can be repeated. */
+/**
+ * Returns true if the request is tracked in a dedup session. Reads and safely repeatable requests are not.
+ */
 function isDeduplicated({ operation }: Request): boolean {
   return isDeduplicatedOperation(operation);
 }
 
-/** Checks who asks; null when that is well formed. */
+/** Checks the client id of a deduplicated request. Returns the error, or null if the id is valid. */
 export function checkClient(request: Request, client: Uint8Array): RingkeepError | null {
   if (!isDeduplicated(request) || client.length === CLIENT_ID_BYTES) return null;
   return invalidArgument(`a write needs a client id of ${CLIENT_ID_BYTES} bytes`);
@@ -141,7 +146,7 @@ function checkWrite(request: Request, valueBytesMax: number): RingkeepError | nu
     : checkKeyCommand(request, valueBytesMax);
 }
 
-/** Checks one write of a key, by itself or in a batch. */
+/** Checks a write of a single key, either standalone or as an item of a batch. */
 function checkKeyCommand(
   { operation, condition, put, increment, touch }: KeyOperation,
   valueBytesMax: number,
@@ -156,7 +161,7 @@ function checkKeyCommand(
         `a value has at most ${valueBytesMax} bytes, not ${put.value.length}`,
       );
     }
-    // 0: a client in another language that says nothing; read as bytes.
+    // Tag 0 is valid: a client in another language may leave the codec unset, and the value is read as bytes.
     if (put.codec > CODEC_TAG_MAX) return invalidArgument(`codec tags are 0 to ${CODEC_TAG_MAX}`);
     if (put.codec === CODEC_COUNTER && parseCounter(put.value) === null)
       return invalidArgument('a counter value must be the digits of a 64-bit integer');
@@ -251,12 +256,12 @@ function checkCondition(
   return invalidArgument('versions start at 1');
 }
 
-/** The partition that a request belongs to. */
+/** Returns the partition that a request belongs to. */
 export function partitionFor({ scan, watch, key }: Request, partitions: number): number {
   return (scan ?? watch)?.partition ?? partitionOf(key, partitions);
 }
 
-/** Whether a request is a run with a key of another partition than `home`. */
+/** Returns true if a coalesced request contains a key outside the partition `home`. */
 export function hasCrossPartitionKey({ batch, gets }: Request, home: number, partitions: number): boolean {
   if (gets?.keys.some((key) => partitionOf(key, partitions) !== home)) return true;
   return batch?.run === true && batch.items.some(({ key }) => partitionOf(key, partitions) !== home);

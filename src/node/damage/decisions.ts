@@ -1,6 +1,7 @@
 /**
- * What becomes of the replicas that damage has hit, before a node runs: one that has others is given up, and the controller replaces
- * it; a partition's only one is salvaged.
+ * Decides what happens to damaged replicas before the node starts serving. A replica whose partition has
+ * other replicas is marked as damaged, and the controller replaces it. A partition's only replica is salvaged
+ * from its remaining data.
  */
 import { parseReplicaId } from '../../common/replica-id.ts';
 import type { PartitionRecord, Topology } from '../../common/topology.ts';
@@ -17,7 +18,7 @@ import { type NodeStore, type RowRange, rangesOverlap } from '../store/index.ts'
 import type { OpenedWal, RecoveredReplica, ReplicaMeta, WalAppend } from '../wal/index.ts';
 import { hasCompleteLog, rebuild, salvage, storedIndex } from './salvage.ts';
 
-/** What may become of a replica, as people are told. */
+/** The possible outcomes for a damaged replica, each with its message for operators. */
 export const OUTCOME_MESSAGES = {
   replaced: 'replicas are discarded and rebuilt from the other replicas',
   rebuilt: 'replicas are rebuilt from the WAL, no key is lost',
@@ -25,15 +26,15 @@ export const OUTCOME_MESSAGES = {
   lost: 'keys are lost and requests for them are rejected: see `ringkeep damage`',
 } as const;
 
-/** What is to become of one. */
+/** The decision about one damaged replica. */
 export interface DamageDecision {
   readonly replica: RecoveredReplica;
   readonly outcome: keyof typeof OUTCOME_MESSAGES;
-  /** For the WAL, once the store is synced. */
+  /** The records that make the decision durable. Append them to the WAL only after the store is synced. */
   readonly records: readonly WalAppend[];
 }
 
-/** What a start has found. */
+/** The state that the node found at startup, which is the input for the decisions about damaged replicas. */
 export interface RecoveryContext {
   readonly options: NodeCoreOptions;
   readonly store: NodeStore;
@@ -42,19 +43,26 @@ export interface RecoveryContext {
   readonly topology: Topology | null;
 }
 
-/** Tells whether rows of a replica lie in one of the ranges. */
+/** Checks whether any of the `lost` store ranges overlaps the replica's rows. */
 export function hasLostRows({ partition, meta }: RecoveredReplica, lost: readonly RowRange[]): boolean {
   return lost.some((rows) => rangesOverlap(rows, storeRange(partition, meta.generation)));
 }
 
-/** Tells whether no other replica may hold what this one has acknowledged, by its promise or a record that is not older. */
+/**
+ * Checks whether this replica is its partition's only voter, so that no other replica is sure to hold the
+ * writes that it acknowledged. Uses the voter sets of the topology's `record`, or those of `meta` if the
+ * record is missing or has an older epoch.
+ */
 export function isSoleVoter(meta: ReplicaMeta, record: PartitionRecord | undefined): boolean {
   const { voters, previousVoters } =
     record !== undefined && record.epoch >= meta.promiseEpoch ? record : meta;
   return voters.length === 1 && voters[0]!.id === meta.replica && previousVoters.length === 0;
 }
 
-/** Only replicas whose very identity has gone with a part of the WAL: the topology still names them, and the store has their rows. */
+/**
+ * Finds the sole-voter replicas whose META record was lost with part of the WAL. The topology still lists
+ * them on this node, and the store may still hold their rows.
+ */
 async function findOrphanedReplicas({
   options,
   store,
@@ -82,7 +90,9 @@ async function findOrphanedReplicas({
   return replicas;
 }
 
-/** The one generation of this run that its core does not give out. */
+/**
+ * Returns the one store generation of this boot that the core never allocates, so that a repair can use it.
+ */
 function spareGeneration({ boot }: NodeCoreOptions): number {
   return boot * GENERATIONS_PER_BOOT;
 }
@@ -107,7 +117,8 @@ async function salvageReplica(
     const meta = await rebuild(damaged, spareGeneration(options));
     return { replica, outcome: 'rebuilt', records: [{ type: 'meta', partition, meta }] };
   }
-  // Where the store has all that lies before a break of the log, the entries behind it are what it needs.
+  // If the store has applied everything before the damaged part of the log, salvage with the entries that
+  // follow the damage.
   const suffix = opened.rests.get(partition);
   const suffixFields =
     suffix !== undefined && storedIndex(store, replica) >= replica.lastIndex
@@ -119,7 +130,7 @@ async function salvageReplica(
         }
       : {};
   const meta = await salvage({ ...damaged, ...suffixFields });
-  // Only a log that begins anew ends its damage.
+  // The WAL clears a log's damage only when the log is recreated, so drop the old log first.
   const drop: WalAppend[] = opened.replicas.includes(replica) ? [{ type: 'drop', partition }] : [];
   return {
     replica,
@@ -128,7 +139,10 @@ async function salvageReplica(
   };
 }
 
-/** Decides of every damaged replica, and writes to the store what the only ones go on with. Rejects with DiskError. */
+/**
+ * Decides the outcome for every damaged replica, and writes the rebuilt or salvaged state of sole voters to
+ * the store. Rejects with DiskError.
+ */
 export async function resolveDamage(context: RecoveryContext): Promise<DamageDecision[]> {
   const { options, opened, lost, topology } = context;
   const decisions: DamageDecision[] = [];
@@ -144,7 +158,8 @@ export async function resolveDamage(context: RecoveryContext): Promise<DamageDec
           : markForReplacement(replica),
       );
     } catch (error) {
-      // A later build has written it, and can go on with it.
+      // A newer build wrote an entry that this build cannot decode. Do not salvage the replica, so that the
+      // newer build can still recover it.
       if (!(error instanceof UnknownEntryError)) throw error;
       decisions.push(markForReplacement(replica));
     }

@@ -1,11 +1,14 @@
-/** What a node has found damaged since its process began: one line in the log for each, a count by kind, and the newest for its status. */
+/**
+ * Records the damage that a node has found since its process started. Each finding is logged and counted by
+ * kind, and the most recent ones are kept for the node's status.
+ */
 import { DAMAGE_KINDS, type DamageReport, type Finding } from '../../common/damage.ts';
 import type { Log } from '../../common/log.ts';
 import { byLabel, expose, type Registry } from '../../common/metrics.ts';
 
 const RECENT_MAX = 32;
 
-/** Outlives the reopenings of a node. */
+/** Collects a node's damage findings. One instance persists across reopenings of the data directory. */
 export class Findings {
   readonly recent: Finding[] = [];
   readonly #counts = new Map(DAMAGE_KINDS.map((kind) => [kind, 0]));
@@ -22,7 +25,7 @@ export class Findings {
     this.#log.error('damage_found', { ...finding, partitions: finding.partitions.join(' ') });
   }
 
-  /** Adds the metrics of damage to a registry. */
+  /** Registers the damage metrics with a Prometheus registry. */
   register(registry: Registry, report: () => DamageReport): void {
     const foundHelp = 'Damaged files and replicas that were found, by kind.';
     expose(registry, 'ringkeep_node_damage_found_total', foundHelp, () => byLabel('kind', this.#counts), [

@@ -1,4 +1,7 @@
-/** What becomes of damaged replicas when a node opens: replaced, rebuilt from the log, or served without their lost keys. */
+/**
+ * Handles damaged replicas when a node opens its data directory. Each is replaced, rebuilt from the log, or
+ * served without its lost keys.
+ */
 
 export {
   type DamageDecision,

@@ -1,23 +1,24 @@
 /**
- * Decides entries of the log once more before a node runs, by the state machine that decided them the first time, with the store
- * read within the call. Only for a partition's only voter: all that it holds counts as committed.
+ * Replays log entries into the store before the node starts serving. It uses the normal state machine, with
+ * synchronous store reads. It is valid only for a partition's sole voter, whose entire log counts as
+ * committed.
  */
 import { promisify } from 'node:util';
 import { DamagedRowError, Machine, type MachineState, ReplicaLog } from '../core/index.ts';
 import type { Store, StoreWrite } from '../store/index.ts';
 import type { WalEntry } from '../wal/index.ts';
 
-/** Of the entries whose effects are one batch. */
+/** The approximate payload size of the entries whose effects are written to the store as one batch. */
 const CHUNK_BYTES = 1024 * 1024;
 
-/** One copy of a partition in a store. */
+/** Identifies one replica's data in a store, by partition and generation. */
 export interface ReplicaStorage {
   readonly store: Store;
   readonly partition: number;
   readonly generation: number;
 }
 
-/** Writes a batch. Rejects with DiskError. */
+/** Writes a batch to the store. Rejects with DiskError. */
 export async function writeBatch(store: Store, batch: readonly StoreWrite[]): Promise<void> {
   await promisify(store.write.bind(store))(batch);
 }
@@ -40,7 +41,10 @@ function raise(error: Error): never {
   throw error;
 }
 
-/** Applies the entries that follow `state`, writing the rows that it `takes`. Resolves with the machine behind the last one. */
+/**
+ * Applies the entries that follow `state`, and writes only the rows that `shouldWrite` accepts. Resolves with
+ * the state machine as it is after the last entry.
+ */
 export async function redo(
   { store, partition, generation }: ReplicaStorage,
   state: MachineState,

@@ -1,9 +1,9 @@
 /**
  * Decides what a node does when the controller refuses it with ROLLED_BACK, which means that the data
- * directory holds less than the node has reported before. Pure; node.ts carries the decision out.
+ * directory holds less than the node previously reported. It does no I/O; node.ts carries out the decision.
  */
 
-/** What the node knows when it is refused. */
+/** The node's state at the time when the controller refuses it with ROLLED_BACK. */
 export interface RollbackState {
   /** The node has replicas, and each of them is the only voter of its partition. */
   readonly hasOnlySoleVoters: boolean;
@@ -12,10 +12,11 @@ export interface RollbackState {
 }
 
 /**
+ * The action that a node takes after a ROLLED_BACK refusal:
  * - `mark-log-end-lost`: record that the end of the WAL is lost, and reopen the directory.
- * - `renew-incarnation`: the directory is an old copy, so nothing in it counts any more. Give it a new
- *   incarnation, in one step, and end the process. At the next start its replicas belong to another
- *   incarnation, and are kept until others have replaced them.
+ * - `renew-incarnation`: the directory is an outdated copy, so none of its data can be trusted. Give it a new
+ *   incarnation atomically, and end the process. At the next start its replicas belong to the old
+ *   incarnation, and are kept until other replicas have replaced them.
  */
 export type RollbackAction = 'mark-log-end-lost' | 'renew-incarnation';
 

@@ -1,9 +1,11 @@
 /**
- * A damaged replica that is its partition's only one has nobody to ask. Before the node runs, it is made anew from its log if that
- * has every entry. Else it goes on with what is left, like a snapshot behind the end of its log, and names the keys in doubt.
- * INVARIANT: a key that is not named holds what the last acknowledged write has left.
- * INVARIANT: the new applied mark is the first write, so that a start after a crash in here finds the store ahead of the log, and
- * names all keys.
+ * Recovers a damaged replica that is its partition's only one, so that no other replica can restore it. This
+ * runs before the node starts serving. If the log has every entry, the replica is rebuilt from the log.
+ * Otherwise it is salvaged: the remaining data becomes a snapshot at an index beyond the end of the log, and
+ * the keys whose values are uncertain are listed as lost.
+ * INVARIANT: a key that is not listed as lost has the value left by its last acknowledged write.
+ * INVARIANT: the new applied index is written first. After a crash during a salvage, the next start therefore
+ * finds the store ahead of the log and lists all keys as lost.
  */
 import { keyAfter, NO_BYTES } from '../../common/bytes.ts';
 import {
@@ -46,27 +48,33 @@ import { redo, writeBatch } from './redo.ts';
 import { SuspectKeys } from './suspect-keys.ts';
 
 const PAGE_BYTES = 1024 * 1024;
-/** Where the end of a log is not known, versions go on so much higher: none that a client holds, as a fence, comes again. */
+/**
+ * The number of indexes skipped when the real end of a log is unknown. This ensures that no version that a
+ * client may hold, for example as a fencing token, is issued again.
+ */
 const UNKNOWN_END_INDEX_GAP = 2 ** 32;
 
-/** What is left of a replica. */
+/** A damaged replica, with access to its remaining store rows and log entries. */
 export interface DamagedReplica extends RecoveredReplica {
   readonly store: NodeStore;
-  /** Where the store has lost rows. */
+  /** The key ranges in which the store has lost rows. */
   readonly lost: readonly RowRange[];
-  /** Where its log really ended; null: not known. */
+  /** The last index that the replica's log reached before the damage. Null if unknown. */
   readonly endIndex: number | null;
   readonly entries: (from: number) => Iterable<WalEntry>;
   readonly limits: DedupLimits;
 }
 
-/** Returns how far the store says that it has applied a replica's log; 0 if it does not. */
+/** Returns the replica's applied index as recorded in the store, or 0 if that row is missing or damaged. */
 export function storedIndex(store: NodeStore, { partition, meta }: RecoveredReplica): number {
   const bytes = store.getSync(storeKey(partition, meta.generation, TABLE_META, NO_BYTES));
   return (bytes && tryDecode(() => decodeApplied(stripRowChecksum(NO_BYTES, bytes)).index)) ?? 0;
 }
 
-/** Tells whether the log has every entry that there ever was. One whose end is cut off looks whole, but to the store. */
+/**
+ * Checks whether the replica's log still has every entry since index 1. A log whose end was cut off looks
+ * complete, so its last index is also compared with the store's applied index.
+ */
 export function hasCompleteLog(replica: DamagedReplica): boolean {
   const { meta, firstIndex, lastIndex, endIndex, store } = replica;
   return (
@@ -77,13 +85,19 @@ export function hasCompleteLog(replica: DamagedReplica): boolean {
   );
 }
 
-/** Makes all rows anew under an unused generation. Resolves with the meta that switches to them, once the store is synced. */
+/**
+ * Rebuilds all of the replica's rows from its log, under an unused generation. Resolves with the replica
+ * metadata that switches to the new rows. Write it to the WAL only after the store is synced.
+ */
 export async function rebuild(replica: DamagedReplica, generation: number): Promise<ReplicaMeta> {
   await redo({ ...replica, generation }, initialState(replica.limits), replica.entries(1));
   return { ...replica.meta, generation, damaged: false };
 }
 
-/** Null where a row fails its own checksum: an earlier build has compacted it unchecked. */
+/**
+ * Calls `decode`, and returns null if the row fails its own checksum. That can happen if an earlier build
+ * compacted the row without verifying it.
+ */
 function tryDecode<T>(decode: () => T): T | null {
   try {
     return decode();
@@ -155,8 +169,11 @@ class Salvage {
   }
 
   /**
-   * The last entry that the store has surely applied, with the state as of it. An earlier version of the mark looks like the newest
-   * one; earlier tables of sessions and of epochs are as good as the log reaches back, or give themselves away.
+   * Determines the last entry that the store has certainly applied, and the state machine's state at that
+   * entry. `known` says whether the applied mark and the dedup table can be trusted.
+   * If the mark's row lies in a lost range, an older version of it may be visible and cannot be told from the
+   * newest. An outdated dedup table can be brought up to date if the log reaches back far enough, and an
+   * outdated epoch table is detected by comparing it with the mark.
    */
   async #findStartingState(): Promise<{ state: MachineState; known: { mark: boolean; sessions: boolean } }> {
     const { lost, limits, firstIndex, entries } = this.#replica;
@@ -169,7 +186,8 @@ class Salvage {
     const from = this.#key(TABLE_META);
     const isMarkDamaged =
       applied === null || lost.some((rows) => rangesOverlap(rows, { from, to: keyAfter(from) }));
-    // The log's head went only when the store had it. If a whole mark says otherwise, the store has gone back.
+    // Old log entries are dropped only after the store has applied them. If an intact applied mark is
+    // nevertheless lower, the store has been rolled back and every key is suspect.
     const index = Math.max(provenIndex, firstIndex - 1);
     if (index > mark.index && !isMarkDamaged) this.#suspectKeys.addAll();
     replayDedup(dedup, entries(tableIndex + 1), index);
@@ -184,7 +202,10 @@ class Salvage {
     return { state, known: { mark: !isMarkDamaged, sessions: firstIndex <= tableIndex + 1 } };
   }
 
-  /** Reads every row, and writes the times of values to expire again. Resolves with the highest version. */
+  /**
+   * Reads and verifies every row of the replica, and rewrites the expiry index rows of values that expire.
+   * Resolves with the highest version found.
+   */
   async #scanRows(markIndex: number): Promise<number> {
     const { store, partition, meta } = this.#replica;
     const range = { ...storeRange(partition, meta.generation), bytesMax: PAGE_BYTES };
@@ -196,7 +217,8 @@ class Salvage {
         highest = Math.max(highest, version);
         if (expiresAt > 0)
           expiries.push(this.#checksummedWrite(TABLE_EXPIRIES, NO_BYTES, expiryRow(expiresAt, key)));
-        // The mark that is gone may have said that it is salted, and only a part of a sum.
+        // This counter is newer than the surviving applied mark. The lost mark may have listed it as salted,
+        // in which case this row holds only part of its total.
         if (kind === 'counter' && version > markIndex) this.#suspectKeys.addKey(key);
       }
       await writeBatch(store, expiries);
@@ -210,7 +232,7 @@ class Salvage {
       const relative = relativeKey(key);
       const row = relative.subarray(1);
       if (tryDecode(() => verifyRow(relative, value)) === null) {
-        // Its key may be what is wrong with it: then any other one may be missing.
+        // The damage may be in this row's key, in which case any other key could be missing its row.
         this.#suspectKeys.addAll();
         this.#corruptRowDeletions.push({ key, value: null });
       } else if (relative[0] === TABLE_VALUES) yield [row, decodeValue(row, value)];
@@ -221,7 +243,10 @@ class Salvage {
     return storeKey(this.#replica.partition, this.#replica.meta.generation, table, row);
   }
 
-  /** The only row of a table; undefined: there is none; null: it is bad. */
+  /**
+   * Reads the only row of a single-row table. Returns undefined if the row does not exist, or null if it is
+   * damaged.
+   */
   #readRow(table: number): Buffer | null | undefined {
     const bytes = this.#replica.store.getSync(this.#key(table));
     return bytes && tryDecode(() => stripRowChecksum(NO_BYTES, bytes));
@@ -233,8 +258,9 @@ class Salvage {
 }
 
 /**
- * Makes a state of what is left. Resolves with the meta of an empty log behind it, to be written once the store is synced. Rejects
- * with `UnknownEntryError` before anything has changed.
+ * Builds a usable replica state from the remaining data. Resolves with the metadata of an empty log that
+ * starts after that state. Write it to the WAL only after the store is synced. If it rejects with
+ * `UnknownEntryError`, nothing has been changed.
  */
 export function salvage(replica: DamagedReplica): Promise<ReplicaMeta> {
   return new Salvage(replica).run();

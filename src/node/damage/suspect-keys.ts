@@ -1,10 +1,16 @@
-/** Collects the keys of one replica whose values are not known any more, and makes few ranges of them. */
+/**
+ * Collects the keys of a damaged replica whose values are no longer certain, and merges them into a bounded
+ * number of ranges.
+ */
 import { LOST_RANGES_MAX } from '../../common/limits.ts';
 import { ALL_KEYS, type Command, commandDependencies, isLost, keyCommands, keyToHex } from '../core/index.ts';
 import { type RowRange, rangesOverlap } from '../store/index.ts';
 import type { LostKeys } from '../wal/index.ts';
 
-/** See the head of this file. It may name more keys than it was told, never fewer. */
+/**
+ * A set of keys whose values may be lost, stored as ranges. It may cover more keys than were added, but never
+ * fewer.
+ */
 export class SuspectKeys {
   #ranges: LostKeys[];
 
@@ -16,7 +22,10 @@ export class SuspectKeys {
     this.#ranges = [ALL_KEYS];
   }
 
-  /** Adds what a range of the store has of `values`, the replica's table of them. */
+  /**
+   * Adds the user keys that the lost store range `rows` covers. `values` is the store range of the replica's
+   * value table.
+   */
   addRows(rows: RowRange, values: RowRange): void {
     if (!rangesOverlap(rows, values)) return;
     const toHexKey = (key: Uint8Array): string => keyToHex(key.subarray(values.from.length));
@@ -33,18 +42,22 @@ export class SuspectKeys {
   }
 
   /**
-   * Adds the keys of a command that may not be decided as it was the first time: it depends on a key in doubt; or on any key, where
-   * it may be in the store already; or it may have been a duplicate.
+   * Adds a command's keys if replaying it might give a different result than its original execution. That is
+   * so if it reads a suspect key, if it reads any key and may already be applied (`known.mark` is false), or
+   * if it may have been a duplicate request (`known.sessions` is false).
    */
   addCommand(command: Command, known: { readonly mark: boolean; readonly sessions: boolean }): void {
-    // Each key by itself, and the same however often.
+    // Expiry handles each key independently and is idempotent, so replaying it is always safe.
     if (command.kind === 'expireKeys') return;
     const needs = commandDependencies(command);
     if (known.sessions && needs.every(({ key }) => known.mark && !isLost(this.#ranges, key))) return;
     for (const { key } of [...needs, ...keyCommands(command)]) this.addKey(key);
   }
 
-  /** In order and apart; where they are too many, neighbours are joined. */
+  /**
+   * Returns the suspect ranges, sorted and disjoint. If there are more than LOST_RANGES_MAX, neighbouring
+   * ranges are merged.
+   */
   ranges(): LostKeys[] {
     const merged: [string, string][] = [];
     for (const [from, to] of this.#ranges.toSorted(([a], [b]) => (a < b ? -1 : 1))) {

@@ -1,17 +1,17 @@
 /**
- * The FORMAT file of a node's data directory: whose directory it is and how often a process has started on
- * it. Two lines of text, so that a person can read it:
+ * Reads and writes the FORMAT file of a node's data directory. The file records which cluster and node own
+ * the directory, and how often a process has started on it. It is two lines of human-readable text:
  *
  *     {"format":1,"cluster":"c-7f3a","node":"n1","incarnation":"5be0…","boot":12,
  *      "admitted":{"boot":11,"run":"77d1…"},"runs":["c04e…"],"logEnd":4711}  (one line)
- *     crc32c 1a2b3c4d                                (of the first line without its end)
+ *     crc32c 1a2b3c4d                                (of the first line without its newline)
  *
- * FORMAT.copy has the same, written right after it.
- * INVARIANT: boot and run are durable before they are returned: no two process starts share a run, and none share a boot
- * unless the directory is an old copy.
- * INVARIANT: cluster and node never change once written; the incarnation changes when the directory has turned out to be an
- * old copy, and then has never been used before.
- * Does not lock the directory: take `lockDirectory` before.
+ * `boot` counts the starts, and a `run` is the random id of one start. FORMAT.copy has the same contents and
+ * is written immediately afterwards. This module does not lock the directory, so call `lockDirectory` first.
+ * INVARIANT: the boot number and the start id are durable before they are returned. No two starts share a
+ * start id, and none share a boot number unless the directory is an old copy.
+ * INVARIANT: the cluster id and the node id never change once written. The incarnation changes only when the
+ * directory turns out to be an old copy, and the new value has never been used before.
  */
 import { crc32c } from '../../common/crc32c.ts';
 import { LOG_END_LOST } from '../../common/damage.ts';
@@ -20,16 +20,20 @@ import { LOCK_NAME } from '../../common/disk/node-disk.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 
 /**
- * The highest data format that this build reads. Format 2 has the layout of format 1, but its log may have entries of protocol 6.
- * Earlier builds would mark such replicas as damaged for good, so the number makes them refuse the directory instead.
+ * The highest data format that this build reads. Format 2 has the same layout as format 1, but its log may
+ * contain entries of protocol 6. Earlier builds would permanently mark such replicas as damaged, so the
+ * higher number makes them refuse the directory instead.
  */
 export const FORMAT_VERSION = 2;
-/** The format of a directory whose log has no such entries. */
+/**
+ * The data format of a directory whose log has no entries of protocol 6 or later, so that earlier builds can
+ * open it.
+ */
 const UNGATED_FORMAT = 1;
 
 const FORMAT_NAME = 'FORMAT';
 const COPY_NAME = 'FORMAT.copy';
-/** What may lie in a directory that still counts as empty. */
+/** The file names that a directory may contain and still count as empty. */
 const IGNORED = new Set([LOCK_NAME, `${FORMAT_NAME}.tmp`, 'lost+found']);
 
 interface FormatFields {
@@ -40,58 +44,79 @@ interface FormatFields {
   readonly boot: number;
   readonly admitted: { readonly boot: number; readonly run: string };
   readonly runs: readonly string[];
-  /** Absent: the last start was admitted, or has not come as far as its WAL. */
+  /**
+   * The last LSN of the WAL as found by the first start that the controller has not yet admitted, or
+   * LOG_END_LOST. Absent if the last start was admitted or has not yet opened its WAL.
+   */
   readonly logEnd?: number;
 }
 
-/** Starts since the last admitted one that a directory remembers. */
+/**
+ * The maximum number of start ids that FORMAT keeps for the starts since the last one that the controller
+ * admitted.
+ */
 const START_IDS_MAX = 1_024;
 
-/** An opened data directory's identity. */
+/** The identity and start history of an open data directory, backed by its FORMAT file. */
 export interface Format {
-  /** Empty until the node has joined a cluster. */
+  /** The id of the directory's cluster. Empty until the node has joined one. */
   readonly clusterId: string;
   readonly nodeId: string;
-  /** As of this start. */
+  /**
+   * The directory's incarnation id at the time of this start. `renewIncarnation` does not update this field.
+   */
   readonly incarnation: string;
-  /** This process start, from 1. */
+  /** The number of this process start on the directory, counting from 1. */
   readonly boot: number;
-  /** The last start that was admitted, as far as the directory knows; boot 0: none. */
+  /**
+   * The boot number of the last start that the controller admitted, as recorded in the directory. 0 if there
+   * is none.
+   */
   readonly admittedBoot: number;
-  /** Random ids of that start and of those since, this one last. */
+  /** The random ids of the last admitted start and of all later starts. The current start is last. */
   readonly runs: readonly string[];
-  /** The directory was empty before. */
+  /** True if the directory was empty and this start created the FORMAT file. */
   readonly created: boolean;
   /**
-   * Binds the directory to a cluster, durably. The same id again is fine; WRONG_CLUSTER if it has another
-   * one.
+   * Binds the directory to a cluster, durably. Repeating the same id has no effect. Throws WRONG_CLUSTER if
+   * the directory belongs to another cluster.
    */
   setClusterId(clusterId: string): void;
-  /** The directory has `FORMAT_VERSION`, not the format of builds from before the protocol gate. */
+  /**
+   * True if the directory's data format is `FORMAT_VERSION`. False if it still has the format of the builds
+   * that predate the protocol gate.
+   */
   readonly isRaised: boolean;
-  /** Gives the directory one of these two formats, durably. */
+  /**
+   * Durably sets the directory's data format to `FORMAT_VERSION` (true) or to the format of the builds that
+   * predate the protocol gate (false).
+   */
   setRaised(isRaised: boolean): void;
-  /** Notes, durably, that this start was admitted. */
+  /** Durably records that the controller has admitted this start. */
   markAdmitted(): void;
   /**
-   * Notes, durably, where the WAL ended that this start has found, before anything is written to it. The first of the starts
-   * since the admitted one counts.
+   * Durably records the last LSN that this start found in the WAL. Call it before anything is written to the
+   * WAL. Only the first value recorded since the last admitted start is kept.
    */
   recordLogEnd(lsn: number): void;
   /**
-   * What controllers are told of a WAL that is durable up to `durableLsn`. Until a start is admitted, what it and those before
-   * it have added proves nothing: a copy of the directory would have added the same.
+   * Returns the log end to report to the controller, given that the WAL is durable up to `durableLsn`. Until
+   * a start is admitted, this is the LSN from `recordLogEnd`. Records added since then would not help to
+   * detect a rollback, because an old copy of the directory would have added them too.
    */
   reportedLogEnd(durableLsn: number): number;
-  /** A controller has heard of more than the WAL has; until a start is admitted. */
+  /**
+   * True if the WAL ends before a position that the node previously reported to the controller. It is cleared
+   * when the controller admits a start.
+   */
   readonly isLogEndLost: boolean;
-  /** Notes that, durably. */
+  /** Durably records that the end of the WAL is lost, which sets `isLogEndLost`. */
   markLogEndLost(): void;
-  /** Gives the directory another incarnation, durably; the next start goes by it. */
+  /** Durably gives the directory a new incarnation id, which takes effect at the next start. */
   renewIncarnation(incarnation: string): void;
 }
 
-/** The end of what is said of a directory that cannot be used any more. */
+/** The advice appended to error messages about a data directory that is no longer usable. */
 const WIPE_ADVICE = 'wipe the directory and let the node rejoin the cluster';
 
 function encode(fields: FormatFields): Uint8Array {
@@ -149,7 +174,10 @@ function readFields(disk: Disk): FormatFields | null {
   }
 }
 
-/** The fields in a file, or what is wrong with it. */
+/**
+ * Reads FORMAT or its copy. Returns the fields, or a description of the problem if the file is missing or
+ * damaged.
+ */
 function tryReadFields(disk: Disk, name: string): FormatFields | string {
   if (!disk.existsSync(name)) return 'it is missing';
   try {
@@ -162,8 +190,10 @@ function tryReadFields(disk: Disk, name: string): FormatFields | string {
 }
 
 /**
- * Puts the copy in the place of a FORMAT that is damaged, missing or older, and returns what was wrong with either; `openFormat` writes
- * the copy anew. A build that keeps no copy leaves an old one behind: it is not used below `knownBoot` of its incarnation.
+ * Restores FORMAT from FORMAT.copy if FORMAT is damaged, missing or older. Returns the problem found with
+ * either file, or null. A damaged copy is only reported here, and `openFormat` rewrites it. Builds that do
+ * not maintain the copy leave a stale one behind, so a copy whose boot number is below `knownBoot` for its
+ * incarnation is ignored.
  */
 export function repairFormat(
   disk: Disk,
@@ -186,7 +216,7 @@ function requireCluster(found: string, wanted: string): void {
   throw new RingkeepError('WRONG_CLUSTER', `the directory belongs to cluster ${found}, not ${wanted}`);
 }
 
-/** Throws unless the directory is empty, or this node's and this cluster's. */
+/** Throws unless the directory is empty or belongs to this node and this cluster. */
 function requireOwnDirectory(
   disk: Disk,
   found: FormatFields | null,
@@ -218,10 +248,11 @@ interface FormatOptions {
 }
 
 /**
- * Opens the directory at the root of `disk` for node `nodeId`, creating FORMAT if the directory is empty, and
- * counts the boot durably. `clusterId` empty or absent accepts any; `newId` makes the random ids of a new directory and of
- * this start. Throws RingkeepError WRONG_NODE (also for a directory with foreign files), WRONG_CLUSTER,
- * FORMAT_TOO_NEW, DAMAGED; DiskError when the disk refuses.
+ * Opens the data directory at the root of `disk` for node `nodeId`. Creates FORMAT if the directory is empty,
+ * and durably increments the boot number. An empty or absent `clusterId` accepts any cluster. `newId`
+ * generates the random ids of this start and of a new directory's incarnation.
+ * Throws RingkeepError WRONG_NODE (also for a directory that contains unrelated files), WRONG_CLUSTER,
+ * FORMAT_TOO_NEW or DAMAGED, or DiskError if a disk operation fails.
  */
 export function openFormat(disk: Disk, options: FormatOptions): Format {
   const { nodeId, clusterId = '', newId } = options;

@@ -1,3 +1,6 @@
-/** The small files of a data directory: FORMAT, which says whose it is, and the last topology. */
+/**
+ * Exports the metadata files of a data directory: FORMAT, which identifies its node and cluster, and
+ * TOPOLOGY, which caches the last topology received.
+ */
 export { type Format, openFormat, repairFormat } from './format.ts';
 export { readTopology, TOPOLOGY_NAME, TopologyFile } from './topology-file.ts';

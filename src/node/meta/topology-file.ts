@@ -1,7 +1,8 @@
 /**
- * The last topology a node was pushed, kept in its directory (`TOPOLOGY`): a restarted node finds its neighbours without
- * a router, and a wiped topology store can be rebuilt from it and the promises. Not an authority: replicas believe
- * their own promises only. A damaged file is ignored; it is written again with the next change.
+ * Stores the last topology that a node received in the `TOPOLOGY` file of its data directory. With it, a
+ * restarted node can find its peers without a router, and a wiped topology store can be rebuilt from this
+ * file and the replicas' epoch promises. The file is not authoritative: replicas trust only their own
+ * promises. A damaged file is ignored, and is rewritten at the next topology change.
  *
  *   u32 LE CRC32C of the rest | msgpack Topology
  */
@@ -12,21 +13,27 @@ import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import type { Topology } from '../../common/topology.ts';
 import { tryReadFile } from '../wal/index.ts';
 
-/** Its name in the directory. */
+/** The name of the topology file in the data directory. */
 export const TOPOLOGY_NAME = 'TOPOLOGY';
 const TEMPORARY_NAME = 'TOPOLOGY.tmp';
-/** From the end of one write to the next one at least, ms: moves bring a topology at every step, and renaming blocks. */
+/**
+ * The minimum pause in ms between two writes of the file. Replica moves change the topology at every step,
+ * and each write ends with a blocking rename.
+ */
 const PAUSE_MS = 500;
 const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false });
 
-/** Reads the file; null when there is none that can be trusted. */
+/** Reads the saved topology. Returns null if the file is missing or damaged. */
 export function readTopology(disk: Disk): Topology | null {
   const bytes = asBuffer(tryReadFile(disk, TOPOLOGY_NAME) ?? NO_BYTES);
   if (bytes.byteLength <= 4 || crc32c(bytes.subarray(4)) !== bytes.readUInt32LE(0)) return null;
   return packr.unpack(bytes.subarray(4)) as Topology;
 }
 
-/** Writes the newest of the topologies it is given, one at a time and with pauses, without blocking. */
+/**
+ * Saves topologies to the TOPOLOGY file in the background. Writes are serialized and rate-limited, and only
+ * the newest pending topology is written.
+ */
 export class TopologyFile {
   readonly #disk: Disk;
   readonly #onError: (error: DiskError) => void;
@@ -40,13 +47,13 @@ export class TopologyFile {
     this.#onError = onError;
   }
 
-  /** Remembers a topology to be written. */
+  /** Schedules a topology to be written, replacing any that is still waiting. */
   save(topology: Topology): void {
     this.#next = topology;
     if (!this.#writing && this.#pauseTimer === null && !this.#closed) this.#write();
   }
 
-  /** Writes nothing more. */
+  /** Stops writing. A topology that is still waiting is discarded. */
   close(): void {
     this.#closed = true;
     if (this.#pauseTimer !== null) clearTimeout(this.#pauseTimer);
@@ -76,7 +83,8 @@ export class TopologyFile {
     try {
       this.#disk.renameSync(TEMPORARY_NAME, TOPOLOGY_NAME);
     } catch (error) {
-      // A full directory must not end the node: the file is a convenience, and is written again with the next change.
+      // A full disk must not stop the node here. The file is only a cache, and is written again at the next
+      // topology change.
       if (!(error instanceof DiskError)) throw error;
       this.#onError(error);
     }

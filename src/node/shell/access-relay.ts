@@ -1,6 +1,7 @@
 /**
- * Where a node of a secure cluster hears of the policy while no controller tells it: it watches the topology at some other nodes. So a right that is
- * revoked also ends at a node that is cut off from the routers alone.
+ * Keeps the access policy of a node in a secure cluster up to date while the node has no connection to the
+ * controller. The node then watches the topology on a few other nodes. As a result, a revoked grant also
+ * stops working on a node that is cut off only from the routers.
  */
 import type { NodeRecord, StoredAccess } from '../../common/topology.ts';
 import { keepConnected, type Reconnecting } from '../../wire/dial/index.ts';
@@ -10,15 +11,18 @@ export interface AccessRelayOptions {
   readonly connector: Pick<Connector, 'watchTopology'>;
   readonly overrides: ReadonlyMap<string, string> | undefined;
   hello(expectedNode: string): Hello;
-  /** All other nodes. */
+  /** Returns all nodes of the cluster except this one. */
   otherNodes(): readonly NodeRecord[];
   onAccess(access: StoredAccess): void;
 }
 
-/** Without a controller all nodes do this at once, so each asks only a few, and other ones whenever a watch ends. */
+/**
+ * The number of other nodes that a node watches at a time. Without a controller, all nodes do this at once,
+ * so each watches only a few, and moves to a different node whenever a watch ends.
+ */
 const WATCHES_MAX = 4;
 
-/** See the head of this file. */
+/** Fetches access policy updates from other nodes while the controller is unreachable. */
 export class AccessRelay {
   readonly #options: AccessRelayOptions;
   #watches: Reconnecting<Subscription>[] = [];
@@ -27,7 +31,7 @@ export class AccessRelay {
     this.#options = options;
   }
 
-  /** To be called now and then. */
+  /** Starts or stops watching other nodes for policy updates. Call it periodically. */
   setActive(isNeeded: boolean): void {
     if (!isNeeded) for (const watch of this.#watches.splice(0)) watch.stop();
     if (!isNeeded || this.#watches.length > 0) return;

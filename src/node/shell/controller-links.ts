@@ -1,8 +1,10 @@
 /**
- * A node's streams to the routers, one of which is the controller: registers, sends heartbeats and reports, hands on
- * what the controller says. The node dials, so that a router needs no address of a node to reach it for control.
- * INVARIANT: every stream begins with all reports; later ones carry changes only.
- * INVARIANT: one topology store is obeyed at a time, and of its controllers the latest that is here (followed-store.ts).
+ * Maintains a node's control streams to the routers, one of which is the controller. It registers the node,
+ * sends heartbeats and replica reports, and forwards the controller's messages to the node. The node opens
+ * the connections, so a router can control a node without knowing its address.
+ * INVARIANT: every stream begins with the reports of all replicas. Later messages carry only changes.
+ * INVARIANT: the node follows one topology store at a time, and of that store's connected controllers only
+ * the one with the highest term (followed-store.ts).
  */
 
 import { RingkeepError } from '../../common/errors.ts';
@@ -34,14 +36,17 @@ export interface ControllerEvents {
   hello(): Hello;
   opening(): AttachOpening;
   heartbeat(sequence: number): Heartbeat;
-  /** Returns false to refuse: the router belongs to another cluster. */
+  /** Checks a router's welcome message. Returns false to refuse a router that belongs to another cluster. */
   acceptWelcome(welcome: Welcome): boolean;
   onMessage(onMessage: ControllerMessage): void;
-  /** A router refused this node for good. */
+  /**
+   * Reports that a router has refused this node, or belongs to another cluster. Reconnecting alone will not
+   * fix this.
+   */
   onRefused(error: RingkeepError): void;
 }
 
-/** Refusals that need an operator: dialing again does not help. */
+/** The error codes of router refusals that reconnecting cannot fix, and that need an operator. */
 const REFUSALS: ReadonlySet<string> = new Set([
   'WRONG_CLUSTER',
   'WRONG_NODE',
@@ -49,27 +54,42 @@ const REFUSALS: ReadonlySet<string> = new Set([
   'VERSION_MISMATCH',
 ]);
 
-/** The way to one router. */
+/** The state of the node's connection to one router. */
 interface Link {
   readonly address: string;
-  /** The id of the router that it was made for, if the topology has told of it; null: the node was started with it. */
+  /**
+   * The id of the router, if this link was created from the topology. Null if the address came from the
+   * node's startup options.
+   */
   readonly routerId: string | null;
   stream?: Reconnecting<Attachment>;
-  /** The last one; it counts as long as `isUp`, but for the id of the router. */
+  /**
+   * The last welcome message received from the router. Once `isUp` is false, only the router id in it is
+   * still used.
+   */
   welcome?: Welcome;
   isUp: boolean;
-  /** Where the router of that welcome was first told to be. */
+  /**
+   * The first address advertised for this router since its last welcome message. It is used to detect that
+   * the router has moved.
+   */
   firstAdvertisedAddress?: string | undefined;
 }
 
-/** Whether a link serves for a router. One that is down does so only until the router is told to be elsewhere. */
+/**
+ * Checks whether `link` is the connection to the router with this id and address. A disconnected link stops
+ * matching once the router is advertised at a different address.
+ */
 function isLinkTo(link: Link, id: string, address: string): boolean {
   if (link.welcome?.nodeId !== id) return link.address === address;
   link.firstAdvertisedAddress ??= address;
   return link.isUp || [link.firstAdvertisedAddress, link.address].includes(address);
 }
 
-/** Keeps a stream to every router open: to those that the node was started with, and to all others that may become the controller. */
+/**
+ * Keeps a stream open to every router in the node's startup options, and to every other router that may
+ * become the controller.
+ */
 export class ControllerLinks {
   readonly #links = new Set<Link>();
   readonly #overrides: ReadonlyMap<string, string> | undefined;
@@ -95,7 +115,7 @@ export class ControllerLinks {
     for (const address of routers) this.#open(address, null);
   }
 
-  /** Takes all routers that there are. */
+  /** Sets the complete list of the cluster's routers, and opens or closes links to match it. */
   setRouters(routers: readonly RouterRecord[]): void {
     if (this.#isStopped) return;
     this.#knownRouters = routers;
@@ -104,7 +124,8 @@ export class ControllerLinks {
         .filter((router) => router.address !== '' && (router.controller || usesEtcd(router)))
         .map(({ id, address }) => [id, this.#overrides?.get(id) ?? address]),
     );
-    // Two streams to one router would replace each other without end.
+    // Skip routers that a link from the startup options already reaches. Two streams to one router would keep
+    // replacing each other.
     for (const link of this.#links)
       for (const [id, at] of wanted) if (link.routerId === null && isLinkTo(link, id, at)) wanted.delete(id);
     for (const link of this.#links) {
@@ -115,7 +136,10 @@ export class ControllerLinks {
     for (const [id, address] of wanted) this.#open(address, id);
   }
 
-  /** Takes some routers, from one that stands by or calls. That one may know less than this node: nobody is forgotten on its word. */
+  /**
+   * Adds routers learned from a standby router or from one that connects to this node. That list may be
+   * incomplete, so no known router is removed. Does nothing while a controller is connected.
+   */
   mergeRouters(routers: readonly RouterRecord[]): void {
     if (this.attached) return;
     this.setRouters([
@@ -187,13 +211,19 @@ export class ControllerLinks {
     return false;
   }
 
-  /** Such a message carries nothing else. */
+  /**
+   * Logs the result of a router's attempt to reach this node's advertised address. The message that carries
+   * this result has no other content.
+   */
   #logAddressCheck(router: string, { address, trouble }: AddressCheck): void {
     if (trouble === '') this.#log.info('advertised_address_reached', { address, router });
     else this.#log.error('advertised_address_unreachable', { address, router, trouble });
   }
 
-  /** Sends the regular heartbeats, with the node's ticks: with each of a node at rest. */
+  /**
+   * Sends a heartbeat if one is due. Call it on every tick. A quiescent node ticks slowly, so it sends a
+   * heartbeat on each tick.
+   */
   tick(isQuiescent: boolean): void {
     if (isQuiescent || performance.now() - this.#sentAt >= HEARTBEAT_MS - TICK_MS / 2) this.heartbeat();
   }
@@ -205,7 +235,10 @@ export class ControllerLinks {
     this.send({ heartbeat: this.#events.heartbeat(this.#sequence) });
   }
 
-  /** Sends to the controller. Routers that stand by get the heartbeats alone: one that takes over has the node begin anew. */
+  /**
+   * Sends a message to the controller. Standby routers receive only heartbeats, because a router that becomes
+   * the controller makes the node reconnect and send its full state.
+   */
   send(part: NodePart): void {
     for (const { stream, welcome } of this.#links) {
       if (stream?.current?.ready !== true) continue;
@@ -213,7 +246,7 @@ export class ControllerLinks {
     }
   }
 
-  /** Whether there is a stream to a controller. */
+  /** Returns whether the node has a ready stream to a controller. */
   get attached(): boolean {
     return [...this.#links].some(
       ({ stream, welcome }) => stream?.current?.ready === true && !welcome?.standby,

@@ -1,7 +1,9 @@
 /**
- * Runs the node core on real time: feeds it what streams, the WAL and the store report, and carries its effects out to them
- * in their order, once per event-loop turn, so that everything that arrives in one turn shares WAL groups and messages. It takes no decisions.
- * INVARIANT: an exception out of the core or the WAL ends the node (`fail`): a broken invariant is never run past.
+ * Runs the node core in real time. It feeds the core with events from the streams, the WAL and the store, and
+ * executes the core's effects in order. Effects are executed once per event loop turn, so the events of one
+ * turn share WAL writes and network messages. The runner makes no decisions itself.
+ * INVARIANT: an exception from the core or the WAL stops the node (`fail`), so the node never continues after
+ * a violated invariant.
  */
 import { performance } from 'node:perf_hooks';
 import { NO_BYTES } from '../../common/bytes.ts';
@@ -24,26 +26,29 @@ import type { CoreEvent, Effects, NodeCore, StoreEffect } from '../core/index.ts
 import type { Store } from '../store/index.ts';
 import type { Wal, WalAppend, WalListener } from '../wal/index.ts';
 
-/** Where the effects go that are not for the WAL, the store or a stream. */
+/** Receives the core's effects that are not addressed to the WAL, the store or a stream. */
 export interface RunnerOutputs {
   sendController(part: { sealReplies?: SealReply[]; reports?: ReplicaReport[] }): void;
   topologyChanged(change: Topology): void;
-  /** Called before the WAL gets a record. */
+  /** Called before each record is appended to the WAL. */
   beforeAppend(record: WalAppend): void;
   event(event: CoreEvent): void;
   walDamaged(problem: string): void;
-  /** Called once. */
+  /** Reports a fatal error of the node. It is called at most once. */
   failed(error: Error): void;
 }
 
-/** Runs one node core on real time. */
+/** Runs one node core in real time and performs its I/O. */
 export class CoreRunner {
   readonly core: NodeCore;
-  /** Of clients and routers. The core knows them by these numbers alone. */
+  /** The open streams of clients and routers, by stream id. The core refers to them only by these ids. */
   readonly streams = new Map<number, ReplyStream>();
-  /** The streams of the nodes that have subscribed here. What cannot be sent is dropped; the core sends again what matters. */
+  /**
+   * The replication streams of the nodes that have subscribed to this one, by node id. Messages that cannot
+   * be sent are dropped, and the core resends those that matter.
+   */
   readonly peers = new Map<string, PeerPush>();
-  /** How many calls were answered, by result or error code. */
+  /** The number of answered calls, by result type or error code. */
   readonly replies = new Map<string, number>();
   readonly #store: Store;
   readonly #outputs: RunnerOutputs;
@@ -65,12 +70,12 @@ export class CoreRunner {
     this.#outputs = outputs;
   }
 
-  /** Called once, when the WAL is recovered and before the core is restored. */
+  /** Connects the WAL to the runner. Call it once, after WAL recovery and before the core is restored. */
   attachWal(wal: Wal): void {
     this.#wal = wal;
   }
 
-  /** Feeds one event to the core; its effects are carried out at the end of this event-loop turn. */
+  /** Feeds one event to the core. The resulting effects are executed at the end of this event loop turn. */
   run(event: (core: NodeCore) => void): void {
     if (this.#stopped) return;
     try {
@@ -84,7 +89,10 @@ export class CoreRunner {
     setImmediate(() => this.#flushEffects());
   }
 
-  /** Ticks the core from now on, as often as it needs. `before` runs before each tick, and leaves it out by returning false. */
+  /**
+   * Starts ticking the core, at the rate that it needs. `beforeTick` runs before each tick and can skip it by
+   * returning false.
+   */
   startTicks(beforeTick: (isQuiescent: boolean) => boolean): void {
     const ticker = new Ticker(TICK_MS, (lateMs) => {
       if (!beforeTick(ticker.isQuiescent)) return;
@@ -94,7 +102,10 @@ export class CoreRunner {
     this.#ticker = ticker;
   }
 
-  /** After a turn: any event may wake the core, and only a tick lets it rest. */
+  /**
+   * Switches between normal and slow ticks after an event loop turn. Any event can wake the core, but it can
+   * become quiescent only after a tick.
+   */
   #updateQuiescence(): void {
     const ticker = this.#ticker;
     if (ticker === null || !(ticker.isQuiescent || this.#hasTicked)) return;
@@ -124,7 +135,10 @@ export class CoreRunner {
     };
   }
 
-  /** Sends what the core has for a node on this stream from now on. */
+  /**
+   * Registers `push` as the stream for the core's messages to `node`, and closes any previous stream to that
+   * node.
+   */
   sendTo(node: string, push: PeerPush): EndSink {
     this.peers.get(node)?.close();
     this.peers.set(node, push);
@@ -136,14 +150,15 @@ export class CoreRunner {
     };
   }
 
-  /** Returns what feeds the core with the messages of a node. */
+  /** Returns a callback that feeds the messages received from `node` to the core. */
   receiveFrom(node: string): (messages: PeerMessage[]) => void {
     return (messages) => this.run((core) => core.onPeerMessages(node, messages));
   }
 
   readonly walListener: WalListener = {
     durable: (lsn) => {
-      // Records from before are those that mend the log, not the core's.
+      // Records written before the WAL is attached belong to damage repair, not to the core, so the core is
+      // not notified of them.
       if (this.#wal !== null) this.run((core) => core.onDurable(lsn));
     },
     full: (isFull) => {
@@ -154,13 +169,18 @@ export class CoreRunner {
     damaged: (problem) => this.#outputs.walDamaged(problem),
   };
 
-  /** Tells the core whether its disk counts as full: for this, or since the WAL finds no room. */
+  /**
+   * Records whether free disk space is low. The core treats the disk as full if space is low or if the WAL
+   * has run out of space.
+   */
   setSpaceLow(isLow: boolean): void {
     this.#isSpaceLow = isLow;
     this.run((core) => core.setDiskFull(this.#isWalFull || isLow));
   }
 
-  /** The WAL's timers. They run after `stop` too, since the WAL is closed later. */
+  /**
+   * Schedules a timer for the WAL. These timers keep running after `stop`, because the WAL is closed later.
+   */
   readonly schedule = (delayMs: number, run: () => void): void => {
     const timer = setTimeout(() => {
       this.#timers.delete(timer);
@@ -173,14 +193,14 @@ export class CoreRunner {
     for (const timer of this.#timers) clearTimeout(timer);
   }
 
-  /** Ends the node for good. */
+  /** Stops the runner permanently and reports `error` as the node's fatal failure. */
   fail(error: unknown): void {
     if (this.#stopped) return;
     this.stop();
     this.#outputs.failed(error instanceof Error ? error : new Error(String(error)));
   }
 
-  /** Takes no more events; what is scheduled is dropped. */
+  /** Stops accepting events, and discards effects that have not been executed yet. */
   stop(): void {
     this.#stopped = true;
     this.#ticker?.stop();

@@ -1,4 +1,7 @@
-/** Damage while a node runs: what it tells of it, giving up lost keys, and the end of stores that were set aside. */
+/**
+ * Handles damage while a node is running. It builds the damage report, abandons lost keys at an operator's
+ * request, and deletes quarantined stores.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { DamageReport } from '../../common/damage.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -8,10 +11,13 @@ import { type Findings, isSoleVoter, OUTCOME_MESSAGES } from '../damage/index.ts
 import type { CoreRunner } from './core-runner.ts';
 import type { NodeDirectory } from './directory.ts';
 
-/** Longest wait for the WAL when keys are given up. */
+/** The maximum time to wait for the WAL to persist the abandonment of lost keys. */
 const DURABLE_TIMEOUT_MS = 5_000;
 
-/** Of one opening of a node. */
+/**
+ * Reports and manages a running node's damage. A new instance is created each time the data directory is
+ * opened.
+ */
 export class DamageService {
   readonly #runner: CoreRunner;
   readonly #directory: NodeDirectory;
@@ -38,7 +44,10 @@ export class DamageService {
     };
   }
 
-  /** Takes note of a replica that the core has given up. Returns whether it is an only one, which the next opening salvages. */
+  /**
+   * Records a finding for a replica that the core has marked as damaged. Returns true if it is its
+   * partition's only replica, in which case the directory must be reopened to salvage it.
+   */
   recordDamagedReplica({ partition = 0, reason }: CoreEvent): boolean {
     const { core } = this.#runner;
     const meta = core.replicas.byPartition.get(partition)?.meta;
@@ -55,14 +64,17 @@ export class DamageService {
     return isOnlyReplica;
   }
 
-  /** Whether it has replicas, and each is its partition's only one. */
+  /** Checks that the node has at least one replica, and that each is its partition's only voter. */
   hasOnlySoleVoters(): boolean {
     const { core } = this.#runner;
     const all = [...core.replicas.byPartition.values()];
     return all.length > 0 && all.every(({ meta, partition }) => isSoleVoter(meta, core.recordOf(partition)));
   }
 
-  /** Ends the refusal of lost keys in these partitions. Resolves with the number of ranges, once that is durable. */
+  /**
+   * Accepts the loss of keys in these partitions, so that requests for those keys are no longer rejected.
+   * Resolves with the number of abandoned ranges once the change is durable.
+   */
   async abandonLostKeys(partitions: readonly number[]): Promise<number> {
     const replicas = [...this.#runner.core.replicas.byPartition.values()].filter(({ partition }) =>
       partitions.includes(partition),
@@ -94,7 +106,10 @@ export class DamageService {
     return ranges;
   }
 
-  /** Removes the stores that were set aside, if their space is needed and nothing waits to be replaced or given up. */
+  /**
+   * Deletes the quarantined stores if disk space is short and no replica is awaiting replacement or has lost
+   * keys.
+   */
   reclaimSpace(): void {
     if (!this.#runner.core.diskHeadroom.isExhausted) return;
     const { mending: repairing, lost } = this.report();

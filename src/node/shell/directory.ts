@@ -1,6 +1,8 @@
 /**
- * A node's data directory, open: its lock, FORMAT, store and WAL, each checked, and mended as far as that can be done here.
- * INVARIANT: the store forgets where it has lost rows only when the WAL says what that means for each replica, durably.
+ * Opens a node's data directory: its lock, FORMAT file, store and WAL. Each is checked, and repaired as far
+ * as is possible without other nodes.
+ * INVARIANT: the store discards its list of lost row ranges only after the consequences for each replica are
+ * durable in the WAL.
  */
 import { randomBytes } from 'node:crypto';
 import { join, resolve } from 'node:path';
@@ -32,16 +34,16 @@ import { type FileRepair, type LevelStoreOptions, type NodeStore, openLevelStore
 import { type OpenedWal, type OpenWalOptions, openWal, WAL_DEFAULTS } from '../wal/index.ts';
 import type { NodeOptions } from './options.ts';
 
-/** Who hears the store, and tells it of other work. */
+/** The callbacks with which the store reports damage and asks whether other work has priority. */
 type StoreCallbacks = Required<Pick<LevelStoreOptions, 'isBusy' | 'onDamage'>>;
-/** Who hears the WAL, and runs its timers. */
+/** The listener for the WAL's events and the scheduler for its timers. */
 type WalCallbacks = Pick<OpenWalOptions, 'listener' | 'schedule'>;
 
 const STORE_DIRECTORY = 'store';
 const QUARANTINE_PREFIX = 'store.damaged-';
 const ALL_ROWS = { from: NO_BYTES, to: Uint8Array.of(255) };
 
-/** Returns an id for a directory or a run. */
+/** Returns a random id for a directory's incarnation or for a process start. */
 export function randomId(): string {
   return randomBytes(8).toString('hex');
 }
@@ -57,16 +59,19 @@ function markLogEndsLost(opened: OpenedWal): OpenedWal {
   };
 }
 
-/** See the head of this file. */
+/** A node's open data directory. It owns the lock, the FORMAT file, the store and the WAL. */
 export class NodeDirectory {
   disk!: Disk;
   format!: Format;
   store!: NodeStore;
   openedWal!: OpenedWal;
   topology: Topology | null = null;
-  /** What was wrong with the store. */
+  /** The damaged store files that were found when the directory was opened, and how each was handled. */
   repairs: readonly FileRepair[] = [];
-  /** Ids of the replicas that were damaged before the core has seen them. */
+  /**
+   * The ids of the replicas that were marked for replacement at startup. Their damage is already reported, so
+   * the core's events for them are ignored.
+   */
   readonly abandonedReplicas = new Set<string>();
   readonly #options: NodeOptions;
   readonly #log: Log;
@@ -80,7 +85,10 @@ export class NodeDirectory {
     this.#findings = findings;
   }
 
-  /** Opens all but the WAL. A store that is `hopeless`, or cannot be opened, is set aside for an empty one. */
+  /**
+   * Opens everything in the directory except the WAL. If `unrepairable` is given, or damage prevents the
+   * store from opening, the store is quarantined and replaced by an empty one.
+   */
   async open(unrepairable: StoreDamage | null, callbacks: StoreCallbacks): Promise<void> {
     const { dataDirectory, id, tableCheckIntervalMs, diskReserveBytes = DISK_RESERVE_BYTES } = this.#options;
     const memory = this.#options.hooks?.memory;
@@ -150,12 +158,12 @@ export class NodeDirectory {
     return { file: '', problem: file === '' ? problem : `${file}: ${problem}`, action, lost: [ALL_ROWS] };
   }
 
-  /** Opens the WAL, and settles what becomes of damaged replicas. */
+  /** Opens the WAL, then decides and records the outcome for each damaged replica. */
   async recover(options: NodeCoreOptions, callbacks: WalCallbacks): Promise<void> {
     const { store, topology } = this;
     const lost = [...store.checked.lost, ...this.repairs.flatMap((repair) => repair.lost)];
     const checkpointOf: OpenWalOptions['checkpointOf'] = (partition, { generation, damaged }) =>
-      // A salvage reads all that the log has.
+      // Report no checkpoint for a damaged replica, because salvaging it may read its entire log.
       damaged ? 0 : readCheckpointIndex(store, partition, generation);
     const isIntact = lost.length === 0 && !this.format.isLogEndLost;
     const found = this.#openWal(isIntact ? { ...callbacks, checkpointOf } : callbacks);
@@ -236,14 +244,17 @@ export class NodeDirectory {
     });
   }
 
-  /** Paths of the stores that were set aside, and are still there. */
+  /** Returns the paths of the quarantined (damaged and renamed) stores that still exist. */
   quarantinedPaths(): string[] {
     return this.#quarantined
       .filter((name) => this.disk.existsSync(name))
       .map((name) => resolve(this.#options.dataDirectory, name));
   }
 
-  /** Never rejects: what stays is found again at the next start. */
+  /**
+   * Deletes the quarantined stores. Never rejects: a store that cannot be deleted is found again at the next
+   * start.
+   */
   async removeQuarantined(): Promise<void> {
     const paths = this.quarantinedPaths();
     this.#quarantined = [];
@@ -255,7 +266,10 @@ export class NodeDirectory {
     }
   }
 
-  /** What cannot be written any more is for the next recovery. */
+  /**
+   * Closes the WAL and the store, and releases the lock. Errors from their final writes are ignored, because
+   * the next recovery handles them.
+   */
   async close(): Promise<void> {
     await new Promise((closed) => this.openedWal.wal.close(closed));
     await new Promise((closed) => this.store.close(closed));

@@ -1,16 +1,23 @@
-/** What a node does before it stops in good order: its leaderships go to others, who waits is answered, and a checkpoint is made. */
+/**
+ * Drains a node before a clean shutdown: hands its leaderships over to other nodes, answers pending requests
+ * and takes a checkpoint.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { NodeCore } from '../core/index.ts';
 import type { ControllerLinks } from './controller-links.ts';
 import type { CoreRunner } from './core-runner.ts';
 
 const POLL_MS = 20;
-/** Longest wait for commits, answers and the checkpoint at the end, also when the grace was used up by waiting for a successor. */
+/**
+ * The maximum time for the last step of a drain: pending commits, replies and the final checkpoint. It
+ * applies even if the handovers have used up the grace period.
+ */
 const SETTLE_MS = 500;
 
 /**
- * Whether a partition that was `led` here, since this was first asked, has no leader elsewhere yet. Not leading any more
- * is not enough: the controller still needs the answer to its Seal, or the hand-over becomes a failover.
+ * Checks whether any partition that this node has led during the drain still lacks a leader on another node.
+ * `ledPartitions` tracks those partitions between calls. It is not enough that this node has stopped leading:
+ * the controller still needs the reply to its Seal, or the handover becomes a failover.
  */
 function isHandoverPending(core: NodeCore, ledPartitions: Set<number>): boolean {
   const { nodeId, boot } = core.options;
@@ -22,7 +29,10 @@ function isHandoverPending(core: NodeCore, ledPartitions: Set<number>): boolean 
   return ledPartitions.size > 0 || core.pendingHandoverCount() > 0;
 }
 
-/** Hands over until the wall time `until` at most. */
+/**
+ * Drains the node. It waits for leadership handovers until `deadline` (wall-clock ms) at the latest, and then
+ * up to SETTLE_MS for pending requests and a checkpoint.
+ */
 export async function drain(
   runner: CoreRunner,
   controllers: ControllerLinks,
@@ -34,7 +44,8 @@ export async function drain(
   const ledPartitions = new Set<number>();
   while (isHandoverPending(core, ledPartitions) && controllers.attached && Date.now() < deadline)
     await delay(POLL_MS);
-  // What nobody has taken over (no controller, no other voter): let it commit, and answer those who wait.
+  // Some partitions may still be led here, because there is no controller or no other voter. Let their
+  // pending writes commit and answer the waiting clients.
   runner.run(() => core.pauseLeaderships());
   const settleDeadline = Date.now() + SETTLE_MS;
   while (!core.isSettled && Date.now() < settleDeadline) await delay(POLL_MS);

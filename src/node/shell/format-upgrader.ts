@@ -1,8 +1,9 @@
 /**
- * Keeps the data format in step with the log. Builds from before the protocol gate mark a replica as damaged if its log has a gated
- * entry, which is one of a later protocol than UNGATED_PROTOCOL. The raised format makes them refuse the directory instead.
- * INVARIANT: the format is raised, durably, before a gated entry is given to the WAL. If the disk has no room for that, it is raised as
- * soon as there is room.
+ * Keeps the data directory's format version consistent with the contents of the log. A gated entry is one
+ * that needs a protocol later than UNGATED_PROTOCOL. Builds that predate the protocol gate mark a replica as
+ * damaged if its log has such an entry. Raising the format makes them refuse the directory instead.
+ * INVARIANT: the format is raised durably before a gated entry is appended to the WAL. If the disk is full,
+ * it is raised as soon as there is space.
  * INVARIANT: the format is lowered only after the removal of every gated entry is durable.
  */
 import { DiskError } from '../../common/disk/disk.ts';
@@ -11,23 +12,35 @@ import { requiresProtocolGate } from '../core/index.ts';
 import type { Format } from '../meta/index.ts';
 import type { RecoveredReplica, Wal, WalAppend } from '../wal/index.ts';
 
-/** How far the WAL's records have been appended and fsynced. */
+/** The LSNs of the WAL's last appended record and last fsynced record. */
 interface LogPosition {
   readonly appendedLsn: number;
   readonly durableLsn: number;
 }
 
-/** Raises and lowers the format of one opened directory. Its methods throw DiskError, except for a full disk. */
+/**
+ * Raises and lowers the data format of one open directory. Its methods throw DiskError, except when the disk
+ * is full.
+ */
 export class FormatUpgrader {
   readonly #format: Pick<Format, 'isRaised' | 'setRaised'>;
   readonly #log: Pick<Log, 'info' | 'warn'>;
-  /** The node speaks no gated protocol (`--protocol-max`), so it may be on its way back to an earlier build. */
+  /**
+   * True if `--protocol-max` limits the node to ungated protocols, which suggests that it may be downgraded
+   * to an earlier build.
+   */
   readonly #isProtocolPinned: boolean;
-  /** On a held node: for each partition, the highest index that may be a gated entry. */
+  /**
+   * For each partition, the highest index that may hold a gated (newer-protocol) entry. It is tracked only if
+   * the node's protocol is pinned.
+   */
   readonly #lastGated = new Map<number, number>();
-  /** The appended lsn at which the log was first seen without gated entries; null: it may have some. */
+  /**
+   * The last appended LSN at the time when the log was first found free of gated entries. Null if it may
+   * still contain some.
+   */
   #cleanLsn: number | null = null;
-  /** The state that a full disk has kept from being written. */
+  /** The format change that failed because the disk was full. Null if there is none. */
   #postponed: { readonly isRaised: boolean } | null = null;
 
   constructor(
@@ -39,25 +52,30 @@ export class FormatUpgrader {
     this.#format = format;
     this.#isProtocolPinned = isProtocolPinned;
     this.#log = log;
-    // A start does not read the whole log, so any recovered entry may be gated.
+    // Startup does not read the whole log, so assume that any recovered entry may be gated.
     if (isProtocolPinned && format.isRaised)
       for (const { partition, lastIndex } of recovered) this.#lastGated.set(partition, lastIndex);
   }
 
-  /** Takes note that the protocol gate is raised. This writes the file before the first gated entry has to wait for it. */
+  /**
+   * Raises the data format when the cluster's protocol gate is raised, so that the first gated entry does not
+   * have to wait for the FORMAT write.
+   */
   onGateRaised(): void {
     if (!this.#isProtocolPinned) this.#setRaised(true);
   }
 
   /**
-   * Takes note of a record, before the WAL gets it. A follower can receive gated entries without ever seeing the gate raised: while it
-   * is cut off from the controller, or when it catches up after the gate has fallen.
+   * Inspects a record before it is appended to the WAL, and raises the data format if it is a gated entry. A
+   * follower can receive gated entries without ever seeing the gate raised: while it is cut off from the
+   * controller, or when it catches up after the gate was lowered.
    */
   beforeAppend(record: WalAppend): void {
     if (record.type === 'drop') this.#lastGated.delete(record.partition);
     if (record.type !== 'entry' || !requiresProtocolGate(record.payload)) return;
     if (this.#isProtocolPinned) {
-      // An entry with a lower index has replaced the end of the log, which may not be durable yet.
+      // Keep the highest index. An entry with a lower index replaces the end of the log, but that truncation
+      // may not be durable yet.
       this.#lastGated.set(
         record.partition,
         Math.max(record.index, this.#lastGated.get(record.partition) ?? 0),
@@ -67,18 +85,22 @@ export class FormatUpgrader {
     this.#setRaised(true);
   }
 
-  /** Repeats a raise that found the disk full, and lowers the format of a held node whose log allows it. Call it periodically. */
+  /**
+   * Retries a format raise that failed on a full disk. If the node's protocol is pinned and its log has no
+   * gated entries left, lowers the format. Call it periodically.
+   */
   check(wal: Pick<Wal, 'firstIndex'>, { appendedLsn, durableLsn }: LogPosition): void {
     if (this.#postponed?.isRaised === true) this.#setRaised(true);
     if (!this.#isProtocolPinned || !this.#format.isRaised) return;
     for (const [partition, index] of this.#lastGated) if (wal.firstIndex(partition) <= index) return;
-    // A snapshot or a dropped replica removes entries by a record that may still be on its way to the disk.
+    // The gated entries may have been removed by a snapshot or a replica drop whose WAL record is not yet
+    // durable, so wait for that record.
     this.#cleanLsn ??= appendedLsn;
     if (durableLsn >= this.#cleanLsn) this.#setRaised(false);
   }
 
   #setRaised(isRaised: boolean): void {
-    // A write that has failed may have changed one of the two files.
+    // After a failed write, always write again: only one of FORMAT and FORMAT.copy may have been updated.
     if (this.#format.isRaised === isRaised && this.#postponed === null) return;
     try {
       this.#format.setRaised(isRaised);

@@ -1,4 +1,7 @@
-/** The I/O around the core: its directory, real time, streams, metrics. Nothing here decides about data. */
+/**
+ * Exports the I/O layer around the node core: the data directory, real time, streams and metrics. It makes no
+ * decisions about data.
+ */
 export { AccessRelay } from './access-relay.ts';
 export { ControllerLinks } from './controller-links.ts';
 export { CoreRunner, type RunnerOutputs } from './core-runner.ts';

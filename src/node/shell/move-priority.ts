@@ -1,7 +1,13 @@
-/** Whether a node lets the removal of what replicas have left behind wait for copies that are being made. */
+/**
+ * Decides whether a node should postpone deleting the data of removed replicas while replicas are being
+ * copied between nodes.
+ */
 import type { Topology } from '../../common/topology.ts';
 
-/** Returns whether live nodes take copies, and `self` none: its own may need the room that a removal gives back. */
+/**
+ * Returns true if live nodes are receiving replica copies and the node `self` is not. A node that is
+ * receiving a copy must not postpone deletions, because it may need the space that they free.
+ */
 export function areOnlyOthersCopying(topology: Topology | null, self: string): boolean {
   if (topology === null) return false;
   const learnerNodes = new Set(topology.records.flatMap(({ learners }) => learners.map(({ node }) => node)));

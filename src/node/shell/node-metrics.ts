@@ -4,7 +4,7 @@ import { byLabel, Counter, createRegistry, expose, Gauge, type Registry } from '
 import type { CoreEvent, CoreStats } from '../core/index.ts';
 import type { StorageStats } from '../store/index.ts';
 
-/** Figures read when somebody asks. */
+/** The node statistics that are collected on demand, for example for a metrics scrape. */
 export interface NodeStats extends CoreStats {
   readonly walBytes: number;
   readonly sessions: number;
@@ -12,7 +12,10 @@ export interface NodeStats extends CoreStats {
   readonly controllerAttached: boolean;
 }
 
-/** By the name of a metric, the figure that it shows and its help. Ms are shown as seconds, and what is not known as NaN. */
+/**
+ * Maps each metric name to the stats field that it exposes and its help text. Fields in milliseconds are
+ * exposed in seconds, and unknown values as NaN.
+ */
 type MetricTable<Stats> = Readonly<Record<string, readonly [keyof Stats & string, string]>>;
 
 const NODE_METRICS: MetricTable<NodeStats> = {
@@ -50,7 +53,7 @@ const NODE_METRICS: MetricTable<NodeStats> = {
   ],
 };
 
-/** What is written how often, how much is on the disk, and how long writers waited. */
+/** The storage metrics: bytes written and write amplification, disk usage, and write stalls. */
 const STORAGE_METRICS: MetricTable<StorageStats> = {
   client_bytes_total: ['clientBytes', 'Bytes of keys and values in writes applied on this node.'],
   wal_written_bytes_total: ['walBytesWritten', 'Bytes written to the WAL.'],
@@ -77,7 +80,7 @@ const STORAGE_METRICS: MetricTable<StorageStats> = {
 };
 
 function exposeAll<Stats>(registry: Registry, table: MetricTable<Stats>, read: () => Stats): void {
-  // They are read once for all metrics of a scrape, which are collected in one go.
+  // Read the stats once per scrape and share them. All metrics of a scrape are collected synchronously.
   let stats: Stats | null = null;
   for (const [name, [field, help]] of Object.entries(table)) {
     expose(registry, `ringkeep_node_${name}`, help, () => {
@@ -88,7 +91,7 @@ function exposeAll<Stats>(registry: Registry, table: MetricTable<Stats>, read: (
   }
 }
 
-/** The registry of one node. */
+/** Owns the Prometheus registry and the metrics of one node. */
 export class NodeMetrics {
   readonly registry: Registry;
   readonly #events: Counter<'event'>;
@@ -150,7 +153,7 @@ export class NodeMetrics {
     exposeAll(this.registry, STORAGE_METRICS, storage);
   }
 
-  /** Counts an event of the core. */
+  /** Updates the metrics for an event that the node core has emitted. */
   event(event: CoreEvent): void {
     this.#events.inc({ event: event.event });
     if (event.event === 'leader_writes_lost') this.#lost.inc(Number(event.lost));

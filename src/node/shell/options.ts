@@ -1,4 +1,7 @@
-/** What a node may be told at its start, and what of it its core is told: defaults are filled in here. Ids and times are the shell's. */
+/**
+ * Defines a node's startup options, and derives the core's options from them by filling in the defaults. The
+ * shell supplies ids and time to the core.
+ */
 
 import { randomBytes } from 'node:crypto';
 import * as limits from '../../common/limits.ts';
@@ -9,42 +12,48 @@ import type { NodeCoreOptions } from '../core/index.ts';
 import type { Format } from '../meta/index.ts';
 import type { NodeTestHooks } from './test-hooks.ts';
 
-/** How a node is started. Addresses are HOST:PORT; port 0 takes a free one. */
+/** The options for starting a node. Addresses are HOST:PORT, and port 0 selects a free port. */
 export interface NodeOptions {
   readonly id: string;
   readonly dataDirectory: string;
   readonly listen: string;
-  /** Address that other nodes and routers are told; default: the bound one. */
+  /** The address advertised to other nodes and routers. Defaults to the bound address. */
   readonly advertise?: string;
-  /** Address that clients are told; default: `advertise`. */
+  /** The address advertised to clients. Defaults to `advertise`. */
   readonly advertiseClient?: string;
   readonly routers: readonly string[];
-  /** Address under which this process reaches a node, by node id. */
+  /** Overrides for the addresses at which this node reaches other nodes or routers, by their id. */
   readonly peers?: ReadonlyMap<string, string>;
   readonly zone?: string;
-  /** It joins a cluster that exists: no new one is formed of it. */
+  /** True if the node may only join an existing cluster, and must not be used to form a new one. */
   readonly joins?: boolean;
   readonly insecure?: boolean;
-  /** Absent: plain text, and everybody is let in. */
+  /** The TLS and authentication settings. If absent, connections are unencrypted and unauthenticated. */
   readonly security?: SecurityOptions | undefined;
-  /** Where metrics and health are served; absent: nowhere. */
+  /** The address on which metrics and health checks are served over HTTP. If absent, they are not served. */
   readonly httpListen?: string;
   readonly valueBytesMax?: number;
-  /** Free bytes below which writes are refused, so that the store below never meets a full disk. */
+  /**
+   * The free disk space in bytes below which the node refuses writes, so that the store never runs into a
+   * full disk.
+   */
   readonly diskReserveBytes?: number;
   readonly checkpointBytes?: number;
   readonly walRetentionBytes?: number;
   readonly walSegmentBytes?: number;
-  /** Space that the WAL holds back for promises on a full disk; more than a segment. */
+  /**
+   * The disk space in bytes that the WAL reserves so that it can record epoch promises on a full disk. It
+   * should exceed the segment size.
+   */
   readonly walReserveBytes?: number;
   readonly sessionWindowMs?: number;
   readonly idempotencyMs?: number;
-  /** Time between two scrubs of a partition. */
+  /** The interval between two scrubs of a partition. */
   readonly scrubIntervalMs?: number;
   readonly scrubBytesPerSecond?: number;
-  /** Pause between two checks of all files of the store. */
+  /** The pause between two checksum verifications of all the store's files. */
   readonly tableCheckIntervalMs?: number;
-  /** Reads per second of one key from which on it is salted; 0: never by itself. */
+  /** The read rate at which a key is salted automatically. 0 disables automatic salting. */
   readonly saltReadsPerSecond?: number;
   /** The highest protocol version to speak, for rolling upgrades; default: PROTOCOL_MAX. */
   readonly protocolMax?: number;
@@ -53,7 +62,7 @@ export interface NodeOptions {
   readonly hooks?: NodeTestHooks;
 }
 
-/** Returns what the core of a node is told, for one start on its directory. */
+/** Builds the node core's options for this start, from the node's options and the directory's FORMAT file. */
 export function coreOptions(options: NodeOptions, format: Format): NodeCoreOptions {
   return {
     nodeId: options.id,

@@ -1,4 +1,7 @@
-/** Hashes the values of a partition's copy on this node, at the applied index that the same view shows. */
+/**
+ * Hashes the values of a partition's replica on this node. The values and the reported applied index are read
+ * from the same store view.
+ */
 import { createHash } from 'node:crypto';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -36,7 +39,10 @@ function readRows(view: StoreView, from: Uint8Array, to: Uint8Array): Promise<Pa
   });
 }
 
-/** SHA-256 over the value rows in key order. Rejects with NOT_READY before anything was applied, DAMAGED for bad rows, and VIEW_GONE. */
+/**
+ * Computes the SHA-256 of the replica's value rows in key order. Rejects with NOT_READY if no entry has been
+ * applied yet, DAMAGED if a row is corrupt, or VIEW_GONE if the store revokes the view.
+ */
 export async function hashPartition(store: Store, replica: Replica): Promise<HashReply> {
   const { partition, meta } = replica;
   const { generation } = replica.machine;

@@ -1,7 +1,8 @@
 /**
- * The replication links of a node: one stream from every other node that it subscribes to (what they have for us), and
- * the streams of those that subscribed here (what we have for them). Follows the topology's addresses; `--peer`
- * overrides win, so that a test can put a proxy into each direction of each pair.
+ * Maintains a node's replication streams. The node subscribes to every other node to receive that node's
+ * messages, and sends its own messages on the streams that other nodes open to it. Addresses come from the
+ * topology. `--peer` overrides take precedence, so that a test can put a proxy on each direction between any
+ * two nodes.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
@@ -33,7 +34,7 @@ interface PeerOptions {
   readonly log: Log;
 }
 
-/** Keeps the replication links of one node. */
+/** Maintains the replication streams between one node and its peers. */
 export class PeerLinks {
   readonly #options: PeerOptions;
   readonly #inbound = new Map<string, Inbound>();
@@ -42,7 +43,10 @@ export class PeerLinks {
     this.#options = options;
   }
 
-  /** Follows the addresses of the topology: subscribes to every other node. */
+  /**
+   * Subscribes to every other node of the topology. Reconnects if a node's address has changed, and
+   * disconnects from nodes that were removed.
+   */
   updatePeers(nodes: readonly NodeRecord[]): void {
     for (const node of nodes) {
       if (node.id === this.#options.nodeId) continue;

@@ -1,6 +1,7 @@
 /**
- * Keeps a node running through damage. All mending is done when its directory is opened, so a node that meets damage falls silent at
- * once, closes, and opens again in the same process and on the same ports. To the cluster that is a restart.
+ * Keeps a node running after it detects damage. All repairs happen while the data directory is being opened.
+ * A node that detects damage therefore stops responding immediately, closes, and opens again in the same
+ * process and on the same ports. The rest of the cluster sees this as a restart.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { DRAIN_MS } from '../../common/limits.ts';
@@ -10,37 +11,55 @@ import type { NodeOptions } from './options.ts';
 /** A running node. */
 export interface RunningNode {
   readonly id: string;
-  /** HOST:PORT for nodes and routers. */
+  /** The HOST:PORT at which other nodes and routers reach this node. */
   readonly address: string;
   readonly clientAddress: string;
   readonly httpAddress: string | null;
-  /** Hands leaderships over, at most for `graceMs`, then closes everything. Idempotent. */
+  /**
+   * Stops the node gracefully: spends up to `graceMs` handing over its leaderships, then closes everything.
+   * Idempotent.
+   */
   stop(graceMs?: number): Promise<void>;
-  /** Falls silent at once, as a process that dies; resolves when its files are closed. */
+  /**
+   * Stops the node immediately, without draining, as if its process had died. Resolves when its files are
+   * closed.
+   */
   kill(): Promise<void>;
-  /** Resolves when the node has failed and must not go on: the process should exit and recover. */
+  /**
+   * Resolves when the node has failed and must not continue. The process should then exit, and recover at its
+   * next start.
+   */
   readonly failed: Promise<Error>;
 }
 
-/** A node from one opening of its directory to the closing. */
+/** A node instance that lasts from one opening of the data directory until its closing. */
 export interface OpenedNode extends RunningNode {
-  /** The address that it is bound to. */
+  /** The address that the node's listener is bound to. */
   readonly listen: string;
-  /** Whether it has found something to mend in its store. */
+  /** True if damage was found and repaired in the store during this opening. */
   readonly hasRepaired: boolean;
-  /** Resolves when it has met damage, and is silent. */
+  /** Resolves when the node has detected damage and has stopped responding. */
   readonly damaged: Promise<Error>;
 }
 
-/** Opens a node; `hopeless` says why its store is to be set aside. */
+/** Opens a node. If `unrepairable` is not null, the store is quarantined because of that damage. */
 export type NodeOpener = (options: NodeOptions, unrepairable: StoreDamage | null) => Promise<OpenedNode>;
 
-/** Between two reopenings at least: a disk that keeps failing must not keep the cluster in failovers. */
+/**
+ * The minimum time between two reopenings, so that a repeatedly failing disk does not cause continuous
+ * failovers.
+ */
 const REOPEN_INTERVAL_MS = 2_000;
-/** A compaction that cannot be done is tried again much sooner. */
+/**
+ * If LevelDB reports unexplained corruption twice within this time, the store is quarantined. One hour is
+ * enough, because LevelDB retries a failing compaction much sooner.
+ */
 const SUSPECT_WINDOW_MS = 3_600_000;
 
-/** Starts a node that opens again after damage. Rejects as `open` does. */
+/**
+ * Starts a node that reopens its data directory whenever it detects damage. Rejects if the first call of
+ * `open` rejects.
+ */
 export async function startWithReopening(options: NodeOptions, open: NodeOpener): Promise<RunningNode> {
   let node = await open(options, null);
   const { id, address, clientAddress, httpAddress, listen } = node;
@@ -48,7 +67,10 @@ export async function startWithReopening(options: NodeOptions, open: NodeOpener)
   const stopping = new AbortController();
   let reopening: Promise<unknown> = Promise.resolve();
   let notBefore = 0;
-  /** Until when it counts that LevelDB has failed, and no damage was found that explains it. */
+  /**
+   * Set when LevelDB reported corruption but reopening found nothing to repair. Another such report before
+   * this time quarantines the store.
+   */
   let suspectUntil = 0;
   const reopen = async (damage: Error): Promise<void> => {
     await node.stop(0);

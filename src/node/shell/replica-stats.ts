@@ -1,6 +1,7 @@
 /**
- * Figures of a node's replicas, for whoever places them and shows how far moves are: how large they are, about; how much of those has
- * come that are being copied; how many requests a second those take that lead. Looked at now and then, one replica after the other.
+ * Collects statistics about a node's replicas, for replica placement and for showing the progress of moves:
+ * each replica's approximate size, the bytes received so far if it is being copied, and its requests per
+ * second if it is a leader. The replicas are sampled periodically, one after another.
  */
 import { DiskError } from '../../common/disk/disk.ts';
 import type { ReplicaFigures } from '../../wire/protocol/index.ts';
@@ -9,15 +10,18 @@ import type { LevelStore } from '../store/index.ts';
 
 interface Sample {
   readonly bytes: number;
-  /** Requests per second since the look before. */
+  /** The requests per second since the previous sample. */
   readonly load: number;
-  /** What the leadership had taken at the time of the look. */
+  /**
+   * The replica's leader role when the sample was taken, or null if it was not the leader. `requests` is that
+   * role's request count at the time.
+   */
   readonly leadership: LeaderRole | null;
   readonly requests: number;
   readonly at: number;
 }
 
-/** Looks at the replicas of one node. */
+/** Samples the size and the request rate of each replica on a node. */
 export class ReplicaStatsSampler {
   readonly #store: Pick<LevelStore, 'sizeOf'>;
   readonly #replicas: () => Iterable<Replica>;
@@ -26,7 +30,7 @@ export class ReplicaStatsSampler {
   #isSampling = false;
   #hasNewSamples = false;
 
-  /** `sized` is told how large a replica is. */
+  /** Creates a sampler. `onSize` is called with each replica's measured size in bytes. */
   constructor(
     store: Pick<LevelStore, 'sizeOf'>,
     replicas: () => Iterable<Replica>,
@@ -37,7 +41,10 @@ export class ReplicaStatsSampler {
     this.#replicas = replicas;
   }
 
-  /** Looks again, unless the last look is still under way. Resolves when it is over. */
+  /**
+   * Samples all replicas, and resolves when that is done. Does nothing if the previous sampling is still in
+   * progress.
+   */
   async sample(): Promise<void> {
     if (this.#isSampling) return;
     this.#isSampling = true;
@@ -50,7 +57,7 @@ export class ReplicaStatsSampler {
       }
       this.#hasNewSamples = true;
     } catch (error) {
-      // The store is being closed.
+      // A DiskError is expected while the store is closing, so it is ignored.
       if (!(error instanceof DiskError)) throw error;
     } finally {
       this.#isSampling = false;
@@ -68,7 +75,10 @@ export class ReplicaStatsSampler {
     this.#samples.set(replica, { bytes, load, leadership, requests, at });
   }
 
-  /** What to tell with the next heartbeat: all after a look, and whatever is being copied; else nothing. */
+  /**
+   * Returns the replica statistics for the next heartbeat. It returns those of all replicas if there is a new
+   * sample or a replica is being copied, and otherwise an empty list.
+   */
   takeUpdates(): ReplicaFigures[] {
     const replicas = [...this.#replicas()];
     if (!this.#hasNewSamples && replicas.every(({ copiedBytes }) => copiedBytes === 0)) return [];

@@ -1,4 +1,7 @@
-/** What a node answers besides requests: the topology for direct clients, and administration. */
+/**
+ * Implements a node's services other than key-value requests: the topology watch for directly connected
+ * clients, and administration.
+ */
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { Topology } from '../../common/topology.ts';
@@ -18,7 +21,7 @@ import type { Store } from '../store/index.ts';
 import type { CoreRunner } from './core-runner.ts';
 import { hashPartition } from './partition-hash.ts';
 
-/** Watchers of the topology: the full one first, then every change. */
+/** Serves topology watches. Each watcher receives the full topology first, and then every change. */
 export class TopologyWatchers {
   readonly #watchers = new Set<TopologyPush>();
   readonly #getTopology: () => Topology | null;
@@ -45,17 +48,20 @@ export class TopologyWatchers {
     },
   };
 
-  /** Pushes a change to everybody. */
+  /** Sends a topology change to all watchers. */
   push(change: Topology): void {
     for (const watcher of this.#watchers) watcher.send(change);
   }
 }
 
-/** Begins a scrub of partitions that are led here, or tells how one stands. */
+/**
+ * Starts a scrub of partitions that this node leads (if `run` is 0), or returns the status of an existing
+ * scrub.
+ */
 async function scrub(runner: CoreRunner, { run, partitions }: ScrubCall): Promise<ScrubReply> {
   let scrubId = run;
   if (scrubId === 0) {
-    // Before the core is told: what it throws ends the node.
+    // Validate the partitions before calling the core, because an exception in the core stops the node.
     const count = runner.core.topology()?.partitions ?? 0;
     const unknown = partitions.find((partition) => partition >= count);
     if (unknown !== undefined)
@@ -70,7 +76,7 @@ async function scrub(runner: CoreRunner, { run, partitions }: ScrubCall): Promis
   return { run: scrubId, partitions: found.map((result) => addRepairStatus(result, topology)) };
 }
 
-/** What this node is asked for most. */
+/** Builds the report of the most frequently requested keys on this node. */
 export function buildHotReply({ core }: CoreRunner, limit: number): HotReply {
   const report = core.hotKeys.report(hotLimit(limit));
   const partitions = core.topology()?.partitions ?? 1;
@@ -78,7 +84,10 @@ export function buildHotReply({ core }: CoreRunner, limit: number): HotReply {
   return { ...report, keys, nodes: [], salts: listSaltedKeys(core) };
 }
 
-/** The salted keys of the partitions that are led here, with the nodes that lead those of their copies. */
+/**
+ * Lists the salted keys of the partitions that this node leads. For each key copy, it includes the node that
+ * leads the copy's partition.
+ */
 function listSaltedKeys(core: CoreRunner['core']): SaltedKey[] {
   const reports = core.leaderships().flatMap(({ salting }) => salting.report());
   if (reports.length === 0) return [];
@@ -90,7 +99,10 @@ function listSaltedKeys(core: CoreRunner['core']): SaltedKey[] {
   }));
 }
 
-/** Status, hashes and scrubs. */
+/**
+ * Creates the node's admin service, which handles status, partition hashes, hot keys, scrubs and the
+ * abandonment of lost keys.
+ */
 export function adminService(
   runner: CoreRunner,
   store: Store,

@@ -1,33 +1,36 @@
-/** What a node inside a test is given in the place of its machine: time, chance, network, disk. A node in production has none of it. */
+/**
+ * Defines the hooks with which tests replace a node's clock, randomness, network and disk. They are not used
+ * in production.
+ */
 import type { Disk } from '../../common/disk/disk.ts';
 import type { Services } from '../../wire/protocol/index.ts';
 import type { NodeStore } from '../store/index.ts';
 import type { CoreRunner } from './core-runner.ts';
 
-/** Storage that is no directory. */
+/** An in-memory replacement for a node's data directory. */
 export interface InMemoryStorage {
   readonly disk: Disk;
-  /** The store, as far as it was synced. */
+  /** Opens the in-memory store. It contains only the writes that were synced. */
   openStore(): NodeStore;
 }
 
-/** An open node, from within. */
+/** The internals of an open node that are exposed to tests. */
 export interface NodeInternals {
   readonly runner: CoreRunner;
-  /** Has it look at its free space now. */
+  /** Makes the node check its free disk space immediately. */
   checkSpace(): void;
 }
 
 export interface NodeTestHooks {
   readonly memory: InMemoryStorage | undefined;
-  /** Ms since 1970. */
+  /** Returns the wall-clock time in milliseconds since the Unix epoch. */
   readonly wallClock: () => number;
-  /** Another one for each opening. */
+  /** Returns the seed of the core's random number generator, a different one each time the node opens. */
   seed(): number;
-  /** Its ticks are left out meanwhile. */
+  /** Returns true while the node is paused. Its ticks and periodic tasks are then skipped. */
   isPaused(): boolean;
   isDiskFull(): boolean;
-  /** Puts a network in front of what it answers. */
+  /** Wraps the node's services, so that a test can put a simulated network in front of them. */
   intercept(services: Services): Services;
   onOpen(internals: NodeInternals): void;
 }

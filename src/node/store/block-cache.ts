@@ -1,6 +1,6 @@
 /**
- * Blocks on their way from a file into memory, and those that stay there for a while.
- * INVARIANT: the bytes that are handed out are the very bytes that were held against the block's checksum.
+ * Loads and verifies the blocks of LevelDB table files, and caches them in memory.
+ * INVARIANT: the returned data comes from the same bytes that were verified against the block's checksum.
  */
 import {
   type CheckedBlock,
@@ -10,24 +10,40 @@ import {
   verifyBlockChecksum,
 } from '../../common/tables/index.ts';
 
-/** Blocks up to this size are read within the call: from the page cache that takes a tenth of what waking a thread does. */
+/**
+ * Blocks up to this size are read synchronously. A read from the page cache takes a tenth of the time needed
+ * to wake a worker thread.
+ */
 const SYNC_READ_BYTES_MAX = 64 * 1024;
-/** A read that takes longer than this, ms, has waited for the disk. */
+/**
+ * A read that takes longer than this many milliseconds is assumed to have missed the page cache and waited
+ * for the disk.
+ */
 const SLOW_READ_MS = 0.05;
-/** One that is further from the last slow one has more likely waited for a processor, which another thread would not help. */
+/**
+ * A slow read counts as a disk wait only if it comes within this many reads of the previous slow read. An
+ * isolated one more likely waited for a CPU, which a worker thread would not avoid.
+ */
 const SLOW_READ_GAP_MAX = 8;
-/** The share of the event loop's time that such reads may take, and how much of it at once, ms; beyond it other threads wait. */
+/**
+ * The share of event loop time that synchronous reads may spend waiting for the disk, and the maximum burst
+ * in milliseconds. Beyond this budget, reads go to worker threads.
+ */
 const BLOCKING_SHARE = 0.05;
 const BLOCKING_MS_MAX = 5;
 
-/** Reads and checks blocks. Fails with StoreDamage. */
+/** Reads table blocks and verifies their checksums. Fails with StoreDamage if a block is corrupt. */
 export class BlockLoader {
   readonly #scratch = Buffer.allocUnsafeSlow(SYNC_READ_BYTES_MAX);
-  /** When the time that reads have waited within the call is made up for, on the monotonic clock. */
+  /** The monotonic time at which the budget for slow synchronous reads will be fully replenished. */
   #budgetRestoredAt = 0;
   #readsSinceSlow = 0;
 
-  /** The contents of a block: at once if `blocking`, or while the disk is quick. `fleeting`: they are needed until the next load. */
+  /**
+   * Loads a block's contents. The read is synchronous if `blocking` is set, or if the block is small and the
+   * disk has been fast. With `isTransient`, the result may use a shared buffer and is valid only until the
+   * next load.
+   */
   load(
     file: OpenFile,
     block: CheckedBlock,
@@ -64,37 +80,46 @@ function verifyBlock(file: OpenFile, { offset, checksum }: CheckedBlock, stored:
   return stored;
 }
 
-/** What a block weighs in the cache besides its bytes. */
+/** The memory overhead charged for each cached block in addition to its contents. */
 const ENTRY_OVERHEAD_BYTES = 256;
 
 /** A block in the cache. */
 export interface CachedBlock {
   readonly contents: Buffer;
-  /** Where its table finds it, by its offset. */
+  /** The map of its table's cached blocks, by offset, in which this block is registered. */
   readonly home: Map<number, CachedBlock>;
   readonly offset: number;
-  /** Since it was last passed over. */
+  /** True if the block has been read since the eviction scan last passed it. */
   used: boolean;
 }
 
-/** Bounds the blocks that tables keep: the oldest goes first, unless it has been used again (second chance). */
+/**
+ * Limits the memory used by cached table blocks. Eviction is second-chance: the oldest block is evicted
+ * first, unless it has been read again.
+ */
 export class BlockCache {
   readonly #bytesMax: number;
   readonly #blocks = new Set<CachedBlock>();
-  /** Never at the end: what it passes is removed, or added again. */
+  /**
+   * The position of the eviction scan. It never reaches the end of the set, because each block that it passes
+   * is either removed or added again at the end.
+   */
   #clockHand: Iterator<CachedBlock> | null = null;
   #bytes = 0;
 
   readonly #admitEvery: number;
   #offered = 0;
 
-  /** Once it is full it takes one of every so many blocks: those that are read often get in, the others die young, which is cheap. */
+  /**
+   * Creates a cache of `bytesMax`. Once full, it admits only one in every `admitEvery` blocks. Frequently
+   * read blocks still get in, and the others are short-lived, which is cheap for the garbage collector.
+   */
   constructor(bytesMax: number, admitEvery = 1) {
     this.#admitEvery = admitEvery;
     this.#bytesMax = bytesMax;
   }
 
-  /** Whether the next block that is read is to be added. */
+  /** Decides whether the next block that is read should be added to the cache. */
   admitsNext(): boolean {
     return this.#bytes + SYNC_READ_BYTES_MAX <= this.#bytesMax || ++this.#offered % this.#admitEvery === 0;
   }
@@ -117,10 +142,11 @@ export class BlockCache {
     return contents;
   }
 
-  /** Drops what it has of a table. */
+  /** Evicts all cached blocks of one table. */
   evictTable(tableBlocks: Map<number, CachedBlock>): void {
     for (const block of tableBlocks.values()) this.#remove(block);
-    // An iterator that stands still keeps all that its set has held since.
+    // Discard the iterator. An idle Set iterator keeps everything that the set has held since its last step
+    // from being garbage collected.
     this.#clockHand = null;
   }
 

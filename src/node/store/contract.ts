@@ -1,26 +1,27 @@
 /**
- * The ordered byte store below the replicas: one per node. Implementations: `level-store.ts` (LevelDB), and in
- * memory those of test clusters and of the simulator; `test/contract/` holds them to this contract. It knows nothing of
- * partitions: keys and values are bytes, made by `layout.ts`. Buffers that are handed in must not change
- * any more.
- * INVARIANT: operations take effect in the order of the calls; a batch is atomic, also at a crash; after a
- * crash, be it of the process alone, the store holds a prefix of the batches that includes everything before
- * the last finished `sync`.
- * INVARIANT: after a failed write every later one fails too, until the store is opened again.
- * INVARIANT: a read that needs damaged bytes fails with EIO; it never shows another row, an earlier one, or none.
- * INVARIANT: a page shows, for every key, what `get` would have returned when its view was opened.
+ * Defines the ordered key-value store that holds the data of all replicas on a node. It is implemented by
+ * `level-store.ts` (LevelDB) and by the in-memory stores of test clusters and the simulator. `test/contract/`
+ * verifies them against this contract. The store is unaware of partitions: keys and values are bytes, encoded
+ * by `layout.ts`. Callers must not modify a buffer after passing it in.
+ * INVARIANT: operations take effect in call order, and a batch is atomic even across a crash. After any
+ * crash, including one of the process alone, the store holds a prefix of the batches that includes everything
+ * written before the last completed `sync`.
+ * INVARIANT: after a failed write, every later write fails too, until the store is reopened.
+ * INVARIANT: a read that needs damaged bytes fails with EIO. It never returns a wrong row, an older version
+ * or "not found" instead.
+ * INVARIANT: for every key, a page shows what `get` would have returned when the page's view was opened.
  */
 import { compareAt } from '../../common/bytes.ts';
 import { type Callback, DiskError } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
 
-/** One write of a batch: `value` null deletes. */
+/** One write in a batch. A null `value` deletes the key. */
 export interface StoreWrite {
   readonly key: Uint8Array;
   readonly value: Uint8Array | null;
 }
 
-/** Its bytes may be the store's own, and must not be changed. */
+/** A row returned by the store. Its buffers may be shared with the store and must not be modified. */
 export interface StoreRow {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
@@ -32,17 +33,17 @@ export interface RowRange {
   readonly to: Uint8Array;
 }
 
-/** Tells whether two ranges have a key in common. */
+/** Checks whether two key ranges overlap. */
 export function rangesOverlap(one: RowRange, other: RowRange): boolean {
   return Buffer.compare(one.from, other.to) < 0 && Buffer.compare(other.from, one.to) < 0;
 }
 
-/** Tells whether `inner` lies within `outer`. */
+/** Checks whether the key range `inner` lies entirely within `outer`. */
 export function rangeContains(outer: RowRange, inner: RowRange): boolean {
   return Buffer.compare(outer.from, inner.from) <= 0 && Buffer.compare(inner.to, outer.to) <= 0;
 }
 
-/** Asserts that a batch keeps out of a range that is being cleared. */
+/** Asserts that a batch writes no key in a range that is being cleared. */
 export function assertOutside(batch: readonly StoreWrite[], { from, to }: RowRange): void {
   for (const { key } of batch)
     assert(
@@ -51,22 +52,28 @@ export function assertOutside(batch: readonly StoreWrite[], { from, to }: RowRan
     );
 }
 
-/** The rows of a range, until about `bytesMax` bytes (at least one row), or `rowsMax` rows. */
+/**
+ * A request for one page of a key range. The page ends after about `bytesMax` bytes (but has at least one
+ * row) or after `rowsMax` rows.
+ */
 export interface PageRange extends RowRange {
   readonly bytesMax: number;
-  /** From 1; absent: as many as fit. */
+  /** The maximum number of rows, at least 1. If absent, only `bytesMax` limits the page. */
   readonly rowsMax?: number;
-  /** From the last row to the first, instead of in key order. */
+  /** If true, rows are read in descending key order. */
   readonly reverse?: boolean;
-  /** Only the number of the rows is wanted, and the last of them. */
+  /** If true, the caller needs only the number of rows in the page and the last row. */
   readonly lastOnly?: boolean;
 }
 
-/** What a page has found; `more` if some remain behind its last row. */
+/** One page of rows. `more` is true if the range has further rows after the last one. */
 export interface Page {
   readonly rows: StoreRow[];
   readonly more: boolean;
-  /** Where `lastOnly` has left rows out, how many there are. A store need not leave any out. */
+  /**
+   * The total number of rows in the page, if the store omitted rows because of `lastOnly`. A store may
+   * instead return all rows and leave this absent.
+   */
   readonly count?: number;
 }
 
@@ -93,11 +100,13 @@ export function revokedError(): DiskError {
 }
 
 export interface Store {
-  /** Applies one atomic batch. Not durable before a later `sync` finishes. */
+  /** Applies one batch atomically. It is not durable until a later `sync` has finished. */
   write(batch: readonly StoreWrite[], done: Callback): void;
-  /** The value after all finished writes, or undefined. */
+  /**
+   * Reads a key's value, reflecting all finished writes. The result is undefined if the key does not exist.
+   */
   get(key: Uint8Array, done: Callback<Uint8Array | undefined>): void;
-  /** Blocking read for start-up. */
+  /** Reads a key's value synchronously. Intended for use at startup. */
   getSync(key: Uint8Array): Uint8Array | undefined;
   getMany(keys: readonly Uint8Array[], done: Callback<(Uint8Array | undefined)[]>): void;
   /**
@@ -106,8 +115,8 @@ export interface Store {
    */
   openView(done: Callback<StoreView>, scope?: ViewScope): void;
   /**
-   * Deletes rows with `from <= key < to` in the background, throttled; not atomic. Nothing writes there
-   * meanwhile.
+   * Deletes the rows with `from <= key < to` in the background, at a limited rate and not atomically. The
+   * caller must not write to that range in the meantime.
    */
   clear(from: Uint8Array, to: Uint8Array, done: Callback): void;
   /** Makes all finished writes durable. */

@@ -1,4 +1,7 @@
-/** The ordered rows below the replicas of a node, on LevelDB: docs/internals/store.md. */
+/**
+ * Exports the ordered key-value store, built on LevelDB, that holds the data of a node's replicas. See
+ * docs/internals/store.md.
+ */
 export * from './contract.ts';
 export type { FileRepair } from './inspection.ts';
 export {

@@ -1,8 +1,10 @@
 /**
- * What happens to a store's directory before LevelDB sees it: every block is checked, and what is damaged is mended or cut out.
- * The argument, crashes in between included, is in docs/internals/store.md, "Opening".
- * INVARIANT: LevelDB is opened on whole files only.
- * INVARIANT: where rows are cut out, CHECKED says so durably before the bytes that showed it go.
+ * Inspects a store's directory before LevelDB opens it. Every block is verified, and damaged files are
+ * repaired or rewritten without their bad blocks. The correctness argument, including crashes during a
+ * repair, is in docs/internals/store.md, "Opening".
+ * INVARIANT: LevelDB is opened only on intact files.
+ * INVARIANT: when a repair drops rows, their key ranges are recorded durably in the CHECKED file before the
+ * damaged bytes are deleted.
  */
 
 import {
@@ -29,10 +31,13 @@ import {
 import type { RowRange } from './contract.ts';
 import { PAGE_BYTES, repairTable } from './table-repair.ts';
 
-/** Tables that are read side by side: the disk works while the event loop sums up. */
+/**
+ * The number of tables verified concurrently, so that disk reads overlap with computing checksums on the
+ * event loop.
+ */
 const READ_CONCURRENCY = 4;
 
-/** A damaged file, and what was done with it. */
+/** A damaged store file, the action taken to repair it, and the key ranges that were lost. */
 export interface FileRepair {
   readonly file: string;
   readonly problem: string;
@@ -40,13 +45,16 @@ export interface FileRepair {
   readonly lost: readonly RowRange[];
 }
 
-/** A directory that LevelDB may open. */
+/** Describes a store directory that has been verified and that LevelDB may open. */
 export interface InspectionResult {
   readonly list: TableList;
-  /** Of its tables, by number. */
+  /** The block layout of each verified table, by table number. */
   readonly parts: ReadonlyMap<number, TableLayout>;
   readonly mended: readonly FileRepair[];
-  /** By this start, and by earlier ones that did not get as far as telling the replicas. */
+  /**
+   * The key ranges lost to damage, found by this start or by earlier starts that ended before recording the
+   * loss for the affected replicas.
+   */
   readonly lost: readonly RowRange[];
   /** False if a build that takes LevelDB snapshots may have written tables: see version-order.ts. */
   readonly isOrdered: boolean;
@@ -97,7 +105,10 @@ class Inspection {
       .map((name) => Number(name.slice(9)));
   }
 
-  /** What LevelDB would go by; null: that is damaged, and `own` stands for it. */
+  /**
+   * Returns the list of tables from LevelDB's MANIFEST. Returns null if the manifest is damaged and
+   * `checkedList` must be used instead.
+   */
   async #readManifestList(checkedList: CheckedList | null): Promise<TableList | null> {
     if (checkedList === null && !this.#files.hasDatabase()) return { ...emptyList(0), sequence: 0 };
     const list = await catchDamage(this.#readManifest(checkedList));
@@ -129,7 +140,10 @@ class Inspection {
     return { ...list, tables: list.tables.map(withDigest) };
   }
 
-  /** LevelDB's list, unless what it has done since our own was written has met damage, and can be undone. */
+  /**
+   * Chooses the list of tables to open. This is LevelDB's list, unless its changes since CHECKED was written
+   * may be affected by damage and can be undone by returning to the CHECKED list.
+   */
   async #chooseList(checkedList: CheckedList | null, manifestList: TableList | null): Promise<TableList> {
     const list = manifestList ?? checkedList!;
     const listed = new Set(list.tables.map(({ number }) => number));
@@ -166,7 +180,7 @@ class Inspection {
     await Promise.all(Array.from({ length: READ_CONCURRENCY }, reader));
   }
 
-  /** What the disk gives of a file; zeroes for the pages that it does not. */
+  /** Reads as much of a file as the disk can deliver. Pages that cannot be read are returned as zeroes. */
   async #readSurvivingBytes(name: string): Promise<Buffer> {
     const contents = await catchDamage(this.#files.read(name));
     if (!(contents instanceof StoreDamage)) return contents;
@@ -182,7 +196,10 @@ class Inspection {
     }
   }
 
-  /** Writes what is left of damaged tables under new numbers, then both lists. Until CHECKED is replaced, nothing has changed. */
+  /**
+   * Writes the surviving blocks of damaged tables to tables with new numbers, then writes CHECKED and a new
+   * MANIFEST. The repair takes effect only when CHECKED is replaced.
+   */
   async #repair(
     old: TableList,
     lostBefore: readonly RowRange[],
@@ -193,7 +210,8 @@ class Inspection {
     const tables: TableEntry[] = [];
     let isLevel0Renumbered = false;
     for (const table of old.tables.toSorted((a, b) => a.number - b.number)) {
-      // In level 0 the higher number shadows the lower one, so those above a new table get new numbers as well.
+      // In level 0, a table with a higher number shadows one with a lower number. Once one table is
+      // renumbered, all newer ones must be renumbered too, to keep their order.
       const isUnchanged: boolean =
         !this.#damaged.has(table.number) && !(table.level === 0 && isLevel0Renumbered);
       const entry = isUnchanged ? table : await this.#rewrite(table, ++highest);
@@ -228,7 +246,10 @@ class Inspection {
   }
 }
 
-/** Checks a directory, and `mends` it. Rejects with StoreDamage: for any damage unless it mends, else if no list of tables is left. */
+/**
+ * Verifies a store directory, and repairs it if `repairsDamage` is set. Without that flag, any damage rejects
+ * with StoreDamage. With it, the call rejects with StoreDamage only if no usable list of tables remains.
+ */
 export function inspectStore(files: StoreFiles, repairsDamage: boolean): Promise<InspectionResult> {
   return new Inspection(files, repairsDamage).run();
 }

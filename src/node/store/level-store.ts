@@ -1,16 +1,21 @@
 /**
- * The node's `Store` on LevelDB. Owns the order of operations, what survives a crash, and the throttling of
- * `clear`. It knows nothing of keys. LevelDB writes and compacts; what is read, reader.ts reads and checks (docs/internals/store.md).
- * INVARIANT: LevelDB's own log is never trusted. It is written without fsync, and after a power cut its
- * reader skips unreadable blocks and goes on behind them (db/log_reader.cc, kBadRecord): a hole, not a
- * prefix. So opening deletes it. What remains are the tables that the MANIFEST names; each is a whole
- * memtable, fsynced before it is named, in order: a prefix of the batches. The node's WAL replays the rest.
- * INVARIANT: so `sync` means "the memtable has become a table" (`#flush`). A write with `sync: true` would
- * not do, even with a trusted log: it fsyncs the current log file, never one that was switched away from
- * before. On macOS LevelDB's fsync ends in the drive's cache; the WAL's own, before its head goes, empties that.
- * INVARIANT: after the first failed write no later one is tried, so that no gap can arise. Reads go on.
- * INVARIANT: LevelDB never has an open snapshot, because its compactions can then put an old version of a key above a
- * newer one (version-order.ts). Its gets and iterators take snapshots too, so `WriteOnlyLevel` leaves them out.
+ * Implements the node's `Store` on LevelDB. It owns the order of operations, crash durability and the
+ * throttling of `clear`, and does not interpret keys. LevelDB only writes and compacts. All reads go through
+ * reader.ts, which verifies checksums (docs/internals/store.md).
+ * INVARIANT: LevelDB's own log is never trusted, and is deleted when the store is opened. It is written
+ * without fsync, and after a power failure LevelDB skips unreadable blocks and continues after them
+ * (db/log_reader.cc, kBadRecord), which would leave a gap in the writes. Only the tables listed in the
+ * MANIFEST remain. Each flush writes a complete memtable, in order, and fsyncs it before listing it, so the
+ * tables hold a prefix of the batches. The node's WAL replays the rest.
+ * INVARIANT: `sync` therefore means that the memtable has been flushed to a table (`#flush`). A write with
+ * `sync: true` would not suffice even with a trusted log, because it fsyncs only the current log file and not
+ * earlier ones. On macOS, LevelDB's fsync reaches only the drive's cache. The WAL's own fsync, before old
+ * segments are dropped, flushes that cache.
+ * INVARIANT: after the first failed write, no later write is attempted, so that no gap can arise. Reads
+ * continue to work.
+ * INVARIANT: LevelDB never has an open snapshot, because its compactions can then put an old version of a key
+ * above a newer one (version-order.ts). Its gets and iterators take snapshots too, so `WriteOnlyLevel` leaves
+ * them out.
  */
 import { performance } from 'node:perf_hooks';
 import { type Callback, DiskError } from '../../common/disk/disk.ts';
@@ -44,29 +49,35 @@ import { StoreReader } from './reader.ts';
 import { repairVersionOrder, type VersionRepair } from './version-order.ts';
 import type { View, ViewStats } from './views.ts';
 
-/** The calls of LevelDB that take no snapshot. */
+/** The subset of LevelDB's methods that take no snapshot. */
 type WriteOnlyLevel = Pick<LevelDatabase, 'batch' | 'close' | 'compactRange' | 'getProperty' | 'location'>;
 
 /**
- * How long the store took for batches, from the call of LevelDB to its answer. LevelDB makes a writer wait 1 ms at 8 files in
- * level 0, and as long as it takes at 12, or while both memtables are full. The time holds what else is in the way too: a
- * free thread of the pool, and the turn of the event loop that hears the answer.
+ * Statistics of the store's write batches, timed from the call to LevelDB until its callback. LevelDB delays
+ * a write by 1 ms when level 0 has 8 files, and blocks it at 12 files or while both memtables are full. The
+ * times also include waiting for a pool thread and for the event loop to run the callback.
  */
 export interface BatchStats {
   readonly batches: number;
-  /** Bytes of keys and values in them, rows of our own included: about what LevelDB's log took. */
+  /**
+   * The bytes of keys and values in all batches, including the node's internal rows. This approximates the
+   * bytes written to LevelDB's log.
+   */
   readonly batchBytes: number;
-  /** Those that took longer than `SLOW_BATCH_MS`, the time that they took in all, and the longest. */
+  /**
+   * The number of batches that took longer than `SLOW_BATCH_MS`. The next two fields hold their total
+   * duration and the duration of the longest batch.
+   */
   readonly slowBatches: number;
   readonly slowBatchMs: number;
   readonly longestBatchMs: number;
 }
 
-/** Counts the batches of a store. */
+/** Accumulates the number, size and duration of a store's write batches. */
 export class BatchTimes {
   readonly stats = { batches: 0, batchBytes: 0, slowBatches: 0, slowBatchMs: 0, longestBatchMs: 0 };
 
-  /** Notes a batch of `bytes` that took `ms`. */
+  /** Records a batch of `bytes` that took `ms` milliseconds to write. */
   add(bytes: number, ms: number): void {
     const { stats } = this;
     stats.batches += 1;
@@ -78,9 +89,9 @@ export class BatchTimes {
   }
 }
 
-/** How loaded the store is, for shedding load before LevelDB stalls every writer, and what its batches took. */
+/** The statistics of a LevelDB store: table sizes, batch durations, open views and queued writes. */
 export interface LevelStoreStats extends LevelStats, BatchStats, ViewStats {
-  /** Bytes of batches that wait or are being written. */
+  /** The bytes of the batches that are queued or being written. */
   readonly queuedBytes: number;
 }
 
@@ -90,7 +101,10 @@ interface WriteJob {
   readonly done: Callback;
 }
 
-/** Called once every earlier write has finished and before any later one starts. */
+/**
+ * A callback in the write queue. It runs after every earlier write has finished and before any later write
+ * starts.
+ */
 type Barrier = () => void;
 
 interface PendingGet {
@@ -99,23 +113,33 @@ interface PendingGet {
 }
 
 /**
- * Above every key that `layout.ts` makes. A key up here would only make `sync` compact its tables as well.
+ * A key greater than every key that `layout.ts` produces. `sync` compacts the range at this key to flush the
+ * memtable. A real key this high would only make `sync` compact its tables as well.
  */
 const KEY_ABOVE_ALL = new Uint8Array(64).fill(255);
-/** Done jobs at the head of the queue before they are cut off. */
+/**
+ * The number of finished jobs that may accumulate at the front of the write queue before they are removed.
+ */
 const QUEUE_TRIM = 4096;
-/** Read for one slice of `clear`, at most. */
+/** The maximum number of bytes that `clear` reads to find one batch of keys to delete. */
 const SLICE_BYTES = 4 * 1024 * 1024;
-/** Writes wait for the check of new tables while so many memtables' worth of rows are in no checked one. */
+/**
+ * Limits the rows that are not yet in a verified table, in multiples of the memtable size. Above this limit,
+ * writes wait until the new tables are verified.
+ */
 const UNCHECKED_BUFFERS_MAX = 4;
-/** The directories that this process has open: a second opening must not touch their files. */
+/**
+ * The store directories that this process has open. A second attempt to open one must fail before it touches
+ * any file.
+ */
 const openDirectories = new Set<string>();
 
 /**
- * Opens or creates the store in `directory`; the process must hold the lock of the data directory already.
- * What it then holds is a prefix of all batches ever written that includes everything before the last
- * finished `sync` or `close`, also after SIGKILL: what only LevelDB's log holds is dropped. Checks every
- * block of every table, and repairs the order of versions that an earlier build left. Rejects with a DiskError: ELOCKED, EIO when damaged, ENOSPC, EOTHER.
+ * Opens or creates the store in `directory`. The process must already hold the lock of the data directory.
+ * The opened store holds a prefix of all batches ever written, including everything before the last completed
+ * `sync` or `close`. This also holds after SIGKILL; writes that exist only in LevelDB's log are dropped.
+ * Opening verifies every block of every table, and repairs misordered key versions left by an earlier build.
+ * Rejects with a DiskError: ELOCKED, EIO if the store is damaged, ENOSPC or EOTHER.
  */
 export async function openLevelStore(
   directory: string,
@@ -148,7 +172,10 @@ export async function openLevelStore(
   }
 }
 
-/** What LevelDB cannot read is damage, though it does not say where. */
+/**
+ * Converts a LevelDB corruption error to StoreDamage, with an empty file name because LevelDB does not
+ * identify the file. Other errors are returned unchanged.
+ */
 function asDamage(error: unknown): unknown {
   return isCorruption(error) ? new StoreDamage('', toDiskError(error, 'LevelDB').message, error) : error;
 }
@@ -162,7 +189,10 @@ function listLogs(options: Pick<LevelStoreOptions, 'disk' | 'path'>): Map<number
   return logs;
 }
 
-/** The tables that were checked at the start, how long that took, and what came of it. */
+/**
+ * The result of verifying the store at startup: the number of tables, the time taken in ms, the repairs made
+ * and the key ranges lost.
+ */
 export interface StartupCheck extends Pick<InspectionResult, 'mended' | 'lost'> {
   readonly tables: number;
   readonly ms: number;
@@ -170,19 +200,19 @@ export interface StartupCheck extends Pick<InspectionResult, 'mended' | 'lost'> 
   readonly repair: VersionRepair | null;
 }
 
-/** What a node needs of its store besides what its core does. */
+/** The `Store` interface that the core uses, plus the members that the rest of the node needs. */
 export type NodeStore = Store &
   Pick<LevelStore, 'checked' | 'clearing' | 'forgetLost' | 'page' | 'sizeOf' | 'stats'>;
 
 /**
- * See `openLevelStore`. Buffers given to `write` must not change before its callback. Callbacks never run
- * inside a call.
+ * A `Store` on LevelDB, created by `openLevelStore`. Buffers passed to `write` must not be modified until its
+ * callback has run. Callbacks are never invoked synchronously.
  */
 export class LevelStore implements Store {
   readonly #database: WriteOnlyLevel;
   readonly #reader: StoreReader;
   readonly #options: LevelStoreOptions;
-  /** Waiting writes and barriers in call order; `#first` is the next one to start. */
+  /** The queued writes and barriers, in call order. `#first` is the index of the next one to start. */
   #queue: (WriteJob | Barrier)[] = [];
   #first = 0;
   #queuedBytes = 0;
@@ -195,18 +225,19 @@ export class LevelStore implements Store {
   #flushWaiters: Callback[] = [];
   readonly #clearing = new Set<RowRange>();
   /**
-   * Queues of range removals; each promise ends with the work queued so far. One removal of each size runs at a time, so
-   * that the bounds of one are about those of all. Their deletions and compactions take turns as `step`s: LevelDB aborts
-   * if a memtable that lies within a range is flushed while that range is being compacted.
+   * The queues of range removals. Each promise resolves when the work queued so far is done. Only one small
+   * and one large removal run at a time, so the rate limits of one removal roughly bound them all. Their
+   * deletions and compactions are serialized through `step`, because LevelDB aborts if a memtable that lies
+   * within a range is flushed while that range is being compacted.
    */
   readonly #removals = { small: Promise.resolve(), large: Promise.resolve(), step: Promise.resolve() };
-  /** Asked for in this event. */
+  /** The gets requested during the current event. They are served together in a microtask. */
   #pendingGets: PendingGet[] = [];
 
-  /** What was read when it was opened. */
+  /** The result of verifying the store's files when it was opened. */
   readonly checked: StartupCheck;
 
-  /** Takes over an open database; called by `openLevelStore`. */
+  /** Takes ownership of an open LevelDB database. Called only by `openLevelStore`. */
   constructor(
     database: WriteOnlyLevel,
     reader: StoreReader,
@@ -255,12 +286,15 @@ export class LevelStore implements Store {
     settle(Promise.all(keys.map(async (key) => this.#reader.get(key, false))), 'getMany', done);
   }
 
-  /** Reads a page after all finished writes. Rejects with DiskError. */
+  /** Reads a page of rows that reflects all finished writes. Rejects with DiskError. */
   page(range: PageRange): Promise<Page> {
     return this.#reader.page(range, this.#reader.state());
   }
 
-  /** Notes, durably, that `checked.lost` has been taken care of. Rejects with DiskError. */
+  /**
+   * Durably clears the store's list of lost key ranges (`checked.lost`), after the caller has handled them.
+   * Rejects with DiskError.
+   */
   forgetLost(): Promise<void> {
     return this.#reader.tables.forgetLost();
   }
@@ -306,8 +340,8 @@ export class LevelStore implements Store {
   close(done: Callback): void {
     assert(!this.#closing, 'a store is closed once');
     this.#closing = true;
-    // Behind all writes. The flush saves the next start the replay of the memtable; it fails after a failed
-    // write.
+    // Close after all queued writes. Flushing the memtable saves the next start from replaying its writes
+    // from the WAL. The flush fails if an earlier write has failed.
     this.#enqueue(() =>
       this.sync((flushError) => {
         settle(this.#close(), 'close', (error) => done(error ?? flushError));
@@ -327,19 +361,22 @@ export class LevelStore implements Store {
     }
   }
 
-  /** Reads how loaded the store is. Cheap; not for every operation. */
+  /** Returns the store's current statistics. It is cheap, but should not be called for every operation. */
   stats(): LevelStoreStats {
     const { stats } = this.#batchTimes;
     const views = this.#reader.views.stats();
     return { ...readStats(this.#database), ...stats, ...views, queuedBytes: this.#queuedBytes };
   }
 
-  /** Ranges that are being removed, or are to be. */
+  /** Returns the number of key ranges that are being deleted or are waiting to be deleted. */
   get clearing(): number {
     return this.#clearing.size;
   }
 
-  /** Returns how much of a range the tables hold, about; what is in the memtable is left out. Rejects with DiskError. */
+  /**
+   * Returns the approximate number of bytes that the tables hold for a key range, excluding the memtable.
+   * Rejects with DiskError.
+   */
   async sizeOf(from: Uint8Array, to: Uint8Array): Promise<number> {
     if (this.#closing) throw closedError();
     return this.#reader.sizeOf({ from, to });
@@ -360,7 +397,8 @@ export class LevelStore implements Store {
     this.#queue.push(job);
     if (this.#writing || this.#pumping) return;
     this.#pumping = true;
-    // At the end of the current event, so that all its batches become one.
+    // Start writing at the end of the current event, so that all batches from this event are merged into one
+    // write.
     queueMicrotask(() => {
       this.#pumping = false;
       this.#pump();
@@ -376,7 +414,7 @@ export class LevelStore implements Store {
         return;
       }
       if (this.#first >= QUEUE_TRIM) {
-        // Under steady load it is never empty.
+        // Under steady load the queue never empties, so remove the finished jobs from its front.
         this.#queue.splice(0, this.#first);
         this.#first = 0;
       }
@@ -389,7 +427,10 @@ export class LevelStore implements Store {
     }
   }
 
-  /** Writes the batches at the head of the queue, up to the next barrier, as one. */
+  /**
+   * Merges the batches at the front of the queue into one write and starts it. Merging stops at the next
+   * barrier or at `mergeBytesMax`.
+   */
   #startWrite(): void {
     const group: WriteJob[] = [];
     let bytes = 0;
@@ -414,8 +455,8 @@ export class LevelStore implements Store {
   }
 
   /**
-   * Writes the batches as one, not synced. A chained batch takes a row for a third less of the processor than an array of
-   * operations does.
+   * Writes the batches as one LevelDB batch, without fsync. It uses a chained batch, which needs a third less
+   * CPU per row than an array of operations.
    */
   async #writeGroup(group: readonly WriteJob[]): Promise<void> {
     const { recent } = this.#reader;
@@ -431,7 +472,11 @@ export class LevelStore implements Store {
     for (const { batch } of group) recent.add(batch);
   }
 
-  /** Small ranges are never deferred, nor queued behind large ones that are: there may be thousands, and every write is checked against each. */
+  /**
+   * Queues the deletion of a key range according to its size. Small ranges are never deferred or queued
+   * behind deferred large ones, because there may be thousands of them and every write is checked against
+   * each pending range.
+   */
   async #scheduleClear(range: RowRange, deferredUntil: number): Promise<void> {
     const isLarge = await this.#runQueued('small', async () => {
       if ((await this.sizeOf(range.from, range.to)) >= this.#options.reclaimBytesMin) return true;
@@ -472,8 +517,8 @@ export class LevelStore implements Store {
   }
 
   /**
-   * One flush at a time. It covers what had finished at its start, so calls that come meanwhile wait for the
-   * next.
+   * Starts a memtable flush for the waiting `sync` calls, unless one is running. A flush covers only the
+   * writes that finished before it started, so calls that arrive during it wait for the next flush.
    */
   #startFlush(): void {
     if (this.#flushing || this.#flushWaiters.length === 0) return;
@@ -488,17 +533,19 @@ export class LevelStore implements Store {
   }
 
   /**
-   * Makes every finished write durable. `compactRange` starts with TEST_CompactMemTable (db/db_impl.cc): it
-   * queues behind the writers, waits until an older memtable is flushed, switches to a new log and memtable,
-   * and waits until the switched one is a table (fsynced in BuildTable) which the MANIFEST (LogAndApply:
-   * fsynced, its directory too) names together with the new log's number. Beyond all keys there is no table
-   * left to compact. But it returns nothing: neither a failed flush nor a log that could not be created. So
-   * look at the outcome. A finished write is in a log that exists now, or in a table; a log is deleted only
-   * after the MANIFEST that makes it obsolete is fsynced (CompactMemTable, then DeleteObsoleteFiles). If all
-   * logs of now are gone, all is durable.
-   * The empty write that asks for the switch can be swallowed: a writer in front of it takes it into its own group
-   * (BuildBatchGroup skips its missing batch, but counts it as done), and nothing is switched. Then once more, with
-   * our writes held back, so that there is no writer in front.
+   * Makes every finished write durable by flushing the memtable to a table.
+   * LevelDB has no flush call, but `compactRange` begins with TEST_CompactMemTable (db/db_impl.cc). That
+   * function queues behind the writers, waits for an older memtable to be flushed, and switches to a new log
+   * and memtable. It then waits until the previous memtable is a table (fsynced in BuildTable) that the
+   * MANIFEST lists together with the new log's number (LogAndApply fsyncs the file and its directory). The
+   * requested range is above all keys, so no table is compacted.
+   * `compactRange` reports no errors, neither a failed flush nor a log that could not be created, so this
+   * method checks the outcome. A finished write is either in an existing log or in a table, and a log is
+   * deleted only after the MANIFEST that makes it obsolete is fsynced (CompactMemTable, then
+   * DeleteObsoleteFiles). If all logs that existed before the call are gone, all finished writes are durable.
+   * The empty write that requests the switch can be absorbed into the group of a preceding writer
+   * (BuildBatchGroup skips its missing batch but counts it as done), and then no switch happens. In that case
+   * the flush is repeated with the store's writes paused, so that no writer precedes it.
    */
   async #flush(): Promise<void> {
     if (this.#failure !== null) throw this.#failure;
@@ -509,7 +556,8 @@ export class LevelStore implements Store {
     let remainingLogs = await this.#compactLogs();
     if (remainingLogs.length > 0) remainingLogs = await this.#runExclusively(() => this.#compactLogs());
     if (remainingLogs.length > 0) {
-      // Only a write is told what a compaction has failed with, which may be damage.
+      // LevelDB reports a failed compaction's error, which may indicate damage, only to a write. Issue a
+      // dummy write to obtain it.
       if (!this.#closing) await this.#remove([KEY_ABOVE_ALL]);
       throw new DiskError(
         'EIO',
@@ -523,7 +571,10 @@ export class LevelStore implements Store {
     this.#reader.dropRecent(sequence);
   }
 
-  /** Asks for a flush; returns the logs of before that are still there. */
+  /**
+   * Asks LevelDB to flush its memtable. Returns the numbers of the log files that existed before the call and
+   * still exist.
+   */
   async #compactLogs(): Promise<number[]> {
     const before = listLogs(this.#options);
     await this.#database.compactRange(KEY_ABOVE_ALL, KEY_ABOVE_ALL);
@@ -532,7 +583,7 @@ export class LevelStore implements Store {
     return [...before.keys()].filter((number) => after.has(number));
   }
 
-  /** Runs `task` behind all earlier writes and before any later one. */
+  /** Runs `task` after all earlier writes have finished and before any later write starts. */
   #runExclusively<T>(task: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#enqueue(() => {
@@ -549,8 +600,8 @@ export class LevelStore implements Store {
 }
 
 /**
- * Hands a promise's end to a callback. What the callback throws is a bug and ends the process as an unhandled
- * rejection.
+ * Passes a promise's result or error to a callback. An exception from the callback is a bug, and ends the
+ * process as an unhandled rejection.
  */
 function settle<T>(promise: Promise<T>, operation: string, done: Callback<T>): void {
   void promise.then(

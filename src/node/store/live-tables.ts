@@ -1,8 +1,11 @@
 /**
- * Follows what LevelDB does with the tables of an open store, and says which of them are read.
- * INVARIANT: a new table is read only after it was checked, and so were the tables that have gone since, *after* the compaction that
- * read them: it checks nothing, and gives whatever it has read a right checksum.
- * INVARIANT: the tables that CHECKED names keep their bytes, by a second name, until it names others.
+ * Follows LevelDB's flushes and compactions in an open store through its MANIFEST, and maintains the set of
+ * verified tables that reads use.
+ * INVARIANT: a new table is read only after it has been verified, and after the tables that it replaces have
+ * been verified again *after* the compaction that read them. A compaction verifies nothing, and writes valid
+ * checksums for whatever it has read.
+ * INVARIANT: each table listed in the CHECKED file is preserved by a hard link until CHECKED no longer lists
+ * it.
  */
 import { crc32c } from '../../common/crc32c.ts';
 import { DiskError } from '../../common/disk/disk.ts';
@@ -28,26 +31,35 @@ import type { InspectionResult } from './inspection.ts';
 import { Table, type TableCaches } from './table.ts';
 import { openTableSet, TableSet } from './table-set.ts';
 
-/** See the head of this file. Everything rejects with a DiskError, StoreDamage included; nothing has changed then. */
+/**
+ * Maintains the set of verified tables of an open store. Methods reject with a DiskError (which includes
+ * StoreDamage), and then leave the set unchanged.
+ */
 export class LiveTables {
-  /** What is read. */
+  /** The verified tables that reads currently use. */
   set: TableSet;
-  /** What CHECKED tells besides. */
+  /** The key ranges lost to damage, which the CHECKED file records along with the list of tables. */
   lost: readonly RowRange[];
   readonly #files: StoreFiles;
   readonly #caches: TableCaches;
   #manifest: OpenFile | null = null;
-  /** What the MANIFEST says as far as it was read, and the checksum of those bytes. */
+  /**
+   * The list of tables according to the part of the MANIFEST read so far. The next field holds the checksum
+   * of those bytes.
+   */
   #newest: TableList = emptyList(0);
   #manifestCrc = 0;
   #damageRecord: Pick<CheckedList, 'met'> = {};
   #failure: DiskError | null = null;
-  /** The bytes of CHECKED. */
+  /** The contents last written to the CHECKED file. */
   #saved: Buffer = Buffer.alloc(0);
-  /** Ends with the steps so far: one at a time. */
+  /** Resolves when all queued operations have finished. It is used to run them one at a time. */
   #queue: Promise<unknown> = Promise.resolve();
 
-  /** Before LevelDB is opened, which may begin to compact at once. */
+  /**
+   * Opens the inspected tables. Call it before LevelDB is opened, because LevelDB may start compacting
+   * immediately.
+   */
   constructor(files: StoreFiles, inspected: InspectionResult, caches: TableCaches) {
     this.#files = files;
     this.#caches = caches;
@@ -55,12 +67,15 @@ export class LiveTables {
     this.set = openTableSet(files, inspected, caches);
   }
 
-  /** Before it, too. */
+  /**
+   * Creates a hard link to every table, so that a compaction cannot delete its data. Call it before LevelDB
+   * is opened.
+   */
   pinAll(): Promise<void> {
     return this.#pin(this.set.list.tables);
   }
 
-  /** Once LevelDB is open: it has begun another MANIFEST. */
+  /** Starts following the new MANIFEST that LevelDB creates when it opens. Call it after LevelDB is open. */
   async start(): Promise<void> {
     const number = decodeCurrent(await this.#files.read(CURRENT_NAME));
     this.#manifest = this.#files.open(manifestName(number));
@@ -68,32 +83,45 @@ export class LiveTables {
     await this.refresh();
   }
 
-  /** Takes over what the MANIFEST says by now, durably. */
+  /**
+   * Reads the new MANIFEST records, verifies the affected tables, and durably switches to the new set of
+   * tables.
+   */
   refresh(): Promise<void> {
     return this.#serialize(async () => {
       if (this.#failure !== null) throw this.#failure;
       await this.#refresh().catch((error: unknown) => {
-        // For good: the next look might find only what was made of the damage, and a second fsync proves nothing.
+        // Make an I/O error permanent. A retry might see only tables that were compacted from the damaged
+        // data, and a retried fsync proves nothing.
         if (error instanceof DiskError && error.code === 'EIO') this.#failure = error;
         throw error;
       });
     });
   }
 
-  /** Notes a damaged table, durably: a compaction may remove it before the next opening sees it. */
+  /**
+   * Durably records a damaged table in CHECKED, because a compaction may delete the table before the store is
+   * next opened.
+   */
   recordDamage({ file, problem }: StoreDamage): Promise<void> {
     this.#damageRecord = { met: { file, problem } };
     return this.#serialize(() => this.#save(this.set.list, this.lost));
   }
 
-  /** The replicas know of `lost`, durably. */
+  /**
+   * Clears the lost key ranges from CHECKED. Call it once the loss is durably recorded for the affected
+   * replicas.
+   */
   forgetLost(): Promise<void> {
     return this.#serialize(async () => {
       if (this.lost.length > 0) await this.#save(this.set.list, []);
     });
   }
 
-  /** Checks that the files which the next start goes by are as they were written. */
+  /**
+   * Verifies that CHECKED, CURRENT and the MANIFEST, which the next start relies on, still contain what was
+   * written.
+   */
   checkLists(): Promise<void> {
     return this.#serialize(async () => {
       const { manifest, end } = this.#newest;
@@ -110,7 +138,10 @@ export class LiveTables {
     });
   }
 
-  /** Checks a table of the set, and that LevelDB finds that very file under its name. */
+  /**
+   * Verifies a table's checksums, and that its file name still refers to the same file that this process has
+   * open.
+   */
   async checkTable(table: Table): Promise<void> {
     const { file, entry } = table;
     if (this.#files.stat(file.name)?.ino !== file.stat().ino && this.#isListed(entry))
@@ -118,7 +149,10 @@ export class LiveTables {
     await table.check();
   }
 
-  /** After LevelDB is closed. The second names stay unless all that it has done `isFollowed`. */
+  /**
+   * Closes the tables. Call it after LevelDB is closed. The hard links to the tables are removed only if
+   * `isCaughtUp` is set, meaning that all of LevelDB's changes have been verified.
+   */
   close(isCaughtUp: boolean): Promise<void> {
     return this.#serialize(async () => {
       this.#manifest?.close();
@@ -143,7 +177,10 @@ export class LiveTables {
     return this.#newest;
   }
 
-  /** LevelDB removes a file only after its MANIFEST has dropped it. */
+  /**
+   * Checks whether the current MANIFEST lists a table. LevelDB deletes a table only after removing it from
+   * the MANIFEST, so a listed table must exist.
+   */
   #isListed({ number }: TableEntry): boolean {
     return this.#readManifest().tables.some((table) => table.number === number);
   }
@@ -178,7 +215,8 @@ export class LiveTables {
     const removed = old.list.tables.filter(({ number }) => !next.byNumber.has(number));
     try {
       for (const { number } of removed) await old.byNumber.get(number)!.check();
-      // Or a power cut could leave it the older list, which looks like damage.
+      // Fsync the MANIFEST before writing CHECKED. Otherwise a power failure could leave the MANIFEST older
+      // than CHECKED, which would look like damage.
       await this.#manifest!.sync();
       await this.#save(next.list, this.lost);
     } catch (error) {

@@ -1,56 +1,80 @@
-/** What a store on LevelDB may be told when it is opened, with the defaults and their reasons. */
+/** Defines the options for opening a LevelDB store, with their defaults and the reasons for them. */
 import type { Disk } from '../../common/disk/disk.ts';
 import { VIEW_DISK_BYTES, VIEW_MEMORY_BYTES_MAX } from '../../common/limits.ts';
 import type { StoreDamage } from '../../common/tables/index.ts';
 
-/** Sizes that suit a node with some GiB of data on two cores. */
+/** The default store options, sized for a node with two cores and a few GiB of data. */
 export const LEVEL_STORE_DEFAULTS = {
-  /** Blocks of rows that are kept in memory; indexes and filters, which are some 3 % of the tables that are read. */
+  /**
+   * The size of the cache for data blocks. The next option sizes the cache for index and filter blocks, which
+   * make up about 3% of a table.
+   */
   cacheBytes: 64 * 1024 * 1024,
   indexCacheBytes: 256 * 1024 * 1024,
-  /** Between two looks for new tables. */
+  /** The interval between checks for new tables that LevelDB has written. */
   refreshMs: 100,
-  /** The pause between two checks of all files, and how fast these read. */
+  /**
+   * The pause between two background verifications of all store files. The next option limits their read
+   * rate.
+   */
   checkIntervalMs: 10_000,
   checkBytesPerSecond: 4 * 1024 * 1024,
-  /** A crash replays up to two of these from the WAL; a checkpoint (64 MiB of WAL) writes a few tables. */
+  /**
+   * The size of LevelDB's memtable. After a crash, up to two memtables' worth of writes are replayed from the
+   * WAL. A checkpoint (every 64 MiB of WAL) writes a few tables.
+   */
   writeBufferBytes: 16 * 1024 * 1024,
   tableBytesMax: 8 * 1024 * 1024,
   openFilesMax: 512,
   /** Queued batches are merged into one up to this size. */
   mergeBytesMax: 1024 * 1024,
-  /** Rows that one slice of `clear` deletes, and the pause after it: at most 100,000 rows a second. */
+  /**
+   * The number of rows that `clear` deletes per batch, and the pause after each batch. Together they limit it
+   * to 100,000 rows per second.
+   */
   clearRowsMax: 500,
   clearPauseMs: 5,
-  /** Bytes of tables that are removed per second, at most. */
+  /** The maximum rate at which `clear` deletes data, in table bytes per second. */
   clearBytesPerSecond: 64 * 1024 * 1024,
-  /** Bytes of tables whose space is given back at a time, and the least that is worth it. */
+  /**
+   * The table bytes that `clear` reclaims with one compaction. The next option is the smallest amount that is
+   * worth a compaction.
+   */
   reclaimBytes: 8 * 1024 * 1024,
   reclaimBytesMin: 1024 * 1024,
   /** `clear` waits while level 0 holds this many files; LevelDB slows all writes at 8. */
   clearLevel0FilesMax: 6,
-  /** So long after it was asked for, `clear` waits no more for work that `isBusy` tells of. */
+  /** The maximum time, counted from the call, for which `clear` is postponed while `isBusy` returns true. */
   clearDeferMs: 30_000,
-  /** Caps on what long-lived views retain; see views.ts. */
+  /** Limits on the memory and disk space that long-lived read views retain. See views.ts. */
   viewMemoryBytesMax: VIEW_MEMORY_BYTES_MAX,
   viewDiskBytes: VIEW_DISK_BYTES,
 } as const;
 
 type Numbers<T> = { readonly [name in keyof T]: number };
 
-/** Where the store's files are, and its sizes (defaults: `LEVEL_STORE_DEFAULTS`). */
+/** The location of the store's files and its tuning options (defaults: `LEVEL_STORE_DEFAULTS`). */
 export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> {
   readonly disk: Pick<Disk, 'listSync' | 'openSync' | 'removeSync'>;
-  /** Path of `directory` below the root of `disk`. */
+  /** The path of the store's directory, relative to the root of `disk`. */
   readonly path: string;
-  /** Damage is mended or cut out instead of refused: for who takes care of `checked.lost`. */
+  /**
+   * If true, opening the store repairs damage or drops the damaged rows instead of failing. The caller must
+   * then handle the lost ranges in `checked.lost`.
+   */
   readonly repairsDamage?: boolean;
-  /** Whether there is work that comes before removals, which cost as much as writing the rows has. */
+  /**
+   * Returns true while other work should take priority over range deletions, which cost as much as writing
+   * the rows did.
+   */
   readonly isBusy?: () => boolean;
   /** Returns the free disk space, and the reserve below which the node refuses writes. Both limit what views retain. */
   readonly diskSpace?: () => { readonly freeBytes: number; readonly reserveBytes: number };
   /** Called before the one-time check of a store that an earlier build wrote, which reads all of its `bytes`. */
   readonly onVersionCheck?: (bytes: number) => void;
-  /** Told once of damage that is met while it is open, before any call fails for it. Opening it again mends it. */
+  /**
+   * Called once, when damage is first detected in the open store, before any call fails because of it.
+   * Reopening the store repairs the damage.
+   */
   readonly onDamage?: (damage: StoreDamage) => void;
 }

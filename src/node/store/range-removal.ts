@@ -1,15 +1,17 @@
 /**
- * Removes a range of a store in the background, part by part: the rows of a part, slice by slice with pauses, and then its space is given
- * back, which tombstones alone would only take more of. Parts are cut by what the tables hold of them, so that it makes no difference
- * how many rows that is, nor whether an earlier process has removed them already and ended before the space was given back.
- * INVARIANT: others have the disk for three times as long as a part of it has taken.
- * Tables that an open view still reads keep their space until the view ends.
+ * Deletes a key range from a store in the background, one part at a time. Each part's rows are deleted in
+ * small batches with pauses. The part is then compacted to reclaim its space, because tombstones alone would
+ * use even more. Parts are sized by their bytes in the tables, so the row count does not matter, and space is
+ * reclaimed even if an earlier process deleted the rows but stopped before compacting. Tables that an open
+ * view still reads keep their space until the view is closed.
+ * INVARIANT: after each compaction, the removal pauses for three times as long as the compaction took,
+ * leaving the disk to other work.
  */
 
 import { keyAfter } from '../../common/bytes.ts';
 import { DiskError } from '../../common/disk/disk.ts';
 
-/** How fast; see `LEVEL_STORE_DEFAULTS`. */
+/** The rate limits of a range deletion. See `LEVEL_STORE_DEFAULTS`. */
 export interface RemovalOptions {
   readonly clearRowsMax: number;
   readonly clearPauseMs: number;
@@ -19,22 +21,22 @@ export interface RemovalOptions {
   readonly reclaimBytesMin: number;
 }
 
-/** What the store does for it. */
+/** The store operations that a range deletion depends on. */
 export interface RemovalHost {
   isClosing(): boolean;
-  /** Whether other work comes first for now. */
+  /** Returns true while the deletion should wait for higher-priority work. */
   isDeferred(): boolean;
   level0Files(): number;
-  /** What the tables hold of a range, about, bytes. */
+  /** Returns the approximate number of bytes that the tables hold for a key range. */
   sizeOf(from: Uint8Array, to: Uint8Array): Promise<number>;
-  /** The first keys of a range, so many at most. */
+  /** Returns the first keys of a range, at most `rowsMax` of them. */
   keys(from: Uint8Array, to: Uint8Array, rowsMax: number): Promise<Uint8Array[]>;
   compact(from: Uint8Array, to: Uint8Array): Promise<void>;
-  /** Deletes rows, behind all earlier writes. Rejects with DiskError. */
+  /** Deletes the given keys after all earlier writes. Rejects with DiskError. */
   remove(keys: readonly Uint8Array[]): Promise<void>;
 }
 
-/** What a store that is closed says. */
+/** Returns the error for an operation on a closed store. */
 export function closedError(): DiskError {
   return new DiskError('EOTHER', 'the store is closed');
 }
@@ -45,14 +47,20 @@ function pause(ms: number): Promise<void> {
 
 const DEFERRED_POLL_MS = 100;
 
-/** Halvings after which a part may be longer: what its keys have in common takes eight for each byte. */
+/**
+ * The maximum number of bisection steps when searching for the end of a part. After that, an oversized part
+ * is accepted. Each byte of the keys' common prefix takes eight steps.
+ */
 const BISECT_STEPS_MAX = 1_000;
 
-/** One range on its way out. */
+/** Deletes one key range and reclaims its disk space. */
 export class RangeRemoval {
   readonly #options: RemovalOptions;
   readonly #host: RemovalHost;
-  /** Where what is removed and not given back yet begins, and how much of it there was, bytes. */
+  /**
+   * The first key of the span that has been deleted but not yet compacted. The next field holds that span's
+   * size in bytes.
+   */
   #unreclaimedFrom: Uint8Array = new Uint8Array(0);
   #unreclaimedBytes = 0;
 
@@ -61,14 +69,17 @@ export class RangeRemoval {
     this.#host = host;
   }
 
-  /** Resolves when the range is empty and its space is free. Rejects with DiskError, also when the store is closed meanwhile. */
+  /**
+   * Deletes the range. Resolves when it is empty and its space is reclaimed. Rejects with DiskError, also if
+   * the store is closed in the meantime.
+   */
   async run(from: Uint8Array, to: Uint8Array): Promise<void> {
     this.#unreclaimedFrom = from;
     for (let cursor = from; Buffer.compare(cursor, to) < 0; ) {
       await this.#waitForTurn();
       const startedAt = performance.now();
       const end = await this.#endOfPart(cursor, to);
-      // Asked for before its rows are gone.
+      // Measure the part's size before its rows are deleted.
       const bytes = await this.#host.sizeOf(cursor, end);
       await this.#removeRows(cursor, end);
       await this.#reclaim(end, bytes, end === to);
@@ -78,7 +89,10 @@ export class RangeRemoval {
     }
   }
 
-  /** Where a part ends that begins here: the tables hold about `reclaimBytes` of it, or less up to the end of the range. */
+  /**
+   * Returns the end key of the next part to delete, which begins at `from`. The part covers about
+   * `reclaimBytes` of table data, or less if it reaches `to`.
+   */
   async #endOfPart(from: Uint8Array, to: Uint8Array): Promise<Uint8Array> {
     const { reclaimBytes } = this.#options;
     if ((await this.#host.sizeOf(from, to)) <= reclaimBytes) return to;
@@ -101,13 +115,16 @@ export class RangeRemoval {
       await this.#waitForTurn();
       const last = await this.#removeSlice(cursor, to);
       if (last === null) return;
-      // On from behind the last one, so that the tombstones are not walked over again.
+      // Continue after the last deleted key, so that the tombstones are not scanned again.
       cursor = keyAfter(last);
       await pause(this.#options.clearPauseMs);
     }
   }
 
-  /** Waits while other work comes first, and while LevelDB has as much to do as it may. */
+  /**
+   * Waits while other work has priority, and while LevelDB's level 0 has too many files. Throws if the store
+   * is closing.
+   */
   async #waitForTurn(): Promise<void> {
     const { clearLevel0FilesMax, clearPauseMs } = this.#options;
     while (!this.#host.isClosing() && this.#host.isDeferred()) await pause(DEFERRED_POLL_MS);
@@ -116,7 +133,10 @@ export class RangeRemoval {
     if (this.#host.isClosing()) throw closedError();
   }
 
-  /** Removes some rows; returns the key of the last one, null: there are none. */
+  /**
+   * Deletes one batch of rows from the start of the range. Returns the last deleted key, or null if the range
+   * is empty.
+   */
   async #removeSlice(from: Uint8Array, to: Uint8Array): Promise<Uint8Array | null> {
     const keys = await this.#host.keys(from, to, this.#options.clearRowsMax);
     const last = keys.at(-1);
@@ -125,7 +145,10 @@ export class RangeRemoval {
     return last;
   }
 
-  /** Gives back what was removed up to `to`, once that is worth it. What is less, LevelDB gets to by itself. */
+  /**
+   * Compacts the deleted span up to `to` to reclaim its space, once enough has accumulated. Smaller amounts
+   * are left to LevelDB's own compactions.
+   */
   async #reclaim(to: Uint8Array, bytes: number, isLast: boolean): Promise<void> {
     const { reclaimBytes, reclaimBytesMin } = this.#options;
     this.#unreclaimedBytes += bytes;
@@ -139,16 +162,22 @@ export class RangeRemoval {
   }
 }
 
-/** Returns a key between two, about in the middle of all there could be; null: there is none that is not much longer. */
+/**
+ * Returns a key approximately halfway between two keys. Returns null if every key between them would be much
+ * longer than they are.
+ */
 export function midpointKey(from: Uint8Array, to: Uint8Array): Uint8Array | null {
   let common = 0;
   while (common < from.length && common < to.length && from[common] === to[common]) common++;
   const longest = Math.max(from.length, to.length) - common;
-  // One byte more where they are neighbours otherwise.
+  // If no key of the same length lies between the two, try with one more byte.
   return midpointAtPrecision(from, to, common, longest) ?? midpointAtPrecision(from, to, common, longest + 1);
 }
 
-/** The same of keys that are equal up to `common`, at the precision of so many bytes behind that. */
+/**
+ * Returns the key halfway between two keys that share their first `common` bytes, using `length` further
+ * bytes. Returns null if no such key lies strictly between them.
+ */
 function midpointAtPrecision(
   from: Uint8Array,
   to: Uint8Array,

@@ -1,8 +1,10 @@
 /**
- * All reads of a store: recent writes first, then checked tables. LevelDB is never asked, since it reads without checksums. Also
- * looks for damage that no read meets: new tables at once, all of them in turns.
- * INVARIANT: every finished write is among the recent rows or in the tables that are read.
- * INVARIANT: after damage was met, nothing that LevelDB writes is taken over any more; what is read is still right.
+ * Serves all reads of a store, from the recent writes in memory first and then from the verified tables. It
+ * never reads through LevelDB, which does not verify checksums. It also searches for damage that no read
+ * would hit: new tables are verified immediately, and all tables periodically.
+ * INVARIANT: every finished write is either among the recent rows or in the current set of verified tables.
+ * INVARIANT: once damage is detected, tables that LevelDB writes are no longer adopted. Reads that succeed
+ * are still correct.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { hashOfKey } from '../../common/bytes.ts';
@@ -22,7 +24,10 @@ import { OpenViews, type StoreState } from './views.ts';
 const ROW_CACHE_ADMIT_EVERY = 16;
 const IDLE_REFRESH_FACTOR = 10;
 
-/** See the head of this file. Everything fails with a DiskError. */
+/**
+ * Reads a store's rows from recent writes and verified tables, and runs the background verification. Failures
+ * are reported as DiskError.
+ */
 export class StoreReader {
   readonly recent: RecentRows;
   readonly tables: LiveTables;
@@ -30,7 +35,10 @@ export class StoreReader {
   readonly #options: LevelStoreOptions;
   readonly #closed = new AbortController();
   #damage: StoreDamage | null = null;
-  /** How far writes and tables were at the last look. */
+  /**
+   * The write sequence number and the MANIFEST length at the last refresh. If they are unchanged, the store
+   * is idle.
+   */
   #lastRefreshState = '';
 
   constructor(files: StoreFiles, inspected: InspectionResult, options: LevelStoreOptions) {
@@ -44,7 +52,9 @@ export class StoreReader {
     this.views = new OpenViews(options, () => this.state());
   }
 
-  /** Once LevelDB is open. */
+  /**
+   * Starts following LevelDB's tables and verifying files in the background. Call it after LevelDB is open.
+   */
   async start(): Promise<void> {
     await this.tables.start();
     void this.#repeat(
@@ -57,7 +67,10 @@ export class StoreReader {
     );
   }
 
-  /** The value after all finished writes: at once if `blocking`, or where the disk need not be waited for. */
+  /**
+   * Returns a key's value, reflecting all finished writes. The result is synchronous if `blocking` is set or
+   * no disk wait is needed, and otherwise a promise.
+   */
   get(key: Uint8Array, blocking: boolean): Buffer | undefined | Promise<Buffer | undefined> {
     if (this.#closed.signal.aborted) throw closedError();
     const hash = hashOfKey(key);
@@ -90,36 +103,43 @@ export class StoreReader {
     return this.#withTables((set) => set.sizeOf(range));
   }
 
-  /** Takes over the tables that LevelDB has written by now, durably. */
+  /** Verifies and durably adopts the tables that LevelDB has written so far. */
   async refresh(): Promise<void> {
     if (this.#closed.signal.aborted) throw closedError();
     if (this.#damage !== null) throw this.#damage;
     await this.tables.refresh().catch((error: unknown) => {
-      // Views may hold the space that is missing.
+      // The disk is full, and open views may be retaining old tables. Revoke those that exceed the limits to
+      // free space.
       if (error instanceof DiskError && error.code === 'ENOSPC') this.views.enforceCaps();
       this.fail(error);
     });
     this.dropRecent(this.tables.set.list.flushed);
   }
 
-  /** Forgets the recent rows up to `sequence`, which checked tables now hold. */
+  /** Drops the recent rows up to `sequence` from memory, because verified tables now hold them. */
   dropRecent(sequence: number): void {
     this.recent.dropUpTo(sequence);
     this.views.enforceCaps();
   }
 
-  /** Throws an error, after telling of it if it is the first damage. */
+  /**
+   * Throws `error`. If it is the first damage detected, it is first recorded and reported through `onDamage`.
+   */
   fail(error: unknown): never {
     if (error instanceof StoreDamage && this.#damage === null && !this.#closed.signal.aborted) {
       this.#damage = error;
-      // Without room for the note, the next opening goes by the second names of the tables.
+      // Ignore a failure to record the damage, for example on a full disk. The next opening still finds the
+      // damaged table through its hard link.
       if (error.file.endsWith('.ldb')) this.tables.recordDamage(error).catch(() => {});
       this.#options.onDamage?.(error);
     }
     throw error;
   }
 
-  /** After LevelDB is closed; `isFollowed`: `follow` has succeeded since. */
+  /**
+   * Closes all views and tables. Call it after LevelDB is closed. `isCaughtUp` means that `refresh` has
+   * succeeded since LevelDB was closed.
+   */
   close(isCaughtUp: boolean): Promise<void> {
     this.#closed.abort();
     this.views.closeAll();
@@ -131,13 +151,19 @@ export class StoreReader {
     return set.retainDuring(read(set)).catch((error: unknown) => this.fail(error));
   }
 
-  /** Resolves with whether there is still a reason to look. */
+  /**
+   * Waits for `ms`. Resolves with true if the background checks should continue, that is, the store is open
+   * and no damage was found.
+   */
   async #pause(ms: number): Promise<boolean> {
     const isOpen = await delay(ms, true, { ref: false, signal: this.#closed.signal }).catch(() => false);
     return isOpen && this.#damage === null;
   }
 
-  /** LevelDB makes tables when it is written to, and compacts for a while after: without either, looks are rare. */
+  /**
+   * Returns the delay until the next check for new tables. LevelDB creates tables only during writes and the
+   * compactions that follow, so the delay is longer when the store is idle.
+   */
   #refreshPauseMs(): number {
     const state = `${this.recent.sequence} ${this.tables.set.list.end}`;
     const isIdle = state === this.#lastRefreshState;
@@ -147,7 +173,8 @@ export class StoreReader {
 
   async #repeat(pauseMs: () => number, task: () => Promise<void>): Promise<void> {
     while (await this.#pause(pauseMs())) {
-      // Damage has been told. A lack of space or descriptors may pass; if it does not, `sync` or a write fails for it.
+      // Disk errors can be ignored here. Damage has already been reported. A lack of space or file
+      // descriptors may be temporary, and otherwise makes a `sync` or a write fail.
       await task().catch((error: unknown) => {
         if (!(error instanceof DiskError)) throw error;
       });

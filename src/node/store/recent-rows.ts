@@ -1,9 +1,9 @@
 /**
- * The writes that no checked table has yet: our copy of LevelDB's memtable, which cannot be read without its tables. They lie in
- * slabs in the order of writing, so that a write makes no object for the garbage collector; a slab is put in the order of its keys
- * only when a range is read.
- * INVARIANT: `sequence` is LevelDB's own number of the last finished write.
- * INVARIANT: slabs go oldest first, once checked tables have all that is in them.
+ * Holds the writes that are not yet in a verified table. This duplicates LevelDB's memtable, which cannot be
+ * read without also reading LevelDB's tables. The writes are stored in slabs (large buffers) in write order,
+ * so a write creates no object for the garbage collector. A slab is sorted by key only when a range is read.
+ * INVARIANT: `sequence` equals LevelDB's own sequence number of the last finished write.
+ * INVARIANT: slabs are dropped oldest first, and only once verified tables hold all their writes.
  */
 
 import { compareAt, hashOfKey } from '../../common/bytes.ts';
@@ -13,24 +13,36 @@ import { DELETED, type RunRange, Versions } from './sorted-runs.ts';
 import type { LookupResult } from './table.ts';
 
 const SLAB_BYTES = 2 * 1024 * 1024;
-/** So many are put in order within some milliseconds. */
+/** The maximum number of rows in a slab. Sorting this many takes a few milliseconds. */
 const SLAB_ROWS = 16_384;
-/** Twice as many places as rows. */
+/**
+ * The base-2 logarithm of the size of a slab's hash table, which has twice as many slots as the slab has
+ * rows.
+ */
 const SLOT_BITS = 15;
 const RUN_ROWS = 32;
-/** The arrays beside a slab's bytes: two offsets, a flag and a sorted position for each row, and the hash table. */
+/**
+ * The size of a slab's index arrays: two offsets, a deletion flag and a sorted position for each row, plus
+ * the hash table.
+ */
 const SLAB_INDEX_BYTES = (8 + 1 + 2) * SLAB_ROWS + 4 * (1 << SLOT_BITS);
 
 /** An append-only buffer of consecutive writes. */
 export class Slab {
   readonly #bytes: Buffer;
   readonly #firstSequence: number;
-  /** Where the key and the value of each row begin. */
+  /** The buffer offsets at which each row's key and value begin. */
   readonly #starts = new Uint32Array(2 * SLAB_ROWS + 1);
   readonly #isDeletion = new Uint8Array(SLAB_ROWS);
-  /** By hash, with linear probing: half of the hash, and 1 + the newest row of a key; 0: free. */
+  /**
+   * A hash table with linear probing. Each slot holds 16 bits of the key's hash, and the number of the key's
+   * newest row plus 1. A slot of 0 is free.
+   */
   readonly #slots = new Int32Array(1 << SLOT_BITS);
-  /** The first rows by key, the newest of a key first. Replaced, never changed: runs go on with theirs. */
+  /**
+   * The row numbers sorted so far, by key and with a key's newest row first. The array is replaced, never
+   * modified, so that scans in progress can keep using the old one.
+   */
   #order = new Uint16Array(0);
   #rows = 0;
 
@@ -43,7 +55,7 @@ export class Slab {
     return this.#starts[2 * this.#rows]!;
   }
 
-  /** The memory that it has allocated, with its indexes. */
+  /** Returns the memory allocated for this slab, including its indexes. */
   get allocatedBytes(): number {
     return this.#bytes.length + SLAB_INDEX_BYTES;
   }
@@ -92,7 +104,7 @@ export class Slab {
     }));
   }
 
-  /** Returns the rows in a range, by key. */
+  /** Returns the numbers of the rows in a key range, sorted by key. */
   #rowsIn({ from, to }: RowRange): Uint16Array {
     const order = this.#sortRows();
     const bound = (key: Uint8Array) => lowerBound(order.length, (at) => this.#compare(order[at]!, key) < 0);
@@ -142,7 +154,7 @@ export class Slab {
     return aEnd - a - (bEnd - b) || other - one;
   }
 
-  /** Sorts the rows that have come since the last time in among the others. */
+  /** Merges the rows added since the last call into the sorted order, and returns that order. */
   #sortRows(): Uint16Array {
     const old = this.#order;
     if (old.length === this.#rows) return old;
@@ -161,10 +173,10 @@ export class Slab {
   }
 }
 
-/** The slabs of an open store. */
+/** The in-memory slabs that hold an open store's recent writes. */
 export class RecentRows {
   sequence: number;
-  /** The newest first. The array is replaced, never changed, so a view can keep it. */
+  /** The slabs, newest first. The array is replaced, never modified, so a view can keep it. */
   slabs: readonly Slab[] = [];
   #open: Slab | null = null;
 
@@ -172,12 +184,12 @@ export class RecentRows {
     this.sequence = sequence;
   }
 
-  /** Of keys and values. */
+  /** Returns the total bytes of keys and values in all slabs. */
   get bytes(): number {
     return this.slabs.reduce((sum, slab) => sum + slab.usedBytes, 0);
   }
 
-  /** Takes a batch that LevelDB has finished. */
+  /** Adds a batch that LevelDB has finished writing. */
   add(batch: readonly StoreWrite[]): void {
     for (const write of batch) {
       const bytes = write.key.length + (write.value?.length ?? 0);
@@ -190,7 +202,7 @@ export class RecentRows {
     }
   }
 
-  /** Finds the newest version of a row. `hash` is the key's. */
+  /** Finds the newest version of a row among the recent writes. `hash` is the hash of `key`. */
   find(key: Uint8Array, hash: number): LookupResult {
     for (const slab of this.slabs) {
       const found = slab.find(key, hash);
@@ -199,12 +211,15 @@ export class RecentRows {
     return undefined;
   }
 
-  /** Lets the next write begin a slab, so that a flush makes all present ones superfluous. */
+  /** Makes the next write start a new slab, so that all current slabs can be dropped after a flush. */
   endSlab(): void {
     this.#open = null;
   }
 
-  /** Checked tables have all writes up to this one. */
+  /**
+   * Drops the finished slabs whose writes all have sequence numbers up to `sequence`. Verified tables must
+   * already hold those writes.
+   */
   dropUpTo(sequence: number): void {
     const kept = this.slabs.filter((slab) => slab === this.#open || slab.lastSequence > sequence);
     if (kept.length < this.slabs.length) this.slabs = kept;

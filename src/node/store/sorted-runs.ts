@@ -8,16 +8,22 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { compareAt } from '../../common/bytes.ts';
 import type { Page, PageRange, RowRange, StoreRow } from './contract.ts';
 
-/** Numbers of one version in `Versions.places`. */
+/** The number of elements that each version occupies in `Versions.fields`. */
 const FIELDS_PER_VERSION = 5;
-/** Stands for the place of the value of a deletion. */
+/** The value offset that marks a version as a deletion. */
 export const DELETED = -1;
 
-/** Rows as single writes have left them, in the order of their keys. Writes are numbered as LevelDB does, one sequence each. */
+/**
+ * A batch of row versions in key order. Each version is the result of one write, and has that write's LevelDB
+ * sequence number.
+ */
 export class Versions {
   keys: Buffer;
   readonly values: Buffer;
-  /** Of each: where its key begins and ends, the same of its value, and its sequence. */
+  /**
+   * Five numbers per version: the start and end offsets of its key, the start and end offsets of its value,
+   * and its sequence number.
+   */
   readonly fields: number[] = [];
 
   constructor(keys: Buffer, values: Buffer) {
@@ -33,9 +39,9 @@ export class Versions {
 /** One version of a key. The merge reuses these objects, so a visitor must copy what it keeps. */
 export class Version {
   versions = new Versions(Buffer.alloc(0), Buffer.alloc(0));
-  /** Its offset in `versions.places`. */
+  /** The offset of this version in `versions.fields`. */
   at = 0;
-  /** The position of its run among the merged runs. */
+  /** The position of this version's sorted run among the merged runs. Lower positions shadow higher ones. */
   layer = 0;
   sequence = 0;
 
@@ -43,7 +49,7 @@ export class Version {
     return this.versions.fields[this.at + 2] === DELETED;
   }
 
-  /** The length of the key and the value. Not for a deletion. */
+  /** Returns the combined length of the key and the value. Must not be called for a deletion. */
   get bytes(): number {
     const { at, versions } = this;
     const { fields } = versions;
@@ -60,7 +66,7 @@ export class Version {
     return sliceOrCopy(keys, fields[this.at]!, fields[this.at + 1]!);
   }
 
-  /** Not for a deletion. */
+  /** Returns the version's value. Must not be called for a deletion. */
   value(): Buffer {
     const { values, fields } = this.versions;
     return sliceOrCopy(values, fields[this.at + 2]!, fields[this.at + 3]!);
@@ -74,20 +80,26 @@ export class Version {
   }
 }
 
-/** The keys to read, and their direction. */
+/** The key range to read, and whether to read it in descending order. */
 export interface RunRange extends RowRange {
   readonly reverse: boolean;
 }
 
-/** Versions, some at a time, or none; with `reverse`, those with the last keys come first. A key may come more than once. */
+/**
+ * Yields row versions in key order, in batches that may be empty. With `reverse`, the batches with the
+ * highest keys come first. A key may occur more than once.
+ */
 export type SortedRun = AsyncIterator<Versions> | Iterator<Versions>;
 
-/** Work without a turn of the event loop, ms. */
+/** The time in milliseconds after which a merge yields to the event loop. */
 const YIELD_INTERVAL_MS = 2;
-/** Bytes up to this length are shared with the rows in them. Whoever keeps a row must not keep much that lies around it. */
+/**
+ * Rows in buffers up to this size are returned as views. Rows in larger buffers are copied, so that keeping a
+ * row does not keep a large buffer in memory.
+ */
 const SHARED_BYTES_MAX = 16 * 1024;
 
-/** A run at its next version. */
+/** A cursor that points at the next version of a sorted run. */
 interface RunCursor {
   readonly run: SortedRun;
   readonly layer: number;
@@ -110,7 +122,7 @@ function compareKeys(
 }
 
 class Merge {
-  /** Runs that have more, the one with the next key last. */
+  /** The cursors of the runs that have versions left, sorted so that the one with the next key is last. */
   readonly cursors: RunCursor[] = [];
   readonly #direction: number;
   #yieldAt = performance.now() + YIELD_INTERVAL_MS;
@@ -119,13 +131,16 @@ class Merge {
     this.#direction = reverse ? -1 : 1;
   }
 
-  /** Whether the next version is one of the same key as this one. */
+  /** Checks whether the next version in the merge has the same key as the given version. */
   isAt(versions: Versions, at: number): boolean {
     const { cursors } = this;
     return cursors.length > 0 && compareKeys(versions, at, cursors[cursors.length - 1]!) === 0;
   }
 
-  /** Moves a head that was taken to its next version; false: it has to be filled. */
+  /**
+   * Advances a cursor that was popped from `cursors`, and inserts it again. Returns false if its batch is
+   * exhausted, in which case the caller must call `fill`.
+   */
   advance(cursor: RunCursor): boolean {
     cursor.at += FIELDS_PER_VERSION * this.#direction;
     if (cursor.at < 0 || cursor.at >= cursor.versions.fields.length) return false;
@@ -167,8 +182,9 @@ function sliceOrCopy(bytes: Buffer, from: number, to: number): Buffer {
 }
 
 /**
- * Calls `visit` once for each key of the runs, in their direction, until it returns false. Earlier runs shadow later ones.
- * `visible` is the version that reads return. `newest` has the highest sequence number; in a sound store it is the same.
+ * Calls `visit` once for each key of the runs, in ascending or (with `reverse`) descending order, until it
+ * returns false. Earlier runs shadow later ones. `visible` is the version that reads return, and `newest` is
+ * the version with the highest sequence number. In a healthy store they are the same.
  */
 export async function visitKeys(
   runs: readonly SortedRun[],

@@ -1,41 +1,48 @@
 /**
- * What a node's storage costs: how often a byte of a client is written, how much more is on the disk than the data needs, and
- * how often writers had to wait for compaction. Plain arithmetic over counters that the WAL, the store and the core keep; it
- * reads no disk. All counters begin with the process.
+ * Computes a node's storage statistics: write amplification, space amplification, and how often writes waited
+ * for compaction. It only does arithmetic on counters kept by the WAL, the store and the core, and does not
+ * read the disk. All counters start at zero when the node starts.
  */
 
 import type { LevelStats } from '../../common/disk/leveldb.ts';
 import type { BatchStats } from './level-store.ts';
 import type { ViewStats } from './views.ts';
 
-/** Below that much of clients' writes the WAL, whose file grows ahead, says nothing about their amplification. */
+/**
+ * Write amplification is not reported until clients have written this many bytes. Below that, the WAL's
+ * preallocation would dominate the ratio.
+ */
 const AMPLIFICATION_BYTES_MIN = 1024 * 1024;
 
-/** Bytes, files and ms of one node; a field of the figures that its Status call returns as JSON. */
+/** The storage statistics of one node. They are part of the JSON that the node's Status call returns. */
 export interface StorageStats extends BatchStats, ViewStats {
-  /** Keys and values of all writes of clients that took effect in the replicas of this node. */
+  /** The bytes of keys and values in all client writes that were applied to this node's replicas. */
   readonly clientBytes: number;
-  /** Written to the WAL. */
+  /** The bytes written to the WAL. */
   readonly walBytesWritten: number;
-  /** Written to tables by flushes and compactions, to the MiB per level. LevelDB's own log is not among them. */
+  /**
+   * The bytes written to tables by flushes and compactions, with a precision of 1 MiB per level. LevelDB's
+   * own log is not included.
+   */
   readonly tableBytesWritten: number;
-  /** In all tables now, to the MiB per level. */
+  /** The current size of all tables in bytes, with a precision of 1 MiB per level. */
   readonly tableBytes: number;
-  /** In the tables of the deepest level that has any, to the MiB. */
+  /** The size in bytes of the tables in LevelDB's deepest non-empty level, with a precision of 1 MiB. */
   readonly deepestBytes: number;
-  /** Files in level 0 now: LevelDB slows writes down at 8 and stops them at 12. */
+  /** The current number of files in level 0. LevelDB slows writes down at 8 files and stops them at 12. */
   readonly level0Files: number;
   /** (`walBytesWritten` + `tableBytesWritten`) / `clientBytes`; null before clients have written a MiB. */
   readonly writeAmplification: number | null;
   /**
-   * `tableBytes` / `deepestBytes`: the usual estimate of an LSM tree. The deepest level holds each key once and nearly all of
-   * the data; what is above it replaces or deletes something there, or is new. Null while the deepest level has less than
-   * half a MiB. Too high while a store is loaded with new keys, too low for what is deleted in the deepest level only.
+   * `tableBytes` / `deepestBytes`, the usual estimate of space amplification in an LSM tree. The deepest
+   * level holds each key once and nearly all of the data, while higher levels hold updates, deletions and new
+   * keys. Null while the deepest level has less than half a MiB. The estimate is too high while new keys are
+   * being loaded, and too low if the deepest level holds much deleted data.
    */
   readonly spaceAmplification: number | null;
 }
 
-/** Returns the figures that follow from the counters. */
+/** Computes the storage statistics from the raw counters. */
 export function computeStorageStats(
   clientBytes: number,
   walBytesWritten: number,

@@ -1,7 +1,9 @@
 /**
- * Makes a whole table of what is left of a damaged one, and tells which keys it may have had besides. Blocks are taken as they are
- * stored, or not at all; index and filter hold nothing that the rows do not say. No I/O.
- * INVARIANT: every row whose newest version in the table is not in the new one lies in a lost range.
+ * Builds a valid table from the intact blocks of a damaged one, and reports the key ranges that may have been
+ * lost. Each data block is either copied unchanged or dropped. Losing the index or the filter loses no
+ * information, because both are derived from the rows. This file does no I/O.
+ * INVARIANT: if a row's newest version in the damaged table is missing from the new table, its key lies in a
+ * reported lost range.
  */
 
 import { keyAfter } from '../../common/bytes.ts';
@@ -22,19 +24,19 @@ import {
 } from '../../common/tables/index.ts';
 import type { RowRange } from './contract.ts';
 
-/** What disks lose, or give back as it was earlier. */
+/** The size of a disk page: the unit in which a disk loses data or returns stale data. */
 export const PAGE_BYTES = 4096;
 
-/** A block of rows that matches its checksum, with its first and last key. */
+/** A data block that matches its checksum, with its first and last key. */
 interface Block extends BlockHandle {
   readonly stored: Buffer;
   readonly first: Buffer;
   readonly last: Buffer;
 }
 
-/** What has come of a table. */
+/** The result of repairing a table: the new table and the key ranges that were lost. */
 export interface RepairedTable {
-  /** Null: nothing is left of it. */
+  /** The repaired table, or null if no block survived. */
   readonly table: { readonly entry: TableEntry; readonly bytes: Buffer } | null;
   readonly lost: RowRange[];
 }
@@ -44,7 +46,10 @@ function readVerifiedBytes(file: Buffer, { offset, bytes }: BlockHandle): Buffer
   return stored.length === bytes && verifyBlockChecksum(stored) !== null ? stored : null;
 }
 
-/** Null also for what has a right checksum and no rows, as a filter has. */
+/**
+ * Reads a data block. Returns null if it is damaged, or if it has a valid checksum but no rows, as a filter
+ * block does.
+ */
 function readDataBlock(file: Buffer, handle: BlockHandle): Block | null {
   const stored = readVerifiedBytes(file, handle);
   const contents = stored && decompressBlock(stored);
@@ -63,7 +68,10 @@ function findBlocksByIndex(file: Buffer): Block[] {
   return handles.flatMap((handle) => readDataBlock(file, handle) ?? []);
 }
 
-/** Without an index: a block ends where four bytes are the checksum of all since its start. Nothing is found behind a bad one. */
+/**
+ * Finds the data blocks of a table whose index is lost. A block ends where the next four bytes equal the
+ * checksum of all bytes since its start. Blocks after a damaged one cannot be found this way.
+ */
 function findBlocksByChecksums(file: Buffer, largest: Buffer): Block[] {
   const blocks: Block[] = [];
   let [offset, summed, crc] = [0, 0, 0];
@@ -82,8 +90,9 @@ function findBlocksByChecksums(file: Buffer, largest: Buffer): Block[] {
 }
 
 /**
- * Leaves out what may be another table's: an old page can hold whole blocks. A page is this table's if a block that reaches over
- * one of its ends matches its checksum.
+ * Drops the blocks that may belong to another table, because a stale disk page can contain complete, valid
+ * blocks. A page is accepted as this table's if a block that crosses one of its boundaries matches its
+ * checksum.
  */
 function dropForeignBlocks(blocks: readonly Block[], entry: TableEntry): readonly Block[] {
   const checksums = Uint32Array.from(blocks, ({ stored }) => stored.readUInt32LE(stored.length - 4));
@@ -92,14 +101,19 @@ function dropForeignBlocks(blocks: readonly Block[], entry: TableEntry): readonl
   const ends = blocks.map(({ offset, bytes }) => [pageOf(offset), pageOf(offset + bytes - 1)]);
   const pages = new Set(ends.filter(([first, last]) => first !== last).flat());
   const own = blocks.filter(({ offset }) => pages.has(pageOf(offset)));
-  // The whole file is another one, if it begins with another row, or lacks nothing and has another digest.
+  // The entire file belongs to another table if it starts with a different key, or if it has no gaps but a
+  // different digest.
   const hasOtherFirstKey = own[0]?.offset === 0 && !own[0].first.equals(entry.smallest);
   return hasOtherFirstKey || (entry.digest !== undefined && findLostRanges(own, entry).length === 0)
     ? []
     : own;
 }
 
-/** A row's versions come newest first: the key before a gap has lost only older ones, the key behind it perhaps its newest. */
+/**
+ * Returns the key ranges that the missing blocks may have held. A row's versions are stored newest first, so
+ * the key before a gap has lost only older versions and is excluded. The key after a gap may have lost its
+ * newest version and is included.
+ */
 function findLostRanges(blocks: readonly Block[], { smallest, largest }: TableEntry): RowRange[] {
   const after = (tagged: Buffer): Uint8Array => keyAfter(tagged.subarray(0, -TAG_BYTES));
   const gaps: RowRange[] = [];
@@ -114,7 +128,7 @@ function findLostRanges(blocks: readonly Block[], { smallest, largest }: TableEn
   return gaps;
 }
 
-/** Mends a table of which `file` is left. */
+/** Repairs a damaged table. `file` holds the bytes of it that could still be read. */
 export function repairTable(file: Buffer, entry: TableEntry): RepairedTable {
   const indexed = findBlocksByIndex(file);
   const blocks = dropForeignBlocks(

@@ -1,6 +1,6 @@
 /**
- * The tables of a store at one time, in the order in which LevelDB has them shadow each other: each of level 0 from the newest on,
- * then level after level. They stay open for as long as somebody reads the set.
+ * Represents a store's tables at one point in time, in LevelDB's lookup order: the level 0 tables from newest
+ * to oldest, then each deeper level. The table files stay open as long as the set is in use.
  */
 
 import {
@@ -17,7 +17,10 @@ import type { InspectionResult } from './inspection.ts';
 import type { RunRange, SortedRun, Versions } from './sorted-runs.ts';
 import { type LookupResult, Table, type TableCaches } from './table.ts';
 
-/** Versions of one row may lie in two neighbours: the one with the newer ones comes first. */
+/**
+ * Orders the tables of a level by their first key. If the versions of one row span two adjacent tables, the
+ * table with the newer versions comes first.
+ */
 function byFirstKey({ entry: { smallest: a } }: Table, { entry: { smallest: b } }: Table): number {
   const tagOf = (key: Buffer): bigint => key.readBigUInt64LE(key.length - TAG_BYTES);
   return compareTagged(a, b.subarray(0, -TAG_BYTES)) || Number(tagOf(b) - tagOf(a));
@@ -36,16 +39,22 @@ async function* concatTables(tables: Table[], range: RunRange): AsyncGenerator<V
   for (const table of range.reverse ? tables.reverse() : tables) yield* table.sortedRun(range);
 }
 
-/** See the head of this file. Held once by whoever makes it. */
+/**
+ * An immutable, reference-counted set of a store's tables in lookup order. The creator holds the first
+ * reference and must release it.
+ */
 export class TableSet {
-  /** With the digests of the tables. */
+  /** The list of the tables in this set, including each table's digest. */
   readonly list: TableList;
   readonly byNumber = new Map<number, Table>();
-  /** Each of tables that do not overlap, in order. */
+  /**
+   * The tables grouped into layers, in lookup order. A layer is one level 0 table or a whole deeper level.
+   * Its tables are sorted by key and do not overlap.
+   */
   readonly #layers: Table[][] = [];
   #refCount = 1;
 
-  /** `tables` has those of the list, by number. */
+  /** Creates a set of the tables in `list`. `tables` must contain each of them, by table number. */
   constructor(list: TableList, tables: ReadonlyMap<number, Table>) {
     const entries = list.tables.map(({ number, level }) => ({ ...tables.get(number)!.entry, level }));
     entries.sort((a, b) => a.level - b.level || b.number - a.number);
@@ -60,7 +69,7 @@ export class TableSet {
     for (const layer of this.#layers) layer.sort(byFirstKey);
   }
 
-  /** The size of all its tables. */
+  /** Returns the total size in bytes of the tables in this set. */
   get bytes(): number {
     return this.list.tables.reduce((sum, table) => sum + table.bytes, 0);
   }
@@ -88,7 +97,10 @@ export class TableSet {
     if (--this.#refCount === 0) for (const table of this.byNumber.values()) table.release();
   }
 
-  /** Finds the newest version of a row in the layers from `first` on. `hash` is the key's. */
+  /**
+   * Finds the newest version of a row, searching the layers from index `first` onwards. `hash` is the hash of
+   * `key`.
+   */
   find(key: Uint8Array, hash: number, blocking: boolean, first = 0): LookupResult | Promise<LookupResult> {
     for (let at = first; at < this.#layers.length; at++) {
       const layer = this.#layers[at]!;
@@ -106,7 +118,7 @@ export class TableSet {
     return this.#layers.map((layer) => concatTables(overlappingTables(layer, range), range));
   }
 
-  /** What the files hold of a range, about, bytes. */
+  /** Returns the approximate number of bytes that the table files hold for a key range. */
   async sizeOf(range: RowRange): Promise<number> {
     let bytes = 0;
     for (const table of this.#tablesIn(range))
@@ -114,7 +126,10 @@ export class TableSet {
     return bytes;
   }
 
-  /** Lists the keys whose versions continue from one table into the next of its layer. `layer` counts as in `runs`. */
+  /**
+   * Lists the keys whose versions continue from one table into the next table of the same layer. `layer` is
+   * the layer's index in the result of `sortedRuns`.
+   */
   splitKeys(): { layer: number; key: Buffer }[] {
     return this.#layers.flatMap((tables, layer) =>
       tables.slice(1).flatMap(({ entry }, before) => {

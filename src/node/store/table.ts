@@ -1,6 +1,8 @@
 /**
- * A table that was found whole, open for reading: single rows, and runs of them. Fails with StoreDamage where it is not whole any more.
- * INVARIANT: that a row is there, and that it is not, is told from checked blocks alone: index, filter and rows.
+ * Reads single rows and key ranges from a LevelDB table file that has been verified. A read fails with
+ * StoreDamage if the file has been damaged since.
+ * INVARIANT: both the presence and the absence of a row are determined only from blocks that passed their
+ * checksum: index, filter and data blocks.
  */
 import {
   BlockReader,
@@ -15,29 +17,39 @@ import {
 import type { BlockCache, BlockLoader, CachedBlock } from './block-cache.ts';
 import { DELETED, type RunRange, Versions } from './sorted-runs.ts';
 
-/** Room for the keys of a block, at first. */
+/** The initial size of the buffer for the keys of one block. */
 const KEYS_BYTES = 1024;
 
-/** What all tables of a store share. */
+/** The block loader and the caches that all tables of a store share. */
 export interface TableCaches {
   readonly loader: BlockLoader;
   readonly rows: BlockCache;
-  /** Indexes and filters, apart: one of them takes as long to read as a hundred blocks of rows. */
+  /**
+   * The cache for index and filter blocks. It is separate because reading one of them takes as long as
+   * reading a hundred data blocks.
+   */
   readonly indexes: BlockCache;
 }
 
-/** What is found of a key: a copy of its value, null for a deletion, undefined for nothing. */
+/**
+ * The result of looking up a key: a copy of its value, null if the key was deleted, or undefined if no
+ * version was found.
+ */
 export type LookupResult = Buffer | null | undefined;
 
-/** Goes on with a result: at once if it is there, else when it has come. */
+/**
+ * Calls `next` with `result`: synchronously if it is a plain value, or after it resolves if it is a promise.
+ */
 export function andThen<A, B>(result: A | Promise<A>, next: (result: A) => B | Promise<B>): B | Promise<B> {
   return result instanceof Promise ? result.then(next) : next(result);
 }
 
-/** See the head of this file. */
+/** An open, reference-counted table file. Every block read from it is verified against its checksum. */
 export class Table {
   readonly file: OpenFile;
-  /** Its level is the one that it had when it was opened. */
+  /**
+   * The table's metadata. `level` is the level that the table had when it was opened, and may be outdated.
+   */
   readonly entry: Required<TableEntry>;
   readonly #layout: TableLayout;
   readonly #caches: TableCaches;
@@ -55,7 +67,7 @@ export class Table {
     this.#refCount++;
   }
 
-  /** The last one closes it. */
+  /** Releases one reference. Releasing the last one evicts the table's cached blocks and closes its file. */
   release(): void {
     if (--this.#refCount > 0) return;
     this.#caches.rows.evictTable(this.#cached);
@@ -63,13 +75,13 @@ export class Table {
     this.file.close();
   }
 
-  /** Reads the whole file again. */
+  /** Reads the whole file again and verifies its checksums. */
   async check(): Promise<void> {
     this.retain();
     await checkTable(this.file, this.entry).finally(() => this.release());
   }
 
-  /** Finds the newest version of a row. `hash` is the key's. */
+  /** Finds the newest version of a row in this table. `hash` is the hash of `key`. */
   find(key: Uint8Array, hash: number, blocking: boolean): LookupResult | Promise<LookupResult> {
     const { index, filter } = this.#layout;
     const { rows, indexes } = this.#caches;
@@ -87,7 +99,10 @@ export class Table {
     });
   }
 
-  /** The rows of a range, block by block. They push nothing out of the cache. */
+  /**
+   * Yields the row versions in a key range, one block at a time. The data blocks are not added to the cache,
+   * so a scan does not evict other data.
+   */
   async *sortedRun(range: RunRange): AsyncGenerator<Versions> {
     const index = await this.#loadIndex();
     const first = index.findRestart(range.from);
@@ -99,7 +114,7 @@ export class Table {
     }
   }
 
-  /** How many of its bytes lie before a key, about. */
+  /** Returns the approximate number of bytes in this table that precede `key`. */
   async bytesBefore(key: Uint8Array): Promise<number> {
     if (compareTagged(this.entry.smallest, key) >= 0) return 0;
     if (compareTagged(this.entry.largest, key) < 0) return this.entry.bytes;
@@ -130,7 +145,10 @@ export class Table {
   }
 }
 
-/** `isInner`: all its rows are within the range. */
+/**
+ * Decodes the versions in a data block that lie within `range`. `isInner` means that the whole block is known
+ * to be in the range, so the bounds are not checked.
+ */
 function versionsIn(contents: Buffer, range: RunRange, isInner: boolean): Versions {
   const entries = new BlockReader(contents);
   const versions = new Versions(Buffer.allocUnsafe(KEYS_BYTES), contents);

@@ -30,13 +30,19 @@ import type { LevelStoreOptions } from './options.ts';
 import { type Version, visitKeys } from './sorted-runs.ts';
 import { openTableSet, type TableSet } from './table-set.ts';
 
-/** What the check of a store found. All stale and split keys were repaired. */
+/**
+ * The result of checking a store for misordered key versions. All stale and split keys that were found have
+ * been repaired.
+ */
 export interface VersionRepair {
-  /** Keys that were examined, deleted ones included. */
+  /** The number of keys examined, including deleted ones. */
   readonly keys: number;
-  /** Keys for which a get returned an older version. */
+  /** The number of keys for which a get returned an older version instead of the newest. */
   readonly staleKeys: number;
-  /** Keys that a later compaction could have made stale. */
+  /**
+   * The number of keys whose versions were split across two tables, so that a later compaction could have
+   * exposed an older version.
+   */
   readonly splitKeys: number;
   readonly ms: number;
 }
@@ -53,9 +59,12 @@ class VersionRepairer {
   fileNumber: number;
   readonly #files: StoreFiles;
   readonly #tables: TableSet;
-  /** The split keys that the scan has not passed yet, the next one last. */
+  /**
+   * The keys split across two tables that the scan has not reached yet, in descending order so that the next
+   * one is last.
+   */
   readonly #split: { layer: number; key: Buffer }[];
-  /** The tagged keys and the values of the next table. */
+  /** The rows (tagged key and value) collected for the next table to be written. */
   #rows: [Buffer, Buffer][] = [];
   #rowBytes = 0;
 
@@ -97,7 +106,10 @@ class VersionRepairer {
     this.#rowBytes += key.length + value.length;
   }
 
-  /** Only a split in the visible version's layer matters: one further down is shadowed until a compaction removes it. */
+  /**
+   * Checks whether this key's versions are split across two tables in the visible version's layer. A split in
+   * a deeper layer is harmless, because it stays shadowed until a compaction removes it.
+   */
   #isSplit(visible: Version): boolean {
     let isSplit = false;
     while (this.#split.length > 0 && visible.hasKey(this.#split.at(-1)!.key))
@@ -119,8 +131,9 @@ class VersionRepairer {
 }
 
 /**
- * Checks and repairs the order of versions, unless the store is known to be ordered. Resolves with the directory as
- * LevelDB may open it, and with what was found. Rejects with DiskError.
+ * Checks and repairs the order of key versions, unless the store is known to be ordered. Resolves with the
+ * updated inspection result, which describes a directory that LevelDB may open, and with the repair's
+ * statistics. Rejects with DiskError.
  */
 export async function repairVersionOrder(
   files: StoreFiles,

@@ -1,7 +1,8 @@
 /**
- * The open views of a store, and the caps on what they retain. A view keeps the tables and the slabs of recent rows that
- * existed when it was opened. That costs nothing while the store still uses them. Once a compaction has replaced a table,
- * or a flush a slab, the view alone retains it.
+ * Tracks the open read views of a store and limits the memory and disk space that they retain. A view keeps
+ * the tables and the slabs of recent rows that existed when it was opened. That costs nothing while the store
+ * still uses them. Once a compaction has replaced a table, or a flush has replaced a slab, only the view
+ * retains it.
  * INVARIANT: a view never retains anything that was created after it was opened.
  * INVARIANT: after `enforceCaps`, the views with a scope together retain no more than the caps allow.
  */
@@ -14,31 +15,40 @@ import type { TableSet } from './table-set.ts';
 /** The contents of a store at one moment. */
 export interface StoreState {
   readonly tables: TableSet;
-  /** The newest first. The first one may still grow: only its rows up to `sequence` belong to this state. */
+  /**
+   * The slabs of recent writes, newest first. The first one may still grow, but only its rows up to
+   * `sequence` belong to this state.
+   */
   readonly slabs: readonly Slab[];
   readonly sequence: number;
 }
 
 export interface View {
   readonly scope: ViewScope | undefined;
-  /** On the monotonic clock, in ms. */
+  /** The time at which the view was opened, in milliseconds on the monotonic clock. */
   readonly openedAt: number;
-  /** Null once the view is closed or revoked. */
+  /** The store contents that the view reads. Null once the view is closed or revoked. */
   state: StoreState | null;
   isRevoked: boolean;
-  /** True once its slabs are its own copies, which have only the rows of its range. */
+  /**
+   * True once the view has replaced the shared slabs with private copies that hold only the rows of its key
+   * range.
+   */
   hasOwnSlabs: boolean;
 }
 
-/** Statistics of the views that have a scope. */
+/** Statistics of the long-lived views, which are those opened with a `ViewScope`. */
 export interface ViewStats {
   readonly views: number;
   /** The age of the oldest view; 0 without views. */
   readonly oldestViewMs: number;
-  /** Bytes of slabs, and of tables, that exist only because views retain them. */
+  /**
+   * The bytes of memory (slabs of recent writes) that are retained only for open views. The next field is the
+   * same for disk space (tables).
+   */
   readonly viewMemoryBytes: number;
   readonly viewDiskBytes: number;
-  /** Views that were revoked since the store was opened. */
+  /** The number of views revoked since the store was opened. */
   readonly revokedViews: number;
 }
 
@@ -59,7 +69,7 @@ interface Retained {
   readonly diskBytes: number;
 }
 
-/** Returns the parts of a state that are not among the `counted` ones. */
+/** Returns the slabs and tables of `state` that are not in `counted`, with their total sizes. */
 function retainedBy(state: StoreState, counted: ReadonlySet<Slab | Table>): Retained {
   const slabs = state.slabs.filter((slab) => !counted.has(slab));
   const tables = [...state.tables.byNumber.values()].filter((table) => !counted.has(table));
@@ -77,7 +87,10 @@ function replacedTableBytes(views: readonly View[], current: StoreState): number
   return [...tables].reduce((sum, table) => sum + table.entry.bytes, 0);
 }
 
-/** Returns a state that shows the same within a range, and whose slabs have no other rows. */
+/**
+ * Returns a state with the same contents within `range`, whose slabs are copies that hold only the rows of
+ * that range.
+ */
 function copySlabsInRange({ tables, slabs, sequence }: StoreState, range: RowRange): StoreState {
   const copy = new RecentRows(0);
   for (const slab of slabs.toReversed()) copy.add(slab.writesTo(range, sequence));
@@ -88,15 +101,18 @@ function copySlabsInRange({ tables, slabs, sequence }: StoreState, range: RowRan
 export class OpenViews {
   readonly #options: ViewOptions;
   readonly #current: () => StoreState;
-  /** The oldest first. */
+  /** The open views, oldest first. */
   readonly #views = new Set<View>();
   #memoryBytes = 0;
   #diskBytes = 0;
   #revoked = 0;
-  /** The store's state at the last count; null if a counted view has ended since. */
+  /**
+   * The store's state when the retained sizes were last computed. Null if a view with a scope has been closed
+   * since then.
+   */
   #countedAt: StoreState | null = null;
 
-  /** `current` returns the state that the store itself reads. */
+  /** Creates the view tracker. `current` returns the store's current tables and recent rows. */
   constructor(options: ViewOptions, current: () => StoreState) {
     this.#options = options;
     this.#current = current;
@@ -115,7 +131,9 @@ export class OpenViews {
     return view;
   }
 
-  /** Releases what a view retains, unless that has happened already. A read in progress still finishes. */
+  /**
+   * Closes a view and releases its tables and slabs. It is idempotent, and a read in progress still finishes.
+   */
   close(view: View): void {
     this.#views.delete(view);
     if (view.scope !== undefined) this.#countedAt = null;
@@ -128,8 +146,9 @@ export class OpenViews {
   }
 
   /**
-   * Recounts what views retain, and revokes those that do not fit. Snapshots are admitted first and scrubs next, each from
-   * the oldest on, so that later ones cannot keep them from finishing. Read views follow, from the newest on.
+   * Recomputes the memory and disk space that views retain, and revokes the views that exceed the caps.
+   * Snapshots have the highest priority and scrubs the next, each oldest first, so that newer ones cannot
+   * keep them from finishing. Clients' read views come last, newest first.
    */
   enforceCaps(): void {
     const scoped = [...this.#views].filter(({ scope }) => scope !== undefined);
@@ -152,14 +171,15 @@ export class OpenViews {
     }
     let isFull = false;
     for (const view of viewsFor('readView').reverse()) {
-      // Once one does not fit, all older ones end too, except those whose end would free nothing.
+      // Once one read view exceeds the caps, all older ones are revoked too, except those whose revocation
+      // would free nothing.
       if (!isFull) isFull = !this.#admit(view, counted, caps.others);
       else if (retainedBy(view.state!, counted).parts.length > 0) this.#revoke(view);
     }
     this.#countedAt = current;
   }
 
-  /** Returns the statistics. The sizes are those of the last `enforceCaps`. */
+  /** Returns the view statistics. The retained sizes are those computed by the last `enforceCaps`. */
   stats(): ViewStats {
     const scoped = [...this.#views].filter(({ scope }) => scope !== undefined);
     const [oldest] = scoped;
@@ -173,7 +193,10 @@ export class OpenViews {
     };
   }
 
-  /** Counts what a view retains besides the `counted` parts, or revokes it if that does not fit. Returns false then. */
+  /**
+   * Adds the slabs and tables that a view retains beyond `counted` to the totals. If that would exceed a cap,
+   * revokes the view instead and returns false.
+   */
   #admit(view: View, counted: Set<Slab | Table>, diskBytesMax: number): boolean {
     const { parts, memoryBytes, diskBytes } = retainedBy(view.state!, counted);
     const exceedsMemory = this.#memoryBytes + memoryBytes > this.#options.viewMemoryBytesMax;
@@ -195,8 +218,10 @@ export class OpenViews {
   }
 
   /**
-   * Slabs have the rows of all partitions, so a dozen scrubs could not all retain theirs. Beyond half of the memory cap,
-   * each copies its own rows instead. Read views do not: there can be hundreds of one partition, which share their slabs.
+   * Replaces a scrub's or snapshot's slabs with copies of only its own rows, if views would otherwise retain
+   * more than half of the memory cap. Slabs hold the rows of all partitions, so a dozen scrubs could not all
+   * retain theirs. Read views do not copy, because hundreds of them on one partition can share the same
+   * slabs.
    */
   #dropOtherRows(view: View, counted: ReadonlySet<Slab | Table>): void {
     const { memoryBytes } = retainedBy(view.state!, counted);
@@ -207,9 +232,10 @@ export class OpenViews {
   }
 
   /**
-   * Returns the disk space that views may retain. When it is short, they get half of what writes could otherwise use.
-   * Snapshots get all of that and half of the reserve: the node then refuses writes, and so stops compacting, before it
-   * gives up a transfer that may be what frees its disk. The oldest snapshot also fits if the store has shrunk.
+   * Returns the disk space that snapshot views and other views may retain. When space is short, other views
+   * get half of the space that writes could otherwise use. Snapshots get all of that space plus half of the
+   * reserve. The node then refuses writes, and so stops compacting, before it aborts a transfer that might
+   * free its disk. The cap also leaves room for the oldest snapshot if the store has shrunk since it began.
    */
   #diskCaps(
     current: StoreState,

@@ -1,15 +1,22 @@
 /**
- * What the WAL offers to the node: one log for all partitions of a node, one fdatasync in flight.
- * It interprets only what recovery needs: ENTRY and TRUNCATE move a partition's last index, META replaces a replica's
- * durable state, DROP forgets it. Payloads are opaque, save that META carries `baseIndex`.
+ * Defines the interface of the write-ahead log (WAL). All partitions of a node share one log, with at most
+ * one fdatasync in flight. The WAL interprets only what recovery needs: ENTRY and TRUNCATE records move a
+ * partition's last index, META replaces a replica's durable state, and DROP deletes that state. Payloads are
+ * opaque, except that META carries `baseIndex`.
  */
 import type { DiskError } from '../../common/disk/disk.ts';
 import type { Replica } from '../../common/topology.ts';
 
-/** User keys with `from <= key < to`, in hexadecimal digits (`core/state/lost-keys.ts`). */
+/**
+ * A range of user keys lost to damage, `from <= key < to`. Both bounds are hex-encoded
+ * (`core/state/lost-keys.ts`).
+ */
 export type LostKeys = readonly [from: string, to: string];
 
-/** Durable state of a replica besides its log: identity, promise, the sets the promise was made for, snapshot base. */
+/**
+ * The durable state of a replica apart from its log: its identity, the epoch that it has promised, the voter
+ * sets for which it made that promise, and its snapshot base.
+ */
 export interface ReplicaMeta {
   readonly replica: string;
   readonly promiseEpoch: number;
@@ -17,24 +24,45 @@ export interface ReplicaMeta {
   readonly configuration: number;
   readonly voters: readonly Replica[];
   readonly previousVoters: readonly Replica[];
-  /** Which copy of the partition in the store is current (`layout.ts`). */
+  /**
+   * The generation of the partition's current data in the store, which may hold several copies (`layout.ts`).
+   */
   readonly generation: number;
-  /** The state up to here came from a snapshot, or is empty (0); log entries start above. */
+  /**
+   * The index up to which the replica's state came from a snapshot, or 0 if it began empty. Log entries start
+   * above this index.
+   */
   readonly baseIndex: number;
   readonly baseEpoch: number;
-  /** The newest epoch that this replica has led; absent: none. After a restart it tells whose acknowledgements were lost. */
+  /**
+   * The newest epoch in which this replica was the leader. Absent if it has never led. After a restart, it
+   * identifies the entries that this replica may have acknowledged to clients, so that they can be reported
+   * as lost if a failover truncates them.
+   */
   readonly ledEpoch?: number;
-  /** Found damaged: answers nothing, waits to be replaced. */
+  /** True if the replica was found damaged. It then serves no requests and waits to be replaced. */
   readonly damaged: boolean;
-  /** Of a partition's only replica: records of its log could not be read, so where that ends now says nothing. */
+  /**
+   * Set on a partition's only replica if some of its log records were unreadable. The current end of the log
+   * then does not show how far the log really went.
+   */
   readonly broken?: true;
-  /** The same, after damage: what it does not know as of its base; absent: nothing. */
+  /**
+   * The key ranges whose values a partition's only replica has lost to damage, as of its base index. Absent
+   * if no keys are lost.
+   */
   readonly lost?: readonly LostKeys[];
-  /** The same: the log time up to which it may have forgotten which requests have taken effect. */
+  /**
+   * Set on a partition's only replica after damage: the log time up to which its dedup table may have lost
+   * the record of which requests were applied.
+   */
   readonly forgotAt?: number;
 }
 
-/** One record to append. `lsn`s are assigned in call order, from the last recovered one plus 1. */
+/**
+ * One record to append. Log sequence numbers (LSNs) are assigned in call order, starting at the last
+ * recovered LSN plus 1.
+ */
 export type WalAppend =
   | {
       readonly type: 'entry';
@@ -43,52 +71,72 @@ export type WalAppend =
       readonly epoch: number;
       readonly payload: Uint8Array;
     }
-  /** Entries above `index` are gone. */
+  /** Removes the partition's entries above `index`. */
   | { readonly type: 'truncate'; readonly partition: number; readonly index: number }
-  /** A `meta` with another replica id than before starts an empty log at its base; one with a higher base drops
-   *  the entries up to it, and all of them if the log ended below it. */
+  /**
+   * Replaces the replica's durable state. If the replica id changes, the log restarts empty at the new base.
+   * If the base index rises, the entries up to it are dropped (all entries, if the log ended below it).
+   */
   | { readonly type: 'meta'; readonly partition: number; readonly meta: ReplicaMeta }
   | { readonly type: 'drop'; readonly partition: number };
 
-/** Entry as read back. `payload` is a copy. */
+/** A log entry read back from the WAL. `payload` may share memory with the WAL's buffers. */
 export interface WalEntry {
   readonly index: number;
   readonly epoch: number;
   readonly payload: Uint8Array;
 }
 
-/** A partition after recovery. */
+/** The state of one partition's replica as WAL recovery found it. */
 export interface RecoveredReplica {
   readonly partition: number;
   readonly meta: ReplicaMeta;
-  /** First entry that is still in the WAL; lastIndex + 1 when there is none. */
+  /** The index of the first entry that is still in the WAL, or `lastIndex + 1` if there is none. */
   readonly firstIndex: number;
   readonly lastIndex: number;
-  /** Epoch changes in the readable log: from `index` on, entries have `epoch`. Ascending. */
+  /** The epoch changes in the readable log, in ascending order. Entries from `index` onwards have `epoch`. */
   readonly epochs: readonly { readonly index: number; readonly epoch: number }[];
-  /** Null, or why this replica's log cannot be trusted (never offer, acknowledge or truncate from it). */
+  /**
+   * The reason why this replica's log cannot be trusted, or null if it is intact. A damaged log must never be
+   * the basis of an offer in a failover, an acknowledgement or a truncation.
+   */
   readonly damage: string | null;
 }
 
-/** Told by the WAL, from its disk's callbacks. */
+/** Receives events from the WAL. The methods are called from the callbacks of disk operations. */
 export interface WalListener {
-  /** Everything up to and including `lsn` is fsynced. */
+  /** Reports that all records up to and including `lsn` are fsynced. */
   durable(lsn: number): void;
-  /** The disk is full (or is not any more). While full, groups wait; metas go through on reserved space. */
+  /**
+   * Reports that the disk has become full, or has space again. While it is full, writes of log entries wait,
+   * and META records are written using reserved space.
+   */
   full(full: boolean): void;
-  /** fsync or write failed for good: the process must exit. */
+  /** Reports that a write or an fsync has failed permanently. The process must exit. */
   failed(error: DiskError): void;
-  /** A segment has damage that the start has not seen: the next start finds out what that means. */
+  /**
+   * Reports damage in a segment that recovery did not detect at startup. The next recovery determines which
+   * replicas are affected.
+   */
   damaged(problem: string): void;
 }
 
 export interface Wal {
-  /** Buffers one record and returns its lsn. Writing starts at the end of the current event (`flush`). */
+  /**
+   * Buffers one record and returns its LSN. Writing starts when `flush` is called at the end of the current
+   * event.
+   */
   append(record: WalAppend): number;
-  /** Starts writing what is buffered if no group is in flight; otherwise it joins the next group. */
+  /**
+   * Starts writing the buffered records. If a group of records is already being written, they go into the
+   * next group.
+   */
   flush(): void;
-  /** Reads entries from `from` (at most `countMax`, about `bytesMax` bytes, at least one). `gone` when `from` is no longer in
-   *  the WAL; an error with code EIO means damage: the entry cannot be read. Sees buffered entries too. */
+  /**
+   * Reads entries starting at index `from`, including buffered ones: at most `countMax` entries and about
+   * `bytesMax` bytes, but at least one entry. The result has `gone` set if entry `from` is no longer in the
+   * WAL. An error with code EIO means that the entry is damaged and cannot be read.
+   */
   read(
     partition: number,
     from: number,
@@ -97,24 +145,35 @@ export interface Wal {
     done: (error: DiskError | null, result?: { gone: boolean; entries: WalEntry[] }) => void,
   ): void;
   /**
-   * Drops whole segments from the head, no more than leaves `keepBytes` (for followers that come back), after
-   * writing every newest meta again. Entries below their partition's floor (exclusive) go; those from it on
-   * stay, and so that a few of them do not keep everything, they are rewritten to the end of the log (docs/internals/log.md
-   * says how many). `floors` lacks a partition: nothing of it is needed. Goes on in the background; one at a
-   * time, a further call meanwhile does nothing.
+   * Drops the oldest segments of the log, but keeps at least `keepBytes` for followers that need to catch up.
+   * Each replica's newest META record is first written again if it would be dropped.
+   * `floors` gives the lowest index that each partition still needs. A partition that is not listed needs no
+   * entries. So that a few needed entries do not keep old segments alive, they are rewritten to the end of
+   * the log (docs/internals/log.md gives the limits).
+   * The truncation runs in the background. A call made while one is in progress does nothing.
    */
   truncateHead(floors: ReadonlyMap<number, number>, keepBytes: number): void;
-  /** Lowest entry index still readable; the next index when none is. */
+  /**
+   * Returns the partition's lowest readable entry index, or the next index to be appended if none is
+   * readable.
+   */
   firstIndex(partition: number): number;
   /**
-   * lsn in the file of the last fsynced record. Records of the WAL's own count here, not in what `append` returns before the
-   * next start, so this is what runs of one directory can be compared by.
+   * Returns the on-disk LSN of the last fsynced record. This LSN includes the WAL's internal records, which
+   * the LSNs returned by `append` omit until the next start. Use it to compare the log's position across
+   * restarts.
    */
   durableLsn(): number;
-  /** Bytes in all segments. */
+  /** Returns the total size of all segments in bytes. */
   bytes(): number;
-  /** Bytes written to segments since the opening: records, rewrites, marks, headers and blanks; the reserve and the manifest not. */
+  /**
+   * Returns the bytes written to segments since the WAL was opened: records, rewrites, marks, headers and
+   * preallocated zeroes. The reserve file and the manifest are not counted.
+   */
   writtenBytes(): number;
-  /** Writes what is buffered and a closing mark, fsyncs, writes the summaries that save the next start its reading, closes. */
+  /**
+   * Closes the WAL. It first writes and fsyncs the buffered records and a final MARK record, and then writes
+   * the segment summaries that let the next start skip reading those segments.
+   */
   close(done: (error: DiskError | null) => void): void;
 }

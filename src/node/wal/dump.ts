@@ -1,7 +1,7 @@
 /**
- * Reads a WAL directory for people (`ringkeep waldump`): every record in file order, and every stretch of
- * bytes that is none, with place and reason. Read-only, and it goes on behind damage. Decides nothing: what
- * damage means for a partition is `replay.ts`.
+ * Reads a WAL directory for `ringkeep waldump`. It lists every record in file order, and every byte range
+ * that is not a valid record, with its position and the reason. It is read-only and continues past damage.
+ * The consequences of damage for a partition are decided in `replay.ts`, not here.
  */
 import type { Disk } from '../../common/disk/disk.ts';
 import type { ReplicaMeta } from './contract.ts';
@@ -27,7 +27,7 @@ const TYPES: Readonly<Record<number, string>> = {
   [TYPE_MARK]: 'mark',
 };
 
-/** One line of a dump. Offsets and lengths in bytes. */
+/** One line of a WAL dump. Offsets and lengths are in bytes. */
 export type DumpLine =
   | {
       readonly kind: 'manifest';
@@ -40,17 +40,20 @@ export type DumpLine =
       readonly kind: 'record';
       readonly segment: number;
       readonly offset: number;
-      /** entry, truncate, meta, drop, mark, or a number that this build does not know. */
+      /**
+       * The record type: entry, truncate, meta, drop or mark, or the type number if this build does not know
+       * it.
+       */
       readonly type: string;
       readonly lsn: number;
       readonly durableLsn: number;
       readonly previousLsn: number;
-      /** Null in a mark. */
+      /** The record's partition. Null for a MARK record, which belongs to no partition. */
       readonly partition: number | null;
       readonly index: number;
       readonly epoch: number;
       readonly payloadBytes: number;
-      /** Of entries: this is one that the log held already. */
+      /** True for a rewritten entry: a copy of an entry that the log already contained. */
       readonly copy?: boolean;
       readonly reset?: boolean;
       readonly meta?: ReplicaMeta;
@@ -65,8 +68,9 @@ export type DumpLine =
     };
 
 /**
- * Yields the contents of the WAL in `directory`; changes nothing, so it may look at a log that is in use
- * (whose end may then look torn). Throws RingkeepError FORMAT_TOO_NEW, DiskError when the disk fails.
+ * Yields the contents of the WAL in `directory`. It modifies nothing, so it can inspect a log that is in use,
+ * although the end of such a log may appear torn. Throws RingkeepError FORMAT_TOO_NEW, or DiskError if the
+ * disk fails.
  */
 export function* dumpWal(disk: Disk, directory: string): Generator<DumpLine> {
   const { manifest, problem } = readDirectory(disk, directory, () => new Uint8Array(8));

@@ -1,9 +1,10 @@
 /**
- * A group of records that is written with one call and made durable by one fsync. Owns the slabs that records
- * are encoded in, so that an append allocates nothing but its index entry.
- * INVARIANT: a record never spans two slabs. `absorb` keeps the bytes before it unchanged, so that a group
- * that is written again after a full disk overwrites what the first attempt may have left with the same
- * bytes.
+ * Implements a group: a batch of WAL records that is written with one call and made durable by one fsync. A
+ * group owns the slabs (reusable buffers) in which its records are encoded, so an append allocates only its
+ * index entry.
+ * INVARIANT: a record never spans two slabs.
+ * INVARIANT: `absorb` leaves the group's existing bytes unchanged. A group that is written again after the
+ * disk was full therefore overwrites any remains of the first attempt with identical bytes.
  */
 import { assert } from '../../common/errors.ts';
 import { finishHeader, HEADER_BYTES, putRecord, recordLength, recordLengthAt, TYPE_ENTRY } from './record.ts';
@@ -15,11 +16,16 @@ export class Group {
   readonly #pool: SlabPool;
   #slabs: Slab[] = [];
   bytes = 0;
-  /** Of the records that have an lsn; 0 while there is none. */
+  /**
+   * The LSN of the group's last record, or 0 if it has no record with an LSN of its own (a MARK has none).
+   */
   lastLsn = 0;
-  /** lsn of the last record that a caller appended, as the caller counts; 0 while there is none. */
+  /**
+   * The LSN that `Wal.append` returned for the group's last caller-appended record, or 0 if there is none.
+   * This numbering omits the WAL's internal records.
+   */
   callerLsn = 0;
-  /** The group is to open a new segment: it begins with a mark. */
+  /** True if the group must start a new segment. Its first record is then a MARK. */
   roll = false;
   readonly entries: PendingEntry[] = [];
   readonly metas: PartitionLog[] = [];
@@ -32,7 +38,10 @@ export class Group {
     return this.bytes === 0;
   }
 
-  /** Encodes one record and returns the view on its payload; arguments as of `putRecord`. */
+  /**
+   * Encodes one record into the group and returns a view of the encoded payload. The arguments are those of
+   * `putRecord`.
+   */
   add(
     type: number,
     flags: number,
@@ -56,7 +65,7 @@ export class Group {
     return slab.bytes.subarray(at + HEADER_BYTES, at + HEADER_BYTES + payload.length);
   }
 
-  /** Puts a later group behind this one. */
+  /** Moves the records of the group `later` to the end of this group. */
   absorb(later: Group): void {
     this.#slabs.push(...later.#slabs);
     later.#slabs = [];
@@ -68,8 +77,8 @@ export class Group {
   }
 
   /**
-   * Completes the records for being written at `offset` of the segment with this `seed`; returns the chunks
-   * to write.
+   * Completes the record headers for a write at `offset` of the segment whose checksum seed is `seed`.
+   * Returns the chunks to write.
    */
   finalize(durableLsn: number, seed: number, offset: number): Uint8Array[] {
     let to = offset;
@@ -91,7 +100,7 @@ export class Group {
     return this.#slabs.map((slab) => slab.bytes.subarray(0, slab.used));
   }
 
-  /** Gives the slabs back; payload views of its entries die. */
+  /** Returns the slabs to the pool. This invalidates the payload views of the group's entries. */
   recycle(): void {
     for (const slab of this.#slabs) this.#pool.release(slab);
     this.#slabs = [];

@@ -1,4 +1,4 @@
-/** The write-ahead log that all replicas of a node share: docs/internals/log.md. */
+/** Exports the write-ahead log (WAL) that all replicas of a node share. See docs/internals/log.md. */
 export * from './contract.ts';
 export { type DumpLine, dumpWal } from './dump.ts';
 export { tryReadFile } from './recovery.ts';

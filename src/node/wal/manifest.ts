@@ -1,13 +1,14 @@
 /**
- * The MANIFEST of a WAL directory: which segments make up the log, in order. It is replaced whole (rename),
- * and is the one switch by which segments come and go; a segment file that it does not list is a leftover of
- * a crash. Two equal lines, each with its checksum, so that one damaged spot cannot take both:
+ * Encodes and decodes the MANIFEST of a WAL directory, which lists the log's segments in order. The file is
+ * replaced atomically by a rename, and only that replacement adds or removes segments. A segment file that is
+ * not listed is a leftover of a crash. The file has two identical lines, each with its own checksum, so that
+ * damage in one spot cannot destroy both:
  *
  *     1a2b3c4d {"format":1,"salt":"00…","durableLsn":41,"segments":[[3,1],[4,20]]}
  *
- * INVARIANT: a listed segment was durable, its header and name included, before it was listed.
- * INVARIANT: everything up to `durableLsn` was durable before the manifest was written, and so was everything
- * below the baseLsn (second number) of each listed segment.
+ * INVARIANT: a segment, including its header and its directory entry, is durable before it is listed.
+ * INVARIANT: all records up to `durableLsn` were durable before the manifest was written, and so were all
+ * records below the baseLsn (the second number) of each listed segment.
  */
 import { crc32c } from '../../common/crc32c.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -18,15 +19,15 @@ export const MANIFEST_NAME = 'MANIFEST';
 
 const MANIFEST_VERSION = 1;
 
-/** A listed segment. */
+/** A segment as the manifest lists it: its number and the LSN of its first record. */
 export interface ListedSegment {
   readonly number: number;
   readonly baseLsn: number;
 }
 
-/** The decoded manifest. `segments` ascend in number and baseLsn. */
+/** The decoded manifest. `segments` is in ascending order of both number and baseLsn. */
 export interface Manifest {
-  /** Random per directory, 8 bytes. */
+  /** Eight random bytes, chosen once per WAL directory, that seed the record header checksums. */
   readonly salt: Uint8Array;
   readonly durableLsn: number;
   readonly segments: readonly ListedSegment[];
@@ -61,9 +62,11 @@ function parseManifest({ format, salt, durableLsn, segments: pairs }: Fields): M
   return isAscending ? { salt: Buffer.from(salt, 'hex'), durableLsn, segments } : null;
 }
 
-/** Decodes a manifest; null when both copies are damaged. Throws RingkeepError FORMAT_TOO_NEW. */
+/**
+ * Decodes a manifest. Returns null if both of its copies are damaged. Throws RingkeepError FORMAT_TOO_NEW.
+ */
 export function decodeManifest(bytes: Uint8Array): Manifest | null {
-  // Halves, not lines: a flipped bit can make or unmake the end of a line.
+  // Split the file into halves, not at newlines, because a flipped bit can create or destroy a newline.
   const half = Math.floor(bytes.length / 2);
   for (const from of [0, half]) {
     const line = Buffer.from(bytes.subarray(from, from + half - 1)).toString('utf8');

@@ -1,10 +1,11 @@
 /**
- * The payloads that the WAL reads itself: META (a replica's durable state, as JSON, since it is rare and
- * should be readable in a dump), MARK (where every partition's log stands), and what a rewrite has before its
- * entry's. Pure.
+ * Encodes and decodes the record payloads that the WAL itself interprets. It does no I/O. META holds a
+ * replica's durable state, as JSON because it is rare and should be readable in a dump. MARK holds the
+ * position of every partition's log. A rewrite (an entry copied to the end of the log) has a prefix before
+ * the entry's payload.
  *
  *     MARK:  count u32 | 0 u32 | count × ( partition u32 | 0 u32 | lastLsn u64 | lastIndex u64 | lastEpoch u64 )
- *     rewrite:  epoch of the entry below, 0 if unknown, u64 | payload of the entry
+ *     rewrite:  epoch of the preceding entry (0 if unknown) u64 | payload of the entry
  */
 
 import { isCount, isFields, isListOf, parseFields } from '../../common/json-shape.ts';
@@ -21,7 +22,10 @@ import {
   TYPE_META,
 } from './record.ts';
 
-/** One line of a MARK: `lastEpoch` is the epoch of the entry at `lastIndex`, 0 if unknown. */
+/**
+ * The position of one partition's log in a MARK record. `lastEpoch` is the epoch of the entry at `lastIndex`,
+ * or 0 if unknown.
+ */
 export interface MarkLine {
   readonly partition: number;
   readonly lastLsn: number;
@@ -30,7 +34,7 @@ export interface MarkLine {
 }
 
 const LINE_BYTES = 32;
-/** What a rewrite has before the payload of its entry. */
+/** The size of the prefix that precedes the entry's payload in a rewrite record. */
 export const REWRITE_HEADER_BYTES = 8;
 
 /** Encodes the payload of a META record. */
@@ -38,7 +42,7 @@ export function encodeMeta(meta: ReplicaMeta): Uint8Array {
   return Buffer.from(JSON.stringify(meta));
 }
 
-/** Decodes the payload of a META record, which `isWellFormed`. */
+/** Decodes the payload of a META record. The record must have passed `isWellFormed`. */
 export function decodeMeta(payload: Uint8Array): ReplicaMeta {
   return JSON.parse(Buffer.from(payload).toString('utf8')) as ReplicaMeta;
 }
@@ -73,12 +77,14 @@ export function decodeMark(payload: Uint8Array): MarkLine[] {
   return lines;
 }
 
-/** Bytes of the record of a rewrite whose entry has a payload of `length` bytes. */
+/** Returns the size in bytes of the record that rewrites an entry with a payload of `length` bytes. */
 export function rewriteLength(length: number): number {
   return recordLength(REWRITE_HEADER_BYTES + length);
 }
 
-/** Encodes the payload of a rewrite. `epochBelow` is the epoch of the entry below, 0 if unknown. */
+/**
+ * Encodes the payload of a rewrite record. `epochBelow` is the epoch of the preceding entry, or 0 if unknown.
+ */
 export function encodeRewrite(epochBelow: number, payload: Uint8Array): Uint8Array {
   const { bytes, view } = byteView(new Uint8Array(REWRITE_HEADER_BYTES + payload.length));
   putUint64(view, 0, epochBelow);
@@ -86,12 +92,15 @@ export function encodeRewrite(epochBelow: number, payload: Uint8Array): Uint8Arr
   return bytes;
 }
 
-/** Epoch of the entry below a rewrite, from the rewrite's payload, which `isWellFormed`. */
+/**
+ * Returns the epoch of the entry that precedes a rewritten entry. The rewrite record must have passed
+ * `isWellFormed`.
+ */
 export function epochBelowRewrite(payload: Uint8Array): number {
   return getUint64(byteView(payload).view, 0);
 }
 
-/** The entry's own payload in the payload of a rewrite, as a view. */
+/** Returns a view of the original entry's payload within the payload of a rewrite record. */
 export function rewrittenPayload(payload: Uint8Array): Uint8Array {
   return payload.subarray(REWRITE_HEADER_BYTES);
 }
@@ -112,7 +121,10 @@ function isMeta(payload: Uint8Array): boolean {
   );
 }
 
-/** Whether a record holds what its type says. Its checksums only tell that it was written so. */
+/**
+ * Checks that a record's contents are valid for its type. Checksums prove only that the bytes have not
+ * changed since they were written.
+ */
 export function isWellFormed({ type, flags, index, epoch }: RecordHeader, payload: Uint8Array): boolean {
   if (!isCount(index) || !isCount(epoch)) return false;
   if (type === TYPE_ENTRY)

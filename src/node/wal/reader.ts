@@ -1,10 +1,12 @@
 /**
- * Reads entries back through the index, with few disk calls and every checksum verified. Neighbouring entries
- * of one partition are fetched with one call even though other partitions' records lie between; a large hole
- * starts a new call. The places are taken when the read begins: bytes of a segment never change, so what
- * happens to the log meanwhile cannot mix into the answer. Only if its segment is gone, an entry is looked up
- * again.
- * INVARIANT: no byte is returned that did not pass both checksums and is not the entry that was asked for.
+ * Reads log entries back from the WAL's segments, using the in-memory index and verifying every checksum.
+ * Nearby entries of a partition are fetched with one disk read even if records of other partitions lie
+ * between them. A large gap starts a new read.
+ * Entry locations are captured when the read begins. The bytes of a segment never change, so concurrent
+ * changes to the log cannot affect the result. An entry is looked up again only if its segment has been
+ * deleted.
+ * INVARIANT: every returned entry has passed both checksums (header and payload) and is the entry that was
+ * requested.
  */
 import { DiskError } from '../../common/disk/disk.ts';
 import type { WalEntry } from './contract.ts';
@@ -23,13 +25,16 @@ import {
 import type { SegmentFiles } from './segment-files.ts';
 import type { PartitionLog } from './wal-index.ts';
 
-/** Foreign bytes between two entries that are read along rather than skipped. */
+/**
+ * The largest distance between two requested entries that one disk read still covers. Entries further apart
+ * get separate reads.
+ */
 const HOLE_BYTES = 16 * 1024;
-/** One disk call reads at most about this much, unless a single record is longer. */
+/** The approximate maximum size of one disk read. A single longer record may exceed it. */
 const WINDOW_BYTES = 256 * 1024;
-/** What is read of the last record of a window before its length is known. */
+/** The number of bytes fetched for the last record of a disk read, whose real length is not yet known. */
 const GUESS_BYTES = 4 * 1024;
-/** Entries looked at in one call of `read`. */
+/** The maximum number of stored entries that one call of `read` returns. */
 const ENTRIES_PER_READ_MAX = 1024;
 
 type ReadCallback = (error: DiskError | null, result?: { gone: boolean; entries: WalEntry[] }) => void;
@@ -42,8 +47,9 @@ interface EntryLocation {
 }
 
 /**
- * Where the entry at `place` lies in a read's bytes: its payload, or the length that is needed, or null if it
- * is bad.
+ * Decodes the entry that `location` describes from offset `at` of `bytes`. Returns the entry, or the number
+ * of bytes needed from `at` if the buffer is too short, or null if the record is damaged or is not the
+ * expected entry.
  */
 export function decodeEntryAt(
   bytes: Uint8Array,
@@ -74,7 +80,10 @@ export class EntryReader {
     this.#salt = salt;
   }
 
-  /** See `Wal.read`. Buffered entries are answered before the call returns. */
+  /**
+   * Implements `Wal.read`. If the requested entries are still buffered in memory, `done` is called
+   * synchronously.
+   */
   read(
     log: PartitionLog | undefined,
     from: number,
@@ -93,7 +102,8 @@ export class EntryReader {
         locations.push({ index, epoch: log.epochAt(index), ...log.locate(index) });
       }
       this.#fetch(log.partition, locations, bytesMax, (error, result) => {
-        // The head went meanwhile; the entry may have a rewrite.
+        // The segment was dropped during the read. Retry, because the entry may have been rewritten to a
+        // newer segment.
         if (error?.code === 'ENOENT' && isMoved(log, locations))
           this.read(log, from, countMax, bytesMax, done);
         else done(error, result);
@@ -118,7 +128,8 @@ export class EntryReader {
     const entries: WalEntry[] = [];
     let bytes = 0;
     const finish = (error: DiskError | null): void => {
-      // What was read before a bad entry is good; the next read meets the bad one first.
+      // Return the valid entries that precede a damaged one. The next read starts at the damaged entry and
+      // reports the error.
       if (error !== null && entries.length === 0) done(error);
       else done(null, { gone: false, entries });
     };
@@ -164,15 +175,18 @@ export class EntryReader {
   }
 }
 
-/** Whether the first of `places` is not where it was. */
+/**
+ * Checks whether the first of the given entries has left its recorded segment, because it was removed or
+ * rewritten.
+ */
 function isMoved(log: PartitionLog, [first]: readonly EntryLocation[]): boolean {
   if (first === undefined || first.index < log.firstIndex || first.index > log.lastStoredIndex) return true;
   return log.locate(first.index).segment !== first.segment;
 }
 
 /**
- * The bytes to read for `places[at]` and its neighbours. Rewrites lie in descending order, so it may begin
- * before.
+ * Chooses the byte range to read for `locations[at]` and the entries near it. Rewritten entries are stored in
+ * descending index order, so the range may begin before `locations[at]`.
  */
 function planReadWindow(
   locations: readonly EntryLocation[],

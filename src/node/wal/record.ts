@@ -1,5 +1,5 @@
 /**
- * Codec of one WAL record. Pure; knows neither files nor what a record means.
+ * Encodes and decodes a single WAL record. It does no I/O and does not interpret records.
  *
  *     0        4        8     9     10      12          16       24       32    40
  *     +--------+--------+-----+-----+-------+-----------+--------+--------+-----+
@@ -12,21 +12,23 @@
  *     | u64        | u64         | u32     | u32     | multiple of 8             |
  *     +------------+-------------+---------+---------+---------------------------+
  *
- * Little-endian; u64 are safe integers. `hcrc` is the CRC-32C of bytes 8 to 64, begun from the segment's seed
- * (salt of the directory, segment number) xor the record's offset / 8: bytes of another log, segment or place
- * never pass. `pcrc` covers payload and padding, so that every bit of a segment is under one checksum.
- * `previousLsn` is the lsn of the same partition's record before this one (0: none): what a recovery needs to
- * prove that a lost record was not this partition's. `durableLsn` is the last lsn whose fsync had returned
- * when this was written. MARK has partition 0xffffffff and the lsn of the record before it; it takes no lsn
- * of its own. An ENTRY with FLAG_REWRITE is an entry of the log once more, at a new place: it adds nothing, and
- * its payload is drawn in `payloads.ts`. A flag that is not known means that the record is not understood.
+ * Numbers are little-endian, and u64 values are safe integers. `hcrc` is the CRC-32C of bytes 8 to 64. Its
+ * initial value is the segment's seed (derived from the directory's salt and the segment number) xor the
+ * record's offset / 8, so bytes from another log, segment or offset fail the check. `pcrc` covers the payload
+ * and the padding, so every bit of a segment is covered by one checksum.
+ * `previousLsn` is the log sequence number (LSN) of the same partition's previous record, or 0 if there is
+ * none. Recovery uses it to prove that a lost record did not belong to this partition. `durableLsn` is the
+ * last LSN whose fsync had returned when this record was written.
+ * A MARK has partition 0xffffffff and repeats the LSN of the preceding record instead of taking its own. An
+ * ENTRY with FLAG_REWRITE copies an existing entry to a new position and adds nothing to the log;
+ * `payloads.ts` shows its payload. A record with an unknown flag is treated as unreadable.
  */
 import { crc32c, crc32cBetween } from '../../common/crc32c.ts';
 import { assert } from '../../common/errors.ts';
 
-/** Bytes of a record header. */
+/** The size of a record header in bytes. */
 export const HEADER_BYTES = 64;
-/** Partition field of records that belong to none. */
+/** The value of the partition field in records that belong to no partition. */
 export const NO_PARTITION = 0xffff_ffff;
 
 export const TYPE_ENTRY = 1;
@@ -34,24 +36,34 @@ export const TYPE_TRUNCATE = 2;
 export const TYPE_META = 3;
 export const TYPE_DROP = 4;
 export const TYPE_MARK = 5;
-/** META only: it starts an empty log at its base, whatever was there. */
+/**
+ * Flag of a META record: the partition's log restarts empty at the META's base index, discarding any earlier
+ * entries.
+ */
 export const FLAG_RESET = 1;
 /**
- * ENTRY only: the log holds it already; this is its new place (docs/internals/log.md, "Rewrites").
+ * Flag of an ENTRY record: the log already contains this entry, and this record is its new location
+ * (docs/internals/log.md, "Rewrites").
  */
 export const FLAG_REWRITE = 2;
 
 const MAGIC = 0x52_57_4b_52;
 const TWO_32 = 2 ** 32;
 
-/** A decoded header. */
+/** A decoded WAL record header. */
 export interface RecordHeader {
   readonly type: number;
   readonly flags: number;
   readonly partition: number;
-  /** ENTRY: its index, rewrite or not. TRUNCATE, META: the log's last index after it. */
+  /**
+   * For ENTRY records, including rewrites, the entry's index. For TRUNCATE and META, the log's last index
+   * after the record is applied.
+   */
   readonly index: number;
-  /** ENTRY: its epoch. TRUNCATE, META: the epoch of the entry at `index`, 0 if unknown. */
+  /**
+   * For ENTRY records, the entry's epoch. For TRUNCATE and META, the epoch of the entry at `index`, or 0 if
+   * unknown.
+   */
   readonly epoch: number;
   readonly lsn: number;
   readonly durableLsn: number;
@@ -60,13 +72,13 @@ export interface RecordHeader {
   readonly payloadCrc: number;
 }
 
-/** Bytes with the view that writes numbers into them. */
+/** A byte array together with a DataView of the same memory, for reading and writing numbers. */
 export interface ByteView {
   readonly bytes: Uint8Array;
   readonly view: DataView;
 }
 
-/** Views `bytes` without copying. */
+/** Wraps `bytes` in a ByteView without copying. */
 export function byteView(bytes: Uint8Array): ByteView {
   return { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength) };
 }
@@ -77,22 +89,24 @@ export function putUint64(view: DataView, at: number, value: number): void {
   view.setUint32(at + 4, Math.floor(value / TWO_32), true);
 }
 
-/** Reads a u64; above the safe integers the result is inexact. */
+/** Reads a u64. The result is inexact above `Number.MAX_SAFE_INTEGER`. */
 export function getUint64(view: DataView, at: number): number {
   return view.getUint32(at, true) + view.getUint32(at + 4, true) * TWO_32;
 }
 
-/** Bytes that a payload of `length` bytes takes. */
+/** Rounds a payload length up to a multiple of 8, which is its size on disk. */
 export function paddedLength(length: number): number {
   return Math.ceil(length / 8) * 8;
 }
 
-/** Bytes of a whole record with a payload of `length` bytes. */
+/** Returns the size in bytes of a record, including header and padding, whose payload has `length` bytes. */
 export function recordLength(length: number): number {
   return HEADER_BYTES + paddedLength(length);
 }
 
-/** The seed of the header checksums of segment `number` in the directory with this `salt` (8 bytes). */
+/**
+ * Computes the seed for the record header checksums of segment `number` from the directory's 8-byte `salt`.
+ */
 export function segmentSeed(salt: Uint8Array, number: number): number {
   assert(salt.length === 8, 'a salt has 8 bytes');
   const { bytes, view } = byteView(new Uint8Array(8));
@@ -105,8 +119,8 @@ function headerChecksum(bytes: Uint8Array, at: number, seed: number, offset: num
 }
 
 /**
- * Writes a record at `at` and returns its length. The header is incomplete until `sealHeader`, since the
- * place in the file and the durable lsn are known only when the record's group starts.
+ * Encodes a record at `at` and returns its length. The header remains incomplete until `finishHeader` is
+ * called, because the file offset and the durable LSN are known only when the record's group is written.
  */
 export function putRecord(
   target: ByteView,
@@ -136,7 +150,10 @@ export function putRecord(
   return length;
 }
 
-/** Completes the header at `at` for a record that goes to `offset` of the segment with this `seed`. */
+/**
+ * Fills in the durable LSN and the checksum of the header at `at`, for a record that will be written at
+ * `offset` of the segment with this `seed`.
+ */
 export function finishHeader(
   target: ByteView,
   at: number,
@@ -148,13 +165,14 @@ export function finishHeader(
   target.view.setUint32(at + 4, headerChecksum(target.bytes, at, seed, offset), true);
 }
 
-/** Length, with header and padding, of the record at `at`, whose header must be intact. */
+/** Returns the length of the record at `at`, including header and padding. The header must be intact. */
 export function recordLengthAt(view: DataView, at: number): number {
   return recordLength(view.getUint32(at + 56, true));
 }
 
 /**
- * Decodes the header at `at`, read from `offset` of the segment with this `seed`; null unless it is intact.
+ * Decodes the header at `at`, which was read from `offset` of the segment with this `seed`. Returns null if
+ * the header is incomplete or damaged.
  */
 export function getHeader(source: ByteView, at: number, seed: number, offset: number): RecordHeader | null {
   const { bytes, view } = source;
@@ -174,14 +192,14 @@ export function getHeader(source: ByteView, at: number, seed: number, offset: nu
   };
 }
 
-/** Whether the payload behind the header at `at` is complete and matches its checksum. */
+/** Checks that the payload following the header at `at` is complete and matches its checksum. */
 export function isPayloadIntact(bytes: Uint8Array, at: number, header: RecordHeader): boolean {
   const from = at + HEADER_BYTES;
   const to = from + paddedLength(header.payloadLength);
   return to <= bytes.length && crc32c(bytes.subarray(from, to)) === header.payloadCrc;
 }
 
-/** The payload behind the header at `at`, as a view. */
+/** Returns a view of the payload that follows the header at `at`. */
 export function payloadAt(bytes: Uint8Array, at: number, header: RecordHeader): Uint8Array {
   return bytes.subarray(at + HEADER_BYTES, at + HEADER_BYTES + header.payloadLength);
 }

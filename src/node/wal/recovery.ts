@@ -1,13 +1,15 @@
 /**
- * Recovery of a WAL directory, blocking: reads manifest and segments, replays them, and writes what the last
- * segment held to a new one before anything is trusted. Keeps no payloads, and the bytes of a few
- * segments only.
- * INVARIANT: a summary stands for its segment only if the whole log is found undamaged with it, and the segment has
- * no entry above its partition's checkpoint.
- * INVARIANT: nothing is offered before it is fsynced *by this process*: what was read may exist in the page
- * cache only, left by a process whose fsync failed (Rebello et al., USENIX ATC 2020). Earlier segments are
- * safe: a segment is left only after a successful fsync.
- * INVARIANT: damage that is found is durable (META with `damaged`) before the bytes that showed it may go.
+ * Recovers a WAL directory synchronously. It reads the manifest and the segments, replays them, and copies
+ * the records of the last segment into a new one (the tail) before anything is trusted. It retains no
+ * payloads, and keeps only a few segments in memory.
+ * INVARIANT: a summary is used instead of its segment only if the replay with summaries finds the whole log
+ * undamaged, and the segment has no entry above its partition's checkpoint.
+ * INVARIANT: the last segment's records are not returned before *this process* has fsynced them. The bytes
+ * that were read may exist only in the page cache, left by a process whose fsync failed (Rebello et al.,
+ * USENIX ATC 2020). Earlier segments are safe, because the writer moves to a new segment only after a
+ * successful fsync.
+ * INVARIANT: detected damage is recorded durably (a META record with `damaged`) before the damaged bytes may
+ * be deleted.
  */
 import { dirname } from 'node:path';
 import { bytesEqual } from '../../common/bytes.ts';
@@ -37,73 +39,89 @@ import { isSummaryOf, SUMMARY_SUFFIX, Summarizer, scanSummary, summaryName } fro
 import { Tail } from './tail.ts';
 import { firstNeededSegment, type PartitionLog } from './wal-index.ts';
 
-/** File name of the space held back for metas. */
+/**
+ * The name of the file that reserves disk space, so that META records can be written when the disk is full.
+ */
 export const RESERVE_NAME = 'RESERVE';
 
-/** So many segments at the end of the log stay in memory once they were read. */
+/** The number of segments at the end of the log that stay in memory after recovery has read them. */
 const LOADED_MAX = 4;
 
-/** A segment of the recovered log. */
+/** A segment of the recovered log, with its size in bytes. */
 export interface SegmentState extends ListedSegment {
   bytes: number;
 }
 
-/** A recovered WAL directory. */
+/** The result of recovering a WAL directory: its segments, each partition's log, and any damage found. */
 export interface RecoveredWal extends Pick<Replay, 'broken' | 'ends' | 'rests'> {
   readonly salt: Uint8Array;
-  /** The last one is new, ends at `bytes` and takes the next records. */
+  /**
+   * The segments, oldest first. The last one was created by recovery, and new records are appended to it at
+   * offset `bytes`.
+   */
   readonly segments: SegmentState[];
   readonly logs: Map<number, PartitionLog>;
   readonly damage: ReadonlyMap<number, string>;
-  /** Everything up to here is durable. */
+  /** The LSN of the last recovered record. All records up to it are durable. */
   readonly lastLsn: number;
   readonly problems: readonly string[];
-  /** The summaries that stand for segments which were not read, by their numbers. */
+  /** The summaries that recovery used instead of reading their segments, by segment number. */
   readonly unchecked: ReadonlyMap<number, Uint8Array>;
-  /** The bytes of some segments by their numbers: those that the start reads next. */
+  /**
+   * The contents of the newest segments, by segment number. They are cached because startup reads entries
+   * from them next.
+   */
   readonly loaded: Map<number, Uint8Array>;
 }
 
-/** What a recovery tells and asks its caller. */
+/** Callbacks through which WAL recovery reports to its caller and queries it. */
 export interface RecoveryHooks {
-  /** Told the lsn of the last record that was found, before recovery or anybody else adds one. */
+  /**
+   * Called with the LSN of the last record found, before any new record is appended, even by recovery itself.
+   */
   readonly onLogEnd?: (lastLsn: number) => void;
-  /** The index up to which a replica needs nothing of its log. Without it every segment is read, whatever summaries there are. */
+  /**
+   * Returns a replica's checkpoint: the index up to which it no longer needs its log. If this hook is absent,
+   * recovery ignores the summaries and reads every segment.
+   */
   readonly checkpointOf?: (partition: number, meta: ReplicaMeta) => number;
 }
 
-/** A replayed log, with the copy of its last segment. */
+/** The result of replaying the log, including the in-memory copy of its last segment (`tail`). */
 interface ReplayResult extends Pick<RecoveredWal, 'unchecked' | 'loaded'> {
   readonly replay: Replay;
   readonly tail: Tail;
 }
 
-/** What the directory says of itself, before any record is read. */
+/** The manifest and the file listing of a WAL directory, as known before any record is read. */
 interface WalDirectory {
   readonly manifest: Manifest;
-  /** All segment numbers there are, listed or not. */
+  /** The numbers of all segment files in the directory, whether or not the manifest lists them. */
   readonly numbers: readonly number[];
   readonly problem: string | null;
 }
 
-/** A segment's bytes if they are there and are its own. */
+/**
+ * A listed segment and its contents. `bytes` is null if the file is missing, unreadable or not the expected
+ * segment.
+ */
 interface LoadedSegment {
   readonly listed: ListedSegment;
   readonly bytes: Uint8Array | null;
 }
 
-/** Reads a file; null where it is missing, or the disk cannot read it. */
+/** Reads a file. Returns null if the file is missing (ENOENT) or unreadable (EIO). */
 export function tryReadFile(disk: Disk, path: string): Uint8Array | null {
   try {
     return disk.readSync(path);
   } catch (error) {
-    // An unreadable file is damage like any other; what is missing is told by the manifest.
+    // Treat an unreadable file like any other damage. The manifest reveals which files are missing.
     if (error instanceof DiskError && (error.code === 'ENOENT' || error.code === 'EIO')) return null;
     throw error;
   }
 }
 
-/** Lists the segments by their own headers, for want of a manifest. */
+/** Reconstructs a lost manifest from the segment headers. Returns null if no header is usable. */
 function manifestFromHeaders(disk: Disk, directory: string, numbers: readonly number[]): Manifest | null {
   const segments: ListedSegment[] = [];
   let salt: Uint8Array | null = null;
@@ -117,7 +135,10 @@ function manifestFromHeaders(disk: Disk, directory: string, numbers: readonly nu
   return salt === null ? null : { salt, durableLsn: 0, segments };
 }
 
-/** Reads the manifest, or what can stand for it. `newSalt` is used for a directory without one. */
+/**
+ * Reads the manifest, or reconstructs it from the segment headers if it is lost. `newSalt` is called if
+ * neither provides a salt, as in a new directory.
+ */
 export function readDirectory(disk: Disk, directory: string, newSalt: () => Uint8Array): WalDirectory {
   const numbers: number[] = [];
   for (const name of disk.listSync(directory)) {
@@ -136,7 +157,7 @@ export function readDirectory(disk: Disk, directory: string, newSalt: () => Uint
   };
 }
 
-/** Reads a listed segment. */
+/** Reads a segment that the manifest lists, and verifies that the file is that segment. */
 export function loadSegment(
   disk: Disk,
   directory: string,
@@ -150,8 +171,8 @@ export function loadSegment(
     return { listed, bytes: null };
   }
   if (header === null) {
-    // Header bytes that were durable are gone. If no record is left either, these are not this segment's
-    // bytes at all.
+    // The segment header was once durable and is now damaged. If the file has no valid record either, its
+    // contents are not this segment's at all.
     let records = 0;
     for (const item of scanSegment(bytes, segmentSeed(salt, listed.number))) {
       if (item.kind === 'record') records++;
@@ -161,7 +182,10 @@ export function loadSegment(
   return { listed, bytes };
 }
 
-/** The highest lsn that something readable proves to have been durable. */
+/**
+ * Returns the highest LSN that the manifest or a readable record of the last segment proves to have been
+ * durable.
+ */
 function provenLsn(manifest: Manifest, last: LoadedSegment | undefined): number {
   let proven = Math.max(manifest.durableLsn, (manifest.segments.at(-1)?.baseLsn ?? 1) - 1);
   if (last?.bytes == null) return proven;
@@ -171,7 +195,10 @@ function provenLsn(manifest: Manifest, last: LoadedSegment | undefined): number 
   return proven;
 }
 
-/** Replays the log, with `summaries` in the place of their segments; the last one is copied to a tail with this `number`. */
+/**
+ * Replays the log, using `summaries` instead of the segments that they describe. The last segment's records
+ * are copied into a new tail segment numbered `number`.
+ */
 function replayAll(
   disk: Disk,
   directory: string,
@@ -222,7 +249,10 @@ function readSummaries(disk: Disk, directory: string, { salt, segments }: Manife
   return summaries;
 }
 
-/** Replays the log from its summaries, and reads the segments above the checkpoint. Null: all segments have to be read. */
+/**
+ * Replays the log from its summaries, then reads and verifies the segments that hold entries above a
+ * checkpoint. Returns null if the summaries cannot be used, in which case all segments must be read.
+ */
 function replaySummaries(
   disk: Disk,
   directory: string,
@@ -254,8 +284,8 @@ function replaySummaries(
 }
 
 /**
- * Makes what was found durable in the tail: damage, lost identities, and a mark that proves everything before
- * it.
+ * Appends the results of recovery to the new tail segment: a META for each newly damaged replica, a DROP for
+ * each partition whose META is lost, and a MARK that proves all earlier records durable.
  */
 function finishTail(replay: Replay, orphanedPartitions: readonly number[], tail: Tail): void {
   for (const { log, damage } of replay.partitions.values()) {
@@ -277,7 +307,7 @@ function finishTail(replay: Replay, orphanedPartitions: readonly number[], tail:
   tail.add(TYPE_MARK, NO_PARTITION, 0, 0, replay.lastLsn, 0, encodeMark(lines));
 }
 
-/** Runs `write`, and once more on the space of the reserve if the disk is full. */
+/** Runs `write`. If the disk is full, deletes the reserve file to free space and tries once more. */
 function retryWithReserve(disk: Disk, directory: string, write: () => void): void {
   try {
     write();
@@ -300,7 +330,7 @@ function diskFullError(cause: DiskError): RingkeepError {
   return new RingkeepError('DISK_FULL', text, 'not_applied', { cause });
 }
 
-/** Removes everything that the manifest does not list. */
+/** Deletes temporary files, and the segments and summaries that the manifest does not list. */
 function removeLeftovers(disk: Disk, directory: string, listed: readonly ListedSegment[]): void {
   const keep = new Set(listed.flatMap(({ number }) => [segmentName(number), summaryName(number)]));
   for (const name of disk.listSync(directory)) {
@@ -312,9 +342,9 @@ function removeLeftovers(disk: Disk, directory: string, listed: readonly ListedS
 }
 
 /**
- * Recovers the WAL in `directory`, creating it when it is absent. Afterwards everything in the result is
- * durable. Damage is reported per partition and never thrown.
- * Throws RingkeepError FORMAT_TOO_NEW or DISK_FULL, DiskError when the disk fails.
+ * Recovers the WAL in `directory`, creating it if it does not exist. Everything in the result is durable.
+ * Damage is reported per partition and never thrown. Throws RingkeepError FORMAT_TOO_NEW or DISK_FULL, or
+ * DiskError if the disk fails.
  */
 export function recover(
   disk: Disk,
@@ -346,7 +376,8 @@ export function recover(
   const segments = [...earlier, { number, baseLsn }];
   const next: Manifest = { salt: manifest.salt, durableLsn: replay.lastLsn, segments };
   retryWithReserve(disk, directory, () => {
-    // A manifest without segments first: segments without a manifest then always mean that it was lost.
+    // In a new directory, write an empty manifest before the first segment. Segments without a manifest then
+    // always mean that the manifest was lost.
     if (manifest.segments.length === 0) disk.replaceSync(manifestPath, encodeManifest(manifest));
     disk.replaceSync(`${directory}/${segmentName(number)}`, contents);
     disk.replaceSync(manifestPath, encodeManifest(next));

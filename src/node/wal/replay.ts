@@ -1,12 +1,12 @@
 /**
- * What the records of a WAL mean to a recovery: it is fed pieces in log order and keeps, per partition, the
- * log as it stands and whether it can be trusted. Decides between torn tail and damage; does no I/O. The
- * argument is in docs/internals/log.md.
- * INVARIANT: after a gap (lsns that were durable and cannot be read) a partition is trusted only if a later
- * record of it, or a mark, names the very record before the gap as its last one; else it is damaged from
- * there on.
- * INVARIANT: only a whole new identity (META with RESET) ends damage.
- * INVARIANT: a rewrite changes neither what a log holds nor where it ends.
+ * Interprets WAL records during recovery. It receives the scanned records in log order and tracks each
+ * partition's log and whether that log can be trusted. It distinguishes a torn tail (an incomplete last
+ * write) from damage, and does no I/O. The correctness argument is in docs/internals/log.md.
+ * INVARIANT: after a gap (LSNs that were durable but cannot be read), a partition is trusted only if one of
+ * its later records, or a MARK, shows that it had no record in the gap. Otherwise it is damaged from the gap
+ * onwards.
+ * INVARIANT: only a new replica identity (a META with FLAG_RESET) clears a partition's damage.
+ * INVARIANT: a rewrite changes neither the contents of a log nor its last index.
  */
 import { decodeMark, decodeMeta, epochBelowRewrite, isWellFormed, type MarkLine } from './payloads.ts';
 import {
@@ -22,59 +22,81 @@ import {
 import type { ScanItem } from './segment.ts';
 import { PartitionLog } from './wal-index.ts';
 
-/** The flags that each type may have. */
+/** The flags that are valid for each record type. */
 const FLAGS: Readonly<Record<number, number>> = { [TYPE_ENTRY]: FLAG_REWRITE, [TYPE_META]: FLAG_RESET };
 
-/** A partition during replay. */
+/** The state of one partition during WAL replay. */
 export interface PartitionState {
   readonly log: PartitionLog;
+  /** The reason why this partition's log cannot be trusted, or null if no damage has been found. */
   damage: string | null;
-  /** Gaps that are proven not to have held a record of this partition. */
+  /**
+   * The number of gaps (ranges of unreadable LSNs), counted from the first, that are proven to have held no
+   * record of this partition or have already marked it damaged.
+   */
   gapsCleared: number;
-  /** Its log begins before the first segment and no record has told yet where it stands. */
+  /**
+   * True if the partition's log begins before the oldest segment and no record has revealed its last index
+   * yet.
+   */
   isPositionUnknown: boolean;
   /**
-   * Where its last record was a rewrite: the segment that has it, and the index that the next one of the run
-   * has.
+   * Set if the partition's last record was a rewrite: the segment that holds it, and the index expected of
+   * the next rewrite in the descending sequence. Otherwise null.
    */
   rewriteRun: { readonly segment: number; readonly next: number } | null;
 }
 
-/** Where the good records of a segment go: returns the (segment, offset) at which the record will be read. */
+/**
+ * Determines where a segment's valid records will be read after recovery: in `segment`, at the offset that
+ * `place` returns.
+ */
 export interface Placement {
   readonly segment: number;
   place(item: ScanItem & { kind: 'record' }): number;
 }
 
-/** One segment's pieces with what is known of it. `nextBaseLsn` is null for the last segment. */
+/** A segment's scanned records, with its metadata. `nextBaseLsn` is null for the last segment. */
 export interface ScannedSegment {
   readonly number: number;
   readonly baseLsn: number;
   readonly nextBaseLsn: number | null;
   readonly length: number;
-  /** Null when the segment is missing or is not the one it should be. */
+  /** The segment's records and damaged ranges. Null if the file is missing or is not the expected segment. */
   readonly items: Iterable<ScanItem> | null;
 }
 
 export class Replay {
   readonly partitions = new Map<number, PartitionState>();
-  /** What was wrong, for the operator's log. */
+  /** Descriptions of the problems that the replay found, for the operator's log. */
   readonly problems: string[] = [];
-  /** After `finish`: the partitions of which records cannot be read, with the reason; not those that are only marked damaged. */
+  /**
+   * The partitions that have unreadable records, each with the reason. Filled in by `finish`. It omits
+   * partitions that only carry the `damaged` flag from an earlier recovery.
+   */
   readonly broken = new Map<number, string>();
-  /** After `finish`: the last index that each log really had, where that is known. */
+  /**
+   * The last index that each partition's log really reached, even if it is damaged. A partition is absent if
+   * that index is unknown. Valid after `finish`.
+   */
   readonly ends = new Map<number, number>();
-  /** Of broken logs: the entries behind the last break. They are no log to vote with; an only replica is salvaged with them. */
+  /**
+   * For each damaged log, the readable entries that follow the last damage. They must not be used in a
+   * failover. They serve only to salvage a partition that has no other replica.
+   */
   readonly rests = new Map<number, PartitionLog>();
+  /** The highest LSN that the replay has passed, whether its record was readable or lost in a gap. */
   lastLsn: number;
-  /** Nothing was missing or damaged so far; a torn tail is neither. */
+  /** True while no record has been found missing or damaged. A torn tail counts as neither. */
   isIntact = true;
   readonly #firstLsn: number;
   readonly #provenLsn: number;
+  /** A description of each gap (a range of durable but unreadable LSNs) found so far, in log order. */
   readonly #gaps: string[] = [];
 
   /**
-   * `firstLsn` is the base of the first segment; everything up to `provenLsn` is known to have been durable.
+   * Creates a replay. `firstLsn` is the base LSN of the first segment. All records up to `provenLsn` are
+   * known to have been durable.
    */
   constructor(firstLsn: number, provenLsn: number) {
     this.#firstLsn = firstLsn;
@@ -82,7 +104,7 @@ export class Replay {
     this.lastLsn = firstLsn - 1;
   }
 
-  /** Takes one segment in and returns the offset where its good part ends. */
+  /** Replays one segment and returns the offset at which its valid part ends. */
   segment(segment: ScannedSegment, placement: Placement): number {
     const where = `segment ${segment.number}`;
     if (this.lastLsn < segment.baseLsn - 1)
@@ -118,8 +140,8 @@ export class Replay {
   }
 
   /**
-   * Ends the replay: what no record has cleared is damaged, and what has no identity is forgotten and
-   * returned.
+   * Ends the replay. Marks as damaged every partition that may have lost a record in a gap. Removes the
+   * partitions that have no META record, and returns their numbers.
    */
   finish(): number[] {
     const orphaned: number[] = [];
@@ -127,7 +149,8 @@ export class Replay {
       if (state.gapsCleared < this.#gaps.length) this.#markDamaged(state, this.#gapReason(state));
       if (state.damage === null) this.ends.set(partition, state.log.lastIndex);
       else this.broken.set(partition, state.damage);
-      // A recovery that has found it broken has gone on from where it could be read.
+      // An earlier recovery that found this log damaged may have continued it from its last readable entry,
+      // so its real last index is unknown.
       const { meta } = state.log;
       if (meta?.damaged && (meta.broken || meta.voters.length !== 1)) this.ends.delete(partition);
       if (state.log.meta?.damaged) state.damage ??= 'found damaged by an earlier recovery';
@@ -141,13 +164,14 @@ export class Replay {
     return orphaned;
   }
 
-  /** Declares every partition damaged. */
+  /** Marks every partition as damaged. */
   damageAll(reason: string): void {
     for (const state of this.partitions.values()) this.#markDamaged(state, reason);
   }
 
   /**
-   * Whether a record can stand here: its lsn is not behind us, and a mark is readable or else worth nothing.
+   * Checks whether a record is valid at this point of the log: its LSN must not have been replayed already. A
+   * MARK must also be intact and well formed, or it is ignored.
    */
   #isInSequence(item: ScanItem & { kind: 'record' }): boolean {
     const { header, intact, payload } = item;
@@ -183,15 +207,16 @@ export class Replay {
   }
 
   /**
-   * The track of a record's partition, after checking that nothing between its last record and this one is
-   * lost.
+   * Returns the state of the record's partition. Marks the partition as damaged if `previousLsn` shows that
+   * one of its earlier records is missing.
    */
   #checkChain(header: RecordHeader): PartitionState {
     const { partition, previousLsn, lsn } = header;
     let state = this.partitions.get(partition);
     if (state === undefined) {
       state = this.#addPartition(partition);
-      // Its earlier records were dropped with the log's head; gaps lie above that.
+      // A previous record below the first segment was dropped by normal head truncation. One at or above it
+      // should have been read, so it is lost.
       if (previousLsn >= this.#firstLsn)
         this.#markDamaged(state, 'records before its first readable one are missing');
     } else if (previousLsn === state.log.lastLsn) state.gapsCleared = this.#gaps.length;
@@ -236,7 +261,8 @@ export class Replay {
     else if (state !== null) {
       const isRewrite = header.type === TYPE_ENTRY && (header.flags & FLAG_REWRITE) !== 0;
       if (state.isPositionUnknown) {
-        // A run begins at the last entry, so that a rewrite tells, too, where the log ends.
+        // A sequence of rewrites begins with the log's last entry, so a rewrite also reveals where the log
+        // ends.
         state.log.reset(header.type === TYPE_ENTRY && !isRewrite ? header.index - 1 : header.index, 0);
         state.isPositionUnknown = false;
       }
@@ -286,7 +312,8 @@ export class Replay {
     const { log, rewriteRun } = state;
     const { header, payload } = item;
     if (state.damage !== null) return;
-    // Where a run begins, or goes on.
+    // A rewrite must either start a sequence at the log's last entry or continue the current sequence
+    // downwards.
     const isNext =
       header.index === log.lastIndex || (rewriteRun?.segment === segment && header.index === rewriteRun.next);
     if (!isNext || !log.acceptsRewrite(header.index, header.epoch)) {

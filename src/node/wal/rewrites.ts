@@ -1,10 +1,13 @@
 /**
- * What holds the log's head back, and reading it so that it can be rewritten to the end: which partitions, in
- * which order, how much. Appends nothing itself and cuts nothing; the argument is in docs/internals/log.md,
- * "Rewrites".
- * INVARIANT: a run is handed over whole, in the event in which it was found complete: all that the disk has
- * of it, the rest being pending; and only if nothing was taken out of the log since it was read.
- * INVARIANT: the segment that is reached is not behind the first one that a partition without a run needs.
+ * Selects and reads the entries that keep old WAL segments from being dropped, so that they can be rewritten
+ * to the end of the log. It decides which partitions to rewrite, in which order, and how many bytes. The
+ * writer does the appending and the truncation. A run is the sequence of all entries that one partition still
+ * needs. The correctness argument is in docs/internals/log.md, "Rewrites".
+ * INVARIANT: a run is passed to `append` complete, in the same event in which its read finished: all of its
+ * stored entries, with the rest still pending. It is passed only if no entry was removed from the log since
+ * the read began.
+ * INVARIANT: the segment passed to `done` is never later than the first segment needed by a partition that
+ * was not rewritten.
  */
 
 import type { WalEntry } from './contract.ts';
@@ -12,28 +15,37 @@ import { rewriteLength } from './payloads.ts';
 import type { EntryReader } from './reader.ts';
 import type { PartitionLog } from './wal-index.ts';
 
-/** Entries and bytes that one read asks for. */
+/** The maximum number of entries and of bytes that one read requests. */
 const READ_COUNT = 1024;
 const READ_BYTES = 1024 * 1024;
 
-/** What is to be rewritten, and how. */
+/** The inputs, limits and callbacks for one round of rewriting entries to the end of the WAL. */
 export interface RewriteJob {
   readonly logs: ReadonlyMap<number, PartitionLog>;
-  /** Per partition, the lowest index that is needed. */
+  /** The lowest index that each partition still needs. */
   readonly floors: ReadonlyMap<number, number>;
-  /** The segments before this one are to go. */
+  /** The goal of the truncation: the segments before this one should be dropped. */
   readonly segment: number;
-  /** Bytes of records: in all, all runs but for a longer first one, the first run. */
+  /**
+   * Limits on the bytes of rewritten records. `bytesMax` is the hard limit on the total. `callBytesMax` is
+   * the normal limit on the total, which the first partition alone may exceed, up to `runBytesMax`.
+   */
   readonly bytesMax: number;
   readonly callBytesMax: number;
   readonly runBytesMax: number;
-  /** Whether a run may be appended now. */
+  /** Returns whether rewritten entries may be appended now. */
   readonly mayAppend: () => boolean;
-  /** Appends the run of `log` down to `from`: `stored` from there on, then what is pending. */
+  /**
+   * Appends rewrites of the entries of `log`, from its last entry down to index `from`. `stored` holds the
+   * entries read from disk, starting at `from`. The later ones are still pending in memory.
+   */
   readonly append: (log: PartitionLog, from: number, stored: readonly WalEntry[]) => void;
 }
 
-/** A log whose entries hold the head back, from segment `segment` on. */
+/**
+ * A partition's log whose needed entries (from index `floor`) keep `segment` and later segments from being
+ * dropped.
+ */
 interface PinningLog {
   readonly log: PartitionLog;
   readonly floor: number;
@@ -66,8 +78,8 @@ function pendingBytes(log: PartitionLog): number {
 }
 
 /**
- * Reads what the disk has of a run; null if it is longer than `bytesMax`, unreadable, or not the log's any
- * more.
+ * Reads from disk the stored entries that a partition still needs. Passes null to `done` if their rewrite
+ * would exceed `bytesMax`, if they are unreadable, or if entries were removed from the log during the read.
  */
 function readRun(
   reader: EntryReader,
@@ -104,9 +116,9 @@ function readRun(
 }
 
 /**
- * Hands over the runs of the logs that hold the head back, the oldest first, as far as the limits go. `done`
- * is told the segment before which nothing is needed any more once the runs are durable; at once if nothing
- * holds the head back.
+ * Passes to `job.append` the needed entries of each log that pins old segments, oldest first, within the
+ * job's limits. `done` receives the first segment that will still be needed once the rewrites are durable. It
+ * is called synchronously if no log pins an old segment.
  */
 export function rewritePinningLogs(
   job: RewriteJob,
@@ -122,7 +134,8 @@ export function rewritePinningLogs(
       return;
     }
     if ((pinningLog.log.segmentFrom(pinningLog.floor) ?? job.segment) >= job.segment) {
-      // It was truncated or replaced while the others were read.
+      // This log no longer pins an old segment: it was truncated or replaced while the other logs were being
+      // read.
       step(at + 1);
       return;
     }

@@ -1,11 +1,12 @@
 /**
- * The segment files of an open WAL: the one that is written, handles for reading the others, and the manifest
- * that lists them all. Creates and drops segments; knows nothing of groups or partitions.
- * INVARIANT: a segment is listed only after its header and its name are durable, and removed only after it is
- * not listed.
- * INVARIANT: a segment is left (`roll`) only when everything in it is durable; the caller calls between two
- * groups.
- * INVARIANT: behind the last group a file holds what a torn group left, and blanks.
+ * Owns the segment files of an open WAL: the segment being written, the read handles of the others, and the
+ * manifest that lists them all. It creates and drops segments, and does not interpret their records.
+ * INVARIANT: a segment is listed in the manifest only after its header and its directory entry are durable.
+ * It is deleted only after it has been removed from the manifest.
+ * INVARIANT: `roll` moves to a new segment only when the current one is completely durable. The caller
+ * ensures this by calling it between two group writes.
+ * INVARIANT: after the last complete group of records, a file contains only the remains of a torn write and
+ * preallocated zeroes.
  */
 import { type Disk, DiskError, type DiskFile } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
@@ -15,10 +16,16 @@ import type { SegmentState } from './recovery.ts';
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES, segmentName } from './segment.ts';
 import { summaryName } from './summary.ts';
 
-/** Handles kept open for reading: enough for a few followers that catch up at different places. */
+/**
+ * The number of segment files kept open for reading. It is enough for a few followers that are catching up
+ * from different positions.
+ */
 const OPEN_MAX = 32;
 
-/** In bytes: how long a segment gets, and how far its file grows at once while it is shorter. */
+/**
+ * Segment sizes in bytes. `segmentBytes` is the size at which a segment is full. `aheadBytes` is how much
+ * space is preallocated at a time until then.
+ */
 export interface SegmentSizes {
   readonly segmentBytes: number;
   readonly aheadBytes: number;
@@ -30,7 +37,7 @@ interface OpenFile {
   dropped: boolean;
 }
 
-/** Blanks to be written; never changed. */
+/** A shared buffer of zeroes for preallocating file space. Its contents must never be modified. */
 let zeroes = new Uint8Array(0);
 
 function zeroFill(length: number): Uint8Array {
@@ -38,7 +45,7 @@ function zeroFill(length: number): Uint8Array {
   return zeroes.subarray(0, length);
 }
 
-/** Returns what a blocking call threw if it is the disk's; anything else is a bug and goes on its way. */
+/** Returns a caught error if it is a DiskError. Any other error is a bug and is rethrown. */
 export function expectDiskError(error: unknown): DiskError {
   if (error instanceof DiskError) return error;
   throw error;
@@ -52,14 +59,17 @@ export class SegmentFiles {
   readonly #sizes: SegmentSizes;
   #current: SegmentState;
   #file: DiskFile;
-  /** Where the current segment's file ends: behind its last group it is blank. */
+  /** The length of the current segment's file, including the preallocated zeroes after the last record. */
   #fileEnd: number;
   #nextNumber: number;
-  /** In order of last use. */
+  /** The files open for reading, by segment number, least recently used first. */
   readonly #open = new Map<number, OpenFile>();
-  /** Seed of the current segment's header checksums. */
+  /** The seed of the current segment's record header checksums. */
   seed: number;
-  /** Bytes given to the disk so far: groups, also those that met a full disk, blanks, and headers. */
+  /**
+   * The total bytes submitted to the disk: records (including writes that failed on a full disk),
+   * preallocated zeroes and segment headers.
+   */
   writtenBytes = 0;
 
   constructor(
@@ -83,38 +93,43 @@ export class SegmentFiles {
     this.seed = segmentSeed(salt, current.number);
   }
 
-  /** Number and length of the segment that takes the next group. */
+  /** Returns the number and length of the segment that is being appended to. */
   get current(): Readonly<SegmentState> {
     return this.#current;
   }
 
-  /** Number of the oldest segment. */
+  /** Returns the number of the oldest segment. */
   get firstNumber(): number {
     return this.#segments[0]?.number ?? this.#current.number;
   }
 
-  /** The first segment after `number` that takes no more groups; null: there is none. */
+  /**
+   * Returns the first segment after `number` that is no longer being appended to, or null if there is none.
+   */
   finishedAfter(number: number): (ListedSegment & { readonly nextBaseLsn: number }) | null {
     const at = this.#segments.findIndex((segment) => segment.number > number);
     const next = at < 0 ? undefined : this.#segments[at + 1];
     return next === undefined ? null : { ...this.#segments[at]!, nextBaseLsn: next.baseLsn };
   }
 
-  /** Bytes in all segments. */
+  /** Returns the total size of all segments in bytes. */
   bytes(): number {
     let sum = 0;
     for (const segment of this.#segments) sum += segment.bytes;
     return sum;
   }
 
-  /** Bytes in the segments before `number`. */
+  /** Returns the total size in bytes of the segments before segment `number`. */
   bytesBefore(number: number): number {
     let sum = 0;
     for (const segment of this.#segments) if (segment.number < number) sum += segment.bytes;
     return sum;
   }
 
-  /** Number of the newest segment that, with those after it, holds `bytes`; the oldest when all do not. */
+  /**
+   * Returns the number of the oldest segment that must be kept to retain the newest `bytes` of the log. If
+   * the whole log is smaller, that is its first segment.
+   */
   firstSegmentToKeep(bytes: number): number {
     let sum = 0;
     for (const segment of this.#segments.toReversed()) {
@@ -125,8 +140,10 @@ export class SegmentFiles {
   }
 
   /**
-   * Writes a group's chunks behind the last group and fsyncs them. A file that has to grow grows ahead, if it may, for an
-   * fsync that changes no length needs no commit of the file system. `written` tells which of the two failed.
+   * Appends a group's chunks to the current segment and fsyncs them. If the file must grow and
+   * `mayPreallocate` is set, extra space is preallocated, because an fsync that does not change the file's
+   * length needs no file system journal commit. On an error, `written` is false if the write failed and true
+   * if the fsync failed.
    */
   append(
     chunks: readonly Uint8Array[],
@@ -143,7 +160,7 @@ export class SegmentFiles {
     this.writtenBytes += length + (ahead[0]?.length ?? 0);
     file.write(segment.bytes, [...chunks, ...ahead], (writeError) => {
       if (writeError?.code === 'ENOSPC' && ahead.length > 0) {
-        // It may have room for the group.
+        // The disk may still have space for the records alone, so retry without preallocation.
         try {
           this.truncateToLastGroup();
           this.append(chunks, length, false, done);
@@ -163,13 +180,19 @@ export class SegmentFiles {
     });
   }
 
-  /** Takes back what a failed write may have left behind the last group. Throws DiskError. */
+  /**
+   * Truncates the current segment to its last durable record, removing any remains of a failed write. Throws
+   * DiskError.
+   */
   truncateToLastGroup(): void {
     this.#file.truncateSync(this.#current.bytes);
     this.#fileEnd = this.#current.bytes;
   }
 
-  /** Takes back the blanks of a segment that is left. If the disk refuses, they stay: recovery takes no notice of them. */
+  /**
+   * Removes the preallocated zeroes from a segment that is being closed. A disk error is ignored, because
+   * recovery skips trailing zeroes.
+   */
   #trimPreallocation(): void {
     if (this.#fileEnd === this.#current.bytes) return;
     try {
@@ -179,7 +202,7 @@ export class SegmentFiles {
     }
   }
 
-  /** Starts a new segment. ENOSPC leaves everything as it was; any other error is final. */
+  /** Starts a new segment. After ENOSPC the current segment remains in use. Any other error is fatal. */
   roll(baseLsn: number, done: (error: DiskError | null) => void): void {
     const number = this.#nextNumber++;
     const path = this.#path(number);
@@ -193,7 +216,7 @@ export class SegmentFiles {
       return;
     }
     const abort = (error: DiskError): void => {
-      // The next recovery removes the file if this does not.
+      // If the new segment's file is not deleted here, the next recovery deletes it.
       file.closeSync();
       if (error.code === 'ENOSPC') this.#disk.removeSync(path);
       done(error);
@@ -206,7 +229,7 @@ export class SegmentFiles {
       }
       file.sync((syncError) => {
         if (syncError !== null) {
-          // fsync is never retried, whatever it says.
+          // A failed fsync is never retried, whatever its error code.
           done(syncError);
           return;
         }
@@ -229,9 +252,7 @@ export class SegmentFiles {
     });
   }
 
-  /**
-   * Removes the segments before `number`, which stays. Throws DiskError; after ENOSPC nothing has changed.
-   */
+  /** Deletes the segments before segment `number`. Throws DiskError. After ENOSPC, nothing has changed. */
   dropBefore(number: number, durableLsn: number): void {
     const kept = this.#segments.filter((segment) => segment.number >= number);
     assert(kept.at(-1) === this.#current, 'the current segment stays');
@@ -246,14 +267,14 @@ export class SegmentFiles {
         this.#open.delete(segment.number);
         this.#closeUnused(open);
       }
-      // A segment that damage has taken is listed still, but not there.
+      // A segment that was lost to damage is still listed in the manifest, but its file may not exist.
       for (const path of [this.#path(segment.number), `${this.#directory}/${summaryName(segment.number)}`])
         if (this.#disk.existsSync(path)) this.#disk.removeSync(path);
     }
     this.#disk.syncDirectorySync(this.#directory);
   }
 
-  /** Reads bytes of a segment; fewer at its end. */
+  /** Reads `length` bytes of a segment. The result is shorter if the file ends first. */
   read(
     number: number,
     offset: number,
@@ -282,7 +303,10 @@ export class SegmentFiles {
     });
   }
 
-  /** Closes all files; nothing may be called afterwards. `clean`: nothing has failed, and no group is left half written. */
+  /**
+   * Closes all files. No method may be called afterwards. `clean` means that nothing has failed and no write
+   * is incomplete, so the preallocated space can be trimmed.
+   */
   close(clean: boolean): void {
     if (clean) this.#trimPreallocation();
     this.#file.closeSync();

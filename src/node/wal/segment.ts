@@ -1,5 +1,6 @@
 /**
- * A segment file's name, header and byte-level scan. Pure; what the records mean is `recovery.ts`.
+ * Defines the name and header of a WAL segment file, and scans a segment's bytes for records. It does no I/O.
+ * The records are interpreted in `replay.ts`.
  *
  *     0        4      8         12    16       24        32     40               64
  *     +--------+------+---------+-----+--------+---------+------+----------------+---------
@@ -7,10 +8,10 @@
  *     | "RKWS" | u32  | u32     | u32 | u64    | u64     | 8 B  |                |
  *     +--------+------+---------+-----+--------+---------+------+----------------+---------
  *
- * `crc` covers bytes 8 to 64. `baseLsn` is the lsn of the first record to come; everything below it was
- * durable before the segment came into being. The manifest repeats number, baseLsn and salt, so a damaged
- * header costs nothing. Records start at multiples of 8, which is where the scan looks for the next good one
- * behind damage.
+ * `crc` covers bytes 8 to 64. `baseLsn` is the LSN of the segment's first record. All earlier records were
+ * durable before the segment was created. The manifest repeats number, baseLsn and salt, so a damaged header
+ * loses no data. Records start at multiples of 8, so after damage the scan searches those offsets for the
+ * next valid record.
  */
 import { crc32c } from '../../common/crc32c.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -27,15 +28,15 @@ import {
   recordLength,
 } from './record.ts';
 
-/** Version of segments and records that this build writes and reads. */
+/** The version of the segment and record format that this build writes and reads. */
 export const SEGMENT_VERSION = 1;
-/** Bytes of a segment header: the offset of its first record. */
+/** The size of a segment header in bytes, which is also the offset of the first record. */
 export const SEGMENT_HEADER_BYTES = 64;
 
 const MAGIC = 0x53_57_4b_52;
 const NAME = /^([0-9]{12})\.wal$/;
 
-/** What a segment says of itself. */
+/** The decoded header of a segment file. */
 export interface SegmentHeader {
   readonly number: number;
   readonly baseLsn: number;
@@ -65,7 +66,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   return bytes;
 }
 
-/** Decodes a segment's header; null when it is damaged. Throws RingkeepError FORMAT_TOO_NEW. */
+/** Decodes a segment's header. Returns null if it is damaged. Throws RingkeepError FORMAT_TOO_NEW. */
 export function decodeSegmentHeader(segment: Uint8Array): SegmentHeader | null {
   if (segment.length < SEGMENT_HEADER_BYTES) return null;
   const { bytes, view } = byteView(segment.subarray(0, SEGMENT_HEADER_BYTES));
@@ -79,8 +80,8 @@ export function decodeSegmentHeader(segment: Uint8Array): SegmentHeader | null {
 }
 
 /**
- * A piece of a segment: a record with an intact header (`intact` tells of its payload), or bytes that are
- * none.
+ * One result of scanning a segment: either a record with an intact header, or a byte range that holds no
+ * valid record. A record's `intact` field says whether its payload passed its checksum.
  */
 export type ScanItem =
   | {
@@ -88,12 +89,15 @@ export type ScanItem =
       readonly offset: number;
       readonly header: RecordHeader;
       readonly intact: boolean;
-      /** A view; only to be used if `intact`. */
+      /** A view of the payload in the segment's bytes. Use it only if `intact` is true. */
       readonly payload: Uint8Array;
     }
   | { readonly kind: 'bad'; readonly offset: number; readonly length: number };
 
-/** Offset of the next record at or behind `from` with both checksums right, or the end. */
+/**
+ * Returns the offset of the first record at or after `from` that passes both checksums, or the segment's
+ * length if there is none.
+ */
 function resynchronise(source: ByteView, from: number, seed: number): number {
   const { bytes } = source;
   for (let offset = from; offset + HEADER_BYTES <= bytes.length; offset += 8) {
@@ -103,13 +107,19 @@ function resynchronise(source: ByteView, from: number, seed: number): number {
   return bytes.length;
 }
 
-/** Whether nothing but zeroes is left: the writer lets a file grow ahead of what it writes. */
+/**
+ * Checks whether only zeroes follow `from`. The writer preallocates file space with zeroes, so they are not
+ * damage.
+ */
 function isZeroFilled(bytes: Uint8Array, from: number): boolean {
   for (let at = from; at < bytes.length; at++) if (bytes[at] !== 0) return false;
   return true;
 }
 
-/** Yields the pieces of a whole segment's bytes in order, without a hole, up to the blanks at its end; never throws. */
+/**
+ * Yields a segment's records and damaged ranges in order, covering every byte up to the preallocated zeroes
+ * at its end. Never throws.
+ */
 export function* scanSegment(segment: Uint8Array, seed: number): Generator<ScanItem> {
   const source = byteView(segment);
   let offset = SEGMENT_HEADER_BYTES;

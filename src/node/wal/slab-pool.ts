@@ -2,7 +2,7 @@
 import { type ByteView, byteView } from './record.ts';
 
 const SLAB_BYTES = 256 * 1024;
-/** Slabs kept for reuse: a few groups' worth, 2 MiB. */
+/** The maximum number of slabs kept for reuse: 2 MiB, enough for a few groups of records. */
 const POOLED_MAX = 8;
 
 /** A buffer whose first `used` bytes hold encoded records. */
@@ -10,7 +10,7 @@ export interface Slab extends ByteView {
   used: number;
 }
 
-/** Hands out slabs and takes them back. */
+/** Allocates slabs (buffers for encoding WAL records) and reuses the released ones. */
 export class SlabPool {
   #free: Slab[] = [];
 

@@ -1,16 +1,21 @@
 /**
- * The WAL's dealings with a full disk: a reserve file whose removal lets metas (promises!) through, and the
- * question whether there is room again. Decides nothing about groups.
- * INVARIANT: the reserve consists of random bytes, so that its blocks are taken also where a file system
- * compresses or deduplicates. One of another length than is asked for is replaced.
- * INVARIANT: groups of entries alone never eat the space that a removed reserve has freed (`roomFor`).
+ * Manages the WAL's reserve file. When the disk is full, deleting this file frees space for META records,
+ * which carry the epoch promises that a failover needs. This file also determines when the disk has enough
+ * space again. The writer decides which records to write.
+ * INVARIANT: the reserve consists of random bytes, so that it occupies its blocks even on a file system that
+ * compresses or deduplicates. A reserve whose length differs from the configured one is replaced.
+ * INVARIANT: a group that contains only log entries never uses the space freed by deleting the reserve
+ * (`hasSpaceFor`).
  */
 import { randomBytes } from 'node:crypto';
 import { type Disk, DiskError, type DiskFile } from '../../common/disk/disk.ts';
 import { RESERVE_NAME } from './recovery.ts';
 import { expectDiskError } from './segment-files.ts';
 
-/** Random bytes that are made at a time while the node runs: its event loop waits for them. The first piece holds some thousand promises. */
+/**
+ * The number of random bytes generated at a time while the node runs. It is limited because generating them
+ * blocks the event loop. One chunk reserves space for a few thousand META records (epoch promises).
+ */
 const CHUNK_BYTES = 1024 * 1024;
 
 export class SpaceReserve {
@@ -19,13 +24,22 @@ export class SpaceReserve {
   readonly #reserveBytes: number;
   readonly #spareBytes: number;
   #isComplete: boolean;
-  /** There is one of another length: until it is replaced, it gives what space it has. */
+  /**
+   * True if a reserve file exists but has the wrong length. Until it is replaced, it can still be deleted to
+   * free its space.
+   */
   #hasWrongSize: boolean;
-  /** What there is of one that `begin` has begun. */
+  /**
+   * The bytes written so far of the reserve file that `allocateInitial` started, or 0 if there is no such
+   * file.
+   */
   #partialBytes = 0;
   #filling: DiskFile | null = null;
 
-  /** `spareBytes`: what must be free besides before the disk counts as not full. */
+  /**
+   * Creates the tracker of the reserve file. `spareBytes` is the space that must be free, in addition to the
+   * reserve, before the disk no longer counts as full.
+   */
   constructor(disk: Disk, directory: string, reserveBytes: number, spareBytes: number) {
     this.#disk = disk;
     this.#path = `${directory}/${RESERVE_NAME}`;
@@ -35,36 +49,42 @@ export class SpaceReserve {
     this.#hasWrongSize = !this.#isComplete && disk.existsSync(this.#path);
   }
 
-  /** A reserve is held (a reserve of no bytes always is). */
+  /** Returns whether a reserve file exists, of any length. Always true if the configured size is 0. */
   get isPresent(): boolean {
     return this.#isComplete || this.#hasWrongSize;
   }
 
-  /** Gives the reserve's space free; false if there is none to give. */
+  /** Deletes the reserve file to free its space. Returns false if there is no reserve to delete. */
   free(): boolean {
     if (!this.isPresent || this.#reserveBytes === 0) return false;
     this.#hasWrongSize = false;
     this.#isComplete = false;
     this.#partialBytes = 0;
-    // The name's removal frees nothing of a file that is open.
+    // Unlinking an open file frees no space, so truncate it first.
     this.#filling?.truncateSync(0);
     this.#filling = null;
     this.#disk.removeSync(this.#path);
     return true;
   }
 
-  /** Whether `bytes` can be written without touching what the reserve should hold. */
+  /** Checks whether `bytes` can be written without using the space that belongs to the reserve. */
   hasSpaceFor(bytes: number): boolean {
     return this.#isComplete || this.#disk.freeBytesSync() >= bytes + this.#reserveBytes;
   }
 
-  /** Whether the disk has space to work with and to make the reserve again. */
+  /**
+   * Checks whether the disk has enough free space to recreate the reserve and still leave `spareBytes` for
+   * normal writes.
+   */
   hasEnoughSpace(): boolean {
     const wanted = this.#spareBytes + (this.#isComplete ? 0 : this.#reserveBytes);
     return this.#disk.freeBytesSync() >= wanted;
   }
 
-  /** Makes the reserve whole, in the background. ENOSPC leaves as much as there is of one that `begin` has begun, else none. */
+  /**
+   * Writes the reserve file up to its full size, in the background. After ENOSPC, a file that
+   * `allocateInitial` started keeps the part already written, and any other incomplete file is deleted.
+   */
   restore(done: (error: DiskError | null) => void): void {
     if (this.#isComplete) return done(null);
     let file: DiskFile;
@@ -108,8 +128,9 @@ export class SpaceReserve {
   }
 
   /**
-   * Before the WAL is used, makes as much of a missing reserve as promises need, and the copy of a last segment of `tailBytes`;
-   * `restore` makes the rest. False if there is no space for all of it. Throws DiskError for anything else.
+   * Creates the first part of a missing reserve before the WAL is used: enough for META records and for
+   * recovery to copy a last segment of `tailBytes`. `restore` writes the rest later. Returns false if the
+   * disk has no space for the full reserve. Throws DiskError for any other failure.
    */
   allocateInitial(tailBytes = 0): boolean {
     if (this.#isComplete) return true;
@@ -127,14 +148,17 @@ export class SpaceReserve {
     return true;
   }
 
-  /** Whether what `begin` has made is about to be too little for the copy of a last segment of this size. */
+  /**
+   * Checks whether the partial reserve from `allocateInitial` will soon be too small for recovery to copy a
+   * last segment of `tailBytes`.
+   */
   isTooSmallFor(tailBytes: number): boolean {
     return (
       !this.#isComplete && this.#partialBytes > 0 && tailBytes > this.#partialBytes - (CHUNK_BYTES * 3) / 4
     );
   }
 
-  /** Ends a `restore` that is under way; the next start replaces what it leaves. */
+  /** Aborts a `restore` that is in progress. The next start replaces the incomplete file. */
   stop(): void {
     this.#filling = null;
   }

@@ -1,8 +1,9 @@
 /**
- * Reads every finished segment once while the node runs, in the background: writes its summary, or, where the start has gone by a
- * summary, holds that against the segment. Summaries are written without fsync, and only while there is room.
- * INVARIANT: a summary that the start has used and its segment does not bear out is removed before that is told, so the next start reads
- * the segment.
+ * Reads every finished WAL segment once, in the background, while the node runs. It writes the segment's
+ * summary or, if recovery relied on an existing summary, verifies that summary against the segment. Summaries
+ * are written without fsync, and only while the disk has space.
+ * INVARIANT: if a summary that recovery used does not match its segment, it is deleted before the damage is
+ * reported, so the next start reads the segment itself.
  */
 import { bytesEqual } from '../../common/bytes.ts';
 import type { Disk, DiskError } from '../../common/disk/disk.ts';
@@ -12,38 +13,50 @@ import { segmentName } from './segment.ts';
 import { expectDiskError, type SegmentFiles } from './segment-files.ts';
 import { Summarizer, summaryName } from './summary.ts';
 
-/** Read at a time, and the pause after it, ms: a millisecond of the event loop, and some 100 MiB a second. */
+/**
+ * The bytes read at a time, and the pause in ms after each read. One read occupies the event loop for about a
+ * millisecond, and the resulting rate is about 100 MiB per second.
+ */
 const WINDOW_BYTES = 256 * 1024;
 const PAUSE_MS = 2;
-/** Closing summarizes only so many of the last segments: a stop has little time. */
+/**
+ * When the WAL closes, only this many of the newest segments are summarized, because a shutdown has little
+ * time.
+ */
 const CLOSING_SEGMENTS = 4;
 
-/** What the summaries need of their WAL. */
+/** The parts of the WAL that the summary writer depends on. */
 export interface SummaryWriterHost {
   readonly disk: Disk;
   readonly directory: string;
   readonly files: SegmentFiles;
   schedule(delayMs: number, run: () => void): void;
   hasSpace(): boolean;
-  /** A segment has damage that the start did not know of. */
+  /** Reports damage in a segment that recovery did not detect at startup. */
   damaged(problem: string): void;
 }
 
-/** See the head of this file. */
+/** Writes or verifies the summary of each finished WAL segment, one segment at a time, in the background. */
 export class SummaryWriter {
   readonly #host: SummaryWriterHost;
   readonly #salt: Uint8Array;
-  /** What the start has gone by without reading the segment, by its number. */
+  /**
+   * The summaries that recovery used without reading their segments and that are not yet verified, by segment
+   * number.
+   */
   readonly #unchecked: Map<number, Uint8Array>;
-  /** Damage in segments before this one may be what the start has dealt with. */
+  /**
+   * The first segment whose checksum failures are reported. Recovery may already have handled damage in
+   * earlier segments.
+   */
   readonly #intactFrom: number;
-  /** Segments up to this one have had their turn. */
+  /** The number of the last segment whose processing has begun. */
   #lastVisited = 0;
   #isBusy = false;
-  /** Set when the WAL closes: nothing is waited for any more. */
+  /** The callback of `close`, or null while the WAL is open. Once it is set, reads no longer pause. */
   #onClosed: (() => void) | null = null;
   #isStopped = false;
-  /** What goes on after the pause. */
+  /** The next read, to be run when the current pause ends. Null if no pause is in progress. */
   #continuation: (() => void) | null = null;
 
   constructor(
@@ -56,7 +69,7 @@ export class SummaryWriter {
     this.#intactFrom = problems.length === 0 ? 0 : host.files.current.number;
   }
 
-  /** Goes on with the segments that have not had their turn. */
+  /** Starts processing the next finished segment, unless one is already in progress. */
   wake(): void {
     if (this.#isBusy || this.#isStopped) return;
     const segment = this.#host.files.finishedAfter(this.#lastVisited);
@@ -66,21 +79,22 @@ export class SummaryWriter {
     this.#isBusy = true;
     const summarizer = new Summarizer(segmentSeed(this.#salt, number), baseLsn);
     this.#read(number, summarizer, 0, (error) => {
-      // A lack of descriptors says nothing about the segment, and neither does its end with the log's head.
+      // An error other than EIO, such as running out of file descriptors, does not indicate damage. Neither
+      // does a segment that was dropped during the read.
       const isConclusive = (error === null || error.code === 'EIO') && this.#host.files.firstNumber <= number;
       if (isConclusive) this.#reconcile(number, summarizer.finish(nextBaseLsn));
       else this.#next();
     });
   }
 
-  /** Writes the last summaries that are missing, without pauses. */
+  /** Writes the missing summaries of the newest segments without pausing, then calls `done`. */
   close(done: () => void): void {
     this.#onClosed = done;
     if (this.#isBusy) this.#resume();
     else this.wake();
   }
 
-  /** Touches nothing any more. */
+  /** Stops all further disk access. */
   stop(): void {
     this.#isStopped = true;
   }
@@ -98,7 +112,8 @@ export class SummaryWriter {
     done: (error: DiskError | null) => void,
   ): void {
     if (this.#isStopped) return;
-    // The next start goes by the summary again and checks it then, or reads the segment.
+    // This segment can be skipped at shutdown: the next start either uses its summary and verifies it later,
+    // or reads the segment.
     const canWait =
       this.#unchecked.has(number) || number < this.#host.files.current.number - CLOSING_SEGMENTS;
     if (this.#onClosed !== null && canWait) return this.#next();
@@ -120,7 +135,10 @@ export class SummaryWriter {
     continuation?.();
   }
 
-  /** `summary`: what the segment's bytes come to; null: they are damaged. */
+  /**
+   * Compares the summary computed from a segment with the stored one, writes or deletes the summary file as
+   * needed, and reports damage. `summary` is null if the segment is damaged.
+   */
   #reconcile(number: number, summary: Uint8Array | null): void {
     const { disk, directory } = this.#host;
     const path = `${directory}/${summaryName(number)}`;
@@ -142,7 +160,10 @@ export class SummaryWriter {
     this.#next();
   }
 
-  /** What a failed write leaves fails its checksum. */
+  /**
+   * Writes a summary file. Write errors are ignored, because an incomplete summary fails its checksum and is
+   * not used.
+   */
   #write(path: string, summary: Uint8Array): void {
     const file = this.#host.disk.openSync(path, true);
     file.write(0, [summary], () => {

@@ -1,14 +1,18 @@
 /**
- * The summary of a finished segment: what a replay needs of it, without the payloads of entries. Pure. It follows from the segment's
- * bytes alone, so it can be lost at any time, and is checked by making it again (docs/internals/log.md, "Summaries").
+ * Encodes and decodes the summary of a finished WAL segment: the data that a replay needs, without the entry
+ * payloads. It does no I/O. A summary is derived from the segment's bytes alone, so losing it is harmless,
+ * and it is verified by recomputing it (docs/internals/log.md, "Summaries").
  *
  *     magic "RKWI" | crc u32 | version u32 | seed of the segment u32 | end of its records u32 | lines
- *     line   partition u32 | length of the payload u32      an entry that only continues the partition's record before it
- *            WHOLE u32 | bytes kept of the payload u32 | header | those bytes
- *            SKIP u32 | length of the record u32            a mark other than the first, which a whole log does not need
  *
- * Little-endian; `crc` covers all behind it.
- * INVARIANT: a summary is made only of records that pass both their checksums.
+ * Each line has one of three forms:
+ *
+ *     partition u32 | payload length u32      an entry that directly follows the partition's previous record
+ *     FULL_RECORD u32 | kept payload length u32 | record header | kept payload bytes
+ *     SKIP u32 | record length u32            a MARK other than the first; an intact log does not need it
+ *
+ * Numbers are little-endian. `crc` covers everything after it.
+ * INVARIANT: a summary is built only from records that pass both of their checksums.
  */
 import { crc32c } from '../../common/crc32c.ts';
 import { REWRITE_HEADER_BYTES } from './payloads.ts';
@@ -33,7 +37,7 @@ const FULL_RECORD = 0xffff_ffff;
 const SKIP = 0xffff_fffe;
 const EMPTY = new Uint8Array(0);
 
-/** What the names of summaries end with. */
+/** The file name extension of segment summaries. */
 export const SUMMARY_SUFFIX = '.sum';
 
 /** Returns the file name of the summary of segment `number`. */
@@ -41,7 +45,10 @@ export function summaryName(number: number): string {
   return segmentName(number).replace('.wal', SUMMARY_SUFFIX);
 }
 
-/** Returns the header of the plain entry that continues `before`, as far as a replay looks at it. */
+/**
+ * Reconstructs the header of an ordinary entry that directly follows the record `previous`. Only the fields
+ * that a replay reads are filled in.
+ */
 function nextEntryHeader(previous: RecordHeader, lsn: number, payloadLength: number): RecordHeader {
   return {
     type: TYPE_ENTRY,
@@ -57,12 +64,12 @@ function nextEntryHeader(previous: RecordHeader, lsn: number, payloadLength: num
   };
 }
 
-/** Makes the summary of a segment from its bytes, some at a time. */
+/** Builds the summary of a segment incrementally from chunks of its bytes. */
 export class Summarizer {
-  /** Where in the segment the next bytes have to begin. */
+  /** The segment offset at which the next chunk passed to `consume` must begin. */
   offset = SEGMENT_HEADER_BYTES;
   readonly #seed: number;
-  /** The last record of each partition. */
+  /** The header of the last record seen for each partition. */
   readonly #last = new Map<number, RecordHeader>();
   #lastLsn: number;
   #hasMark = false;
@@ -74,7 +81,10 @@ export class Summarizer {
     this.#lastLsn = baseLsn - 1;
   }
 
-  /** Takes the whole records at the beginning of `bytes`. Returns how many bytes the next one needs; 0: what comes is no good record. */
+  /**
+   * Adds the complete records at the start of `bytes` to the summary. Returns the number of bytes needed to
+   * read the next record, or 0 if the following bytes are not a valid record.
+   */
   consume(bytes: Uint8Array): number {
     const source = byteView(bytes);
     for (let at = 0; ; ) {
@@ -90,7 +100,7 @@ export class Summarizer {
     }
   }
 
-  /** Returns the summary; null unless all records before `nextBaseLsn` were taken. */
+  /** Returns the summary, or null unless all records before `nextBaseLsn` were consumed. */
   finish(nextBaseLsn: number): Uint8Array | null {
     if (this.#lastLsn !== nextBaseLsn - 1 || this.offset >= 2 ** 32) return null;
     const { bytes, view } = this.#out;
@@ -135,7 +145,10 @@ export class Summarizer {
   }
 }
 
-/** Whether bytes are a whole summary of this build, of the segment with this `seed`, whose file has `fileBytes`. */
+/**
+ * Checks that `summary` is intact, has this build's format version, and belongs to the segment with this
+ * `seed`, whose file is `fileBytes` long.
+ */
 export function isSummaryOf(summary: Uint8Array, seed: number, fileBytes: number): boolean {
   if (summary.length < SUMMARY_HEADER_BYTES) return false;
   const { view } = byteView(summary);
@@ -146,7 +159,7 @@ export function isSummaryOf(summary: Uint8Array, seed: number, fileBytes: number
   );
 }
 
-/** Yields the pieces that a summary stands for; of entries without their payloads. */
+/** Yields the records that a summary describes, like `scanSegment` but without the entry payloads. */
 export function* scanSummary(summary: Uint8Array, seed: number): Generator<ScanItem> {
   const source = byteView(summary);
   const last = new Map<number, RecordHeader>();
@@ -165,7 +178,7 @@ export function* scanSummary(summary: Uint8Array, seed: number): Generator<ScanI
       first === FULL_RECORD
         ? getHeader(source, at, seed, offset)
         : previous && nextEntryHeader(previous, lsn + 1, second);
-    // The replay then misses the rest.
+    // Stop at an invalid line. The replay then detects that the remaining records are missing.
     if (!header) return;
     const payload =
       first === FULL_RECORD ? summary.subarray(at + HEADER_BYTES, at + HEADER_BYTES + second) : EMPTY;

@@ -1,12 +1,13 @@
 /**
- * The new segment that a recovery writes: the good records of the last one, encoded again for their new
- * place, and what recovery adds. In memory, since it is written with one blocking call. Pure.
- * INVARIANT: a copied record keeps its lsn, its chain and its durable lsn; only its place changes.
+ * Builds the tail, the new last segment that WAL recovery writes. It holds the valid records of the old last
+ * segment, re-encoded for their new position, followed by the records that recovery adds. It is built in
+ * memory because it is written with one blocking call. This file does no I/O.
+ * INVARIANT: a copied record keeps its `lsn`, `previousLsn` and `durableLsn`. Only its position changes.
  */
 import { type ByteView, byteView, finishHeader, putRecord, recordLength, segmentSeed } from './record.ts';
 import { type ScanItem, SEGMENT_HEADER_BYTES } from './segment.ts';
 
-/** Room for what recovery adds, at first. */
+/** The initial buffer space for the records that recovery adds. */
 const EXTRA_BYTES = 64 * 1024;
 
 export class Tail {
@@ -15,14 +16,14 @@ export class Tail {
   #target: ByteView;
   #end = SEGMENT_HEADER_BYTES;
 
-  /** `bytes`: what it will have, about. */
+  /** Creates an empty tail segment. `bytes` is its expected size, used to allocate the buffer. */
   constructor(salt: Uint8Array, number: number, bytes: number) {
     this.#target = byteView(new Uint8Array(bytes + EXTRA_BYTES));
     this.number = number;
     this.#seed = segmentSeed(salt, number);
   }
 
-  /** Takes a good record over and returns its new offset. */
+  /** Copies a valid record into the tail segment and returns its new offset. */
   copy(item: ScanItem & { kind: 'record' }): number {
     const { header, payload } = item;
     return this.#put(header.type, header.flags, header.partition, header.index, header.epoch, header.lsn, {
@@ -32,7 +33,10 @@ export class Tail {
     });
   }
 
-  /** Adds a record of recovery's own; what it proves durable is what comes before it in the tail. */
+  /**
+   * Appends a record that recovery itself creates. The record declares itself and all earlier records
+   * durable.
+   */
   add(
     type: number,
     partition: number,
@@ -42,11 +46,12 @@ export class Tail {
     previousLsn: number,
     payload: Uint8Array,
   ): void {
-    // The tail is offered as a whole after its fsync or not at all, so it may vouch for itself.
+    // The tail segment is used either completely, after its fsync, or not at all. The record can therefore
+    // declare its own LSN durable.
     this.#put(type, 0, partition, index, epoch, lsn, { durableLsn: lsn, previousLsn, payload });
   }
 
-  /** The bytes of the whole segment. */
+  /** Returns the bytes of the complete segment, starting with `header`. */
   contents(header: Uint8Array): Uint8Array {
     this.#target.bytes.set(header);
     return this.#target.bytes.subarray(0, this.#end);

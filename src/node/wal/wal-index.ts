@@ -1,11 +1,12 @@
 /**
- * The WAL's memory of one partition's log: which indexes are readable, where each lies and which epoch it
- * has. Four bytes an entry (offset / 8), with runs for segments and epochs; payloads only of entries that are
- * not yet fsynced, and those in the group's own buffer. Used by the writer and by recovery; does no I/O.
- * INVARIANT: readable entries are [firstIndex, lastIndex] without a hole; the last `pending` of them are not
- * yet stored.
- * INVARIANT: epochs never fall with the index, and neither do segments: a run of rewrites begins at the last
- * entry.
+ * Holds the WAL's in-memory index of one partition's log: which entries are readable, where each is stored,
+ * and its epoch. It takes four bytes per entry (offset / 8), and segments and epochs are run-length encoded.
+ * Payloads are referenced only for entries that are not yet fsynced, and stay in their group's buffer. The
+ * writer and recovery both use the index. It does no I/O.
+ * INVARIANT: the readable entries are [firstIndex, lastIndex], without gaps. The pending (not yet fsynced)
+ * entries are the last of them.
+ * INVARIANT: epochs never decrease as the index grows. Neither do segment numbers, because rewrites proceed
+ * from the last entry downwards.
  */
 import { assert } from '../../common/errors.ts';
 import type { ReplicaMeta } from './contract.ts';
@@ -13,7 +14,10 @@ import type { MarkLine } from './payloads.ts';
 
 const CHUNK_LENGTH = 512;
 
-/** A list of multiples of 8 that grows and shrinks at the end and shrinks at the front. */
+/**
+ * A compact list of file offsets, which must be multiples of 8. Offsets can be added and removed at both
+ * ends.
+ */
 export class OffsetList {
   #chunks: Uint32Array[] = [];
   #skip = 0;
@@ -35,7 +39,7 @@ export class OffsetList {
     return value * 8;
   }
 
-  /** Puts a value before the first. */
+  /** Inserts an offset at the front of the list. */
   unshift(offset: number): void {
     if (this.#skip === 0) {
       this.#chunks.unshift(new Uint32Array(CHUNK_LENGTH));
@@ -73,39 +77,49 @@ export class OffsetList {
 }
 
 /**
- * An appended entry, or rewrite of one, whose group is not yet fsynced. `dead` once a later record has undone
- * it.
+ * An appended entry, or a rewrite of one, that is not yet fsynced. `dead` is set once a later record, such as
+ * a truncation, has removed the entry.
  */
 export interface PendingEntry {
   readonly log: PartitionLog;
   readonly index: number;
   readonly epoch: number;
-  /** View on the group's buffer, valid until the group is done. */
+  /** A view of the payload in the group's buffer. It is valid only until the group has been fsynced. */
   readonly payload: Uint8Array;
-  /** Place in the segment, known when the group is written. */
+  /** The record's byte offset in its segment. It is set when the record's group is written. */
   offset: number;
   dead: boolean;
-  /** Of a rewrite: `PartitionLog.removals` when it was appended. Null: a new entry. */
+  /** For a rewrite, the value of `PartitionLog.removals` when it was appended. Null for a new entry. */
   readonly rewrittenAt: number | null;
 }
 
-/** The log of one partition as the WAL knows it. */
+/** The in-memory index of one partition's log in the WAL. */
 export class PartitionLog {
   readonly partition: number;
   meta: ReplicaMeta | null = null;
-  /** Segment that holds the newest durable META; 0 when none does. */
+  /** The number of the segment that holds the newest durable META record, or 0 if there is none. */
   metaSegment = 0;
+  /**
+   * The LSN of this partition's most recent record, or 0 if it has none. The next record stores it as
+   * `previousLsn`.
+   */
   lastLsn = 0;
   firstIndex = 1;
   lastIndex = 0;
   /**
-   * How often entries were taken out: what was read or rewritten before such a moment may not be this log's any
-   * more.
+   * Counts the operations that removed entries from this log. If it changes, entries that were read or
+   * rewritten earlier may no longer belong to the log.
    */
   removals = 0;
+  /** The byte offset of each stored entry within its segment, starting with the entry at `firstIndex`. */
   #offsets = new OffsetList();
+  /**
+   * The segments that hold the stored entries, in ascending order. Entries from index `from` onwards are in
+   * `segment`.
+   */
   #segments: { from: number; segment: number }[] = [];
   #epochs: { index: number; epoch: number }[] = [];
+  /** The entries that are appended but not yet fsynced, oldest first, starting at position `#pendingFrom`. */
   #pending: PendingEntry[] = [];
   #pendingFrom = 0;
 
@@ -113,17 +127,19 @@ export class PartitionLog {
     this.partition = partition;
   }
 
-  /** Index of the last entry that is fsynced and readable; firstIndex - 1 when none is. */
+  /**
+   * Returns the index of the last entry that is fsynced and readable, or `firstIndex - 1` if there is none.
+   */
   get lastStoredIndex(): number {
     return this.firstIndex + this.#offsets.length - 1;
   }
 
-  /** Epoch changes from the entry before `firstIndex` on, where known. */
+  /** Returns the known epoch changes, starting at the entry before `firstIndex`. */
   get epochs(): readonly { readonly index: number; readonly epoch: number }[] {
     return this.#epochs;
   }
 
-  /** Epoch of the entry at `index`; 0 if unknown. */
+  /** Returns the epoch of the entry at `index`, or 0 if it is unknown. */
   epochAt(index: number): number {
     if (index > this.lastIndex) return 0;
     for (let at = this.#epochs.length - 1; at >= 0; at--) {
@@ -133,7 +149,10 @@ export class PartitionLog {
     return 0;
   }
 
-  /** Notes the entry lastIndex + 1, which must be stored or pending right after. */
+  /**
+   * Extends the log by the entry `lastIndex + 1`. The caller must call `store` or `addPending` for it
+   * immediately afterwards.
+   */
   extend(index: number, epoch: number): void {
     if (index !== this.lastIndex + 1)
       assert(false, `partition ${this.partition}: entry ${index} follows ${this.lastIndex}`);
@@ -144,7 +163,7 @@ export class PartitionLog {
     if (last?.epoch !== epoch) this.#epochs.push({ index, epoch });
   }
 
-  /** Where the log stands, for a MARK. */
+  /** Returns the log's current position, for inclusion in a MARK record. */
   markLine(): MarkLine {
     const { partition, lastLsn, lastIndex } = this;
     return { partition, lastLsn, lastIndex, lastEpoch: this.epochAt(lastIndex) };
@@ -154,7 +173,10 @@ export class PartitionLog {
     this.#pending.push(entry);
   }
 
-  /** The place of the oldest pending entry, or of the next rewrite, is final. */
+  /**
+   * Records the location of an entry that has just been fsynced. It must be the oldest pending entry or the
+   * next rewrite.
+   */
   storePending(segment: number, entry: PendingEntry): void {
     if (entry.rewrittenAt !== null) {
       if (entry.rewrittenAt === this.removals) this.move(segment, entry.index, entry.epoch, entry.offset);
@@ -169,14 +191,17 @@ export class PartitionLog {
     this.store(segment, entry.offset);
   }
 
-  /** Notes the place of the entry storedLast + 1. */
+  /** Records the location of the entry `lastStoredIndex + 1`. */
   store(segment: number, offset: number): void {
     const index = this.lastStoredIndex + 1;
     if (this.#segments.at(-1)?.segment !== segment) this.#segments.push({ from: index, segment });
     this.#offsets.push(offset);
   }
 
-  /** Whether a rewrite of an entry can be one of this log's, or of the one just below the first. */
+  /**
+   * Checks whether a rewrite with this index and epoch is consistent with an entry of this log, or with the
+   * entry just before `firstIndex`.
+   */
   acceptsRewrite(index: number, epoch: number): boolean {
     if (index < 1 || index < this.firstIndex - 1 || index > this.lastIndex) return false;
     const known = this.epochAt(index);
@@ -184,8 +209,8 @@ export class PartitionLog {
   }
 
   /**
-   * Notes the new place of an entry that `fits`. Stored entries above it must lie in `segment` already:
-   * rewrites come from the last entry downwards.
+   * Records the new location of a rewritten entry, which must pass `acceptsRewrite`. Stored entries above it
+   * must already be in `segment`, because rewrites proceed from the last entry downwards.
    */
   move(segment: number, index: number, epoch: number, offset: number): void {
     assert(
@@ -207,7 +232,10 @@ export class PartitionLog {
     if (this.#segments.at(-1)?.segment !== segment) this.#segments.push({ from: index, segment });
   }
 
-  /** Notes the epoch of an entry that `fits`, if it is the one before the first. */
+  /**
+   * Records the epoch of the entry just before `firstIndex`, and ignores later entries. The arguments must
+   * pass `acceptsRewrite`.
+   */
   recordPreviousEpoch(index: number, epoch: number): void {
     if (index < this.firstIndex) this.#learnEpoch(index, epoch);
   }
@@ -218,14 +246,14 @@ export class PartitionLog {
     else if (this.epochAt(index) === 0) this.#epochs.unshift({ index, epoch });
   }
 
-  /** The pending entry at `index`, or undefined when it is stored. */
+  /** Returns the pending (not yet fsynced) entry at `index`, or undefined if that entry is already stored. */
   pendingAt(index: number): PendingEntry | undefined {
     return index <= this.lastStoredIndex
       ? undefined
       : this.#pending[this.#pendingFrom + index - this.lastStoredIndex - 1];
   }
 
-  /** The place of a stored entry. */
+  /** Returns the segment and the byte offset of a stored entry. */
   locate(index: number): { segment: number; offset: number } {
     let segment = 0;
     for (const run of this.#segments) {
@@ -235,7 +263,7 @@ export class PartitionLog {
     return { segment, offset: this.#offsets.get(index - this.firstIndex) };
   }
 
-  /** Removes the entries above `index`; `epoch` is that of the entry at `index`, 0 if unknown. */
+  /** Removes the entries above `index`. `epoch` is the epoch of the entry at `index`, or 0 if unknown. */
   truncate(index: number, epoch: number): void {
     if (index >= this.lastIndex) return;
     this.removals++;
@@ -271,13 +299,14 @@ export class PartitionLog {
   }
 
   /**
-   * Removes the entries up to `index`, which a snapshot of that epoch stands for; all of them if the log ends
-   * below.
+   * Removes the entries up to `index`, which a snapshot at that index and `epoch` replaces. If the log ends
+   * at or below `index`, it restarts empty there.
    */
   raiseBase(index: number, epoch: number): void {
     if (index >= this.lastIndex) this.reset(index, epoch);
     else if (index >= this.firstIndex) {
-      // Pending entries have no place yet and cannot be skipped: they stay readable, which does no harm.
+      // Pending entries have no disk location yet and cannot be dropped. They stay readable, which is
+      // harmless.
       this.#dropStored(Math.min(index, this.lastStoredIndex) + 1);
     }
   }
@@ -288,7 +317,9 @@ export class PartitionLog {
     this.#dropStored(kept === undefined ? this.lastStoredIndex + 1 : kept.from);
   }
 
-  /** The first segment that holds a stored entry at or above `index`; undefined when none does. */
+  /**
+   * Returns the first segment that holds a stored entry at or above `index`, or undefined if there is none.
+   */
   segmentFrom(index: number): number | undefined {
     const first = Math.max(index, this.firstIndex);
     return first > this.lastStoredIndex ? undefined : this.locate(first).segment;
@@ -305,14 +336,18 @@ export class PartitionLog {
       if (this.#offsets.length === 0) this.#segments = [];
       else run.from = Math.max(run.from, firstIndex);
     }
-    // The epoch before the first readable entry is kept: the previous-entry check of that entry needs it.
+    // Keep the epoch of the entry just before `firstIndex`. Replication needs it for the previous-entry check
+    // of the first readable entry.
     while ((this.#epochs[1]?.index ?? Number.POSITIVE_INFINITY) < firstIndex) this.#epochs.shift();
     const epoch = this.#epochs[0];
     if (epoch !== undefined) epoch.index = Math.max(epoch.index, firstIndex - 1);
   }
 }
 
-/** Returns the first segment that holds an entry at or above its floor, or `segment` if that is before it. */
+/**
+ * Returns the oldest segment that holds a needed entry (one at or above its partition's index in `floors`),
+ * or `segment` if that is older.
+ */
 export function firstNeededSegment(
   logs: ReadonlyMap<number, PartitionLog>,
   floors: ReadonlyMap<number, number>,

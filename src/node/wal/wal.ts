@@ -1,8 +1,12 @@
 /**
- * Opens a node's WAL: recovery, then the writer on top of what it found. See docs/internals/log.md. The
- * pieces: `record`, `segment`, `manifest`, `payloads` (bytes), `replay`, `tail`, `recovery` (start),
- * `segment-files`, `space-reserve`, `reader`, `rewrites`, `summary-writer`, `slab-pool`, `group`, `writer`
- * (running), `wal-index`, `summary` (both), `dump` (for people).
+ * Opens a node's write-ahead log (WAL): runs recovery, then creates the writer from the recovered state. See
+ * docs/internals/log.md. The files of this module are:
+ * - byte formats: `record`, `segment`, `manifest`, `payloads`
+ * - recovery: `replay`, `tail`, `recovery`
+ * - the open log: `segment-files`, `space-reserve`, `reader`, `rewrites`, `summary-writer`, `slab-pool`,
+ *   `group`, `writer`
+ * - shared by recovery and the open log: `wal-index`, `summary`
+ * - inspection by operators: `dump`
  */
 import { randomBytes } from 'node:crypto';
 import { type Disk, DiskError } from '../../common/disk/disk.ts';
@@ -20,12 +24,13 @@ import { segmentName } from './segment.ts';
 import { WalWriter, type WriterOptions } from './writer.ts';
 
 /**
- * Defaults. The reserve is larger than a segment, so that a node can also copy its tail and restart on a full
- * disk.
+ * The default WAL options. The reserve file is larger than a segment, so that recovery can copy the last
+ * segment and a node can restart even on a full disk.
  */
 export const WAL_DEFAULTS: WriterOptions = {
   segmentBytes: WAL_SEGMENT_BYTES,
-  // One block more than the zeroes of 0.1.0, which are told by their length and replaced. Its segments have 32 MiB.
+  // One block larger than the zero-filled reserve file of version 0.1.0, so that such a file is recognized by
+  // its length and replaced. The size also covers that version's 32 MiB segments.
   reserveBytes: 40 * 1024 * 1024 + 4096,
   markIdleMs: 20,
   fullRetryMs: 500,
@@ -35,37 +40,45 @@ export const WAL_DEFAULTS: WriterOptions = {
   rewriteRunBytes: WAL_REWRITE_PARTITION_BYTES,
 };
 
-/** What `openWal` needs. */
+/** The options of `openWal`. */
 export interface OpenWalOptions extends RecoveryHooks {
   readonly disk: Disk;
-  /** Of the WAL alone; created when absent. */
+  /** The directory that holds the WAL and nothing else. It is created if it does not exist. */
   readonly directory: string;
-  /** Runs something after a time; on virtual time in the simulator. */
+  /** Calls `run` after `delayMs`. The simulator implements this with virtual time. */
   readonly schedule: (delayMs: number, run: () => void) => void;
   readonly listener: WalListener;
   readonly options?: Partial<WriterOptions>;
   /**
-   * Makes the 8 random bytes that tell this directory's records from others; only used for a new directory.
+   * Generates the salt: 8 random bytes that distinguish this directory's records from those of other logs. It
+   * is used only for a new directory.
    */
   readonly newSalt?: () => Uint8Array;
 }
 
-/** An open WAL and what its recovery found. */
+/** An open WAL together with the results of its recovery. */
 export interface OpenedWal extends Pick<RecoveredWal, 'broken' | 'ends' | 'rests'> {
   readonly wal: Wal;
   readonly replicas: readonly RecoveredReplica[];
-  /** lsn of the last recovered record: the next append gets this plus 1. */
+  /** The LSN of the last recovered record. The next append gets this LSN plus 1. */
   readonly lastLsn: number;
   /**
-   * Entries from `from` (at least the replica's firstIndex) to the recovered end, in order, blocking; for
-   * start-up only, before anything is appended. Throws DiskError EIO at an entry that is damaged.
+   * Reads a partition's entries synchronously and in order, from index `from` (or the replica's `firstIndex`,
+   * if higher) to the recovered end. Use it only at startup, before anything is appended. Throws DiskError
+   * EIO on reaching a damaged entry.
    */
   readonly entries: (partition: number, from: number) => Iterable<WalEntry>;
-  /** The same of `rests`. */
+  /**
+   * Reads entries like `entries`, but from `rests`: the readable entries that follow the last damage in a
+   * log.
+   */
   readonly suffixEntries: OpenedWal['entries'];
-  /** What was wrong with the files, in words, for the operator's log; empty after a clean stop. */
+  /**
+   * Descriptions of the problems found in the WAL's files, for the operator's log. Empty after a clean
+   * shutdown.
+   */
   readonly problems: readonly string[];
-  /** Segments that were not read, since summaries stood for them. */
+  /** The number of segments that recovery did not read because it used their summaries. */
   readonly summarizedSegments: number;
 }
 
@@ -87,10 +100,16 @@ function replicasOf(recovered: RecoveredWal): RecoveredReplica[] {
   return replicas.sort((a, b) => a.partition - b.partition);
 }
 
-/** Of the segments kept for replaying partition by partition: what lies behind a checkpoint is seldom more. */
+/**
+ * The size limit of the segment cache used while entries are replayed one partition at a time at startup. The
+ * log after a checkpoint is rarely larger.
+ */
 const REPLAY_CACHE_BYTES = 128 * 1024 * 1024;
 
-/** Reads recovered entries; keeps the bytes of a few segments until the event that opened the WAL is over. */
+/**
+ * Creates the function that reads recovered entries. It caches a few segments until the event loop turn that
+ * opened the WAL has ended.
+ */
 function createEntryReader(config: OpenWalOptions, recovered: RecoveredWal): OpenedWal['entries'] {
   const { disk, directory, schedule } = config;
   const cache = recovered.loaded;
@@ -126,9 +145,10 @@ function createEntryReader(config: OpenWalOptions, recovered: RecoveredWal): Ope
 }
 
 /**
- * Opens the WAL, blocking, and recovers what was durable; everything in the result is fsynced. Nobody else
- * may have the directory open (`lockDirectory`). Damage is reported per replica, never thrown, and never
- * served. Throws RingkeepError FORMAT_TOO_NEW or DISK_FULL; DiskError when the disk fails.
+ * Opens the WAL synchronously and recovers its durable records. Everything in the result is fsynced. The
+ * caller must have exclusive access to the directory (`lockDirectory`). Damage is reported per replica and
+ * never thrown, and damaged data is never returned. Throws RingkeepError FORMAT_TOO_NEW or DISK_FULL, or
+ * DiskError if the disk fails.
  */
 export function openWal(config: OpenWalOptions): OpenedWal {
   const { disk, directory, schedule, listener } = config;

@@ -1,10 +1,11 @@
 /**
- * The open WAL: appends, marks, full disks and dropping the head. One group of records (group.ts) at a time
- * is written and fsynced; what is appended meanwhile is the next one. The crash argument is in
- * docs/internals/log.md.
- * INVARIANT: group g + 1 is written only after the fsync of g has returned: the durable lsn in a record proves all up to it.
- * INVARIANT: nothing is retried after a failed fsync; a group that met a full disk is written again at the same place, byte
- * for byte (more may follow it).
+ * Implements the open WAL: it appends records, writes MARK records, handles a full disk and drops old
+ * segments. One group of records (group.ts) is written and fsynced at a time. Records appended in the
+ * meantime form the next group. The crash-safety argument is in docs/internals/log.md.
+ * INVARIANT: group g + 1 is written only after the fsync of group g has returned. The `durableLsn` in a
+ * record therefore proves that all records up to that LSN were durable.
+ * INVARIANT: nothing is retried after a failed fsync. A group whose write failed on a full disk is written
+ * again at the same offset, byte for byte, possibly followed by more records.
  */
 import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
@@ -31,19 +32,30 @@ import { SpaceReserve } from './space-reserve.ts';
 import { SummaryWriter } from './summary-writer.ts';
 import { firstNeededSegment, PartitionLog } from './wal-index.ts';
 
-/** Sizes in bytes, times in ms. */
+/** Tuning options of the WAL writer. Sizes are in bytes and times in milliseconds. */
 export interface WriterOptions extends SegmentSizes {
+  /** The size of the reserve file, whose deletion frees space for META records on a full disk. */
   readonly reserveBytes: number;
+  /** How long the WAL must be idle before it writes a MARK record, which proves the last records durable. */
   readonly markIdleMs: number;
+  /** The interval between checks for free space while the disk is full. */
   readonly fullRetryMs: number;
-  /** How long a start is left alone by what can wait: filling the reserve, and reading finished segments. */
+  /**
+   * The delay after startup before background work begins: filling the reserve file and summarizing finished
+   * segments.
+   */
   readonly startMs: number;
-  /** How much of what holds the head back one call of `truncateHead` rewrites, and its first run alone. */
+  /**
+   * Limits on the bytes of old entries that one `truncateHead` call rewrites to the end of the log.
+   * `rewriteBytes` limits the total. The first partition alone may exceed it, up to `rewriteRunBytes`.
+   */
   readonly rewriteBytes: number;
   readonly rewriteRunBytes: number;
 }
 
-/** A head that goes once `lsn` is durable. */
+/**
+ * A planned truncation of the log's head: the segments before `segment` are dropped once `lsn` is durable.
+ */
 interface HeadTruncation {
   readonly segment: number;
   readonly lsn: number;
@@ -53,7 +65,10 @@ interface HeadTruncation {
 type Phase = 'idle' | 'writing' | 'waiting' | 'failed' | 'closed';
 
 const EMPTY = new Uint8Array(0);
-/** From this part of a segment on, closing begins a new one: the next start copies the last segment, and has no summary of it. */
+/**
+ * If the current segment is at least this full when the WAL closes, a new segment is started. This speeds up
+ * the next start, which must read and copy the last segment in full.
+ */
 const CLOSE_ROLL_FRACTION = 1 / 8;
 
 export class WalWriter implements Wal {
@@ -66,26 +81,44 @@ export class WalWriter implements Wal {
   readonly #space: SpaceReserve;
   readonly #summaries: SummaryWriter;
   readonly #pool = new SlabPool();
+  /** The writer's state. 'waiting' means that a group could not be written and is waiting for disk space. */
   #phase: Phase = 'idle';
+  /** The group that receives newly appended records. It is the next one to be written. */
   #building = new Group(this.#pool);
+  /** The group that is being written or is waiting for disk space. Null if there is none. */
   #writing: Group | null = null;
+  /** The on-disk LSN of the last appended record, which may not be durable yet. */
   #lastLsn: number;
-  /** Records written on the WAL's own account: a caller's lsn is that much smaller than the one in the file. */
+  /**
+   * The number of records that the WAL has appended for its own purposes since it was opened. The LSNs
+   * returned to callers are lower than the on-disk LSNs by this amount.
+   */
   #internalRecords = 0;
   #durableLsn: number;
+  /**
+   * The durable LSN at the time of the last standalone MARK record. Another MARK is due if `#durableLsn` is
+   * higher.
+   */
   #markedLsn: number;
+  /**
+   * The number of groups written so far. The MARK timer uses it to detect whether the WAL has stayed idle.
+   */
   #groupCount = 0;
   #markArmed = false;
+  /** True from the moment the WAL runs out of disk space until its reserve file has been restored. */
   #full = false;
+  /** True while the reserve file is being written. */
   #restoring = false;
-  /** What holds the head back is being read and rewritten. */
+  /** True while entries that pin old segments are being read and rewritten to the end of the log. */
   #rewriting = false;
   #headTruncation: HeadTruncation | null = null;
+  /** The callback passed to `close`. Null until `close` is called. */
   #closing: ((error: DiskError | null) => void) | null = null;
+  /** True once `close` has started writing the final MARK record. */
   #hasLastMark = false;
   #failure: DiskError | null = null;
 
-  /** Takes over what a recovery has found. */
+  /** Creates the writer and takes ownership of the recovered segments and partition logs. */
   constructor(
     disk: Disk,
     directory: string,
@@ -178,7 +211,7 @@ export class WalWriter implements Wal {
   }
 
   truncateHead(floors: ReadonlyMap<number, number>, keepBytes: number): void {
-    // The next checkpoint asks again.
+    // Ignoring this call is safe, because the next checkpoint requests a truncation again.
     if (this.#rewriting || this.#headTruncation !== null || !this.#acceptsAppends()) return;
     const segment = this.#files.firstSegmentToKeep(keepBytes);
     if (segment <= this.#files.firstNumber) return;
@@ -248,12 +281,12 @@ export class WalWriter implements Wal {
   }
 
   /**
-   * Whether the next group opens a new segment is settled here, since its first record is the mark that
-   * begins one.
+   * Decides whether the new group starts a new segment. This must be decided before any record is added,
+   * because a segment begins with a MARK record.
    */
   #beginGroup(): void {
     const writing = this.#writing;
-    // A group that is about to open a segment is the first in it.
+    // If the group being written starts a new segment, only the segment header precedes it.
     const before = writing?.roll ? SEGMENT_HEADER_BYTES : this.#files.current.bytes;
     const ahead = before + (writing?.bytes ?? 0);
     if (ahead < this.#options.segmentBytes) return;
@@ -282,7 +315,7 @@ export class WalWriter implements Wal {
         group.roll = false;
         if (error?.code === 'ENOSPC') this.#enterFull();
         else if (error !== null) this.#fail(error);
-        // Without room for a new segment the group goes to the old one, if there is room for it at all.
+        // If there is no space for a new segment, try to write the group to the current one.
         if (this.#phase === 'writing') this.#write(group);
         if (error === null && this.#closing === null) this.#summaries.wake();
       });
@@ -318,7 +351,7 @@ export class WalWriter implements Wal {
     this.#failOnDiskError(() => this.#next());
   }
 
-  /** What follows a group, or the end of a wait. */
+  /** Chooses the writer's next action after a group has been written or discarded. */
   #next(): void {
     this.#finishHeadTruncation();
     if (this.#full) this.#leaveFull();
@@ -329,7 +362,10 @@ export class WalWriter implements Wal {
     else if (this.#markedLsn < this.#durableLsn) this.#armMark();
   }
 
-  /** Writes a mark once nothing has come for a while. One timer at a time. */
+  /**
+   * Schedules a MARK record to be written once the WAL has been idle for `markIdleMs`. At most one timer is
+   * pending.
+   */
   #armMark(): void {
     if (this.#markArmed) return;
     this.#markArmed = true;
@@ -357,7 +393,7 @@ export class WalWriter implements Wal {
     if (this.#closing !== null) this.#finishClosing(error);
   }
 
-  /** Turns a DiskError of a blocking call into the end. */
+  /** Calls `run`, and fails the WAL permanently if it throws a DiskError. */
   #failOnDiskError(run: () => void): void {
     try {
       run();
@@ -376,14 +412,17 @@ export class WalWriter implements Wal {
     else this.#wait(group);
   }
 
-  /** Whether a group may use the space there is: metas may, entries leave what the reserve needs. */
+  /**
+   * Checks whether a group may be written while the disk counts as full. A group with META records always
+   * may. Any other group must leave enough space for the reserve file.
+   */
   #mayWrite(group: Group): boolean {
     return group.metas.length > 0 || this.#space.hasSpaceFor(group.bytes);
   }
 
   #wait(group: Group): void {
     if (group.lastLsn === 0) {
-      // A mark alone is not worth waiting for.
+      // The group holds only a MARK record, so discard it instead of waiting for disk space.
       group.recycle();
       this.#writing = null;
       this.#phase = 'idle';
@@ -393,7 +432,8 @@ export class WalWriter implements Wal {
       this.#finishClosing(new DiskError('ENOSPC', 'the last records are not written'));
     } else {
       this.#phase = 'waiting';
-      // Metas that were appended meanwhile do not wait.
+      // META records that were appended in the meantime must not wait for disk space, because they can use
+      // the reserve.
       if (this.#building.metas.length > 0 && this.#space.isPresent) this.#retry();
     }
   }
@@ -416,7 +456,9 @@ export class WalWriter implements Wal {
     });
   }
 
-  /** Writes the waiting group again, with everything that has come since. */
+  /**
+   * Retries the write of the group that is waiting for disk space, together with all records appended since.
+   */
   #retry(): void {
     const group = this.#writing;
     assert(group !== null && this.#phase === 'waiting', 'a group waits');
@@ -446,15 +488,16 @@ export class WalWriter implements Wal {
     });
   }
 
-  // ------------------------------------------------------------ head and end
+  // ------------------------------------------------------------ head truncation and closing
 
-  /** Whether records may still be appended. */
+  /** Checks whether records may still be appended: the WAL is not closing, closed or failed. */
   #acceptsAppends(): boolean {
     return this.#closing === null && this.#phase !== 'failed' && this.#phase !== 'closed';
   }
 
   /**
-   * Rewrites the entries from the last one down to `from`; those on the disk are given, the rest is pending.
+   * Appends rewrites of a log's entries, from the last one down to index `from`. `stored` holds the entries
+   * that were read from disk. The later ones are still pending in memory.
    */
   #appendRewriteRun(log: PartitionLog, from: number, stored: readonly WalEntry[]): void {
     const { partition, removals: rewrittenAt } = log;
@@ -492,7 +535,10 @@ export class WalWriter implements Wal {
     this.#finishHeadTruncation();
   }
 
-  /** An lsn that is not one of the caller's: callers count on theirs being consecutive. */
+  /**
+   * Allocates an LSN for an internal record. It is left out of the numbering that `append` returns, because
+   * callers rely on consecutive LSNs.
+   */
   #nextInternalLsn(): number {
     this.#internalRecords++;
     this.#building.lastLsn = ++this.#lastLsn;
@@ -503,13 +549,15 @@ export class WalWriter implements Wal {
     const truncation = this.#headTruncation;
     if (truncation === null || this.#durableLsn < truncation.lsn) return;
     this.#headTruncation = null;
-    // A log that changed while it was rewritten may have kept its places.
+    // Check again which segments are needed: a log that changed during its rewrite may still have its entries
+    // in the old segments.
     const segment = firstNeededSegment(this.#logs, truncation.floors, truncation.segment);
     this.#failOnDiskError(() => {
       try {
         this.#files.dropBefore(segment, this.#durableLsn);
       } catch (error) {
-        // No room for the manifest: the head stays until the next checkpoint, or goes on the reserve's space.
+        // There is no space to write the new manifest. Free the reserve and retry. Without a reserve, the old
+        // segments stay until the next checkpoint.
         if (!(error instanceof DiskError) || error.code !== 'ENOSPC') throw error;
         this.#enterFull();
         if (!this.#space.free()) return;

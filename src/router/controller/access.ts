@@ -1,13 +1,16 @@
 /**
- * The policy of a secure cluster as a part of the cluster's record. The controller keeps it and does not look into it: a router makes the next one
- * (src/wire/auth/access-service.ts), and offers it here.
- * INVARIANT: of two that were made from the same one, one is stored.
+ * Stores the access policy of a secure cluster in the cluster record. The controller treats the policy as
+ * opaque: a router computes the next revision (src/wire/auth/access-service.ts) and submits it here.
+ * INVARIANT: if two policies are derived from the same revision, only one of them is stored.
  */
 import { laterAccess, type StoredAccess } from '../../common/topology.ts';
 import type { PendingReply } from './replicas/index.ts';
 import type { Context } from './state/index.ts';
 
-/** Takes a policy unless there is a later one than `basedOn`. The reply is that one, or null; it waits until either is stored. */
+/**
+ * Accepts a new access policy unless a revision later than `basedOn` exists. The reply is null on success and
+ * the later policy on conflict. It becomes available once the winning policy is stored.
+ */
 export function offerAccess(
   context: Context,
   access: StoredAccess,
@@ -22,7 +25,7 @@ export function offerAccess(
   return { isStored: () => (store.cluster()?.access?.revision ?? 0) >= revision, reply: () => later };
 }
 
-/** Writes what was offered, if the cluster's record is free and has nothing as late. */
+/** Writes the pending access policy if the cluster record is not busy and holds an older revision. */
 export function stepAccess({ store, pending: { access } }: Context): void {
   const cluster = store.cluster();
   if (access === null || cluster === null || store.isBusy('cluster')) return;

@@ -1,9 +1,10 @@
 /**
- * The defaults of acknowledgement, of the cluster and of keyspaces: a part of the cluster record, changed at an operator's
- * word. An order is remembered until the store has it; leaders hear of it by the push that follows.
- * INVARIANT: only what the store has confirmed is told to anybody.
- * Not here: what a level means (src/node/core/replication/write-path.ts), and the lookup of the default for
- * a write (src/node/core/replication/commands.ts).
+ * Stores the default acknowledgement levels of the cluster and of individual keyspaces in the cluster record.
+ * An operator's change stays pending until the store confirms it. Leaders learn of it from the next topology
+ * push.
+ * INVARIANT: only defaults that the store has confirmed are published.
+ * The meaning of each level is implemented in src/node/core/replication/write-path.ts, and the lookup of a
+ * write's default in src/node/core/replication/commands.ts.
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { ACK_KEYSPACES_MAX, KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
@@ -13,7 +14,10 @@ import { type Context, emit } from './state/index.ts';
 
 const ACK_NAMES: ReadonlySet<AckName> = new Set(['ACK_QUORUM', 'ACK_LEADER', 'ACK_ALL', 'ACK_DEFAULT']);
 
-/** Returns the defaults with one of them changed; the empty keyspace is the cluster, `ACK_DEFAULT` takes its own away. */
+/**
+ * Returns the acknowledgement defaults with one of them changed. An empty `keyspace` means the cluster-wide
+ * default. `ACK_DEFAULT` removes a keyspace's override or resets the cluster-wide default.
+ */
 export function withAck(acks: AckDefaults, keyspace: string, ack: AckName): AckDefaults {
   if (keyspace === '') return { ...acks, cluster: ack === 'ACK_DEFAULT' ? ACK_DEFAULTS.cluster : ack };
   const others = acks.keyspaces.filter((other) => other.keyspace !== keyspace);
@@ -29,8 +33,10 @@ function requestedAcks(context: Context): AckDefaults {
 }
 
 /**
- * Remembers a change that is to be stored; a later one of the same keyspace replaces it.
- * @throws RingkeepError INVALID_ARGUMENT if there is no such level, the name is too long, or too many keyspaces have one
+ * Records a pending change of a default acknowledgement level. It replaces an earlier pending change for the
+ * same keyspace.
+ * @throws RingkeepError INVALID_ARGUMENT if the level is unknown, the name is too long, or too many keyspaces
+ * have their own default
  */
 export function requestAck(context: Context, keyspace: string, ack: AckName): void {
   const refuse = (text: string): never => {
@@ -44,7 +50,10 @@ export function requestAck(context: Context, keyspace: string, ack: AckName): vo
   context.pending.acks.set(keyspace, ack);
 }
 
-/** Writes what is ordered, if the cluster record is free; forgets the orders once it holds them. */
+/**
+ * Writes the pending acknowledgement defaults unless the cluster record is busy, and clears them once they
+ * are stored.
+ */
 export function stepAcks(context: Context): void {
   const { store, pending } = context;
   const cluster = store.cluster();

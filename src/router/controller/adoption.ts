@@ -1,7 +1,9 @@
 /**
- * Taking over what is confirmed: records from the store (ours or another controller's), and what nodes carry with them.
- * Resets what is remembered about an attempt when its epoch is over.
- * INVARIANT: only what the store has confirmed becomes a partition's record; what it once held is kept as hearsay.
+ * Updates the in-memory partition state from records that the store has confirmed, whichever controller wrote
+ * them, and collects the promises and old records that nodes bring when they attach. Resets the state of a
+ * failover attempt when its epoch is over.
+ * INVARIANT: only a record that the store has confirmed becomes a partition's record. Records that the store
+ * held in the past are kept separately as unverified evidence.
  */
 import { laterAccess, type PartitionRecord, type Topology } from '../../common/topology.ts';
 import { contradicts } from './formation/index.ts';
@@ -17,7 +19,9 @@ import {
   updateLeaderCount,
 } from './state/index.ts';
 
-/** Collects promises, and records that the node was once pushed and that say more than ours. */
+/**
+ * Collects a node's promised epochs, and any records in its cached topology that contradict the stored ones.
+ */
 export function observeNode(context: Context, node: NodeState): void {
   for (const [partition, reports] of node.reports) {
     const state = context.partitions.get(partition);
@@ -27,10 +31,14 @@ export function observeNode(context: Context, node: NodeState): void {
   observeTopology(context, node.knownTopology);
 }
 
-/** Collects what a node or a router was once pushed, and says more than the store. */
+/**
+ * Collects the records and the access policy from a node's or router's cached topology where they are newer
+ * than, or conflict with, those in the store.
+ */
 export function observeTopology(context: Context, known: Topology | null): void {
   if (known?.clusterId !== context.store.cluster()!.clusterId) return;
-  // A store that was put back must not bring revoked rights back with it.
+  // Keep the newer access policy, so that restoring the store from a backup does not restore revoked
+  // permissions.
   context.pending.access = laterAccess(context.pending.access, known.access);
   for (const record of known.records) {
     const state = context.partitions.get(record.partition);
@@ -44,7 +52,7 @@ function observeRecord(state: PartitionState, record: PartitionRecord): void {
   state.verifiedRevision = 0;
 }
 
-/** The store has confirmed a record, ours or another controller's: go on from it. */
+/** Updates a partition's state from a record that the store has confirmed, whichever controller wrote it. */
 export function adoptRecord(
   context: Context,
   state: PartitionState,
@@ -62,7 +70,7 @@ export function adoptRecord(
   }
   state.rebuilding = record === null;
   state.loadedLeaderless = false;
-  // Whoever wrote over it has compared it.
+  // The controller that overwrote the loaded record has already checked it against the replicas' promises.
   state.needsQuorumCheck = false;
   if (record === null) return;
   state.unverifiedRecords = state.unverifiedRecords.filter((other) => contradicts(other, record));

@@ -1,9 +1,11 @@
 /**
- * The controller core: takes what nodes, the store and the clock say, and steps what is due. Pure and synchronous: every
- * input takes the monotonic time in ms and may add effects; the shell drains them with `take` after each input.
- * It may be one of several that believe themselves to be the controller: the store's compare-and-swap settles every
- * question, and what this one remembers can be lost at any time.
- * INVARIANT: only confirmed records are pushed; one request per record is outstanding; an epoch's leader never changes.
+ * The controller core: handles events from the nodes, the topology store and the clock, and runs the steps
+ * that are due. It is pure and synchronous. Inputs take the monotonic time in ms and may add effects, which
+ * the shell collects with `takeEffects` after each input.
+ * Several instances may each believe that they are the controller. The store's compare-and-swap resolves
+ * every conflict between them, and an instance's in-memory state may be lost at any time.
+ * INVARIANT: only records that the store has confirmed are pushed. At most one store request per record is
+ * outstanding. The leader of an epoch never changes.
  */
 import { assert } from '../../common/errors.ts';
 import type { Random } from '../../common/random.ts';
@@ -53,7 +55,10 @@ import {
 } from './state/index.ts';
 import { type ControllerStatus, statusOf } from './status.ts';
 
-/** What a controller is made with. `clusterId` names the cluster if a new one is formed; default: random. */
+/**
+ * The constructor arguments of `Controller`. `clusterId` is the id to use if a new cluster is formed, and
+ * defaults to a random one.
+ */
 export interface ControllerInput {
   readonly random: Random;
   readonly bootstrap: BootstrapOptions;
@@ -61,31 +66,40 @@ export interface ControllerInput {
   readonly options?: Partial<Omit<ControllerOptions, 'bootstrap'>>;
 }
 
-/** What a node says after its first message. */
+/** The contents of any message on a node's control stream after the first one. */
 export interface NodeUpdate {
   readonly heartbeat?: Heartbeat | null;
   readonly sealReplies?: readonly SealReply[];
   readonly reports?: readonly ReplicaReport[];
 }
 
-/** At rest, all partitions are looked at so often, ms; each also when a node tells of it. */
+/**
+ * While the controller is quiescent, it steps all partitions only at this interval, in ms. A partition is
+ * also stepped whenever a node reports on it.
+ */
 const QUIESCENT_STEP_MS = 900;
 
-/** One controller run. `load` comes first. */
+/** The controller's state machine for one term. Call `load` before any other method. */
 export class Controller {
-  /** For operators. */
+  /** The operator commands for moving replicas and changing membership. */
   readonly moves: MoveCommands;
   /**
-   * A tick every PULSE_MS is enough for now: nothing was done for longer than the short time limits, and no node can be found
-   * dead before the next one. Any input may end that.
+   * True while one tick every SLOW_TICK_MS is enough: the controller has been idle for longer than its short
+   * timeouts, and no node can be declared dead before the next tick. Any input may reset it to false.
    */
   isQuiescent = false;
   readonly #context: Context;
   readonly #newClusterId: string;
   #formation: Formation = { mode: 'starting', waitingFor: 'the topology store' };
-  /** Kept while a store without a cluster is rebuilt. */
+  /**
+   * The topology that the local router knew before this term. It is kept while the store has no cluster
+   * record, and compared with the records once the cluster is active.
+   */
   #localRouterTopology: Topology | null = null;
-  /** Time of the last tick, and of the last one before which there was anything to do or to tell. */
+  /**
+   * The time of the last tick. `#lastActiveAt` is the time of the last tick at which the controller had work
+   * or effects.
+   */
   #tickedAt = 0;
   #lastActiveAt = 0;
   #steppedAt = 0;
@@ -98,8 +112,9 @@ export class Controller {
   }
 
   /**
-   * Takes the whole store, read linearizably. Once, before anything else. `waitedMs`: how much of the time that a node is given for its
-   * first word has passed already, since the router has stood by.
+   * Loads the complete contents of the store, which must come from a linearizable read. Call it once, before
+   * any other input. `waitedMs` returns how much of a node's first-contact timeout has already elapsed while
+   * this router was a standby.
    */
   load(now: number, entries: readonly StoreEntry[], waitedMs: (node: string) => number = () => 0): void {
     assert(this.#formation.mode === 'starting', 'the controller is loaded once');
@@ -119,15 +134,20 @@ export class Controller {
   }
 
   /**
-   * Takes what a router has been told before: its own right after `load`, others once it is `formed`. A reservation that no node has
-   * heard of, and a restored store has lost, would else keep that router waiting for its leader for ever.
+   * Compares a topology that a router received earlier with the stored records. Call it with the local
+   * router's topology right after `load`, and with other routers' once `formed` is true. Otherwise a router
+   * could wait forever for the leader of an epoch reservation that no node has seen and that a restored store
+   * has lost.
    */
   observeRouterTopology(topology: Topology | null): void {
     if (this.formed) observeTopology(this.#context, topology);
     else this.#localRouterTopology = topology;
   }
 
-  /** A node's control stream is up and its first message has been read. Its reports are all that it holds. */
+  /**
+   * Handles the first message on a node's new control stream. The attachment reports every replica that the
+   * node holds.
+   */
   nodeAttached(now: number, id: string, attachment: NodeAttachment): void {
     assert(this.#formation.mode !== 'starting', 'the controller is loaded before nodes attach');
     const cluster = this.#context.store.cluster();
@@ -142,14 +162,14 @@ export class Controller {
     this.#step(now);
   }
 
-  /** A node's control stream is closed. */
+  /** Handles the end of a node's control stream. */
   nodeDetached(now: number, id: string): void {
     this.#context.nodes.detach(now, id);
     this.wake();
     this.#step(now);
   }
 
-  /** Takes what an attached node says. */
+  /** Handles a heartbeat, replica reports and Seal replies from an attached node. */
   nodeMessage(now: number, id: string, update: NodeUpdate): void {
     if (this.#context.nodes.get(id)?.attached !== true) return;
     const touched = new Set<number>();
@@ -175,23 +195,29 @@ export class Controller {
     if (this.formed) this.#stepPartitions(now, touched);
   }
 
-  /** Takes the answer to a compare-and-swap. */
+  /** Handles the result of a compare-and-swap on the topology store. */
   casResult(now: number, tag: number, outcome: CasOutcome): void {
     this.#applyConfirmed(now, this.#context.store.casResult(tag, outcome), false);
   }
 
-  /** Takes the answer to a read: all of its keys that exist, or null when it failed. */
+  /**
+   * Handles the result of a store read. `entries` has the requested keys that exist, or is null if the read
+   * failed.
+   */
   readResult(now: number, tag: number, entries: readonly StoreEntry[] | null): void {
     const retryAt = now + this.#context.options.storeRetryMs;
     this.#applyConfirmed(now, this.#context.store.readResult(tag, entries, retryAt), true);
   }
 
-  /** Takes a change by somebody else, where the store tells of them. */
+  /** Handles a change by another writer, for stores that report changes through a watch. */
   storeChanged(now: number, entry: StoreEntry): void {
     this.#applyConfirmed(now, this.#context.store.applyWatchEvent(entry), false);
   }
 
-  /** Asks for a voter to be moved to a node without one. Replaces an earlier request; false if it is not possible now. */
+  /**
+   * Requests that a voter be moved to a node that has no voter of the partition. Replaces an earlier request.
+   * Returns false if the move is not possible now.
+   */
   moveVoter(partition: number, replica: string, toNode: string): boolean {
     const state = this.#context.partitions.get(partition);
     const record = state?.record;
@@ -203,8 +229,8 @@ export class Controller {
   }
 
   /**
-   * Asks for a default acknowledgement level of a keyspace, or with the empty name of the cluster; `acks` tells when it is
-   * stored. Only once the cluster is formed.
+   * Requests a new default acknowledgement level for a keyspace, or for the cluster if `keyspace` is empty.
+   * `acks` is null until the change is stored. The cluster must be formed.
    * @throws RingkeepError INVALID_ARGUMENT
    */
   setAck(keyspace: string, ack: AckName): void {
@@ -212,17 +238,20 @@ export class Controller {
     stepAcks(this.#context);
   }
 
-  /** The confirmed default levels, or null while a change of them is on its way to the store. */
+  /** The stored default acknowledgement levels, or null while a change to them is pending. */
   get acks(): AckDefaults | null {
     return this.#context.pending.acks.size > 0 ? null : this.#context.store.acks();
   }
 
-  /** Asks for a policy to be stored, as `offerAccess` of access.ts. Only once the cluster is formed. */
+  /** Requests that an access policy be stored; see `offerAccess` in access.ts. The cluster must be formed. */
   storeAccess(access: StoredAccess, basedOn: number): PendingReply<StoredAccess | null> {
     return offerAccess(this.#context, access, basedOn);
   }
 
-  /** To be called every few tens of ms, unless it is at rest: liveness, deadlines, resends, planned changes. */
+  /**
+   * Advances time-driven work: failure detection, deadlines, resends and planned changes. Call it every few
+   * tens of ms, or once per slow tick while `isQuiescent` is true.
+   */
   tick(now: number): void {
     if (this.#formation.mode === 'starting') return;
     this.#tickedAt = now;
@@ -243,13 +272,13 @@ export class Controller {
     nodes.expectSlowTicks(this.isQuiescent);
   }
 
-  /** Returns the whole confirmed topology, for a node or router that has just come. */
+  /** Returns the full confirmed topology, for a node or router that has just connected. */
   topology(): Topology {
     const nodes = this.#context.store.nodes().filter((node) => !isGone(node));
     return this.#topologyOf(true, nodes, this.#context.store.partitions());
   }
 
-  /** Whether the cluster exists, so that `topology` means something. */
+  /** True once the cluster exists. Before that, the result of `topology` is meaningless. */
   get formed(): boolean {
     return this.#formation.mode === 'active';
   }
@@ -258,7 +287,10 @@ export class Controller {
     return statusOf(this.#context, this.#formation);
   }
 
-  /** Drains the effects. A push must reach a node's stream before the Seals and Prepares beside it. */
+  /**
+   * Returns and clears the pending effects. The shell must write the topology push to a node's stream before
+   * the Seal and Prepare messages of the same batch.
+   */
   takeEffects(): Effects {
     const { store, outbox } = this.#context;
     this.#context.outbox = new Outbox();
@@ -268,7 +300,7 @@ export class Controller {
     return effects;
   }
 
-  /** Ends the rest: there is something to do. */
+  /** Leaves the quiescent state because there is work to do. */
   wake(): void {
     this.#lastActiveAt = this.#tickedAt;
     this.isQuiescent = false;
@@ -313,7 +345,7 @@ export class Controller {
     };
   }
 
-  /** The cluster record is known: take every partition up. */
+  /** Activates the controller once the cluster record is known, and creates the state of every partition. */
   #activate(now: number): void {
     const { store, nodes, partitions } = this.#context;
     const cluster = store.cluster()!;
@@ -329,7 +361,8 @@ export class Controller {
     for (let partition = 0; partition < cluster.partitions; partition += 1) {
       const state = new PartitionState(partition);
       partitions.set(partition, state);
-      // A record that is missing beside the cluster record was lost, and is rebuilt.
+      // If the cluster record exists but a partition's record does not, the latter was lost and will be
+      // rebuilt.
       adoptRecord(this.#context, state, store.partition(partition), now);
     }
     adoptMovePlan(this.#context);
@@ -346,7 +379,10 @@ export class Controller {
     this.#step(now);
   }
 
-  /** Takes a confirmed key over; returns the partition it belongs to, if any. */
+  /**
+   * Updates the controller's state for a key whose value the store has confirmed. Returns the partition
+   * number for a partition key, and null otherwise.
+   */
   #applyConfirmedKey(now: number, key: StoreKey, wasRead: boolean): number | null {
     if (key.startsWith('node/')) {
       const id = key.slice('node/'.length);
@@ -369,7 +405,9 @@ export class Controller {
     return state.partition;
   }
 
-  /** Everything that may be due. */
+  /**
+   * Runs every step that may be due: cluster formation, or else the steps for nodes, settings and partitions.
+   */
   #step(now: number): void {
     if (!this.formed) {
       const before = this.#formation;

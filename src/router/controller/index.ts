@@ -1,6 +1,7 @@
 /**
- * The controller, pure: who leads each partition (`leaders/`), where its replicas are (`replicas/`), how a cluster comes to be
- * or comes back (`formation/`). All work on `state/`; `controller.ts` takes the events, `partition-steps.ts` says what is next.
+ * The controller, which does no I/O. It decides who leads each partition (`leaders/`), where the replicas are
+ * placed (`replicas/`), and how a cluster is formed or recovered (`formation/`). All parts share the state in
+ * `state/`. `controller.ts` receives the events, and `partition-steps.ts` selects each partition's next step.
  */
 export { Controller } from './controller.ts';
 export type { PendingReply, PlanStatus, TransferSizes } from './replicas/index.ts';

@@ -1,6 +1,7 @@
 /**
- * The state machine of one partition: what is next follows from its confirmed record. A record that is lost or stale is rebuilt,
- * an epoch without a leader gets one, a leader that cannot go on is failed over; only then come planned changes.
+ * The state machine of one partition, which derives the next step from the confirmed record. In order of
+ * priority: a lost or stale record is rebuilt, an epoch without a leader gets one, a leader that cannot
+ * continue is failed over, and planned changes are carried out.
  */
 import {
   checkLoadedRecord,
@@ -23,7 +24,7 @@ import {
 import { stepReconfiguration } from './replicas/index.ts';
 import { type Context, emit, hasReplica, type PartitionState } from './state/index.ts';
 
-/** Takes the next step of a partition whose record is not being written or read. */
+/** Performs the next step for a partition. No store request for its record may be outstanding. */
 export function stepPartition(context: Context, state: PartitionState, now: number): void {
   const { record } = state;
   if (record === null || state.rebuilding) return stepRebuild(context, state, now);
@@ -36,7 +37,7 @@ export function stepPartition(context: Context, state: PartitionState, now: numb
     return;
   }
   const problem = record.leader === null ? '' : leaderProblem(context, state, now);
-  // A leader that was only late is not written anew, so no record would end the complaint.
+  // A leader that was merely late causes no record write, so the unavailability reason must be cleared here.
   if (record.established && problem === '') state.unavailableReason = '';
   const waitReason = checkLoadedRecord(context, state);
   if (waitReason !== '') {
@@ -58,13 +59,17 @@ export function stepPartition(context: Context, state: PartitionState, now: numb
   }
 }
 
-/** One step of a partition that is established, or led by the survivor of two voters: go on with its change, or start a repair. */
+/**
+ * Continues or starts a planned change for a partition that is established, or is led by the survivor of two
+ * voters.
+ */
 function stepPlanned(context: Context, state: PartitionState, now: number): void {
   if (state.change !== null) return stepPrepare(context, state, state.change, now);
   const record = state.record!;
   const report = context.nodes.reportOf(state.partition, record.leader!);
   if (report?.paused === true && report.ledEpoch === record.epoch) {
-    // Somebody else's Prepare: under way, or forgotten, and then the leader waits for a new epoch.
+    // Another controller's Prepare has paused the leader. That change may still be in progress. If it was
+    // abandoned, the leader stays paused until a new epoch, so reserve one after `resumeMs`.
     state.pausedSince ??= now;
     if (now - state.pausedSince < context.options.resumeMs) return;
     startChange(context, state, now, 'resume', record.leader!.replica, null);

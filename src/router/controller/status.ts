@@ -1,15 +1,21 @@
-/** What operators see of the controller: where it is, why a partition is not served, what is thought of each node. */
+/**
+ * Builds the controller status that operators see: the stage of cluster formation, the reason why a partition
+ * is unavailable, and the liveness of each node.
+ */
 import type { Formation } from './formation/index.ts';
 import { type Context, isGone, type PartitionState } from './state/index.ts';
 
-/** Why a partition has no established leader, or the empty text. */
+/**
+ * The status of one partition. `unavailable` says why it has no established leader, and is empty if it has
+ * one.
+ */
 export interface PartitionStatus {
   readonly partition: number;
   readonly phase: 'reserving' | 'revoking' | 'propagating' | 'established' | 'preparing' | 'rebuilding';
   readonly unavailable: string;
 }
 
-/** For operators: /status, the CLI, health. */
+/** The controller's status as used by /status, the CLI and the health checks. */
 export interface ControllerStatus extends Formation {
   readonly partitions: readonly PartitionStatus[];
   readonly nodes: readonly {
@@ -36,7 +42,10 @@ function visibleNodeIds({ nodes, store }: Context): string[] {
   return nodes.watchedIds().filter((id) => !isGone(store.node(id)));
 }
 
-/** Returns the status; `unavailable` is empty for every partition with an established leader that nothing speaks against. */
+/**
+ * Returns the controller's status. `unavailable` is empty for every partition whose leader is established and
+ * has no known problem.
+ */
 export function statusOf(context: Context, formation: Formation): ControllerStatus {
   return {
     ...formation,

@@ -1,34 +1,54 @@
 /**
- * Whether a router is the controller, from what etcd last told it. Pure; times are monotonic ms. Safety does not rest on this, but on
- * the term that every write names: this keeps a controller that cannot write from pausing leaders, and a deaf one from keeping the seat.
- * INVARIANT: a term is held only until one lease after the moment at which its renewal was asked for, and only if a linearizable read
- * after that renewal has shown the seat on this lease. etcd counts from a later moment.
+ * Decides from the latest etcd poll whether a router is the controller. It does no I/O, and times are ms on
+ * the monotonic clock. Safety does not depend on this decision, but on the term that every write is fenced
+ * with. The decision stops a controller that cannot write from pausing leaders, and one that is cut off from
+ * the nodes from keeping the role.
+ * INVARIANT: a term is held for at most one lease duration after the renewal request was sent, and only if a
+ * linearizable read after that renewal showed the controller's key on this lease. etcd measures the lease
+ * from a later moment.
  */
 import type { StoreState } from '../store/index.ts';
 
-/** What one look at etcd has shown. */
+/** The result of one poll of the election state in etcd. */
 export interface ElectionView {
-  /** When the renewal of the lease was sent; the read came after its answer. */
+  /** When the lease renewal was sent. The election state was read after the renewal's response. */
   readonly renewSentAt: number;
   readonly leaseMs: number;
-  /** The term of the seat, if it is on this router's lease. */
+  /**
+   * The term number if the controller's key is on this router's lease. Otherwise it says whether another
+   * router or nobody holds the key.
+   */
   readonly holder: number | 'another' | 'nobody';
-  /** False while the store is being moved. */
+  /** False while the topology store is being migrated, when no router may be the controller. */
   readonly isOpen: boolean;
-  /** How many nodes this router hears, and how many the other one that hears most. */
+  /**
+   * The number of nodes that this router can reach. `reachableByOthers` is the highest such number among the
+   * other routers.
+   */
   readonly reachableNodes: number;
   readonly reachableByOthers: number;
 }
 
-/** `claim`: write the controller's key if there is none. `resign`: give the lease up. */
+/**
+ * A router's next action in the election. `claim` creates the controller's key if it does not exist, `hold`
+ * stays the controller, `resign` gives up the lease, and `wait` does nothing.
+ */
 export type ElectionStep = 'claim' | 'hold' | 'resign' | 'wait';
 
-/** A controller is outdone for so long before it resigns. */
+/**
+ * The controller resigns after another router has reached at least twice as many nodes for this long, in ms.
+ */
 const RESIGN_AFTER_MS = 500;
-/** A router that has the seat and cannot read the store so many times leaves it to others for a lease. */
+/**
+ * After this many failures to read the store as the new controller, a router stays out of the election for
+ * one lease duration.
+ */
 const FAILED_STARTS_MAX = 3;
 
-/** Returns the pause between two looks, and the time of a call: a member that is cut off costs one, which leaves time for another. */
+/**
+ * Returns the poll interval and the etcd call timeouts for a lease duration. A call to an unreachable etcd
+ * member uses up one timeout, which leaves time to try another member before the lease expires.
+ */
 export function electionTimings(leaseMs: number): { pollMs: number; callMs: number; storeCallMs: number } {
   return { pollMs: leaseMs / 4, callMs: leaseMs / 3, storeCallMs: leaseMs / 2 };
 }
@@ -36,8 +56,9 @@ export function electionTimings(leaseMs: number): { pollMs: number; callMs: numb
 type StoreVersion = Pick<StoreState, 'storeId' | 'revision'>;
 
 /**
- * Returns between which revisions the store has gone back, given what was `known` of it before `head` was asked for; null: it has not.
- * etcd's own revision does not tell: after a restore, leases that run out raise it before anybody looks.
+ * Detects whether the store has been rolled back, by comparing `head` with the versions that were `known`
+ * before it was requested. Returns the revisions before and after the rollback, or null. etcd's own revision
+ * cannot show a rollback, because after a restore expiring leases raise it before any router polls.
  */
 export function detectRollback(
   head: StoreVersion | null,
@@ -50,7 +71,7 @@ export function detectRollback(
   return to < from ? { from, to } : null;
 }
 
-/** One router's standing. */
+/** One router's state in the controller election. */
 export class Candidacy {
   #term = 0;
   #until = Number.NEGATIVE_INFINITY;
@@ -58,37 +79,38 @@ export class Candidacy {
   #failedStarts = 0;
   #ineligibleUntil = Number.NEGATIVE_INFINITY;
 
-  /** Returns the term that is certainly held at `now`; 0: none. */
+  /** Returns the term that this router certainly holds at `now`, or 0 if it holds none. */
   term(now: number): number {
     return now < this.#until ? this.#term : 0;
   }
 
-  /** The lease is over, or etcd is not the one that it was. */
+  /** Gives up the term, because the lease has ended or etcd's data was replaced. */
   clearTerm(): void {
     this.#term = 0;
   }
 
-  /** A controller run has read the store. */
+  /** Records that the controller started and read the store successfully. */
   onStarted(): void {
     this.#failedStarts = 0;
   }
 
-  /** A controller run could not read the store. */
+  /** Records that the controller could not read the store when it started. */
   onStartFailed(now: number, leaseMs: number): void {
     if (++this.#failedStarts % FAILED_STARTS_MAX === 0) this.#ineligibleUntil = now + leaseMs;
   }
 
-  /** False while the seat is left to others for runs that have failed. */
+  /** Returns false while this router stays out of the election after repeated failed controller starts. */
   isEligible(now: number): boolean {
     return now >= this.#ineligibleUntil;
   }
 
-  /** Takes a look at etcd; returns what to do. */
+  /** Processes the result of an etcd poll and returns the router's next action. */
   observe(
     now: number,
     { renewSentAt, leaseMs, holder, isOpen, reachableNodes, reachableByOthers }: ElectionView,
   ): ElectionStep {
-    // One node more or less is no reason to change; half of them is.
+    // Small differences in reachability do not justify a new controller. Yield only to a router that reaches
+    // at least twice as many nodes.
     const isOutranked = reachableByOthers > 0 && reachableNodes * 2 <= reachableByOthers;
     this.#outrankedSince = isOutranked ? (this.#outrankedSince ?? now) : null;
     this.#term = 0;

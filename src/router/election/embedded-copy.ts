@@ -1,4 +1,7 @@
-/** The embedded store in a router's directory: opening it, and putting another in its place. */
+/**
+ * Opens the embedded topology store in a router's data directory, and replaces it with a copy during a
+ * migration.
+ */
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { makeDataDirectory, NodeDisk } from '../../common/disk/node-disk.ts';
@@ -14,10 +17,10 @@ import {
   type StoreState,
 } from '../store/index.ts';
 
-/** Its name in the directory. */
+/** The name of the embedded store's subdirectory in the data directory. */
 export const STORE_NAME = 'topology';
 
-/** Returns where it is now. */
+/** Renames the embedded store's directory out of the way, and returns its new path. */
 function setAside(directory: string, label: string): string {
   const aside = `${STORE_NAME}.${label}-${Date.now()}`;
   const disk = new NodeDisk(directory);
@@ -26,7 +29,10 @@ function setAside(directory: string, label: string): string {
   return join(directory, aside);
 }
 
-/** Opens the store. A damaged one is set aside for an empty one, which the controller fills from the promises of the nodes. */
+/**
+ * Opens the embedded store. A damaged store is set aside and replaced by an empty one, which the controller
+ * rebuilds from the nodes' promises.
+ */
 export async function openStore(
   directory: string,
   log: Log,
@@ -42,7 +48,10 @@ export async function openStore(
   });
 }
 
-/** @throws RingkeepError DAMAGED unless a copy has exactly the entries of its source */
+/**
+ * Verifies that a copy of the topology has exactly the entries of its source.
+ * @throws RingkeepError DAMAGED if it does not
+ */
 export function checkCopy(copy: StoreState, source: StoreState): void {
   const toPlain = ({ entries }: StoreState): unknown =>
     JSON.parse(JSON.stringify(Object.fromEntries(entries)));
@@ -50,7 +59,10 @@ export function checkCopy(copy: StoreState, source: StoreState): void {
     throw new RingkeepError('DAMAGED', 'the copy of the topology differs from its source; nothing was moved');
 }
 
-/** Makes a new store with these entries, beside which an earlier one stays, and reads it back. Resolves with its id. */
+/**
+ * Creates a new embedded store with the entries of `source`, and verifies it by reading it back. An existing
+ * store is renamed and kept. Resolves with the new store's id.
+ */
 export async function copyToEmbedded(directory: string, source: StoreState): Promise<string> {
   makeDataDirectory(directory);
   const path = join(directory, STORE_NAME);

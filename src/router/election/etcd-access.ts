@@ -1,17 +1,23 @@
-/** What a router is told about getting into etcd, and the files that it reads for that. */
+/** Defines a router's options for authenticating to etcd, and loads the TLS files that they refer to. */
 import { type CertificateFiles, readPem } from '../../common/disk/certificate-files.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { EtcdCredentials, EtcdTls } from '../../wire/etcd/index.ts';
 
-/** How etcd lets a router in, and the lease that it takes there. */
+/** A router's credentials for etcd, and the duration of its lease there. */
 export interface EtcdOptions {
-  /** Files in PEM: the authority of etcd's certificates; the router's own certificate and its key. With any, TLS is spoken. */
+  /**
+   * The path of the PEM file with the CA of etcd's certificates. `cert` and `key` are the PEM files of the
+   * router's client certificate and private key. Setting any of them enables TLS.
+   */
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
   readonly user?: string | undefined;
   readonly password?: string | undefined;
-  /** A controller that is lost is replaced after so long; default: CONTROLLER_LEASE_SECONDS. */
+  /**
+   * The duration of the controller's lease, after which a failed controller is replaced. Defaults to
+   * CONTROLLER_LEASE_SECONDS.
+   */
   readonly leaseSeconds?: number | undefined;
 }
 
@@ -26,14 +32,21 @@ function readTlsFiles(files: Partial<Record<keyof CertificateFiles, string | und
   );
 }
 
-/** What a secure router has for itself. */
+/** The TLS settings of a secure router, which are also its default for connections to etcd. */
 export interface RouterTls {
   readonly files: CertificateFiles;
-  /** The store has the hashes of passwords: only while a cluster is switched does `etcd://` mean plain text. */
+  /**
+   * True while the cluster is being switched to TLS. Only then does a secure router use plain text for
+   * `etcd://`, because the store contains password hashes.
+   */
   readonly allowsPlain: boolean;
 }
 
-/** Checks the options and their files. `own` counts where they name none. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Validates the etcd options and their files, and returns the credentials. `routerTls` is used if the options
+ * specify no TLS files.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export function etcdAccess(
   { ca, cert, key, user, password }: EtcdOptions,
   routerTls?: RouterTls,

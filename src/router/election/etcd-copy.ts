@@ -1,6 +1,8 @@
 /**
- * Puts a copy of a topology into etcd. Its head says `arriving` until the router that has made it has noted the move on its own disk.
- * INVARIANT: nothing is overwritten but an empty store, or what an earlier move of the same cluster has left.
+ * Copies a topology into etcd. The copy's head stays in the state `arriving` until the migrating router has
+ * recorded the migration on its own disk.
+ * INVARIANT: the copy overwrites only an empty store or the leftovers of an earlier migration of the same
+ * cluster.
  */
 import { randomBytes } from 'node:crypto';
 import { RingkeepError } from '../../common/errors.ts';
@@ -19,10 +21,14 @@ import { checkCopy } from './embedded-copy.ts';
 
 const TIMEOUT_MS = 3_000;
 
-/** Checks that etcd has room for this cluster, and lets this router write; resolves with the head that is there. */
+/**
+ * Checks that the etcd prefix holds no other topology and that this router has write permission. Resolves
+ * with the existing head, or null.
+ */
 export async function checkEtcd(client: EtcdClient, clusterId: string): Promise<Head | null> {
   const keys = new EtcdKeys(client.url.prefix);
-  // No key has the empty value; etcd checks the rights for what it does not do as well.
+  // The comparison always fails because the head is never empty, so nothing is deleted. etcd still checks the
+  // permissions for the branch that it does not execute.
   const permissionProbe = {
     compare: [hasValue(keys.head, '')],
     success: [deletePrefix(keys.store), deletePrefix(keys.election)],
@@ -34,7 +40,7 @@ export async function checkEtcd(client: EtcdClient, clusterId: string): Promise<
   throw new RingkeepError('INVALID_ARGUMENT', `${text}, or delete ${keys.store}/ if no router uses it`);
 }
 
-/** Copies all entries and reads them back. Resolves with the id of the new store. */
+/** Copies all entries into etcd and verifies them by reading them back. Resolves with the new store's id. */
 export async function copyToEtcd(client: EtcdClient, clusterId: string, source: StoreState): Promise<string> {
   const keys = new EtcdKeys(client.url.prefix);
   const write = async (expected: Head | null, success: Operation[]): Promise<void> => {

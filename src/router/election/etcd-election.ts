@@ -35,22 +35,31 @@ import type {
   ElectionTask,
 } from './election-ports.ts';
 
-/** What it needs of its router. */
+/** The settings and callbacks that the router provides to `EtcdElection`. */
 export interface EtcdElectionOptions {
   readonly client: EtcdClient;
   readonly leaseSeconds: number;
   readonly control: ControlService;
   readonly log: Log;
   self(): RouterRecord;
-  /** The store that a move by this router has made, if any. */
+  /**
+   * Returns the id of the store that this router created by moving the topology, or undefined if it made no
+   * such move.
+   */
   movedStoreId(): string | undefined;
-  /** After every look, and when the controller's run begins or ends. */
+  /** Called after every poll of etcd, and when this router starts or stops being the controller. */
   onChange(): void;
-  /** The topology is not in etcd any more. Throws a RingkeepError to stay all the same. */
+  /**
+   * Called when the topology has been moved out of etcd. The callback can throw a RingkeepError to keep the
+   * router on etcd anyway.
+   */
   onMovedOut(move: Extract<StoreMove, { state: 'left' }>): void;
 }
 
-/** The value of a router's key. */
+/**
+ * The JSON value of a router's registration key in etcd. `hears` is the number of nodes that the router can
+ * reach.
+ */
 interface RouterRegistration extends RouterRecord {
   readonly hears: number;
 }
@@ -75,9 +84,12 @@ async function runTask(task: Task): Promise<void> {
   }
 }
 
-/** See the head of this file. */
+/**
+ * Takes part in the controller election on behalf of one router, by running the `Election` state machine
+ * against etcd.
+ */
 export class EtcdElection {
-  /** All routers that etcd listed last, the one that came last at the end. */
+  /** The routers that were registered in etcd at the last poll, oldest registration first. */
   routers: readonly RouterRecord[] = [];
   readonly #options: EtcdElectionOptions;
   readonly #keys: EtcdKeys;
@@ -89,17 +101,22 @@ export class EtcdElection {
     this.#election = new Election(this.#createEtcdPort(), this.#createHost(), options.leaseSeconds * 1_000);
   }
 
-  /** The error that keeps this router from etcd or from being the controller, or null. */
+  /**
+   * The error that prevents this router from using etcd or from being the controller. Null if there is none.
+   */
   get lastError(): RingkeepError | null {
     return this.#election.lastError;
   }
 
-  /** Resolves after the first poll, whether or not it succeeded. */
+  /** Joins the election. Resolves after the first poll of etcd, whether or not the poll succeeded. */
   start(): Promise<void> {
     return runTask(this.#election.start());
   }
 
-  /** Stops the controller but keeps the controller's key, while `move` works on the store. */
+  /**
+   * Runs `move` on the topology store with the controller stopped. This router keeps the controller key in
+   * etcd meanwhile, so no other router takes over.
+   */
   async withControllerStopped<T>(move: (store: EtcdTopologyStore) => Promise<T>): Promise<T> {
     const store = this.#election.beginMove();
     try {
@@ -109,7 +126,10 @@ export class EtcdElection {
     }
   }
 
-  /** Closes the client. With `shouldResign`, another router can take over before the lease expires. */
+  /**
+   * Leaves the election and closes the etcd client. With `shouldResign`, another router can take over without
+   * waiting for this router's lease to expire.
+   */
   stop(shouldResign: boolean): Promise<void> {
     return runTask(this.#stopAndClose(shouldResign));
   }
@@ -138,7 +158,8 @@ export class EtcdElection {
       },
       stopController: () => {
         control.close();
-        // Deferred, so that it does not run inside the caller of `mayAct`.
+        // Defer `onChange`: the controller can be stopped from within a `mayAct` check, and the callback must
+        // not run in the middle of the code that made that check.
         queueMicrotask(options.onChange);
       },
       onPolled: () => options.onChange(),
@@ -226,7 +247,7 @@ export class EtcdElection {
     };
   }
 
-  /** Also updates `routers`. */
+  /** Parses the routers' registration keys among the rows read from etcd, and updates `routers`. */
   #readRegistrations(
     found: readonly KeyValue[],
     controllerKey: KeyValue | undefined,

@@ -1,4 +1,7 @@
-/** Which router is the controller, where its topology store is, and how that is moved. */
+/**
+ * Determines which router is the controller and where the topology is stored, and migrates the topology
+ * between stores.
+ */
 export { type EtcdOptions, etcdAccess } from './etcd-access.ts';
 export { formatLocation, parseLocation, type TopologyLocation } from './topology-location.ts';
 export { TopologySource } from './topology-source.ts';

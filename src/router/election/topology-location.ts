@@ -1,24 +1,31 @@
 /**
- * Where a router has the topology from, as `--topology` says it, and the file `TOPOLOGY-AT`, which says where a move has put it since.
- * INVARIANT: the file counts for more than the option until that is changed: a router that is started as before
- * goes on where the topology is.
+ * Parses the topology location given by `--topology`, and manages the file `TOPOLOGY-AT`, which records the
+ * location after a migration.
+ * INVARIANT: the file takes precedence over the option until the option's value changes, so a router
+ * restarted with its old arguments uses the topology's current location.
  */
 import { makeDataDirectory, NodeDisk } from '../../common/disk/node-disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
 import { type EtcdUrl, formatEtcdUrl, isEtcdUrl, parseEtcdUrl } from '../../wire/etcd/index.ts';
 
-/** `router`: from the router that has the embedded store, or from any that follows it. */
+/**
+ * Where a router gets the topology. The kind `router` means from the router with the embedded store, or from
+ * any router that follows it.
+ */
 export type TopologyLocation =
   | { readonly kind: 'embedded' }
   | { readonly kind: 'etcd'; readonly url: EtcdUrl }
   | { readonly kind: 'router'; readonly addresses: readonly string[] };
 
-/** The store in the router's own directory. */
+/** The location of the embedded store, which is in the router's own data directory. */
 export const EMBEDDED: TopologyLocation = { kind: 'embedded' };
 const LOCATION_FILE = 'TOPOLOGY-AT';
 
-/** @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Parses a `--topology` value.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export function parseLocation(text: string): TopologyLocation {
   if (text.toLowerCase() === 'embedded') return EMBEDDED;
   if (isEtcdUrl(text)) return { kind: 'etcd', url: parseEtcdUrl(text) };
@@ -28,22 +35,28 @@ export function parseLocation(text: string): TopologyLocation {
   throw new RingkeepError('INVALID_ARGUMENT', `the topology location must be ${forms}`);
 }
 
-/** Writes a place so that `parsePlace` reads it back. */
+/** Formats a topology location as text that `parseLocation` accepts. */
 export function formatLocation(location: TopologyLocation): string {
   if (location.kind === 'etcd') return formatEtcdUrl(location.url);
   return location.kind === 'router' ? `ringkeep://${location.addresses.join(',')}` : 'embedded';
 }
 
-/** What the file says. */
+/** The contents of the `TOPOLOGY-AT` file. */
 export interface LocationFile {
   readonly at: TopologyLocation;
-  /** The store that the last move has made: by it this router knows that move in etcd's head for its own. */
+  /**
+   * The id of the store that the last migration created. The router uses it to recognize its own migration in
+   * etcd's store head.
+   */
   readonly storeId: string;
-  /** What `--topology` said when it was written; empty: nothing. */
+  /** The value of `--topology` when the file was written. Empty if the option was not given. */
   readonly option: string;
 }
 
-/** Returns what the file in a directory says; null: there is none. @throws RingkeepError DAMAGED */
+/**
+ * Reads the `TOPOLOGY-AT` file in a directory. Returns null if it does not exist.
+ * @throws RingkeepError DAMAGED
+ */
 export function readLocationFile(directory: string): LocationFile | null {
   const disk = new NodeDisk(directory);
   if (!disk.existsSync(LOCATION_FILE)) return null;
@@ -56,14 +69,20 @@ export function readLocationFile(directory: string): LocationFile | null {
   }
 }
 
-/** Durable when it returns. @throws DiskError */
+/**
+ * Writes the `TOPOLOGY-AT` file, which is durable when the function returns.
+ * @throws DiskError
+ */
 export function writeLocationFile(directory: string, { at, ...rest }: LocationFile): void {
   const text = `${JSON.stringify({ at: formatLocation(at), ...rest })}\n`;
   makeDataDirectory(directory);
   new NodeDisk(directory).replaceSync(LOCATION_FILE, Buffer.from(text));
 }
 
-/** Returns where a router begins. One that holds the topology itself stays with it, whatever it is told. */
+/**
+ * Returns the topology location to use at startup. If the location file points to the embedded store, the
+ * router keeps using that store regardless of `--topology`.
+ */
 export function initialLocation(
   option: TopologyLocation | undefined,
   locationFile: LocationFile | null,

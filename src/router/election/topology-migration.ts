@@ -1,10 +1,11 @@
 /**
- * Migrates the topology between the embedded store and etcd while the cluster runs: checks that the move is
- * possible, stops the controller, copies the store, and switches this router over to the copy.
+ * Migrates the topology between the embedded store and etcd while the cluster runs: checks that the migration
+ * is possible, stops the controller, copies the store, and switches this router over to the copy.
  * `topology-source.ts` owns the stores and the election.
- * INVARIANT: a move has one moment at which it happens, a durable write at its source; whoever finds that written goes on to the
- * target, also after a crash. Before it the source is unchanged, and counts.
- * INVARIANT: the target is a store with another id, so nodes refuse a router that is started on what was left behind.
+ * INVARIANT: a migration has a single commit point, a durable write at its source. A router that finds this
+ * write continues with the target, even after a crash. Until that write, the source is unchanged and
+ * authoritative.
+ * INVARIANT: the target store has a new id, so nodes refuse a router that is started on the old store.
  */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -32,9 +33,9 @@ export interface MigrationSource {
   location(): TopologyLocation;
   registeredRouters(): readonly RouterRecord[];
   isStopped(): boolean;
-  /** Returns null unless the embedded store is open. */
+  /** Returns the embedded store, or null if it is not open. */
   embeddedStore(): EmbeddedTopologyStore | null;
-  /** Returns null unless this router takes part in the election in etcd. */
+  /** Returns the etcd election, or null if this router does not take part in one. */
   election(): EtcdElection | null;
   startEmbeddedController(): Promise<void>;
   closeEmbedded(): Promise<void>;
@@ -45,13 +46,19 @@ export interface MigrationSource {
   changeLocation(location: TopologyLocation, storeId: string): void;
 }
 
-/** For a cluster to become calm before a move, and for the controller to be back after it. */
+/**
+ * The longest wait, in ms, for the cluster to become idle before a migration, and for a controller to be
+ * running again after it.
+ */
 const SETTLE_MS = 10_000;
 const POLL_MS = 20;
-/** Nodes have let go of the source by then. */
+/** The time in ms after the controller stops by which the nodes no longer follow the old store. */
 const NODE_RELEASE_MS = FOLLOW_MS + 300;
 
-/** Whether two places are one: an etcd may be named by some of its members. */
+/**
+ * Returns whether two locations refer to the same store. Two etcd URLs match if they have the same prefix and
+ * share a member, because a URL may list only some members.
+ */
 function sameLocation(one: TopologyLocation, other: TopologyLocation): boolean {
   if (one.kind !== 'etcd' || other.kind !== 'etcd') return one.kind === other.kind;
   return (
@@ -60,7 +67,10 @@ function sameLocation(one: TopologyLocation, other: TopologyLocation): boolean {
   );
 }
 
-/** @throws RingkeepError INVALID_ARGUMENT where this router cannot make this move at all */
+/**
+ * Checks that this router is able to migrate the topology from `from` to `to`.
+ * @throws RingkeepError INVALID_ARGUMENT if it is not
+ */
 function checkMove(
   from: TopologyLocation,
   to: TopologyLocation,
@@ -77,7 +87,10 @@ function checkMove(
     refuse(`${self.id} has no address that other routers can use: start it with --advertise HOST:PORT`);
 }
 
-/** Returns why the controller must not stop now, and whether that passes within seconds as a rule; null: it may. */
+/**
+ * Returns why the controller must not be stopped for a migration now, or null if it may be. `isTransient` is
+ * true if the obstacle usually clears within seconds.
+ */
 function obstacleToMove(shell: ControllerShell | null): { text: string; isTransient: boolean } | null {
   if (shell === null) return { text: 'this router is not the controller any more', isTransient: false };
   const plan = shell.moveStatus()?.state;
@@ -103,12 +116,19 @@ export class TopologyMigration {
     this.#source = source;
   }
 
-  /** Whether this router is moving the topology, and so answers for it although there is no controller. */
+  /**
+   * True while this router is migrating the topology. It then answers migration requests although no
+   * controller is running.
+   */
   get isMoving(): boolean {
     return this.#move !== null;
   }
 
-  /** Only at the controller, or while `isMoving`. Rejects with RingkeepError; then the topology is where it was, unless that says so. */
+  /**
+   * Migrates the topology, or only checks that this is possible if `onlyCheck` is set. Call it only on the
+   * controller or while `isMoving` is true. Rejects with RingkeepError, in which case the topology has not
+   * moved unless the error says otherwise.
+   */
   async move({ to: text, onlyCheck }: TopologyMove): Promise<MoveTopologyReply> {
     const to = parseLocation(text);
     if (this.#move !== null) {
@@ -162,7 +182,10 @@ export class TopologyMigration {
     return { ...reply, state: 'moved', copy };
   }
 
-  /** Calls `then` in the very event in which nothing is under way: a leader that is paused would wait for the whole move. */
+  /**
+   * Waits until no failover or change is in progress, and calls `action` synchronously after that check. A
+   * leader paused by a planned change would otherwise stay paused for the whole migration.
+   */
   async #whenIdle(action: () => Promise<void>): Promise<void> {
     const until = performance.now() + SETTLE_MS;
     for (;;) {

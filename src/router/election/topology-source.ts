@@ -32,26 +32,29 @@ import {
 } from './topology-location.ts';
 import { TopologyMigration } from './topology-migration.ts';
 
-/** What it needs of its router. */
+/** The dependencies that `TopologySource` gets from its router. */
 export interface TopologySourceOptions {
-  /** What `--topology` says. */
+  /** The location given by `--topology`. Undefined if the option was not given. */
   readonly location: TopologyLocation | undefined;
-  /** Null: nothing is written to a disk. */
+  /** The router's data directory. Null if nothing is written to disk. */
   readonly directory: string | null;
   readonly access: EtcdCredentials;
   readonly leaseSeconds: number | undefined;
   readonly control: ControlService;
   readonly log: Log;
   self(): RouterRecord;
-  /** Something has changed, or may have: the place, who the controller is, which routers there are. */
+  /** Called when the topology location, the controller or the list of routers may have changed. */
   onChange(): void;
   onFatal(error: Error): void;
 }
 
-/** A disk that hangs must not keep the process: everything confirmed is on it. */
+/**
+ * The longest wait for the embedded store to close. A hung disk must not block process exit, and every
+ * confirmed write is already durable.
+ */
 const STORE_CLOSE_MS = 2_000;
 
-/** See the head of this file. */
+/** Owns a router's topology location and either its embedded store or its part in the etcd election. */
 export class TopologySource {
   location: TopologyLocation;
   readonly #options: TopologySourceOptions;
@@ -61,7 +64,10 @@ export class TopologySource {
   #election: EtcdElection | null = null;
   #isStopped = false;
 
-  /** @throws RingkeepError DAMAGED */
+  /**
+   * Determines the initial topology location from the options and the location file.
+   * @throws RingkeepError DAMAGED if the location file is unreadable
+   */
   constructor(options: TopologySourceOptions) {
     this.#options = options;
     this.#locationFile = options.directory === null ? null : readLocationFile(options.directory);
@@ -88,17 +94,20 @@ export class TopologySource {
     });
   }
 
-  /** The routers that etcd lists. */
+  /** The routers registered in etcd. Empty if this router does not use etcd. */
   get registeredRouters(): readonly RouterRecord[] {
     return this.#election?.routers ?? [];
   }
 
-  /** What keeps this router from etcd. */
+  /** The error that prevents this router from using etcd, or null. */
   get lastError(): RingkeepError | null {
     return this.#election?.lastError ?? null;
   }
 
-  /** Whether this router is moving the topology, and so answers for it although there is no controller. */
+  /**
+   * True while this router is migrating the topology. It then answers migration requests although no
+   * controller is running.
+   */
   get isMoving(): boolean {
     return this.#migration.isMoving;
   }
@@ -108,12 +117,18 @@ export class TopologySource {
     return this.#migration.move(request);
   }
 
-  /** Before the router listens: reads the embedded store, if that is its place. Rejects as `openEmbeddedTopologyStore` does. */
+  /**
+   * Opens the embedded store if that is the topology's location. Call it before the router listens. Rejects
+   * as `openEmbeddedTopologyStore` does.
+   */
   async open(): Promise<void> {
     if (this.location.kind === 'embedded') await this.#openEmbedded();
   }
 
-  /** Once it listens. An etcd that is away is waited for; rejects with RingkeepError where it refuses, or holds a later format. */
+  /**
+   * Joins the election if the topology is in etcd. Call it once the router listens. An unreachable etcd is
+   * retried. Rejects with RingkeepError if etcd refuses access or holds a newer format.
+   */
   async start(): Promise<void> {
     if (this.location.kind !== 'etcd') return;
     await this.#joinElection(this.location.url);
@@ -121,7 +136,10 @@ export class TopologySource {
       throw this.lastError;
   }
 
-  /** Takes the routers as a router that is followed tells them: where the controller is in etcd, this one goes there too. */
+  /**
+   * Handles the list of routers received from the followed router. If the controller now uses etcd, this
+   * router switches to etcd too.
+   */
   observeRouters(routers: readonly RouterRecord[]): void {
     const controller = routers.find((router) => router.controller && usesEtcd(router));
     if (this.location.kind !== 'router' || controller === undefined || this.#isStopped) return;
@@ -131,13 +149,16 @@ export class TopologySource {
     void this.#joinElection(location.url);
   }
 
-  /** Gives the seat in etcd up, so that another router takes over while this one still serves. */
+  /**
+   * Leaves the etcd election, so that another router can become the controller while this one still serves
+   * requests.
+   */
   async leave(shouldResign: boolean): Promise<void> {
     this.#isStopped = true;
     await this.#election?.stop(shouldResign);
   }
 
-  /** After `leave`. */
+  /** Stops the controller and closes the embedded store. Call it after `leave`. */
   async close(): Promise<void> {
     this.#options.control.close();
     await this.#closeEmbedded();
@@ -208,7 +229,10 @@ export class TopologySource {
     this.#options.onChange();
   }
 
-  /** Nobody knows what a write that fails has left on the disk; a new start reads it. */
+  /**
+   * Writes the location file. A failure is fatal because the file's state is then unknown, and only a restart
+   * reads it again.
+   */
   #saveLocation(at: TopologyLocation, storeId: string): void {
     const { location } = this.#options;
     const locationFile = { at, storeId, option: location === undefined ? '' : formatLocation(location) };

@@ -1,7 +1,9 @@
 /**
- * Takes an admitted request to a node that can answer it, as a rule the leader of its partition, and decides what becomes
- * of it when there is no leader, the leader changes or dies, or time runs out. What a request means is the node's.
- * INVARIANT: a sent write that was not answered is told `unknown`; everything unsent, and every read, `not_applied`.
+ * Forwards each admitted request to a node that can answer it, usually the leader of its partition. Decides
+ * what happens to the request when there is no leader, the leader changes or dies, or the deadline passes.
+ * Only the node interprets the request's contents.
+ * INVARIANT: a write that was sent but not answered fails with the outcome `unknown`. Unsent requests and all
+ * reads fail with the outcome `not_applied`.
  */
 import type { ErrorCode } from '../../common/errors.ts';
 import { PROTOCOL_MAX, VALUE_BYTES_CEILING } from '../../common/limits.ts';
@@ -28,39 +30,54 @@ import { type PipelineEvents, RequestPipeline } from './request-pipeline.ts';
 import { type Route, Routing } from './routing.ts';
 import { SaltedReads } from './salted-reads.ts';
 
-/** A sent request is given this long beyond its deadline: the node's own answer says more than ours. */
+/**
+ * Extra time in ms that the router waits for a sent request after its deadline, because the node's own error
+ * is more informative than a timeout from the router.
+ */
 const DEADLINE_GRACE_MS = 100;
 
-/** The requests that were admitted, and the ways in which they end. */
+/** Callbacks through which the dispatcher lists and completes the requests that the proxy has admitted. */
 export interface DispatchEvents {
-  /** All that have no answer yet. */
+  /** Returns all requests that have not been answered yet. */
   list(): Iterable<ForwardedRequest>[];
-  /** Ends one that no node has, with this answer unless it has had one. */
+  /**
+   * Completes a request that is not in flight to any node. Sends `reply` unless the client was already
+   * answered.
+   */
   finish(forward: ForwardedRequest, reply: Reply): void;
-  /** Answers one that a node still has; `finish` follows. */
+  /**
+   * Replies to the client while the request is still in flight to a node. `finish` is called for it later.
+   */
   answer(forward: ForwardedRequest, reply: Reply): void;
-  /** Lets the gets go that wait for one that was answered so. */
+  /** Releases the gets of the same key that wait for `forward`, after `forward` was abandoned. */
   endSharedGet(forward: ForwardedRequest): void;
-  /** `again` is answered in the place of one that a node still has. */
+  /**
+   * Makes `replacement` supply the client's reply instead of `forward`, which is still in flight to a node.
+   */
   replace(forward: ForwardedRequest, replacement: ForwardedRequest): void;
-  /** Sends the answers so far. */
+  /** Sends the buffered replies to the clients. */
   flush(): void;
-  /** So many of the cluster's nodes take requests from here; told whenever that may have changed. */
+  /**
+   * Reports that `connected` of the cluster's `nodes` accept requests from this router. Called whenever
+   * either number may have changed.
+   */
   onConnectivity(connected: number, nodes: number): void;
 }
 
-/** The lanes to all nodes, and the requests that wait for one. */
+/** Owns the pipelines to all nodes and the requests that are waiting for a route to a node. */
 export class Dispatcher {
   readonly #options: ProxySettings;
   readonly #counters: RequestCounters;
   readonly #requests: DispatchEvents;
   readonly #routing = new Routing();
-  /** What `#routing` has answered, by partition, until it learns more. */
+  /**
+   * Caches the results of `#routing.leader` by partition. Invalidated by topology updates and leader hints.
+   */
   readonly #leaders = new Map<number, Route>();
   readonly #pipelines = new Map<string, RequestPipeline>();
-  /** Requests without a known leader. */
+  /** Requests that wait because no leader is known for their partition. */
   readonly #held = new HeldRequests();
-  /** Refused by a leader that is not ready; the next sweep forwards them. */
+  /** Requests refused by a leader that was not ready yet. The next sweep forwards them again. */
   #deferred: ForwardedRequest[] = [];
   readonly #saltedReads: SaltedReads;
   #stopped = false;
@@ -80,7 +97,7 @@ export class Dispatcher {
     });
   }
 
-  /** Of the cluster; 0 before it is formed. */
+  /** The number of partitions in the cluster. 0 before the cluster is formed. */
   get partitions(): number {
     return this.#routing.partitions;
   }
@@ -96,7 +113,10 @@ export class Dispatcher {
     return { held: this.#held.count, nodes };
   }
 
-  /** Longest value that any node takes; the ceiling while none is known. What is too long for its node, that refuses. */
+  /**
+   * The largest value size in bytes that any node accepts, or VALUE_BYTES_CEILING if no node has reported its
+   * limit. A node with a lower limit rejects oversized values itself.
+   */
   get valueBytesMax(): number {
     const advertised = [...this.#pipelines.values()]
       .map((pipeline) => pipeline.valueBytesMax)
@@ -104,15 +124,18 @@ export class Dispatcher {
     return advertised.length === 0 ? VALUE_BYTES_CEILING : Math.max(...advertised);
   }
 
-  /** Ends every connection to nodes. */
+  /** Closes all connections to nodes. */
   stop(): void {
     this.#stopped = true;
     for (const pipeline of this.#pipelines.values()) pipeline.stop();
   }
 
-  // ------------------------------------------------------------ to a node
+  // ------------------------------------------------------------ sending requests to nodes
 
-  /** Queues an unsent request for its leader's node, or holds it while there is none. `flush` sends it. */
+  /**
+   * Queues an unsent request for its target node (usually the leader), or holds it while no leader is known.
+   * `flush` sends queued requests.
+   */
   dispatch(forward: ForwardedRequest): void {
     const route = this.#readRoute(forward) ?? this.#leaderRoute(forward.partition);
     const pipeline = route === null ? undefined : this.#pipelines.get(route.node);
@@ -130,13 +153,13 @@ export class Dispatcher {
     }
   }
 
-  /** Sends what is queued, for nodes and for clients. */
+  /** Sends queued requests to the nodes and buffered replies to the clients. */
   flush(now: number): void {
     for (const pipeline of this.#pipelines.values()) if (pipeline.queued > 0) pipeline.pump(now);
     this.#requests.flush();
   }
 
-  /** Allows more replies to a request. */
+  /** Grants flow-control credit for `replies` more replies to a request. */
   credit(forward: ForwardedRequest, replies: number): void {
     forward.credits += replies;
     if (forward.state === 'sent') this.#pipelines.get(forward.node)?.credit(forward, replies);
@@ -150,7 +173,10 @@ export class Dispatcher {
     return route;
   }
 
-  /** Who answers a read in the leader's place: the keeper of its view, any voter, a copy of its key; null: nobody. */
+  /**
+   * Chooses a node for a read that need not go to the partition's leader: the node that holds a scan's view,
+   * any voter, or a node with a copy of a salted key. Returns null if the request should go to the leader.
+   */
   #readRoute(forward: ForwardedRequest): Pick<Route, 'node' | 'epoch'> | null {
     const { scan, get } = forward.request;
     const viewOwner = scan?.view ? nodeOfView(scan.view) : '';
@@ -158,7 +184,10 @@ export class Dispatcher {
     return get ? (this.#voterRoute(forward) ?? this.#saltedReads.choose(forward)) : null;
   }
 
-  /** Of a read that any voter may answer, one that is connected; else null. */
+  /**
+   * Chooses a connected voter for a read that any voter may answer. Returns null if the request should go to
+   * the leader or no voter is available.
+   */
   #voterRoute({
     request,
     partition,
@@ -170,13 +199,14 @@ export class Dispatcher {
     const pipelines = (record?.voters ?? []).flatMap(({ node }) => this.#pipelines.get(node) ?? []);
     const ready = pipelines.filter((pipeline) => pipeline.ready && pipeline.node !== avoidedNode);
     const random = (): number => this.#options.clock.random();
-    // What has failed once may have failed at the nearest.
+    // A retry does not prefer this router's zone, because the earlier attempt may have failed on a node
+    // there.
     const isNear = (pipeline: RequestPipeline): boolean => request.attempt <= 1 && this.#isNear(pipeline);
     const pipeline = nearest(ready, isNear, ({ load }) => load, random);
     return pipeline === undefined ? null : { node: pipeline.node, epoch: record!.epoch };
   }
 
-  /** Whether a node is in the zone of this router, and keeps up. */
+  /** Returns whether a node is in this router's zone and is neither saturated nor recently slow. */
   readonly #isNear = (pipeline: RequestPipeline): boolean => {
     const { zone, clock, limits } = this.#options;
     if (!zone || this.#routing.node(pipeline.node)?.zone !== zone) return false;
@@ -187,13 +217,16 @@ export class Dispatcher {
     );
   };
 
-  /** Takes note that a client does not wait for a node any longer, and asks a second one. */
+  /**
+   * Marks a node as slow, so that reads stop preferring it for a while. Called when a client hedges a read to
+   * the node, or when the node refuses a read that any voter may answer.
+   */
   noteSlow(node: string): void {
     const pipeline = this.#pipelines.get(node);
     if (pipeline !== undefined) pipeline.slowAt = this.#options.clock.now();
   }
 
-  /** The way to a node, while it takes requests and is not full of them. */
+  /** Returns the pipeline to a node if it is connected and below its request limit, and null otherwise. */
   #availablePipeline(node: string): RequestPipeline | null {
     const pipeline = this.#pipelines.get(node);
     return pipeline?.ready && pipeline.load < this.#options.limits.nodeRequestsMax ? pipeline : null;
@@ -205,7 +238,7 @@ export class Dispatcher {
     this.#requests.finish(forward, overloadedReply(this.#counters, 'held', subject));
   }
 
-  // ------------------------------------------------------------ from a node
+  // ------------------------------------------------------------ handling replies from nodes
 
   #onReply(forward: ForwardedRequest, reply: Reply, pipeline: RequestPipeline): void {
     if (!reply.end) return forward.owner?.answer(forward, reply);
@@ -219,7 +252,10 @@ export class Dispatcher {
       this.#requests.finish(forward, reply);
   }
 
-  /** No copy answers a get, and no node has it any more. */
+  /**
+   * Resends a get to the key's home partition after a key copy refused it or the connection to the copy
+   * broke.
+   */
   #redirectToHome(forward: ForwardedRequest): void {
     this.#saltedReads.onCopyMiss(forward);
     forward.state = 'held';
@@ -240,7 +276,7 @@ export class Dispatcher {
     const decision = decideReforward(forward, epoch, route, now);
     if (decision === 'fail') return false;
     this.#counters.forwardedAgain += 1;
-    // Unsent again, from here on; it is counted as held until it has a queue.
+    // The request counts as unsent again. It stays in the state `held` until it is queued for a node.
     forward.state = 'held';
     if (decision === 'deferred') this.#deferred.push(forward);
     else {
@@ -259,9 +295,12 @@ export class Dispatcher {
     this.#requests.finish(forward, reply);
   }
 
-  // ------------------------------------------------------------ when leaders change
+  // ------------------------------------------------------------ handling leader changes
 
-  /** Takes a topology or a change: connects to new nodes, leaves forgotten ones, and moves what waits for a leader that has changed. */
+  /**
+   * Applies a full or incremental topology update: connects to new nodes, disconnects from removed nodes, and
+   * reroutes waiting requests whose leader has changed.
+   */
   applyTopology(topology: Topology): void {
     if (this.#stopped || !this.#routing.apply(topology)) return;
     this.#leaders.clear();
@@ -292,7 +331,7 @@ export class Dispatcher {
     const node = this.#routing.node(id);
     const old = this.#pipelines.get(id);
     if (node === undefined) {
-      // It was forgotten.
+      // The node was removed from the cluster, so close its pipeline and reroute its unsent requests.
       this.#pipelines.delete(id);
       for (const forward of old?.stop() ?? []) this.dispatch(forward);
       return;
@@ -317,8 +356,8 @@ export class Dispatcher {
   }
 
   /**
-   * What was sent to a leader that is none any more may never be answered there: it may be cut off, or paused. Its client asks
-   * again, under the same id.
+   * Abandons requests that were sent to a former leader of a changed partition. That node may be cut off or
+   * paused and may never answer. The client gets NOT_LEADER and retries under the same request id.
    */
   #abandonOldLeaders(changed: ReadonlySet<number>): void {
     for (const open of this.#requests.list()) {
@@ -335,7 +374,7 @@ export class Dispatcher {
     }
   }
 
-  /** Asks a key's home for what a copy has not answered. */
+  /** Cancels a get that is in flight to a key copy and sends a replacement to the key's home partition. */
   #abandonCopy(forward: ForwardedRequest): void {
     if (forward.owner === null) return;
     this.#saltedReads.onCopyMiss(forward);
@@ -350,9 +389,9 @@ export class Dispatcher {
     this.dispatch(replacement);
   }
 
-  // ------------------------------------------------------------ ends without a node's answer
+  // ------------------------------------------------------------ timeouts and cancellation
 
-  /** Forwards what was put off, and answers what is past its deadline. */
+  /** Forwards the deferred requests again and fails the requests whose deadline has passed. */
   sweep(now: number): void {
     const deferred = this.#deferred;
     this.#deferred = [];
@@ -371,7 +410,8 @@ export class Dispatcher {
     }
     this.#held.compact();
     for (const pipeline of this.#pipelines.values()) {
-      // What waits for a copy whose node is gone need not wait for its return.
+      // Reroute gets that are queued for a key copy on a disconnected node, because the home partition can
+      // answer them without waiting for a reconnect.
       const stranded = pipeline.ready ? [] : pipeline.takeQueued(targetsKeyCopy);
       for (const forward of stranded) this.dispatch(forward);
       pipeline.compact();
@@ -379,13 +419,16 @@ export class Dispatcher {
     this.flush(now);
   }
 
-  /** Nobody wants the answer any more. What was sent still ends with the word of its node. */
+  /**
+   * Cancels a request. An unsent request fails at once with CANCELLED. A sent request stays open until the
+   * node's final reply arrives.
+   */
   cancel(forward: ForwardedRequest, text: string): void {
     if (forward.state === 'sent') this.#pipelines.get(forward.node)?.cancel(forward);
     else this.withdraw(forward, failureReply('CANCELLED', 'not_applied', text));
   }
 
-  /** Ends a request that no node has: it is taken out of where it waits. */
+  /** Removes an unsent request from the queue in which it waits and completes it with `reply`. */
   withdraw(forward: ForwardedRequest, reply: Reply): void {
     const index = this.#deferred.indexOf(forward);
     if (index >= 0) this.#deferred.splice(index, 1);
@@ -394,7 +437,7 @@ export class Dispatcher {
     this.#requests.finish(forward, reply);
   }
 
-  /** Answers a request that a node still has. */
+  /** Fails a request that is still in flight to a node, and asks the node to cancel it. */
   abandon(forward: ForwardedRequest, code: ErrorCode, text: string): void {
     const outcome = isWrite(forward.request) ? 'unknown' : 'not_applied';
     const reply = failureReply(code, outcome, text, { partition: forward.partition });

@@ -1,9 +1,12 @@
 /**
- * One request on its way through the router, the answers that the router gives by itself, and the pure rules of
- * forwarding: whether a refused request may go out again. No I/O, no time of its own.
- * INVARIANT: `sent` means that a node may have it; only a refusal that says `not_applied` takes it back from there.
- * There is no retry loop here: the client's is the only one. Forwarding again is for attempts that certainly had no
- * effect, to a leadership that is newer than the refusal, FORWARDS_MAX times at most.
+ * Defines the router's record of a forwarded request, the error replies that the router generates itself, and
+ * the rules that decide whether a refused request may be forwarded again. This file does no I/O and reads no
+ * clock.
+ * INVARIANT: the state `sent` means that a node may have received the request. Only a refusal with the
+ * outcome `not_applied` makes the request unsent again.
+ * The only retry loop is in the client. The router forwards a request again only if the previous attempt
+ * certainly had no effect and the known leadership is newer than the refusal. It sends a request at most
+ * FORWARDS_MAX times.
  */
 import type { ErrorCode, Outcome } from '../../common/errors.ts';
 import { OVERLOADED_RETRY_AFTER_MS } from '../../common/limits.ts';
@@ -17,64 +20,84 @@ import {
 import type { Bound, RequestCounters } from './request-counters.ts';
 import type { Route } from './routing.ts';
 
-/** Times that one request is sent to nodes. */
+/** The maximum number of times that the router sends one request to nodes. */
 export const FORWARDS_MAX = 5;
-/** With less time left than this, in ms, a refused request is not forwarded again. */
+/** A refused request is not forwarded again if less than this many ms remain until its deadline. */
 const FORWARD_TIME_MIN_MS = 5;
 
 /**
- * `joined`: waits for another get of its key, or goes with one. `held`: no leader is known. `queued`: waits for its node's connection or credit. `sent`: a node may have it.
- * `done`: answered, or nobody waits for an answer any more.
+ * The state of a request in the router.
+ * - `joined`: a get that waits for in-flight gets of the same key, or is part of a shared get.
+ * - `held`: waits because no leader is known.
+ * - `queued`: waits for the connection to its node or for a free in-flight slot.
+ * - `sent`: a node may have received it.
+ * - `done`: answered, or no longer awaited by any client.
  */
 export type ForwardState = 'joined' | 'held' | 'queued' | 'sent' | 'done';
 
-/** Whom a request's answer goes to. */
+/** The recipient of a request's replies: a client stream or a shared get. */
 export interface ForwardOwner {
-  /** Takes a reply under the owner's own request id. */
+  /** Delivers a reply to the owner, which passes it on under the client's request id. */
   answer(forward: ForwardedRequest, reply: Reply): void;
-  /** `again` takes the place of one of its requests, under the same id. */
+  /** Notifies the owner that `replacement` supersedes its request with the same client request id. */
   onReplaced(replacement: ForwardedRequest): void;
 }
 
-/** A request in the router. Times are monotonic ms. */
+/** The router's record of one request. All times are milliseconds on the monotonic clock. */
 export interface ForwardedRequest {
-  /** Null once nobody waits for an answer any more. */
+  /** The recipient of the replies. Null once the request has been answered or its client has disconnected. */
   owner: ForwardOwner | null;
-  /** The request's id on the client's stream; `request.id` is the one on the node's. */
+  /**
+   * The request's id on the client's stream. `request.id` is overwritten with its id on the node's stream.
+   */
   readonly clientRequestId: number;
   readonly request: Request;
   readonly partition: number;
-  /** Estimated memory. */
+  /** The estimated memory use of the request in bytes. */
   readonly bytes: number;
   readonly deadline: number;
-  /** While unsent it is answered at this time. */
+  /** The time at which the request fails if it is still unsent. This is slightly before `deadline`. */
   readonly heldUntil: number;
   state: ForwardState;
-  /** Node it is queued for or was sent to, and the epoch of that leadership; empty and 0 before. */
+  /**
+   * The node that the request is queued for or was sent to; `epoch` is the partition epoch of that route.
+   * They are empty and 0 until the request is first queued.
+   */
   node: string;
   epoch: number;
-  /** Times sent. */
+  /** The number of times that the router has sent the request to a node. */
   attempts: number;
-  /** Replies allowed beyond the first, told before it was sent. */
+  /**
+   * The flow-control credit that the client has granted, in replies beyond the first. It is passed on to the
+   * node when the request is sent.
+   */
   credits: number;
-  /** By what it is told apart from gets that it may go together with; null: it goes by itself. */
+  /**
+   * The single-flight key: gets with equal values may share one request. Null if the request cannot be
+   * shared.
+   */
   sharedKey: string | null;
-  /** It is under way for its key. */
+  /** True while this get occupies one of its key's in-flight slots in `SingleFlight`. */
   isInFlight: boolean;
-  /** With whom a `joined` one goes; null: it waits. */
+  /** The shared get that will answer this `joined` request. Null until the request becomes part of one. */
   sharedGet: { readonly forward: ForwardedRequest } | null;
-  /** It goes to another node than this, if it can; empty: to any. */
+  /** A node to avoid if another node can serve the request. Empty if there is none. */
   avoidedNode: string;
-  /** Its bytes are its own, not a view of a received message. */
+  /**
+   * True once the keys and values have been copied, so that they no longer reference the received message.
+   */
   ownsBuffers: boolean;
 }
 
-/** Whether it goes to a copy of its key. */
+/** Returns whether the request is a get that is routed to a copy of a salted key. */
 export function targetsKeyCopy({ request }: Pick<ForwardedRequest, 'request'>): boolean {
   return Boolean(request.get) && Boolean(request.saltIn);
 }
 
-/** Returns the partition whose leader is asked: that of the request, or the one that holds a copy of its key. */
+/**
+ * Returns the partition to send the request to: the partition of a key copy or sub-counter if `saltIn` is
+ * set, and otherwise the request's own partition.
+ */
 export function targetPartition({
   request,
   partition,
@@ -82,12 +105,15 @@ export function targetPartition({
   return request.saltIn ? request.saltIn - 1 : partition;
 }
 
-/** Returns whether the request can change anything. */
+/** Returns whether the request can modify data. */
 export function isWrite({ operation }: Request): boolean {
   return isWriteOperation(operation);
 }
 
-/** Transfers the request's bytes, so that keeping it does not keep the whole message that it came in. */
+/**
+ * Copies the request's keys and values, so that a waiting request does not keep the whole received message in
+ * memory.
+ */
 export function copyBuffers(forward: ForwardedRequest): void {
   if (forward.ownsBuffers) return;
   forward.ownsBuffers = true;
@@ -107,12 +133,16 @@ export function copyBuffers(forward: ForwardedRequest): void {
   }
 }
 
-/** What to do with a request that a node refused: forward it at once, after a moment, or answer the refusal. */
+/**
+ * How to handle a request that a node refused: forward it again now, forward it in the next sweep, or pass
+ * the refusal to the client.
+ */
 export type ReforwardDecision = 'immediately' | 'deferred' | 'fail';
 
 /**
- * Decides on a request that was refused with NOT_LEADER and certainly had no effect. `route` is what is known now, the
- * refusal's hint included; `refusalEpoch` is the newest epoch that the refusing node knows of, 0 if it did not say.
+ * Decides whether to forward a request again that was refused with NOT_LEADER and certainly had no effect.
+ * `route` is the currently known leader, taking the refusal's hint into account. `refusalEpoch` is the newest
+ * epoch that the refusing node knows, or 0 if the node did not report one.
  */
 export function decideReforward(
   forward: Pick<ForwardedRequest, 'attempts' | 'node' | 'epoch' | 'deadline'>,
@@ -121,10 +151,11 @@ export function decideReforward(
   now: number,
 ): ReforwardDecision {
   if (forward.attempts >= FORWARDS_MAX || forward.deadline - now < FORWARD_TIME_MIN_MS) return 'fail';
-  // It will be held until a leader is known.
+  // Without a route, the dispatcher will hold the request until a leader is known.
   if (route === null) return 'immediately';
   if (route.node !== forward.node || route.epoch > forward.epoch) return 'immediately';
-  // The node has not heard of its leadership yet, or has just given it up and the topology does not say so yet.
+  // The route still points to the refusing node. If that node's epoch is older, it has not yet learned that
+  // it leads, so try again shortly. Otherwise it has just stepped down and the topology is out of date.
   return refusalEpoch < route.epoch ? 'deferred' : 'fail';
 }
 
@@ -139,29 +170,35 @@ export function failureReply(
   return { id: 0, end: true, result: 'failure', failure };
 }
 
-/** Whether only a leader can answer it. */
+/** Returns whether only the partition's leader can answer the request. */
 export function isForLeader(request: Request): boolean {
   return !isForAnyVoter(request) && !request.scan?.view;
 }
 
-/** Returns what whoever asks a router is told that is about to end. */
+/** Returns the SHUTTING_DOWN reply that clients get from a router that is stopping. */
 export function stoppingReply(): Reply {
   return failureReply('SHUTTING_DOWN', 'not_applied', 'the router is stopping');
 }
 
-/** Whether any voter of the partition may answer it. */
+/** Returns whether any voter of the partition may answer the request. */
 export function isForAnyVoter({ get }: Request): boolean {
   return get != null && get.level !== 'READ_LINEARIZABLE';
 }
 
-/** Counts the refusal of a request that does not fit, and returns it. */
+/**
+ * Counts a request that was refused for exceeding the limit `bound`, and returns the OVERLOADED reply for it.
+ */
 export function overloadedReply(counters: RequestCounters, bound: Bound, subject: string): Reply {
   counters.refused[bound] += 1;
   const details = { retryAfterMs: OVERLOADED_RETRY_AFTER_MS };
   return failureReply('OVERLOADED', 'not_applied', `${subject} is at capacity`, details);
 }
 
-/** Returns why a request was not sent in time. `unavailable`: reasons by partition; `lane`: the way to the node that it waits for. */
+/**
+ * Returns the failure reply that explains why a request could not be sent before its deadline. `pipeline` is
+ * the connection that the request was queued for. `unavailable` maps partitions to the reason why they have
+ * no leader.
+ */
 export function unsentReply(
   { partition, state, node }: Pick<ForwardedRequest, 'partition' | 'state' | 'node'>,
   pipeline: { readonly ready: boolean; readonly lastError: string } | undefined,

@@ -1,10 +1,12 @@
 /**
- * Requests whose partition has no known leader, or none that is reached, by partition. Whoever holds them bounds and ends them.
- * INVARIANT: `count` is that of the requests in the state `held` that were added here; those that are done stay until the next `compact`.
+ * Holds requests, grouped by partition, while their partition has no known leader or the router has no
+ * pipeline to it. The dispatcher enforces their limit and their deadlines.
+ * INVARIANT: `count` is the number of added requests that are still in the state `held`. Finished requests
+ * stay in the lists until the next `compact`.
  */
 import { copyBuffers, type ForwardedRequest } from './forwarded-request.ts';
 
-/** The requests that wait for leaders. */
+/** The requests that are waiting for their partition to get a leader. */
 export class HeldRequests {
   readonly #lists = new Map<number, ForwardedRequest[]>();
   #count = 0;
@@ -13,7 +15,7 @@ export class HeldRequests {
     return this.#count;
   }
 
-  /** Keeps a request, and no message that it came in. */
+  /** Holds a request. Its buffers are copied so that the received message can be garbage-collected. */
   add(forward: ForwardedRequest): void {
     copyBuffers(forward);
     forward.state = 'held';
@@ -23,12 +25,12 @@ export class HeldRequests {
     else list.push(forward);
   }
 
-  /** Tells that one that was held is done. */
+  /** Records that a held request has finished without being released. */
   noteDropped(): void {
     this.#count -= 1;
   }
 
-  /** Takes out those of the partitions that are led. */
+  /** Removes and returns the held requests of all partitions that now have a leader. */
   release(isLed: (partition: number) => boolean): ForwardedRequest[] {
     const released: ForwardedRequest[] = [];
     for (const [partition, list] of this.#lists) {
@@ -40,7 +42,7 @@ export class HeldRequests {
     return released;
   }
 
-  /** Frees the places of those that are done. */
+  /** Removes finished requests from the lists. */
   compact(): void {
     for (const [partition, list] of this.#lists) {
       const waiting = list.filter(({ state }) => state === 'held');

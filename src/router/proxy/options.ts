@@ -1,4 +1,4 @@
-/** What the data path of a router is made with, and what it tells of itself. */
+/** Defines the options, limits and statistics of the router's request proxy. */
 import type { Clock } from '../../common/clock.ts';
 import {
   ROUTER_NODE_REQUESTS_MAX,
@@ -9,46 +9,55 @@ import type { Log } from '../../common/log.ts';
 import type { NodeRecord } from '../../common/topology.ts';
 import type { Connector } from '../../wire/protocol/index.ts';
 
-/** Requests and bytes that a router holds; the defaults are those of limits.ts. */
+/** Limits on the requests and bytes that a router holds in memory. The defaults come from limits.ts. */
 export interface ProxyLimits {
   readonly requestsMax: number;
   readonly requestBytesMax: number;
-  /** For one node; and for all partitions without a leader together. */
+  /**
+   * The maximum number of requests queued or in flight for one node. The same limit applies to the total of
+   * requests held for partitions without a leader.
+   */
   readonly nodeRequestsMax: number;
 }
 
-/** The defaults. */
+/** The default limits of the request proxy. */
 export const PROXY_LIMITS: ProxyLimits = {
   requestsMax: ROUTER_REQUESTS_MAX,
   requestBytesMax: ROUTER_REQUEST_BYTES_MAX,
   nodeRequestsMax: ROUTER_NODE_REQUESTS_MAX,
 };
 
-/** What a proxy is made with. */
+/** The constructor options of `RequestProxy`. */
 export interface ProxyOptions {
-  /** Of this router, as the topology lists it. */
+  /** The id of this router, as listed in the topology. */
   readonly id?: string;
-  /** Reads that several nodes may answer go to those of this zone; absent or empty: to any. */
+  /**
+   * The router's zone. Reads that several nodes can serve prefer nodes in this zone. Absent or empty means no
+   * preference.
+   */
   readonly zone?: string | undefined;
   readonly connector: Pick<Connector, 'openStream'>;
-  /** HOST:PORT under which this process reaches a node. */
+  /** Returns the HOST:PORT address at which this process reaches a node. */
   readonly addressOf: (node: NodeRecord) => string;
-  /** Why partitions have no leader, by partition; asked only when requests have to be refused for it. */
+  /**
+   * Returns, by partition, the reason why it has no leader. Called only when requests expire without being
+   * sent.
+   */
   readonly unavailable: () => ReadonlyMap<number, string>;
-  /** What the cluster waits for before it is formed. */
+  /** Returns a description of what the cluster still needs before it can form, for use in error messages. */
   readonly waitingFor: () => string;
   readonly log: Log;
   readonly limits?: Partial<ProxyLimits>;
-  /** Default: the process's. */
+  /** The source of time, timers and randomness. Defaults to the system clock. */
   readonly clock?: Clock;
-  /** The highest protocol version to speak with nodes; default: PROTOCOL_MAX. */
+  /** The highest protocol version to use with nodes. Defaults to PROTOCOL_MAX. */
   readonly protocolMax?: number;
 }
 
-/** The options with their defaults. */
+/** The proxy options with the default limits and clock filled in. */
 export type ProxySettings = ProxyOptions & { readonly limits: ProxyLimits; readonly clock: Clock };
 
-/** Figures for metrics. */
+/** A snapshot of the proxy's current load, for metrics. */
 export interface ProxyStats {
   readonly sessions: number;
   readonly requests: number;

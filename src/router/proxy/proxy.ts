@@ -1,8 +1,8 @@
 /**
- * Keeps the books of clients' requests in a router: admits each within the bounds (G9), and sees to its one last reply.
- * The way to a node and back is `dispatcher.ts`.
- * INVARIANT: every request gets exactly one reply with `end`, unless its stream has ended.
- * INVARIANT: requests and their bytes count against the bounds until no node can still answer them.
+ * Tracks client requests in a router: admits each request within the limits on count and bytes (guarantee G9)
+ * and makes sure that it gets one final reply. `dispatcher.ts` forwards admitted requests to the nodes.
+ * INVARIANT: every request gets exactly one reply with `end` set, unless its client stream has ended.
+ * INVARIANT: a request and its bytes count against the limits until no node can still answer it.
  */
 import { every, systemClock } from '../../common/clock.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -32,21 +32,27 @@ import { type Bound, type CallKind, RequestCounters } from './request-counters.t
 import { RouterListPublisher } from './router-list-publisher.ts';
 import { SharedGet, SingleFlight, sharedKey, sharedRequest } from './single-flight.ts';
 
-/** Period of the sweep that expires and repeats, ms. No request has a timer of its own. */
+/**
+ * Interval in ms of the sweep that expires overdue requests and resends deferred ones. Requests have no
+ * timers of their own.
+ */
 const SWEEP_MS = 20;
 const NOT_READY_RETRY_MS = 200;
-/** An unsent request is answered this long before its deadline, or a tenth of its time, so that the reason arrives. */
+/**
+ * A request that could not be sent is failed this many ms before its deadline (at most a tenth of its
+ * timeout), so that the error reaches the client before the client times out.
+ */
 const REPLY_MARGIN_MS = 50;
-/** Fixed cost of a request in memory, beside keys and values. */
+/** Estimated memory overhead of one request in bytes, excluding its keys and values. */
 const REQUEST_BYTES = 256;
 
-/** A client's stream; a unary call is a stream of one request. */
+/** The router's state for one client stream. A unary call is treated as a stream with one request. */
 class ClientStream implements ForwardOwner {
-  /** Exactly the requests that still need their reply with `end`, by the client's ids. */
+  /** The requests that still need their final reply (`end` set), keyed by the client's request id. */
   readonly open = new Map<number, ForwardedRequest>();
   readonly #connection: ReplyStream;
   readonly #scheduleFlush: () => void;
-  /** Of the present event: they leave together. */
+  /** Replies produced while handling the current event. `flush` sends them together. */
   #replies: Reply[] = [];
 
   constructor(connection: ReplyStream, scheduleFlush: () => void) {
@@ -64,7 +70,7 @@ class ClientStream implements ForwardOwner {
     this.open.set(replacement.clientRequestId, replacement);
   }
 
-  /** Adds a reply that already carries the client's id. */
+  /** Queues a reply for the next flush. The reply must already carry the client's request id. */
   queue(reply: Reply): void {
     if (this.#replies.length === 0) this.#scheduleFlush();
     this.#replies.push(reply);
@@ -77,7 +83,7 @@ class ClientStream implements ForwardOwner {
   }
 }
 
-/** The key-value service of a router. Until it has a topology, streams are refused with NOT_READY. */
+/** The key-value service of a router. It refuses streams with NOT_READY until it has a topology. */
 export class RequestProxy implements KeyValueHandler {
   readonly counters = new RequestCounters();
   readonly #options: ProxySettings;
@@ -86,9 +92,9 @@ export class RequestProxy implements KeyValueHandler {
   readonly #streams = new Set<ClientStream>();
   #unflushed: ClientStream[] = [];
   readonly #singleFlight = new SingleFlight();
-  /** Gets that go for several clients. */
+  /** The shared gets in progress. Each is one forwarded request that answers several client gets of a key. */
   readonly #sharedGets = new Set<ForwardedRequest>();
-  /** What counts against the bounds. */
+  /** The number and estimated size of the requests that currently count against the router's limits. */
   readonly #used = { requests: 0, requestBytes: 0 };
   #stopSweep: (() => void) | null = null;
   #stopped = false;
@@ -109,7 +115,7 @@ export class RequestProxy implements KeyValueHandler {
     });
   }
 
-  /** The sweep runs while anything is open. */
+  /** Starts the periodic sweep unless it is running. The sweep stops itself when no request is open. */
   #startSweep(): void {
     const { clock } = this.#options;
     if (this.#stopped) return;
@@ -134,7 +140,7 @@ export class RequestProxy implements KeyValueHandler {
     this.#routerList.applyTopology(topology);
   }
 
-  /** The router is about to stop: nobody waits for news here any more. */
+  /** Ends all open watches with SHUTTING_DOWN and refuses new ones, because the router is about to stop. */
   endWatches(): void {
     this.#acceptsWatches = false;
     for (const forward of [...this.#streams].flatMap(({ open }) => [...open.values()])) {
@@ -146,7 +152,7 @@ export class RequestProxy implements KeyValueHandler {
     this.#flush();
   }
 
-  /** Ends every connection to nodes and answers every request. */
+  /** Closes all connections to nodes and fails every open request. */
   stop(): void {
     if (this.#stopped) return;
     this.#stopped = true;
@@ -158,7 +164,10 @@ export class RequestProxy implements KeyValueHandler {
     this.#flush();
   }
 
-  /** @throws RingkeepError NOT_READY before the cluster is formed: without partitions there is nothing to route by */
+  /**
+   * Accepts a client stream and returns the handlers for its messages.
+   * @throws RingkeepError NOT_READY before the cluster is formed, when there are no partitions to route by
+   */
   onStream(peer: Peer, connection: ReplyStream): RequestSink {
     if (this.#dispatcher.partitions === 0) {
       const text = `the cluster is not formed yet; waiting for ${this.#options.waitingFor()}`;
@@ -203,7 +212,8 @@ export class RequestProxy implements KeyValueHandler {
   }
 
   #admit(stream: ClientStream, request: Request, now: number): void {
-    // Of routers alone.
+    // Only routers may set these fields, so the client's values are discarded. The exception is `saltIn` on
+    // an increment of a sub-counter.
     request.sharedReads = 0;
     if (!isSubCounterIncrement(request)) request.saltIn = 0;
     const { partitions } = this.#dispatcher;
@@ -258,7 +268,9 @@ export class RequestProxy implements KeyValueHandler {
     owner.answer(forward, reply);
   }
 
-  /** A run counts as the calls that it stands for. */
+  /**
+   * Counts a finished request in the metrics. A coalesced request counts once for each call that it contains.
+   */
   #count({ operation, batch, gets }: Request, reply: Reply): void {
     if (operation === 'gets') this.#countCalls('get', (reply.values?.values ?? gets!.keys).length, reply);
     else if (batch?.run)
@@ -278,14 +290,19 @@ export class RequestProxy implements KeyValueHandler {
     for (const stream of streams) stream.flush();
   }
 
-  // ------------------------------------------------------------ gets of one key, see single-flight.ts
+  // ------------------------------------------------------------ shared gets, see single-flight.ts
 
-  /** Returns whether a get waits for others of its key. `hedged`: the request of which it is a second attempt. */
+  /**
+   * Registers a get for single-flight sharing. Returns true if the get must wait for in-flight gets of the
+   * same key, and false if the caller should dispatch it now. If the get is a hedged second attempt, `hedged`
+   * is the first attempt.
+   */
   #joinSharedGet(forward: ForwardedRequest, hedged: ForwardedRequest | undefined): boolean {
     forward.sharedKey = sharedKey(forward.request);
     if (hedged?.sharedKey !== forward.sharedKey)
       return forward.sharedKey !== null && this.#singleFlight.join(forward);
-    // It goes by itself, elsewhere than the first attempt, and nobody waits for the end of that one any more.
+    // A hedged get is sent on its own and avoids the node of the slow first attempt. Gets that were waiting
+    // for the slow attempt to finish are sent now.
     const slow = hedged.sharedGet?.forward ?? hedged;
     forward.avoidedNode = slow.node;
     this.#dispatcher.noteSlow(slow.node);
@@ -293,13 +310,19 @@ export class RequestProxy implements KeyValueHandler {
     return false;
   }
 
-  /** A get has ended, or is given up. Whoever calls has the lanes pumped, or the next sweep has. */
+  /**
+   * Releases the gets that wait for a get that has finished or was abandoned. They are only queued here: the
+   * caller or the next sweep pumps the pipelines to send them.
+   */
   #endSharedGet(forward: ForwardedRequest): void {
     this.#sharedGets.delete(forward);
     this.#sendWaiters(forward);
   }
 
-  /** Sends the gets that wait for the end of one of the same key. */
+  /**
+   * Dispatches the gets of the same key that were waiting for `forward`, as one shared get if there are
+   * several.
+   */
   #sendWaiters(forward: ForwardedRequest): void {
     const waiters = this.#stopped ? [] : this.#singleFlight.complete(forward);
     const [first] = waiters;
@@ -326,7 +349,10 @@ export class RequestProxy implements KeyValueHandler {
   }
 }
 
-/** Returns what is wrong with a request as far as forwarding it goes; empty when nothing is. */
+/**
+ * Checks that a request has the fields needed to forward it. Returns an error message, or an empty string if
+ * the request is valid.
+ */
 export function checkForwarded(request: Request, partitions: number): string {
   if ((request.operation as string | undefined) === undefined) return 'a request without an operation';
   if (request.operation === 'scan' || request.operation === 'watch') {
@@ -341,7 +367,7 @@ export function checkForwarded(request: Request, partitions: number): string {
   return anonymous ? `a write needs a client id of ${CLIENT_ID_BYTES} bytes` : '';
 }
 
-/** Creates the forward of a request that came at `now`. */
+/** Creates the router's tracking record for a request that arrived at time `now`. */
 export function createForward(
   owner: ForwardOwner | null,
   request: Request,
@@ -371,12 +397,14 @@ export function createForward(
   };
 }
 
-/** Whether a request is an increment of a sub-counter, which its client has pinned there. */
+/**
+ * Returns whether the request increments a sub-counter of a salted key in a partition that the client chose.
+ */
 function isSubCounterIncrement({ operation, saltSet, saltIn }: Request): boolean {
   return operation === 'increment' && Boolean(saltSet) && Boolean(saltIn);
 }
 
-/** Returns the partition that a request is for. */
+/** Returns the partition that a request is addressed to. */
 function partitionFor(request: Request, partitions: number): number {
   const range = request.scan ?? request.watch;
   if (range) return range.partition;

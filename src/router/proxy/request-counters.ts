@@ -1,15 +1,19 @@
 /**
- * Counts of what the router answered, as plain numbers: the metrics registry reads them when it is asked, so that the
- * hot path pays for an addition and no label lookup.
- * INVARIANT: as many series as operations times known codes, whatever nodes and clients send.
+ * Counts the requests that the router has answered. The counters are plain numbers that the metrics registry
+ * reads at scrape time, so the hot path costs one addition and no label lookup.
+ * INVARIANT: the number of metric series is at most the number of operations times the number of known error
+ * codes, regardless of what nodes and clients send.
  */
 import type { ErrorCode } from '../../common/errors.ts';
 import { isErrorCode, type Request } from '../../wire/protocol/index.ts';
 
-/** Which bound refused a request: requests or bytes in total, of one node, of partitions without a leader. */
+/**
+ * The limit that caused a request to be refused: total requests, total bytes, requests for one node, or
+ * requests held for partitions without a leader.
+ */
 export type Bound = 'requests' | 'bytes' | 'node' | 'held';
 
-/** What a client's call can be. */
+/** The operation of a client call. `gets` is excluded because it is counted as individual `get` calls. */
 export type CallKind = Exclude<Request['operation'], 'gets'>;
 
 type ByOperation = Record<CallKind, number>;
@@ -18,16 +22,19 @@ function zeroCounts(): ByOperation {
   return { get: 0, put: 0, delete: 0, increment: 0, scan: 0, touch: 0, batch: 0, salt: 0, watch: 0 };
 }
 
-/** Since the start. */
+/** The router's request counters, cumulative since the process started. */
 export class RequestCounters {
-  /** Requests that were forwarded once more. */
+  /** The number of times that a request was forwarded again after a NOT_LEADER refusal. */
   forwardedAgain = 0;
-  /** Gets that went with another one. */
+  /** The number of gets that shared another get's request instead of being sent separately. */
   sharedReads = 0;
-  /** Gets that went to copies of their keys; and of these, the ones that no copy answered. */
+  /**
+   * The number of gets sent to a copy of a salted key. `saltedReadsHome` counts those of them that the copy
+   * did not answer and that fell back to the home partition.
+   */
   saltedReads = 0;
   saltedReadsHome = 0;
-  /** Refusals with OVERLOADED. */
+  /** The number of requests refused with OVERLOADED, by the limit that was exceeded. */
   readonly refused: Record<Bound, number> = { requests: 0, bytes: 0, node: 0, held: 0 };
   readonly succeeded = zeroCounts();
   readonly #byCode = new Map<'OK' | ErrorCode, ByOperation>([['OK', this.succeeded]]);
@@ -39,7 +46,7 @@ export class RequestCounters {
     if (operation !== undefined) this.#byCode.get(known)![operation] += calls;
   }
 
-  /** Returns the counts of answered requests that are not 0. */
+  /** Returns the non-zero counts of answered requests by operation and result code. */
   answered(): { operation: string; code: string; count: number }[] {
     const rows = [...this.#byCode].flatMap(([code, counts]) =>
       Object.entries(counts).map(([operation, count]) => ({ operation, code, count })),
@@ -47,7 +54,7 @@ export class RequestCounters {
     return rows.filter(({ count }) => count > 0);
   }
 
-  /** Returns the counts of refusals by bound. */
+  /** Returns the number of OVERLOADED refusals for each limit. */
   refusals(): { bound: string; count: number }[] {
     return Object.entries(this.refused).map(([bound, count]) => ({ bound, count }));
   }

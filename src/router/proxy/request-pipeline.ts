@@ -1,9 +1,13 @@
 /**
- * The router's way to one node: one stream, opened again whenever it ends, and the queue in front of it. It decides
- * nothing: what a reply or a lost connection means for a request is the dispatcher's.
- * INVARIANT: never more requests without an end mark than the node's welcome allows, abandoned ones included.
- * INVARIANT: a request goes to no node that would pass over a part of it: count an increment of a sub-counter at home, tell more than a range.
- * INVARIANT: a request is handed to a stream only after its welcome; what waits in the queue has not left this process.
+ * Owns the router's connection to one node: a request stream that is reopened whenever it ends, and the queue
+ * of requests waiting to be sent on it. The dispatcher decides what a reply or a lost connection means for a
+ * request.
+ * INVARIANT: the number of sent requests without a final reply, including abandoned ones, never exceeds the
+ * limit in the node's welcome message.
+ * INVARIANT: a request is never sent to a node whose protocol version would ignore part of it. Such a node
+ * could apply a sub-counter increment to the home partition, or report keys outside the requested range.
+ * INVARIANT: a request is written to a stream only after the node's welcome message. A queued request has not
+ * left this process.
  */
 
 import type { Clock } from '../../common/clock.ts';
@@ -21,17 +25,26 @@ import {
 } from '../../wire/protocol/index.ts';
 import { type ForwardedRequest, failureReply } from './forwarded-request.ts';
 
-/** Told what becomes of requests. */
+/** Callbacks through which a pipeline reports the progress of its requests and its connection. */
 export interface PipelineEvents {
-  /** A reply to a sent request; after the one with `end` the lane knows the request no more. */
+  /**
+   * Called for each reply to a sent request. After the reply with `end` set, the pipeline forgets the
+   * request.
+   */
   onReply(forward: ForwardedRequest, reply: Reply): void;
-  /** All replies of one message have been told. */
+  /**
+   * Called after a batch of `onReply` or `onLost` calls, so that the replies to clients can be flushed
+   * together.
+   */
   onRepliesEnd(): void;
-  /** It was sent and its connection has ended. */
+  /** Called for each sent request that had no final reply when the connection ended. */
   onLost(forward: ForwardedRequest): void;
-  /** It cannot be sent: its time is over, the transport refuses it, or the node would not know what it is. */
+  /**
+   * Called when a request cannot be sent: its deadline has passed, the transport rejects it, or the node's
+   * protocol version does not support it.
+   */
   onUnsent(forward: ForwardedRequest, reply: Reply): void;
-  /** Its connection was welcomed, or has ended. */
+  /** Called when the connection to the node completes its handshake or ends. */
   onConnectionChange(): void;
 }
 
@@ -45,26 +58,32 @@ interface PipelineOptions {
   readonly clock: Clock;
 }
 
-/** The way to one node. Starts to connect at once. */
+/** The connection and request queue for one node. The constructor starts connecting immediately. */
 export class RequestPipeline {
   readonly node: string;
   readonly address: string;
-  /** When its node was last slow to answer a read that others may answer, or refused one. */
+  /** The last time the node was slow to answer, or refused, a read that other nodes could also serve. */
   slowAt = Number.NEGATIVE_INFINITY;
   readonly #options: PipelineOptions;
   readonly #connection: Reconnecting<RequestStream>;
-  /** The welcomed stream. */
+  /** The current stream. Null while disconnected and until the node's welcome message arrives. */
   #stream: RequestStream | null = null;
+  /** The maximum number of in-flight requests, from the node's welcome message. */
   #credit = 0;
+  /** The protocol version of the connection, from the node's welcome message. */
   #protocol = 0;
+  /** True once the node has announced that it is stopping. No further requests are sent on this stream. */
   #goneAway = false;
   #nextId = 1;
   #valueBytesMax = 0;
+  /** The requests that were sent and have no final reply yet, by their id on the node's stream. */
   readonly #sent = new Map<number, ForwardedRequest>();
   #queue: ForwardedRequest[] = [];
+  /** The index in `#queue` of the next request to send. */
   #head = 0;
+  /** The number of requests waiting in `#queue`, excluding finished ones that have not been removed yet. */
   #queued = 0;
-  /** Why the node cannot be reached; empty while it can. */
+  /** The reason why the node is unreachable. Empty while it is connected. */
   #lastError = 'not connected yet';
   #stopped = false;
 
@@ -75,22 +94,25 @@ export class RequestPipeline {
     this.#connection = keepConnected((signals) => this.#open(signals), undefined, options.clock);
   }
 
-  /** The node's record has changed, and says that it runs: it is dialed at once if it is not connected. */
+  /**
+   * Reconnects without waiting for the backoff, if disconnected. Called when a topology update reports the
+   * node as alive.
+   */
   reconnectNow(): void {
     this.#connection.retryNow();
   }
 
-  /** Takes requests at present. */
+  /** True while the node is connected and has not announced that it is stopping. */
   get ready(): boolean {
     return this.#stream !== null && !this.#goneAway;
   }
 
-  /** Whether it has as much as its node takes: what is enqueued now has to wait. */
+  /** True if the node's in-flight limit is used up, so that a newly queued request would have to wait. */
   get isFull(): boolean {
     return this.load >= this.#credit;
   }
 
-  /** Longest value that the node takes, as it said last; 0 before it has said so. */
+  /** The maximum value size in bytes from the node's latest welcome message. 0 before the first welcome. */
   get valueBytesMax(): number {
     return this.#valueBytesMax;
   }
@@ -103,12 +125,12 @@ export class RequestPipeline {
     return this.#sent.size;
   }
 
-  /** Requests that wait for the node or are with it. */
+  /** The number of requests that are queued for the node or in flight to it. */
   get load(): number {
     return this.#queued + this.#sent.size;
   }
 
-  /** Why the node takes nothing; empty while `ready`. */
+  /** The reason why the node accepts no requests. Empty while `ready` is true. */
   get lastError(): string {
     return this.#goneAway ? 'it is stopping' : this.#lastError;
   }
@@ -121,7 +143,10 @@ export class RequestPipeline {
     this.#queued += 1;
   }
 
-  /** Sends from the queue what credit and connection allow; what has no time left ends here. */
+  /**
+   * Sends queued requests as far as the in-flight limit and the connection allow. Expired requests are failed
+   * instead of sent.
+   */
   pump(now: number): void {
     const stream = this.#stream;
     if (stream === null || this.#goneAway) return;
@@ -136,7 +161,7 @@ export class RequestPipeline {
     }
   }
 
-  /** Takes the requests for which `moves` says so out of the queue. */
+  /** Removes the requests that match `predicate` from the queue and returns them. */
   takeQueued(predicate: (forward: ForwardedRequest) => boolean): ForwardedRequest[] {
     const taken: ForwardedRequest[] = [];
     const kept: ForwardedRequest[] = [];
@@ -152,27 +177,32 @@ export class RequestPipeline {
     return taken;
   }
 
-  /** Tells that a queued request is done. Its place goes with the next `compact`. */
+  /**
+   * Records that a queued request has finished without being sent. The next `compact` frees its queue slot.
+   */
   noteDropped(): void {
     this.#queued -= 1;
   }
 
-  /** Frees the places of requests that are done. */
+  /** Removes finished requests from the queue array. */
   compact(): void {
     if (this.#queue.length - this.#head > this.#queued) this.takeQueued(() => false);
   }
 
-  /** Tells the node that no answer to a sent request is wanted; its end mark still comes. */
+  /** Asks the node to cancel a sent request. The node still sends a final reply for it. */
   cancel(forward: ForwardedRequest): void {
     this.#stream?.cancel(forward.request.id);
   }
 
-  /** Allows more replies of a sent request. */
+  /** Grants the node flow-control credit for `replies` more replies to a sent request. */
   credit(forward: ForwardedRequest, replies: number): void {
     this.#stream?.credit(forward.request.id, replies);
   }
 
-  /** Closes the connection for good. What was sent is lost; returns what was not. */
+  /**
+   * Closes the connection permanently. Reports in-flight requests through `onLost` and returns the unsent
+   * ones.
+   */
   stop(): ForwardedRequest[] {
     const unsent = this.takeQueued(() => true);
     this.#stopped = true;
@@ -181,7 +211,10 @@ export class RequestPipeline {
     return unsent;
   }
 
-  /** Returns whether the request has left the queue. */
+  /**
+   * Tries to send a queued request. Returns true if it was sent or rejected, and false if it must stay
+   * queued.
+   */
   #send(stream: RequestStream, forward: ForwardedRequest, now: number): boolean {
     const { request } = forward;
     if (forward.deadline - now < 1) {
@@ -189,7 +222,8 @@ export class RequestPipeline {
       return this.#reject(forward, 'DEADLINE_EXCEEDED', text);
     }
     if (this.#protocol < PROTOCOL_MAX && this.#protocol < requiredProtocol(request)) {
-      // A run is taken apart by its client. Anything else waits for another node to lead there.
+      // On VERSION_MISMATCH the client splits a coalesced request into single calls. Any other request gets
+      // UNAVAILABLE and can succeed only once a newer node leads the partition.
       const isCoalesced = requiredProtocol(request) === COALESCING_PROTOCOL;
       const text = `node ${this.node} uses an older protocol that does not support this ${request.operation}`;
       const { code, message } = new RingkeepError(isCoalesced ? 'VERSION_MISMATCH' : 'UNAVAILABLE', text);
@@ -271,7 +305,7 @@ export class RequestPipeline {
 
   #onEnd(error: RingkeepError): void {
     if (this.#stopped) return;
-    // Every attempt ends while a node is down: one line per change of the reason.
+    // Every reconnect attempt fails while a node is down, so log only when the error code changes.
     if (this.#lastError !== error.code) {
       this.#options.log.warn('node_disconnected', { node: this.node, address: this.address, error });
     }

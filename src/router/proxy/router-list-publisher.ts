@@ -1,13 +1,14 @@
 /**
- * Tells the clients of a router which routers there are: each at its start, and all when that changes. A router that is cut off from most nodes
- * leaves itself out, so that its clients go to another one if they reach any; those that do not are served as far as that goes.
- * INVARIANT: an empty list is never told.
+ * Sends the list of routers to this router's clients, when a client connects and whenever the list changes. A
+ * router that is cut off from most nodes omits itself from the list, so that its clients switch to another
+ * router. Clients that cannot reach another router are still served as far as possible.
+ * INVARIANT: an empty list is never sent.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { RouterRecord, Topology } from '../../common/topology.ts';
 import type { ReplyStream } from '../../wire/protocol/index.ts';
 
-/** What one router tells. */
+/** Publishes the list of routers to the clients connected to this router. */
 export class RouterListPublisher {
   readonly #self: string;
   readonly #clients = new Set<ReplyStream>();
@@ -15,7 +16,7 @@ export class RouterListPublisher {
   #published: readonly RouterRecord[] = [];
   #isIsolated = false;
 
-  /** `self` is the id of this router. */
+  /** Creates the publisher for the router whose id is `self`. */
   constructor(self: string) {
     this.#self = self;
   }
@@ -29,14 +30,17 @@ export class RouterListPublisher {
     this.#clients.delete(client);
   }
 
-  /** Takes a whole topology or a change. */
+  /** Updates the router list from a full or incremental topology update. */
   applyTopology({ full, routers = [] }: Topology): void {
     if (!full && routers.length === 0) return;
     this.#all = routers;
     this.#publish();
   }
 
-  /** Takes note of how many nodes this router is connected with. */
+  /**
+   * Records how many of the cluster's nodes this router is connected to. Fewer than half means it is
+   * isolated.
+   */
   setConnectivity(connected: number, nodes: number): void {
     this.#isIsolated = 2 * connected < nodes;
     this.#publish();

@@ -1,7 +1,9 @@
 /**
- * The router's view of the topology: which address serves a partition's leader. Keeps the newest of every record,
- * whatever order updates arrive in, and the hints that NOT_LEADER answers carry. Sends nothing, retries nothing.
- * INVARIANT: a record is replaced only by one that is newer by (epoch, revision); a hint never outlives a newer record, or its node.
+ * Holds the router's routing table, which maps each partition to the address of its leader. It keeps the
+ * newest version of every record regardless of the order in which updates arrive, and the leader hints from
+ * NOT_LEADER replies. It does not send or retry requests.
+ * INVARIANT: a record is replaced only by one that is newer by (epoch, revision). A hint is dropped when a
+ * newer record supersedes it or when its node is removed.
  */
 import {
   applyNodeRecord,
@@ -10,12 +12,12 @@ import {
   type Topology,
 } from '../../common/topology.ts';
 
-/** Where to send a request: a node and its address for nodes and routers. */
+/** The destination of a request: a node and the address at which other nodes and routers reach it. */
 export interface Route {
   readonly node: string;
   readonly address: string;
   readonly epoch: number;
-  /** The record names this leader; otherwise it is a hint. */
+  /** True if the partition record names this leader, false if the route comes from a NOT_LEADER hint. */
   readonly recorded: boolean;
 }
 
@@ -25,9 +27,9 @@ function isNewer(next: PartitionRecord, known: PartitionRecord | undefined): boo
   return next.epoch > known.epoch || (next.epoch === known.epoch && next.revision > known.revision);
 }
 
-/** The table. Starts empty; `apply` fills it. */
+/** The routing table. It is empty until the first call of `apply`. */
 export class Routing {
-  /** Of the cluster; 0 before the first `apply`, which alone sets it. */
+  /** The number of partitions in the cluster. Only `apply` sets it; it is 0 before the first call. */
   partitions = 0;
   #clusterId = '';
   #replicationFactor = 0;
@@ -38,8 +40,9 @@ export class Routing {
   readonly #hints = new Map<number, { node: string; epoch: number }>();
 
   /**
-   * Applies a full topology or a change. Records that are older than the known ones are ignored; node records are taken
-   * from topologies that are not older than the last one. Returns false, and changes nothing, for another cluster.
+   * Applies a full or incremental topology update. Ignores partition records that are older than the known
+   * ones, and node records from a revision older than the one last applied for that node. Returns false and
+   * changes nothing if the update belongs to another cluster.
    */
   apply(topology: Topology): boolean {
     if (this.#clusterId !== '' && topology.clusterId !== this.#clusterId) return false;
@@ -66,7 +69,10 @@ export class Routing {
     return true;
   }
 
-  /** Remembers what a NOT_LEADER answer said, if it is newer than the record. An unknown node is ignored. */
+  /**
+   * Stores the leader hint from a NOT_LEADER reply if it is newer than the partition record. Ignores a hint
+   * that names an unknown node.
+   */
   hint(partition: number, leaderNode: string, epoch: number): void {
     const record = this.#records.get(partition);
     if (!this.#nodes.has(leaderNode)) return;
@@ -76,7 +82,7 @@ export class Routing {
     if (known === undefined || epoch >= known.epoch) this.#hints.set(partition, { node: leaderNode, epoch });
   }
 
-  /** Returns where the partition's leader is, or null while none is known. */
+  /** Returns the route to the partition's leader, or null if no leader is known. */
   leader(partition: number): Route | null {
     const record = this.#records.get(partition);
     const hint = this.#hints.get(partition);
@@ -104,7 +110,7 @@ export class Routing {
     return this.partitions > 0;
   }
 
-  /** Returns everything known as one full topology, to be handed on. */
+  /** Returns the contents of the routing table as a full topology. */
   topology(): Topology {
     return {
       clusterId: this.#clusterId,

@@ -1,7 +1,9 @@
 /**
- * Linearizable gets of salted keys: which of them go to a copy, and what is learnt of their answers. A copy may be none any more: its refusal
- * sends the get home, and its client does not notice. Sends nothing itself.
- * INVARIANT: `request.saltIn` of a get that goes to a node is what was chosen here, whatever a client has sent.
+ * Routes linearizable gets of salted keys: chooses between the home partition and the key's copies, and
+ * learns from replies where the copies are. If a copy no longer exists and refuses a get, the get is
+ * redirected to the home partition without the client noticing. The dispatcher does the sending.
+ * INVARIANT: `request.saltIn` of a get sent to a node is always the value chosen here, regardless of what the
+ * client sent.
  */
 import type { Clock } from '../../common/clock.ts';
 import { chooseSaltedTarget, type Reply, SaltHints, shouldRetryAtHome } from '../../wire/protocol/index.ts';
@@ -10,17 +12,17 @@ import type { RequestCounters } from './request-counters.ts';
 import type { RequestPipeline } from './request-pipeline.ts';
 import type { Route, Routing } from './routing.ts';
 
-/** What the choice is made from. */
+/** The dependencies that `SaltedReads` uses to choose between a key's home partition and its copies. */
 export interface SaltedReadsOptions {
   readonly counters: RequestCounters;
   readonly routing: Routing;
-  /** The way to a node; null while it takes nothing. */
+  /** Returns the pipeline to a node, or null if the node is disconnected or at its request limit. */
   readonly availablePipeline: (node: string) => RequestPipeline | null;
   readonly isNear: (pipeline: RequestPipeline) => boolean;
   readonly clock: Clock;
 }
 
-/** The salted keys that a router knows. */
+/** Tracks the salted keys known to this router and chooses where to read them. */
 export class SaltedReads {
   readonly #options: SaltedReadsOptions;
   readonly #hints = new SaltHints();
@@ -29,11 +31,14 @@ export class SaltedReads {
     this.#options = options;
   }
 
-  /** Chooses among home and copies for a get that may be sent for the first time; null: it goes home, like any other request. */
+  /**
+   * Chooses between the home partition and the key's copies for the first attempt of a get. Returns null if
+   * the get should take the normal route to its home partition.
+   */
   choose(forward: ForwardedRequest): Pick<Route, 'node' | 'epoch'> | null {
     const { request, partition, attempts, sharedKey, avoidedNode } = forward;
     request.saltIn = 0;
-    // What has failed once goes where the answer certainly is.
+    // A retry goes to the home partition, which always has the key.
     if (this.#hints.size === 0 || attempts > 0 || request.attempt > 1 || !isLinearizableGet(forward))
       return null;
     const { clock, routing, availablePipeline, isNear, counters } = this.#options;
@@ -51,7 +56,10 @@ export class SaltedReads {
     return routing.leader(targetPartition(forward));
   }
 
-  /** Takes note of an answer, and has the client told where the key has copies. Returns false for the refusal of a copy: the get goes home. */
+  /**
+   * Updates the known copies of a key from the reply to a get, and lists them in the reply for the client.
+   * Returns false if a copy refused the get, which must then be resent to the home partition.
+   */
   onReply(forward: ForwardedRequest, reply: Reply): boolean {
     const { request, sharedKey } = forward;
     if (!isLinearizableGet(forward)) return true;
@@ -66,7 +74,7 @@ export class SaltedReads {
     return true;
   }
 
-  /** The copy that a get was sent to does not answer it. */
+  /** Forgets the key copy that failed to answer a get, and counts the fallback to the home partition. */
   onCopyMiss(forward: ForwardedRequest): void {
     this.#hints.removeCopy(forward.sharedKey!, targetPartition(forward));
     this.#options.counters.saltedReadsHome += weightOf(forward);
@@ -77,7 +85,7 @@ function isLinearizableGet({ request: { get } }: ForwardedRequest): boolean {
   return get?.level === 'READ_LINEARIZABLE';
 }
 
-/** Gets of clients that it answers. */
+/** Returns the number of client gets that a request stands for, which is more than 1 for a shared get. */
 function weightOf({ request }: ForwardedRequest): number {
   return 1 + (request.sharedReads ?? 0);
 }

@@ -1,15 +1,18 @@
 /**
- * Gets of one key that a router forwards as one. A few go by themselves, so that nobody waits on a key that is not hot; while those are under
- * way, further ones wait, and all of them go together as soon as one of those has ended.
- * INVARIANT: a get joins only a flight that has not been sent: what was sent may show the state from before the get came.
- * INVARIANT: those who go together may be different users: they ask for the very same key, and nothing else of one's request decides for the others.
+ * Combines concurrent gets of the same key into one forwarded request. The first few gets of a key are sent
+ * individually, so that a key that is not hot sees no added latency. Further gets wait, and are sent as one
+ * shared get as soon as an in-flight get finishes.
+ * INVARIANT: a get joins only a shared get that has not been sent yet, because a request sent earlier may
+ * return a value from before the get arrived.
+ * INVARIANT: the gets in a shared get may come from different users. They request exactly the same key, and
+ * no other part of one user's request determines the result for the others.
  */
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { goesToLeader } from '../../common/replica-choice.ts';
 import { LINEARIZABLE_GET, type Reply, type Request } from '../../wire/protocol/index.ts';
 import { copyBuffers, type ForwardedRequest, type ForwardOwner } from './forwarded-request.ts';
 
-/** Of one key, so many are under way at a time. */
+/** The maximum number of gets of one key that are in flight at a time. Further gets wait and are combined. */
 export const KEY_IN_FLIGHT_MAX = 4;
 
 interface KeyState {
@@ -17,18 +20,25 @@ interface KeyState {
   waiting: ForwardedRequest[];
 }
 
-/** Returns by what gets are told apart that may be one; null: this request goes by itself. Both levels are linearizable, and go different ways. */
+/**
+ * Returns the single-flight key of a request: gets with equal keys may be combined. Returns null if the
+ * request cannot be shared. READ_LINEARIZABLE and READ_QUORUM are both linearizable, but they are routed
+ * differently and therefore get different keys.
+ */
 export function sharedKey({ get, keyspace, key, attempt }: Request): string | null {
   if (get == null || (get.level !== 'READ_LINEARIZABLE' && get.level !== 'READ_QUORUM')) return null;
   const mode = get.level === 'READ_LINEARIZABLE' ? 'l' : goesToLeader(attempt) ? 'q' : 'v';
   return `${mode}${keyspace.length}:${keyspace}${toLatin1(key)}`;
 }
 
-/** The gets that are under way and those that wait, by key. */
+/** Tracks, for each key, the number of gets in flight and the gets that are waiting. */
 export class SingleFlight {
   readonly #keys = new Map<string, KeyState>();
 
-  /** Returns whether a get with a `sharedKey` waits, in the state `joined`; otherwise it goes now. */
+  /**
+   * Registers a get that has a `sharedKey`. Returns true if the get must wait (its state becomes `joined`),
+   * and false if the caller should send it now.
+   */
   join(forward: ForwardedRequest): boolean {
     const key = this.#keys.get(forward.sharedKey!);
     if (key === undefined) this.#keys.set(forward.sharedKey!, { inFlight: 1, waiting: [] });
@@ -43,7 +53,10 @@ export class SingleFlight {
     return false;
   }
 
-  /** One that went has ended. Returns those that go together now, as one that is under way; none: nobody waits any more. */
+  /**
+   * Records that an in-flight get has finished. Returns the waiting gets of its key, which the caller sends
+   * as one request in the freed slot. The result is empty if no get is waiting.
+   */
   complete(forward: ForwardedRequest): readonly ForwardedRequest[] {
     if (!forward.isInFlight) return [];
     forward.isInFlight = false;
@@ -59,7 +72,7 @@ export class SingleFlight {
   }
 }
 
-/** Returns the request that stands for several gets, with the time of the most patient one. */
+/** Builds the single request that is sent for several waiting gets. It uses the latest of their deadlines. */
 export function sharedRequest(waiters: readonly ForwardedRequest[], now: number): Request {
   const timeLeftMs = Math.max(...waiters.map(({ deadline }) => deadline)) - now;
   const { keyspace, key, get, attempt, traceParent } = waiters[0]!.request;
@@ -71,13 +84,19 @@ export function sharedRequest(waiters: readonly ForwardedRequest[], now: number)
   };
 }
 
-/** Several gets on their way as one, which is nobody's own: it ends for all who still wait. */
+/**
+ * The owner of a request that is sent for several gets. The request belongs to no single client, and its
+ * reply goes to every get that is still waiting.
+ */
 export class SharedGet implements ForwardOwner {
   forward: ForwardedRequest;
   readonly #waiters: readonly ForwardedRequest[];
   readonly #end: (waiter: ForwardedRequest, reply: Reply) => void;
 
-  /** `waiters`: two or more, of one key and level. `end` answers one of them. */
+  /**
+   * Creates a shared get for two or more `waiters` with the same key and read level. `end` completes one
+   * waiter with a reply.
+   */
   constructor(
     forward: ForwardedRequest,
     waiters: readonly ForwardedRequest[],

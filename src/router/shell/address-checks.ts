@@ -1,9 +1,11 @@
 /**
- * Finds out whether the address that a node advertises leads to that node: the router connects to it when the node attaches, and
- * says what it found, in its log, to the node and in its status. A node whose address is wrong looks well from here, since it
- * dials; but no request and no entry will ever reach it.
- * It tells and decides nothing: a node behind a cut network is attached all the same.
- * INVARIANT: nothing is told before two attempts in a row have failed, so that a hiccup at the start is no news.
+ * Checks that the address a node advertises actually leads to that node. The router dials the address when
+ * the node attaches, and reports a problem in its log, in its status and to the node. Without the check, a
+ * node with a wrong address would look healthy, because the node dials the router, but no request or log
+ * entry would ever reach it.
+ * The check only reports problems: an unreachable node stays attached.
+ * INVARIANT: a problem is reported only after two consecutive failed attempts, so a brief failure at startup
+ * is ignored.
  */
 import type { Clock } from '../../common/clock.ts';
 import type { RingkeepError } from '../../common/errors.ts';
@@ -17,30 +19,36 @@ import {
   type RequestStream,
 } from '../../wire/protocol/index.ts';
 
-/** A node that cannot be reached where it says. */
+/** A node that cannot be reached at its advertised address. */
 export interface AddressProblem {
   readonly node: string;
   readonly address: string;
-  /** What happened instead. */
+  /** The error from the attempt to connect to the address. */
   readonly trouble: string;
 }
 
 interface AddressCheckOptions {
   readonly connector: Pick<Connector, 'openStream'>;
-  /** Where this process connects to for a node's advertised address. */
+  /** Returns the address that this process dials for a node's advertised address. */
   readonly addressOf: (node: { readonly id: string; readonly address: string }) => string;
   readonly log: Log;
   readonly clock: Clock;
-  /** The highest protocol version to speak; default: PROTOCOL_MAX. */
+  /** The highest protocol version to use. Defaults to PROTOCOL_MAX. */
   readonly protocolMax?: number;
 }
 
 const FAILURES_TO_REPORT = 2;
-/** Between two attempts: before something is told, and from then on. */
+/**
+ * The delay between connection attempts before a problem has been reported. RETRY_REPORTED_MS applies
+ * afterwards.
+ */
 const RETRY_MS = 500;
 const RETRY_REPORTED_MS = 5_000;
 
-/** One node, from its registration to the answer, or to its end. */
+/**
+ * Probes one node's advertised address, from the node's registration until a probe succeeds or the node
+ * detaches.
+ */
 class AddressProbe {
   readonly address: string;
   readonly #options: AddressCheckOptions;
@@ -51,7 +59,7 @@ class AddressProbe {
   #cancel = (): void => {};
   #failures = 0;
   #stopped = false;
-  /** Empty: none is known. */
+  /** The problem last reported for the address. Empty if there is none. */
   problem = '';
 
   constructor(
@@ -109,7 +117,7 @@ class AddressProbe {
   #report(problem: string): void {
     this.problem = problem;
     const { hello, remote } = this.#peer;
-    // Both addresses: where it says it is, and where its own connection comes from.
+    // Log both the advertised address and the source address of the node's own connection.
     const fields = { node: hello.nodeId, address: this.#advertised, from: remote };
     const dialled = this.address === this.#advertised ? {} : { dialled: this.address };
     if (problem === '') this.#options.log.info('node_address_reached', fields);
@@ -119,11 +127,11 @@ class AddressProbe {
 }
 
 function describeProblem(error: RingkeepError): string {
-  // Somebody is there: the message says who.
+  // A different process answered at the address, and the error message identifies it.
   return error.code === 'WRONG_NODE' ? error.message.replace('WRONG_NODE: ', '') : error.message;
 }
 
-/** The checks of all attached nodes. */
+/** Runs the address checks of all attached nodes. */
 export class AddressChecks {
   readonly #options: AddressCheckOptions;
   readonly #checks = new Map<string, AddressProbe>();
@@ -132,14 +140,17 @@ export class AddressChecks {
     this.#options = options;
   }
 
-  /** A node has registered with an address; `tell` takes news to it. An earlier check of the same node ends. */
+  /**
+   * Starts checking the address that a node has registered, replacing any earlier check of that node.
+   * `notify` sends the result to the node.
+   */
   attached(peer: Peer, advertised: string, notify: (check: AddressCheck) => void): void {
     const { nodeId } = peer.hello;
     this.detached(nodeId);
     this.#checks.set(nodeId, new AddressProbe(this.#options, peer, advertised, notify));
   }
 
-  /** It is gone; what was found is forgotten. */
+  /** Stops checking a node that has detached, and discards the result. */
   detached(node: string): void {
     this.#checks.get(node)?.stop();
     this.#checks.delete(node);
@@ -150,7 +161,7 @@ export class AddressChecks {
     for (const node of [...this.#checks.keys()]) this.detached(node);
   }
 
-  /** Returns what is wrong at present. */
+  /** Returns the nodes that are currently unreachable at their advertised address. */
   problems(): AddressProblem[] {
     return [...this.#checks]
       .filter(([, { problem }]) => problem !== '')

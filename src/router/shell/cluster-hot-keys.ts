@@ -1,12 +1,21 @@
-/** Asks the nodes for their hot keys. One that does not answer in time is left out, and named. */
+/**
+ * Collects the hot keys from all nodes. A node that does not answer in time is omitted and listed in the
+ * result.
+ */
 import { RingkeepError } from '../../common/errors.ts';
 import { HOT_REPORTED_MAX } from '../../common/limits.ts';
 import { type HotReply, hotLimit, mergeHot, type NodeHotResult } from '../../wire/protocol/index.ts';
 
-/** Of each node so many times as many keys are asked for: what is fifth everywhere may be first in the sum. */
+/**
+ * Each node is asked for this many times the requested number of keys, because a key that ranks low on every
+ * node may rank first in total.
+ */
 const OVERFETCH_FACTOR = 4;
 
-/** Asks all nodes. `limit`: keys and partitions, 0: the default. */
+/**
+ * Requests the hot keys from all nodes and merges the replies. `limit` is the maximum number of keys and of
+ * partitions to return, and 0 selects the default.
+ */
 export async function collectHotKeys<T>(
   nodes: readonly T[],
   limit: number,

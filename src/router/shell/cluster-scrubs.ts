@@ -1,10 +1,10 @@
 /**
- * Scrubs of the whole cluster on demand: asks the leader of every partition for one, follows them to their ends, and goes on
- * with the next leader where one has changed meanwhile. It compares nothing itself: the leaders do.
- * INVARIANT: a run ends by itself, whether anybody asks for it or not: a partition without a leader, and one that stays
- * undecided, is given up after a stated time.
- * INVARIANT: a replica that was found damaged while a run was under way is in what the run tells, also where the leader that had begun to
- * compare has changed meanwhile, and the next one finds the replica replaced.
+ * Coordinates on-demand scrubs of the whole cluster. It asks each partition's leader to scrub, polls until
+ * the scrub ends, and asks the new leader if the leader changes. The leaders compare the data.
+ * INVARIANT: a scrub always terminates, whether or not a client polls it. A partition that has no leader or
+ * stays undecided is given up after a fixed limit.
+ * INVARIANT: a replica that is found damaged during a scrub appears in the scrub's result, even if the leader
+ * changes and the new leader finds the replica already replaced.
  */
 import { randomInt } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -20,42 +20,48 @@ import {
   type ScrubReply,
 } from '../../wire/protocol/index.ts';
 
-/** What it needs of its router; times in ms. */
+/** The dependencies that `ClusterScrubs` gets from its router. Times are in ms. */
 export interface ClusterScrubsOptions {
   topology(): Topology | null;
-  /** Why partitions are not served. */
+  /** Returns a map from each unavailable partition to the reason. */
   unavailable(): ReadonlyMap<number, string>;
-  /** Calls Admin.Scrub of a node. */
+  /** Calls the Admin.Scrub RPC on a node. */
   requestScrub(node: NodeRecord, request: ScrubCall): Promise<ScrubReply>;
   readonly pollMs?: number;
-  /** After so long without a leader that answers, a partition is given up. */
+  /** How long a partition may lack a responding leader before its scrub is given up. */
   readonly leaderlessMs?: number;
 }
 
 const POLL_MS = 200;
 const LEADERLESS_MS = 15_000;
-/** An undecided scrub is asked for again so often, in case it met a restart or a change of leaders. */
+/**
+ * The maximum number of attempts for a scrub that ends undecided, which a restart or a leader change can
+ * cause.
+ */
 const ATTEMPTS_MAX = 3;
 const RETRY_MS = 1_000;
-/** Runs under way at a time; further ones are refused. */
+/** The maximum number of concurrent scrubs. Further ones are refused with OVERLOADED. */
 const ACTIVE_SCRUBS_MAX = 16;
 
-/** One partition of a run. */
+/** The progress of one partition within a cluster scrub. */
 interface PartitionProgress {
   readonly partition: number;
   status: PartitionScrub;
   isFinal: boolean;
-  /** Where it was asked for, and the number of the run there; null: nowhere at present. */
+  /**
+   * The node that is scrubbing the partition and the scrub's id on that node. Null if no node is scrubbing
+   * it.
+   */
   assignment: { readonly node: string; readonly run: number } | null;
   attempts: number;
   notBefore: number;
-  /** Since when nobody leads it or answers for it. */
+  /** When a leader last reported on this partition's scrub, or else when the scrub began. */
   lastReplyAt: number;
-  /** Replicas whose nodes have said since it began that they are damaged, by id. */
+  /** The replicas that their nodes have reported as damaged since the scrub began, by replica id. */
   readonly damaged: Map<string, Replica>;
 }
 
-/** Runs of this router process by number. */
+/** Tracks the cluster scrubs started on this router process, by scrub id. */
 export class ClusterScrubs {
   readonly #options: ClusterScrubsOptions;
   readonly #scrubs = new Map<number, readonly PartitionProgress[]>();
@@ -66,9 +72,9 @@ export class ClusterScrubs {
   }
 
   /**
-   * Begins a run (`run` 0), or tells how one stands.
-   * @throws RingkeepError NOT_READY before the cluster is formed, INVALID_ARGUMENT for a partition or run that there is
-   * not, OVERLOADED
+   * Starts a scrub if `run` is 0, and otherwise returns the status of the scrub with that id.
+   * @throws RingkeepError NOT_READY before the cluster is formed, INVALID_ARGUMENT for an unknown partition
+   * or scrub id, OVERLOADED if too many scrubs are running
    */
   handle({ run, partitions }: ScrubCall): ScrubReply {
     const topology = this.#options.topology();
@@ -80,14 +86,14 @@ export class ClusterScrubs {
     return { run: number, partitions: parts.map(({ status }) => addRepairStatus(status, topology)) };
   }
 
-  /** A node has said that its replica is damaged. */
+  /** Adds a replica that its node reported as damaged to the unfinished scrubs of its partition. */
   recordDamage(partition: number, replica: Replica): void {
     for (const parts of this.#scrubs.values())
       for (const part of parts)
         if (part.partition === partition && !part.isFinal) part.damaged.set(replica.id, replica);
   }
 
-  /** Follows nothing any more. */
+  /** Stops polling all scrubs. */
   stop(): void {
     this.#stopped = true;
   }
@@ -121,7 +127,8 @@ export class ClusterScrubs {
         damaged: new Map(),
       };
     });
-    // No other process has this number: whoever asks a router that has restarted since is told so.
+    // The scrub id is random, so a client that polls a restarted router gets an error instead of another
+    // scrub's status.
     const run = randomInt(1, 2 ** 47);
     this.#scrubs.set(run, parts);
     for (const [old, ended] of this.#scrubs) {
@@ -141,7 +148,10 @@ export class ClusterScrubs {
     }
   }
 
-  /** What to ask of which node next: to begin, and how runs stand that it has begun. Gives up what has no leader. */
+  /**
+   * Returns the next requests to send, grouped by node and scrub id: either to start a scrub or to poll a
+   * started one. Gives up partitions that have had no leader for too long.
+   */
   #nextRequests(
     open: readonly PartitionProgress[],
   ): Iterable<{ node: NodeRecord; run: number; parts: PartitionProgress[] }> {
@@ -181,7 +191,8 @@ export class ClusterScrubs {
       }
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      // A process that was started since knows nothing of the run: whoever leads now is asked again.
+      // A node that has restarted no longer knows the scrub id. The scrub is then requested again from the
+      // current leader.
       const older = error.code === 'VERSION_MISMATCH';
       const forgotten = error.code === 'INVALID_ARGUMENT' || older;
       const detail = older
@@ -217,7 +228,7 @@ export class ClusterScrubs {
     if (state !== 'SCRUB_RUNNING') this.#finish(part);
   }
 
-  /** What it tells is final, with the damage that was met on the way. */
+  /** Finalizes a partition's result, adding the replicas that were reported as damaged during the scrub. */
   #finish(part: PartitionProgress): void {
     const { status } = part;
     part.isFinal = true;

@@ -1,7 +1,8 @@
 /**
- * Where the control streams of nodes arrive. While this router is the controller they are the controller's. While it stands by they
- * are only kept, so that it knows who is alive; when it takes over it ends them, and the nodes begin anew with all their reports.
- * INVARIANT: a stream belongs to one controller run or to none, for all of its life.
+ * Accepts the nodes' control streams. While this router is the controller, it passes them to the controller's
+ * shell. A standby router only keeps them open to track which nodes are alive. When it takes over, it closes
+ * them so that the nodes reconnect with their full reports.
+ * INVARIANT: for its whole lifetime, a stream belongs either to one controller instance or to none.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { RingkeepError } from '../../common/errors.ts';
@@ -18,7 +19,7 @@ import type { StoreState, TopologyStore } from '../store/index.ts';
 import { ControllerCounts, ControllerShell, type ControllerShellOptions } from './controller-shell.ts';
 import { NodeLiveness } from './node-liveness.ts';
 
-/** What all its controller runs share. */
+/** The options shared by all controller instances that this service creates. */
 export interface ControlServiceOptions
   extends Pick<
     ControllerShellOptions,
@@ -27,23 +28,26 @@ export interface ControlServiceOptions
   makeController(): Controller;
 }
 
-/** By what right a router is the controller. */
+/** A router's term as the controller: the topology store and the means to check that the term still holds. */
 export interface ControllerTerm {
   readonly store: TopologyStore;
-  /** All of the store, as it is now. */
+  /** The complete contents of the store at the start of the term. */
   readonly state: StoreState;
-  /** 0: the store is embedded. */
+  /** The term number. 0 if the store is embedded. */
   readonly term: number;
-  /** Whether the right lasts; who says no closes the desk. */
+  /**
+   * Returns whether the term is still valid. An implementation that returns false must also close the control
+   * service.
+   */
   readonly mayAct: () => boolean;
 }
 
-/** The service Control of a router. */
+/** A router's implementation of the Control RPC service. */
 export class ControlService implements ControlHandler {
-  /** Of all its runs. */
+  /** The metric counters, cumulative over all of this router's terms as the controller. */
   readonly counts = new ControllerCounts();
   readonly #options: ControlServiceOptions;
-  /** The streams that are kept, each with the address of its node. */
+  /** The node streams held open while this router is a standby, each with its node's id and address. */
   readonly #standbyStreams = new Map<ControlPush, { readonly id: string; readonly address: string }>();
   readonly #liveness = new NodeLiveness(performance.now());
   #routers: readonly RouterRecord[] = [];
@@ -53,36 +57,39 @@ export class ControlService implements ControlHandler {
     this.#options = options;
   }
 
-  /** The controller; null while this router stands by. */
+  /** The running controller's shell. Null while this router is a standby. */
   get shell(): ControllerShell | null {
     return this.#active?.controllerTerm.mayAct() ? this.#active.shell : null;
   }
 
-  /** What nodes are welcomed with. */
+  /** Returns the store id, term and standby flag for the welcome message sent to nodes. */
   identity(): { storeId: string; term: number; standby: boolean } {
     if (this.shell === null) return { storeId: '', term: 0, standby: true };
     const { state, term } = this.#active!.controllerTerm;
     return { storeId: state.storeId, term, standby: false };
   }
 
-  /** Returns how many nodes this router hears. */
+  /** Returns the number of nodes from which this router has recently received a message. */
   reachableNodes(): number {
     return this.#liveness.countReachable(performance.now());
   }
 
-  /** Returns the nodes whose streams are kept. */
+  /** Returns the nodes that are connected to this router while it is a standby. */
   standbyNodes(): { readonly id: string; readonly address: string }[] {
     return [...this.#standbyStreams.values()];
   }
 
-  /** Says which routers the nodes are told of whose streams are kept: one that knows only this router has to find the controller. */
+  /**
+   * Sends the list of routers to the nodes on standby streams, so that a node that knows only this router can
+   * find the controller.
+   */
   advertiseRouters(routers: readonly RouterRecord[]): void {
     if (isDeepStrictEqual(routers, this.#routers)) return;
     this.#routers = routers;
     for (const push of this.#standbyStreams.keys()) push.send({ routers });
   }
 
-  /** Becomes the controller. */
+  /** Makes this router the controller for the given term. */
   open(controllerTerm: ControllerTerm): void {
     const { makeController, ...shared } = this.#options;
     const { store, state, mayAct } = controllerTerm;
@@ -102,14 +109,17 @@ export class ControlService implements ControlHandler {
     shell.start(state, this.#liveness.waitedMsByNode(performance.now()));
   }
 
-  /** Stands by again. Idempotent. */
+  /** Stops the controller and returns this router to standby. Idempotent. */
   close(): void {
     const active = this.#active;
     this.#active = null;
     active?.shell.stop();
   }
 
-  /** @throws RingkeepError as `ControllerShell.onAttach` */
+  /**
+   * Accepts a node's control stream, for the controller or as a standby stream.
+   * @throws RingkeepError as `ControllerShell.onAttach`
+   */
   onAttach(peer: Peer, opening: AttachOpening, push: ControlPush): AttachSink {
     const id = peer.hello.nodeId;
     const sink = this.shell?.onAttach(peer, opening, push);

@@ -1,22 +1,23 @@
 /**
- * A controller's call on nodes that have not attached to it: it says who it is, and hangs up. Nodes hear of routers from routers, so one
- * whose routers have all gone would never hear of their successor.
+ * Announces the controller to nodes that have not attached to it, by connecting, identifying itself in the
+ * hello message and disconnecting. Nodes learn about routers only from routers, so a node whose known routers
+ * are all gone would otherwise never find the new controller.
  */
 import type { NodeRecord } from '../../common/topology.ts';
 import type { Connector, Hello, RequestStream } from '../../wire/protocol/index.ts';
 
-/** What it needs of its router. */
+/** The dependencies that `ControllerAnnouncer` gets from its router. */
 export interface ControllerAnnouncerOptions {
   readonly connector: Pick<Connector, 'openStream'>;
   addressOf(node: NodeRecord): string;
-  /** With the router's record. */
+  /** Returns the hello message for a node, including this router's record. */
   helloTo(node: string): Hello;
   absentNodes(): readonly NodeRecord[];
 }
 
 const ANNOUNCE_INTERVAL_MS = 1_000;
 
-/** The calls of one router. */
+/** Periodically announces this router, as the controller, to nodes that are not attached. */
 export class ControllerAnnouncer {
   readonly #options: ControllerAnnouncerOptions;
   readonly #open = new Map<string, RequestStream>();
@@ -26,7 +27,10 @@ export class ControllerAnnouncer {
     this.#options = options;
   }
 
-  /** To be called now and then. */
+  /**
+   * Announces the controller to the absent nodes, at most once per ANNOUNCE_INTERVAL_MS. Call it
+   * periodically.
+   */
   tick(): void {
     if (performance.now() - this.#announcedAt < ANNOUNCE_INTERVAL_MS) return;
     this.#announcedAt = performance.now();

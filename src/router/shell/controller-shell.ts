@@ -1,11 +1,13 @@
 /**
- * The I/O around the controller core: nodes' control streams, the topology store, time, logs, pushes. It translates and
- * takes no decision about partitions.
- * INVARIANT: effects are drained after every event, and a topology push is sent before the Seals and Prepares beside it.
- * INVARIANT: of one node id one stream counts: a newer run replaces an older one; another process under the same id is
- * refused while the present one is heard of.
- * INVARIANT: nothing is sent or written unless `mayAct` has said so in the same event.
- * Not here: watching the store for other controllers' writes; a lock or a term gives it one writer at a time.
+ * Performs the I/O for the controller core: the nodes' control streams, the topology store, timers, logs and
+ * topology pushes. It makes no decisions about partitions.
+ * INVARIANT: effects are drained after every event, and a topology push is sent before the Seals and Prepares
+ * of the same batch.
+ * INVARIANT: each node id has one active stream. A newer process start replaces an older one. A different
+ * process with the same id is refused while the current one is still sending messages.
+ * INVARIANT: nothing is sent or written unless `mayAct` has returned true during the same event.
+ * The shell does not watch the store for other controllers' writes, because a lock or a term gives the store
+ * one writer at a time.
  */
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log, LogFields } from '../../common/log.ts';
@@ -50,61 +52,70 @@ import type { StoreState, TopologyStore } from '../store/index.ts';
 import type { AddressChecks } from './address-checks.ts';
 import { NodeStream } from './node-stream.ts';
 
-/** What it is made with. */
+/** The constructor options of `ControllerShell`. */
 export interface ControllerShellOptions {
   readonly controller: Controller;
   readonly store: TopologyStore;
-  /** Told every confirmed change; the first one is full. */
+  /** Called with every confirmed topology change. The first call passes the full topology. */
   readonly onTopology: (topology: Topology) => void;
-  /** Told of every replica that its node says to be damaged, each time that it says so. */
+  /** Called each time a node reports one of its replicas as damaged. */
   readonly onDamage: (partition: number, replica: Replica) => void;
-  /** What is told of routers with the topology. */
+  /** Returns the list of routers to publish with the topology. */
   readonly routers: () => readonly RouterRecord[];
-  /** What the router has been told of the topology so far. */
+  /** Returns the topology that this router has received so far, or null. */
   readonly known?: () => Topology | null;
   readonly counts: ControllerCounts;
-  /** Of the store. */
+  /** The id of the topology store. */
   readonly storeId: string;
-  /** Whether this is still the controller; who says no stops it. Default: it is. */
+  /**
+   * Returns whether this router is still the controller. An implementation that returns false must also stop
+   * the shell. If absent, the router is always the controller.
+   */
   readonly mayAct?: () => boolean;
-  /** Told of every node that comes and goes. */
+  /** The address checker, which is notified whenever a node attaches or detaches. */
   readonly addresses?: AddressChecks;
-  /** Told when going on makes no sense; the process has to exit. */
+  /** Called on an unrecoverable error. The process must then exit. */
   readonly onFatal: (error: RingkeepError) => void;
   readonly log: Log;
 }
 
-/** Counts for metrics, since the start. */
+/** The controller's counters for metrics, cumulative since the process started. */
 export class ControllerCounts {
   readonly cas: Record<CasOutcome, number> = { ok: 0, conflict: 0, unknown: 0 };
-  /** Log events of the core by name. */
+  /** The number of log events emitted by the controller core, by event name. */
   readonly events = new Map<string, number>();
 }
 
-/** The highest protocol version of a node, as it has said itself. */
+/** The highest protocol version that a node reports it supports. */
 export interface NodeProtocol {
   readonly node: string;
   readonly protocol: number;
 }
 
 const TICK_MS = 30;
-/** A node id is taken while its process was heard of within this. */
+/** A node id stays reserved for its current process for this many ms after that process's last message. */
 const NODE_ID_HELD_MS = 1_000;
 
-/** Nodes that follow another router say so at least this often; after so long a time of it this one gives up. */
+/**
+ * Nodes that follow another router retry attaching at least this often, in ms. If such attempts continue for
+ * RIVAL_MS and no node is attached here, this router fails with SECOND_ROUTER.
+ */
 const RIVAL_GAP_MS = 2_500;
 const RIVAL_MS = 8_000;
 
-/** Runs one controller. */
+/** Connects one controller instance to the nodes, the topology store and the clock. */
 export class ControllerShell implements ControlHandler {
   readonly #options: ControllerShellOptions;
-  /** When a node was first, and last, heard to follow another router, without a longer pause between. */
+  /**
+   * When the current series of attach attempts by nodes that follow another router began. `#rivalAt` is the
+   * time of the latest attempt. A gap above RIVAL_GAP_MS starts a new series.
+   */
   #rivalSince = Number.NEGATIVE_INFINITY;
   #rivalAt = Number.NEGATIVE_INFINITY;
   readonly #controller: Controller;
   readonly #streams = new Map<string, NodeStream>();
   #ticker: Ticker | undefined;
-  /** Operators who wait until what they have set is stored. */
+  /** The operator requests that are waiting for their change to be stored. */
   readonly #waiters = new Set<PendingReply<void> & { reject(error: unknown): void }>();
   readonly #sizes: TransferSizes = {
     bytesOf: (partition, node) => this.#streams.get(node)?.replicaStats.get(partition)?.bytes ?? 0,
@@ -119,7 +130,10 @@ export class ControllerShell implements ControlHandler {
     this.#controller = options.controller;
   }
 
-  /** Loads all of the store into the core, and starts its clock. `waitedMs`: see `Controller.load`. */
+  /**
+   * Loads the store's contents into the controller core and starts its ticks. See `Controller.load` for
+   * `waitedMs`.
+   */
   start({ entries }: StoreState, waitedMs?: (node: string) => number): void {
     this.#controller.load(performance.now(), [...entries.values()], waitedMs);
     this.#controller.observeRouterTopology(this.#options.known?.() ?? null);
@@ -127,14 +141,17 @@ export class ControllerShell implements ControlHandler {
     this.#drain();
   }
 
-  /** Takes the topology that another router has. */
+  /** Passes another router's topology to the controller core, which compares it with the stored records. */
   observeRouterTopology(topology: Topology): void {
     this.#controller.observeRouterTopology(topology);
     this.#controller.wake();
     this.#schedule();
   }
 
-  /** Stops the clock, and sends the nodes away. What the store still says is ignored. */
+  /**
+   * Stops the ticks, disconnects the nodes and rejects pending operator requests. Later store responses are
+   * ignored.
+   */
   stop(): void {
     this.#stopped = true;
     this.#ticker?.stop();
@@ -152,7 +169,7 @@ export class ControllerShell implements ControlHandler {
     return this.#controller.formed;
   }
 
-  /** Returns the whole confirmed topology, or null before the cluster is formed. */
+  /** Returns the full confirmed topology, or null before the cluster is formed. */
   topology(): Topology | null {
     return this.#controller.formed ? this.#fullTopology() : null;
   }
@@ -166,15 +183,16 @@ export class ControllerShell implements ControlHandler {
     return this.#controller.status();
   }
 
-  /** Tells everybody which routers there are now. */
+  /** Sends the current list of routers to all nodes and topology watchers. */
   broadcastRouters(): void {
     const topology = this.topology();
     if (topology !== null) this.#broadcast(makeTopologyChange(topology, { routers: topology.routers ?? [] }));
   }
 
   /**
-   * Sets a default acknowledgement level; resolves with all of them once it is durable and on its way to the nodes.
-   * Rejects with RingkeepError NOT_READY before the cluster is formed, INVALID_ARGUMENT, SHUTTING_DOWN.
+   * Sets a default acknowledgement level. Resolves with all defaults once the change is durable and is being
+   * pushed to the nodes. Rejects with RingkeepError NOT_READY before the cluster is formed, INVALID_ARGUMENT
+   * or SHUTTING_DOWN.
    */
   async setAck({ keyspace, ack }: AckChange): Promise<AckDefaults> {
     this.#checkReady();
@@ -185,13 +203,19 @@ export class ControllerShell implements ControlHandler {
     });
   }
 
-  /** Takes an order about moves; resolves with how they stand once it is stored. Rejects as `setAck` does. */
+  /**
+   * Executes a move command, and resolves with the status of the moves once the change is stored. Rejects as
+   * `setAck` does.
+   */
   async moves(request: MovesRequest): Promise<MovesReply> {
     this.#checkReady();
     return this.#replyWhenStored(this.#controller.moves.handle(performance.now(), request, this.#sizes));
   }
 
-  /** Stores a policy; resolves with null once it is durable, or with one later than `basedOn`. Rejects as `setAck` does. */
+  /**
+   * Stores an access policy. Resolves with null once it is durable, or with the conflicting policy if one
+   * later than `basedOn` exists. Rejects as `setAck` does.
+   */
   async storeAccess(access: StoredAccess, basedOn: number): Promise<StoredAccess | null> {
     this.#checkReady();
     return this.#replyWhenStored(this.#controller.storeAccess(access, basedOn));
@@ -211,12 +235,12 @@ export class ControllerShell implements ControlHandler {
     );
   }
 
-  /** Returns how the moves stand; null before the cluster is formed. */
+  /** Returns the status of the move plan, or null before the cluster is formed. */
   moveStatus(): PlanStatus | null {
     return this.#controller.formed ? this.#controller.moves.status(performance.now()) : null;
   }
 
-  /** Returns the reasons of partitions that are not served. */
+  /** Returns a map from each unavailable partition to the reason. */
   unavailable(): Map<number, string> {
     const unserved = this.status().partitions.filter(({ unavailable }) => unavailable !== '');
     return new Map(unserved.map(({ partition, unavailable }) => [partition, unavailable]));
@@ -227,7 +251,7 @@ export class ControllerShell implements ControlHandler {
     return this.topology()?.nodes.filter(({ id }) => !this.#streams.has(id)) ?? [];
   }
 
-  /** Returns what attached nodes last said of themselves. */
+  /** Returns the status of each attached node, from its latest heartbeat. */
   nodeStatuses(): NodeStatus[] {
     return [...this.#streams.values()].map(({ id, heartbeat }) => ({
       id,
@@ -238,12 +262,12 @@ export class ControllerShell implements ControlHandler {
     }));
   }
 
-  /** Returns what attached nodes have said that they speak. */
+  /** Returns the highest protocol version that each attached node supports. */
   nodeProtocols(): NodeProtocol[] {
     return [...this.#streams.values()].map(({ id, hello }) => ({ node: id, protocol: hello.protocolMax }));
   }
 
-  /** Returns the last reports of recorded leaders. */
+  /** Returns the latest replica report of each partition's recorded leader. */
   leaderReports(): ReplicaReport[] {
     const reports: ReplicaReport[] = [];
     for (const { partition, leader } of this.topology()?.records ?? []) {
@@ -256,7 +280,10 @@ export class ControllerShell implements ControlHandler {
 
   // ------------------------------------------------------------ nodes
 
-  /** @throws RingkeepError UNAVAILABLE while another process holds the node's id, SECOND_ROUTER, SHUTTING_DOWN */
+  /**
+   * Accepts a node's control stream and registers the node with the controller core.
+   * @throws RingkeepError UNAVAILABLE while another process holds the node's id, SECOND_ROUTER, SHUTTING_DOWN
+   */
   onAttach(peer: Peer, opening: AttachOpening, push: ControlPush): AttachSink {
     if (this.#stopped) throw new RingkeepError('SHUTTING_DOWN', 'the router is stopping');
     const now = performance.now();
@@ -284,7 +311,10 @@ export class ControllerShell implements ControlHandler {
       if (state === 'damaged') this.#options.onDamage(partition, { id: replica, node });
   }
 
-  /** A node follows another router, which leads it at present. If that goes on and no node comes, there is no place here. */
+  /**
+   * Returns the SECOND_ROUTER error for a node that follows a router with a different topology store. If this
+   * continues for RIVAL_MS while no node is attached here, this router fails fatally.
+   */
   #secondRouterError(peer: Peer, now: number): RingkeepError {
     const { nodeId, storeId } = peer.hello;
     const text = `node ${nodeId} follows another router, with topology store ${storeId}`;
@@ -337,7 +367,10 @@ export class ControllerShell implements ControlHandler {
 
   // ------------------------------------------------------------ effects
 
-  /** Drains once per event, however many inputs it brought (a group of store answers is one). */
+  /**
+   * Schedules one drain of the effects per event, however many inputs the event brought. A batch of store
+   * responses counts as one event.
+   */
   #schedule(): void {
     if (this.#isDrainScheduled) return;
     this.#isDrainScheduled = true;

@@ -1,4 +1,7 @@
-/** The I/O of the control plane: around the pure controller, to those who watch the topology, and for checks of nodes. */
+/**
+ * The I/O of the router's control plane: running the pure controller, serving topology watches, and checking
+ * nodes.
+ */
 export { AddressChecks, type AddressProblem } from './address-checks.ts';
 export { collectHotKeys } from './cluster-hot-keys.ts';
 export { ClusterScrubs } from './cluster-scrubs.ts';

@@ -1,22 +1,24 @@
 /**
- * What a router knows of the topology, from its own controller or from whom it follows, and which routers there are.
- * INVARIANT: it outlasts every controller run, and no record in it goes back: the router serves by it while there is no controller.
+ * Caches the topology and the list of routers that a router has received, from its own controller or from the
+ * process that it follows.
+ * INVARIANT: the cache outlives every controller term, and no record in it is replaced by an older one. The
+ * router serves requests from it while there is no controller.
  */
 
 import { type RouterRecord, type StoredAccess, type Topology, usesEtcd } from '../../common/topology.ts';
 import { TopologyCache } from '../../common/topology-cache.ts';
 
-/** See the head of this file. */
+/** The latest topology that this router has received, merged from full and incremental updates. */
 export class KnownTopology {
   readonly #cache = new TopologyCache();
-  /** Empty before anything is known. */
+  /** The cluster's id. Empty until the first topology is received. */
   clusterId = '';
 
   get partitions(): number {
     return this.#cache.partitionCount;
   }
 
-  /** As they were told last; empty: there has never been more than one. */
+  /** The most recently published list of routers. Empty if the cluster has never had more than one router. */
   get routers(): readonly RouterRecord[] {
     return this.#cache.routers;
   }
@@ -25,12 +27,15 @@ export class KnownTopology {
     return this.#cache.access;
   }
 
-  /** Returns all of it; null before anything is known. */
+  /** Returns the full cached topology, or null if none has been received. */
   snapshot(): Topology | null {
     return this.#cache.snapshot();
   }
 
-  /** Takes a whole topology or a change. Returns it as it is to be passed on: with a revision that never falls. */
+  /**
+   * Merges a full or incremental topology update. Returns the update to pass on, with a revision that never
+   * decreases.
+   */
   apply(topology: Topology): Topology {
     this.clusterId = topology.clusterId;
     const gone = topology.full ? this.#removedNodes(topology) : [];
@@ -38,7 +43,10 @@ export class KnownTopology {
     return { ...topology, nodes: [...topology.nodes, ...gone], revision: this.#cache.revision };
   }
 
-  /** Nodes that were forgotten while this router did not listen. A store that is being rebuilt lacks others too, which records name. */
+  /**
+   * Returns NODE_GONE records for the nodes that were forgotten while this router was not receiving updates.
+   * Nodes that still hold voters are kept, because a store that is being rebuilt may lack their records too.
+   */
   #removedNodes({ nodes }: Topology): Topology['nodes'] {
     const { nodes: known = [], records = [] } = this.snapshot() ?? {};
     const named = new Set([
@@ -48,7 +56,10 @@ export class KnownTopology {
     return known.filter(({ id }) => !named.has(id)).map((node) => ({ ...node, membership: 'NODE_GONE' }));
   }
 
-  /** Returns what the controller `self` is to tell of routers; of two with one id among the `others`, the later one counts. */
+  /**
+   * Returns the list of routers that the controller `self` should publish. If two of `others` have the same
+   * id, the later one is used.
+   */
   roster(self: RouterRecord, others: readonly RouterRecord[]): RouterRecord[] {
     const byId = new Map(
       [...others, self].map((router) => [router.id, { ...router, controller: router === self }]),

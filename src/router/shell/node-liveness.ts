@@ -1,17 +1,24 @@
 /**
- * When a router has last heard of each node, as the controller or while it stands by. Pure; times are monotonic ms. By this it is
- * chosen among the routers, and after a takeover it need not wait for nodes that it knows to be silent.
+ * Records when a router last received a message from each node, whether as the controller or as a standby.
+ * The controller election uses this to choose among routers, and after a takeover the controller need not
+ * wait for nodes already known to be silent. It does no I/O, and times are ms on the monotonic clock.
  */
 import { FIRST_CONTACT_MS } from '../../common/limits.ts';
 
-/** A node counts as heard for so long. */
+/** A node counts as reachable for this many ms after its last message. */
 const REACHABLE_MS = 1_500;
-/** After a takeover, nodes are given at least so long to come again; one that was heard of just before, the longer time. */
+/**
+ * The time in ms that nodes get to reattach after a takeover: at least `min`, and up to `max` for a node that
+ * was seen just before.
+ */
 const REATTACH_MS = { min: 500, max: 1_500 };
-/** What is remembered of nodes that have gone is forgotten when there are more than these. */
+/**
+ * The maximum number of nodes tracked. When it is exceeded, the table is cleared to drop nodes that have
+ * left.
+ */
 const NODES_MAX = 4_096;
 
-/** What one router has heard since its start. */
+/** Tracks the last message time of each node since this router started. */
 export class NodeLiveness {
   readonly #startedAt: number;
   readonly #lastSeenAt = new Map<string, number>();
@@ -20,18 +27,22 @@ export class NodeLiveness {
     this.#startedAt = startedAt;
   }
 
-  /** A node has said something. */
+  /** Records that a message from the node was received at `now`. */
   markSeen(node: string, now: number): void {
     if (this.#lastSeenAt.size >= NODES_MAX && !this.#lastSeenAt.has(node)) this.#lastSeenAt.clear();
     this.#lastSeenAt.set(node, now);
   }
 
-  /** Returns how many nodes count as heard. */
+  /** Returns the number of nodes seen within the last REACHABLE_MS. */
   countReachable(now: number): number {
     return [...this.#lastSeenAt.values()].filter((at) => at >= now - REACHABLE_MS).length;
   }
 
-  /** Returns how long each node counts as waited for by a controller that begins now; undefined: who hears nobody may have been deaf. */
+  /**
+   * Returns, for a controller that starts now, a function that gives how much of each node's first-contact
+   * timeout has already elapsed. Returns undefined if no node is reachable, because this router itself may
+   * have been isolated.
+   */
   waitedMsByNode(now: number): ((node: string) => number) | undefined {
     if (this.countReachable(now) === 0) return undefined;
     return (node) => {

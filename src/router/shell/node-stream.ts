@@ -1,7 +1,8 @@
 /**
- * One node's control stream as the controller's shell sees it: what the node last said, and what it is behind with.
- * INVARIANT: Seals and Prepares go only to a node that has been sent every topology before them, or a newer full one;
- * what cannot be sent now is dropped, since the controller core repeats it.
+ * Represents one node's control stream in the controller's shell: the node's latest heartbeat and reports,
+ * and whether it has been sent the current topology.
+ * INVARIANT: Seals and Prepares are sent only to a node that has been sent every earlier topology update, or
+ * a newer full topology. Those that cannot be sent now are dropped, because the controller core resends them.
  */
 import type { RingkeepError } from '../../common/errors.ts';
 import type { Topology } from '../../common/topology.ts';
@@ -19,19 +20,19 @@ import type {
 } from '../../wire/protocol/index.ts';
 import type { NodeAttachment } from '../controller/index.ts';
 
-/** From the first message of a node to the end of its stream. */
+/** The state of one node's control stream, from its first message until it ends. */
 export class NodeStream {
   readonly id: string;
   readonly hello: Hello;
   heartbeat: Heartbeat | null = null;
-  /** Of its replicas, by partition, as it has told them last. */
+  /** The latest statistics that the node reported for its replicas, by partition. */
   replicaStats: ReadonlyMap<number, ReplicaFigures> = new Map();
-  /** Monotonic ms of the last message. */
+  /** The time of the node's last message, in ms on the monotonic clock. */
   lastSeenAt: number;
   readonly #opening: AttachOpening;
   readonly #push: ControlPush;
   readonly #reports = new Map<string, ReplicaReport>();
-  /** Has been sent a full topology and every change since. */
+  /** True if the node has been sent a full topology and every change since. */
   #synced = false;
 
   constructor(peer: Peer, opening: AttachOpening, push: ControlPush, now: number) {
@@ -43,7 +44,7 @@ export class NodeStream {
     for (const report of opening.reports) this.#storeReport(report);
   }
 
-  /** What the controller core is told when the node comes. */
+  /** Returns the node's details and replica reports for `Controller.nodeAttached`. */
   attachment(): NodeAttachment {
     const { incarnation, boot, clusterId, protocolMax: protocol } = this.hello;
     const { register, topology: knownTopology } = this.#opening;
@@ -51,12 +52,12 @@ export class NodeStream {
     return { incarnation, boot, protocol, register, clusterId, reports, knownTopology };
   }
 
-  /** The newest report of a replica, if there is one. */
+  /** Returns the latest report of a replica, or undefined if there is none. */
   report(partition: number, replica: string): ReplicaReport | undefined {
     return this.#reports.get(`${partition}/${replica}`);
   }
 
-  /** Remembers what the node says. */
+  /** Stores the heartbeat, statistics and replica reports from a node's message. */
   onMessage(message: NodeMessage, now: number): void {
     this.lastSeenAt = now;
     const { heartbeat } = message;
@@ -68,12 +69,12 @@ export class NodeStream {
     for (const report of message.reports) this.#storeReport(report);
   }
 
-  /** Sends a change; the full topology instead while the node is behind. */
+  /** Sends a topology change, or the full topology if the node has missed an update. */
   sendTopology(change: Topology, full: () => Topology): void {
     this.#synced = this.#push.send({ topology: this.#synced ? change : full() });
   }
 
-  /** Sends the full topology if the node is behind. */
+  /** Sends the full topology if the node has not received one yet or has missed an update. */
   sync(full: () => Topology): void {
     if (!this.#synced) this.#synced = this.#push.send({ topology: full() });
   }

@@ -1,6 +1,7 @@
 /**
- * A controller's question to each router that comes to follow it: what topology it has. A router takes no record that is older than its
- * own, so one that knows of a reservation which a restored store has lost would wait for that leader for ever.
+ * Fetches, for the controller, the topology of each router that starts following it. A router ignores records
+ * older than its own, so a router that knows of an epoch reservation that a restored store has lost would
+ * otherwise wait forever for that epoch's leader.
  */
 import type { Log } from '../../common/log.ts';
 import type { RouterRecord, Topology } from '../../common/topology.ts';
@@ -12,36 +13,48 @@ import {
   type Subscription,
 } from '../../wire/protocol/index.ts';
 
-/** What it needs of its router. */
+/** The dependencies that `RouterPoller` gets from its router. */
 export interface RouterPollerOptions {
   readonly connector: Pick<Connector, 'watchTopology'>;
   addressOf(router: RouterRecord): string;
-  /** Without the asker's record: it does not follow. */
+  /**
+   * Returns the hello message for a router. It omits the caller's router record, so that the poll does not
+   * register as a follower.
+   */
   helloTo(router: string): Hello;
   readonly log: Pick<Log, 'warn'>;
 }
 
-/** One run of a controller. */
+/** The controller instance that receives the topologies fetched from other routers. */
 export interface TopologyObserver {
   observeRouterTopology(topology: Topology): void;
 }
 
 const BACKOFF = { minMs: 100, maxMs: 5_000 };
-/** Seconds have passed by then: a router that has merely gone is no longer asked. */
+/**
+ * The number of failed polls after which a warning is logged. By then several seconds have passed, so a
+ * router that simply stopped is no longer being polled.
+ */
 const WARN_AT_FAILURE = 7;
 
-/** The questions of one router. */
+/** Fetches the topology once from each router that follows this one. */
 export class RouterPoller {
   readonly #options: RouterPollerOptions;
   #observer: TopologyObserver | null = null;
-  /** Those that were answered too. Every watch has a record of its own, so a router that comes again is asked again. */
+  /**
+   * The polls by router record, including completed ones. Every topology watch has its own record object, so
+   * a router that reconnects is polled again.
+   */
   readonly #polls = new Map<RouterRecord, Reconnecting<Subscription>>();
 
   constructor(options: RouterPollerOptions) {
     this.#options = options;
   }
 
-  /** Asks each of `routers` until it has answered `asker` once; null: nobody asks. To be called when either may have changed. */
+  /**
+   * Polls each of `routers` until it has delivered one topology to `observer`. A null observer stops all
+   * polls. Call it whenever either argument may have changed.
+   */
   follow(observer: TopologyObserver | null, routers: readonly RouterRecord[]): void {
     for (const [router, poll] of this.#polls) {
       if (observer === this.#observer && routers.includes(router)) continue;

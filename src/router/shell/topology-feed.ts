@@ -1,27 +1,31 @@
 /**
- * Where a router that is not the controller has the topology from: it watches the controller, and while that does not answer, a node.
- * So it needs no store to serve, and a router that is started while etcd is away serves too.
+ * Supplies the topology to a router that is not the controller. It watches the controller, and falls back to
+ * watching a node while the controller is unreachable. The router therefore needs no store to serve requests,
+ * even if it starts while etcd is down.
  */
 import type { RingkeepError } from '../../common/errors.ts';
 import type { Topology } from '../../common/topology.ts';
 import { keepConnected, type Reconnecting } from '../../wire/dial/index.ts';
 import type { Connector, Hello, Subscription } from '../../wire/protocol/index.ts';
 
-/** What it needs of its router. */
+/** The dependencies that `TopologyFeed` gets from its router. */
 export interface TopologyFeedOptions {
   readonly connector: Pick<Connector, 'watchTopology'>;
   hello(): Hello;
-  /** Addresses of the nodes that may be asked. */
+  /** Returns the addresses of the nodes that can be watched as a fallback. */
   nodes(): readonly string[];
   onTopology(topology: Topology, isFromRouter: boolean): void;
 }
 
-/** A router that is back is found again soon: clients hear of it only then. */
+/**
+ * The reconnect backoff is short, because clients learn that a router is back only after this feed has
+ * reconnected.
+ */
 const BACKOFF = { minMs: 50, maxMs: 500 };
 
-/** Watches one router out of some, or else one node. */
+/** Watches the topology on one of several routers, or on a node if no router is reachable. */
 export class TopologyFeed {
-  /** Why no router is watched; null while one is. */
+  /** The error that ended the last watch on a router. Null while a router is being watched. */
   lastError: RingkeepError | null = null;
   readonly #options: TopologyFeedOptions;
   #addresses: readonly string[] | null = null;
@@ -33,12 +37,15 @@ export class TopologyFeed {
     this.#options = options;
   }
 
-  /** The router that is watched, or tried. */
+  /** The address of the router that is being watched or tried. Undefined if there is none. */
   get address(): string | undefined {
     return this.#addresses?.[this.#attempts.router % this.#addresses.length];
   }
 
-  /** Watches these routers from now on, the first that answers; null: nobody. To be called now and then: nodes may have come. */
+  /**
+   * Watches the first of `addresses` that answers, or stops watching if it is null. Call it periodically,
+   * because new fallback nodes may have become known.
+   */
   follow(addresses: readonly string[] | null): void {
     if (addresses?.join() !== this.#addresses?.join()) {
       this.restart();
@@ -49,7 +56,7 @@ export class TopologyFeed {
     if (addresses.length === 0 || this.lastError !== null) this.#watchNode();
   }
 
-  /** Ends all watches; the next `follow` says hello anew. */
+  /** Ends all watches. The next `follow` reconnects with a new hello message. */
   restart(): void {
     this.#routerWatch?.stop();
     this.#routerWatch = null;

@@ -1,36 +1,40 @@
 /**
- * TopologyService.Watch on a router: every watcher gets the full topology first, then the changes.
- * INVARIANT: a slow watcher costs at most BEHIND_BYTES and one message: while it is behind, changes are not queued for it;
- * once it has caught up it gets the newest full topology, which carries everything that it missed.
+ * Implements TopologyService.Watch on a router. Every watcher gets the full topology first, and then the
+ * changes.
+ * INVARIANT: a slow watcher uses at most BEHIND_BYTES plus one message of memory. No changes are queued while
+ * it is behind. Once it has caught up, it gets the latest full topology, which includes everything it missed.
  */
 import { RingkeepError } from '../../common/errors.ts';
 import type { RouterRecord, Topology } from '../../common/topology.ts';
 import type { EndSink, Peer, TopologyHandler, TopologyPush } from '../../wire/protocol/index.ts';
 
-/** Unread bytes from which on a watcher is behind. */
+/** A watcher is considered behind when more than this many bytes are buffered for it. */
 const BEHIND_BYTES = 1024 * 1024;
 const NOT_READY_RETRY_MS = 200;
 
 interface Watcher {
   readonly push: TopologyPush;
-  /** Who it is, if it is a router. */
+  /** The watcher's router record, or null if the watcher is not a router. */
   readonly router: RouterRecord | null;
   behind: boolean;
 }
 
-/** All who watch the topology at this router. */
+/** Tracks the clients and routers that watch the topology on this router. */
 export class TopologyWatchers implements TopologyHandler {
   readonly #full: () => Topology | null;
   readonly #onRouters: () => void;
   readonly #watchers = new Set<Watcher>();
 
-  /** `full` returns the newest whole topology, or null before the cluster is formed. `onRouters`: one has come or gone. */
+  /**
+   * Creates the watch service. `full` returns the latest full topology, or null before the cluster is formed.
+   * `onRouters` is called when a router starts or stops watching.
+   */
   constructor(full: () => Topology | null, onRouters: () => void = () => {}) {
     this.#full = full;
     this.#onRouters = onRouters;
   }
 
-  /** Returns the routers among them, the one that came last at the end. */
+  /** Returns the routers that are watching, in the order in which they connected. */
   routers(): RouterRecord[] {
     return [...this.#watchers].flatMap(({ router }) => router ?? []);
   }
@@ -39,7 +43,10 @@ export class TopologyWatchers implements TopologyHandler {
     return this.#watchers.size;
   }
 
-  /** @throws RingkeepError NOT_READY before the cluster is formed */
+  /**
+   * Registers a watcher and sends it the full topology.
+   * @throws RingkeepError NOT_READY before the cluster is formed
+   */
   onWatch({ hello }: Peer, push: TopologyPush): EndSink {
     const full = this.#full();
     if (full === null) {
@@ -59,7 +66,7 @@ export class TopologyWatchers implements TopologyHandler {
     };
   }
 
-  /** Sends a change to everybody who keeps up. */
+  /** Sends a topology change to every watcher that is not behind. */
   broadcast(change: Topology): void {
     for (const watcher of this.#watchers) {
       if (watcher.push.bufferedBytes > BEHIND_BYTES) watcher.behind = true;
@@ -67,7 +74,7 @@ export class TopologyWatchers implements TopologyHandler {
     }
   }
 
-  /** Sends the full topology to watchers that have caught up. To be called now and then. */
+  /** Sends the full topology to watchers that were behind and have caught up. Call it periodically. */
   tick(): void {
     for (const watcher of this.#watchers) {
       if (!watcher.behind || watcher.push.bufferedBytes > 0) continue;

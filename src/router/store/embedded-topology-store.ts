@@ -1,13 +1,16 @@
 /**
- * The topology store inside a router, durable on this machine's disk: for clusters that live on one machine.
- * Owns its row format and what damage it can detect; the semantics are `TopologyTable`'s.
- * INVARIANT: every batch is written with `sync: true` before anybody hears of it, so no memtable switch
- * leaves an unsynced log behind: `level-store.ts` has to flush, this does not. The directory is fsynced
- * after it: that keeps the name of a new log, and on macOS LevelDB's own fsync ends in the drive's cache.
- * INVARIANT: after a failed write no other is tried and nothing is answered from memory: LevelDB would go on
- * in a log that is torn in the middle, whose reader skips what follows the tear. It has to be opened again.
- * INVARIANT: that reader drops damaged blocks in silence, so the header sums up all rows: a lost or stale row
- * is found. Only the loss of the newest batches together cannot be told from a power cut before them.
+ * The topology store embedded in a router, kept in LevelDB on the local disk. It is meant for clusters on one
+ * machine. This file owns the row format and damage detection, and `TopologyTable` provides the semantics.
+ * INVARIANT: every batch is written with `sync: true` before its result is reported, so a memtable switch
+ * never leaves an unsynced log behind. Unlike `level-store.ts`, this store therefore needs no flush. The
+ * directory is fsynced after each batch, to persist the name of a new log file and because on macOS LevelDB's
+ * own fsync only reaches the drive's cache.
+ * INVARIANT: after a failed write, the store attempts no further write and answers nothing from memory until
+ * it is reopened. LevelDB would keep appending to a log with a torn record, and its log reader skips what
+ * follows the tear.
+ * INVARIANT: LevelDB's log reader silently drops damaged blocks, so the header holds a digest of all rows,
+ * which reveals a lost or stale row. The only undetectable case is the loss of all the newest batches
+ * together, which looks like a power failure before they were written.
  */
 import { randomBytes } from 'node:crypto';
 import { Packr } from 'msgpackr';
@@ -39,25 +42,28 @@ interface Header {
   readonly digest: string;
 }
 
-/** Told by the store. */
+/** The callbacks of the embedded topology store. */
 export interface EmbeddedTopologyStoreOptions {
   /**
-   * A write has failed. The store answers no more; the process must exit, or close the store and open it
-   * again.
+   * Called when a write has failed. All later calls to the store fail, so the process must exit, or close and
+   * reopen the store.
    */
   readonly onFailed?: (error: RingkeepError) => void;
 }
 
-// Plain maps without private extensions. Numbers are safe integers: above 32 bits they travel as doubles.
+// Encode plain MessagePack maps without msgpackr's own extensions. Numbers are safe integers, and those above
+// 32 bits are encoded as doubles.
 const packr = new Packr({ useRecords: false, copyBuffers: true, int64AsType: 'number', moreTypes: false });
 
 /**
+ * Encodes one LevelDB row of the topology store in the following format.
+ *
  *   key    "store" (the header)  |  "entry/" then the StoreKey                     UTF-8
  *   value   0  u8   format version, 1
  *           1  3 B  zero
- *           4  u32  CRC-32C of the key, then bytes 0 to 3, then all from byte 8 on
- *           8  u64  revision: the entry's; in the header the store's
- *          16       msgpack of the value; in the header {storeId, digest}
+ *           4  u32  CRC-32C of the key, then bytes 0 to 3, then all bytes from 8 on
+ *           8  u64  revision of the entry, or of the store in the header
+ *          16       msgpack of the value, or of {storeId, digest} in the header
  *   digest: sum modulo 2^64 of xxHash64(key, value) over all entry rows, as 16 hexadecimal digits
  */
 function encodeRow(key: string, revision: number, value: unknown): Buffer {
@@ -65,7 +71,7 @@ function encodeRow(key: string, revision: number, value: unknown): Buffer {
   const row = Buffer.alloc(ROW_HEAD_BYTES + packed.length);
   row.writeUInt8(FORMAT, 0);
   writeU64(row, 8, revision);
-  // Copied, since `packed` is a view on a slab that the next pack writes over.
+  // Copy `packed`, because it is a view of a buffer that the next `pack` call overwrites.
   row.set(packed, ROW_HEAD_BYTES);
   row.writeUInt32LE(rowChecksum(key, row), 4);
   return row;
@@ -98,7 +104,10 @@ function damagedError(detail: string): RingkeepError {
   return new RingkeepError('DAMAGED', `topology store: ${detail}`);
 }
 
-/** Tells whether a store was not opened for its bytes: LevelDB calls a lack of permission or of descriptors an I/O error too. */
+/**
+ * Returns whether opening the store failed because its data is corrupt. The code DAMAGED alone is not enough,
+ * because LevelDB also reports missing permissions or file descriptors as I/O errors.
+ */
 export function isDamage(error: unknown): error is RingkeepError {
   if (!(error instanceof RingkeepError) || error.code !== 'DAMAGED') return false;
   return error.cause === undefined || error.cause instanceof StoreDamage || isCorruption(error);
@@ -134,12 +143,13 @@ export async function openEmbeddedTopologyStore(
 ): Promise<EmbeddedTopologyStore> {
   let opened: Pick<RowWriter, 'close'> | null = null;
   try {
-    // LevelDB may end the process where it reads a damaged table, and drops a log that it cannot read.
+    // Check the files first, because LevelDB may crash the process on a damaged table and discards a log that
+    // it cannot read.
     await checkDatabase(directory);
     const level = await openLevel(directory, SIZES);
     opened = level;
-    // Its snapshot ends before the first write. One that is older than a write could bring old rows back
-    // (docs/internals/leveldb.md).
+    // The iterator's snapshot is released before the first write. A snapshot that is older than a write could
+    // resurrect old rows (docs/internals/leveldb.md).
     const rows = await level.iterator().all();
     const database = await openRowWriter(level, directory);
     opened = database;
@@ -151,13 +161,16 @@ export async function openEmbeddedTopologyStore(
     }
     return new EmbeddedTopologyStore(database, restore(rows), options);
   } catch (error) {
-    // The first error counts; one of closing would only hide it.
+    // Ignore errors from closing, because they would hide the original error.
     await opened?.close().catch(() => undefined);
     throw toOpenError(error);
   }
 }
 
-/** The directory stays open, so that a write needs no descriptor when clients have taken them all. */
+/**
+ * Creates the writer for an open database. It keeps the directory open, so that a write needs no new file
+ * descriptor when client connections have used them all.
+ */
 async function openRowWriter(level: LevelDatabase, path: string): Promise<RowWriter> {
   const directory = await openDirectory(path);
   return {
@@ -166,7 +179,7 @@ async function openRowWriter(level: LevelDatabase, path: string): Promise<RowWri
   };
 }
 
-/** Returns an empty store that ends with its router. */
+/** Returns an empty store that is kept only in memory and is lost when its router stops. */
 export function createInMemoryTopologyStore(): EmbeddedTopologyStore {
   const state = { storeId: randomBytes(8).toString('hex'), revision: 0, entries: new Map() };
   const noop = async (): Promise<void> => {};
@@ -175,9 +188,9 @@ export function createInMemoryTopologyStore(): EmbeddedTopologyStore {
 
 type Put = { type: 'put'; key: Uint8Array; value: Uint8Array };
 
-/** Where an open store writes; it reads from memory. */
+/** The write path of an open store. Reads are served from memory. */
 interface RowWriter {
-  /** Resolves when they are durable. */
+  /** Writes the rows as one batch, and resolves when they are durable. */
   write(rows: Put[]): Promise<void>;
   close(): Promise<void>;
 }
@@ -187,7 +200,7 @@ interface LoadedRows {
   readonly hashes: Map<StoreKey, bigint>;
 }
 
-/** Checks every row and the digest over them. */
+/** Verifies every row and the digest of all rows, and returns the store's state. */
 function restore(rows: readonly (readonly [Uint8Array, Uint8Array])[]): LoadedRows {
   const entries = new Map<StoreKey, StoreEntry>();
   const hashes = new Map<StoreKey, bigint>();
@@ -203,8 +216,8 @@ function restore(rows: readonly (readonly [Uint8Array, Uint8Array])[]): LoadedRo
     }
     if (!rowKey.startsWith(ENTRY_PREFIX)) throw damagedError(`unknown row "${rowKey}"`);
     const key = rowKey.slice(ENTRY_PREFIX.length) as StoreKey;
-    // The checksum says that this is what `compareAndSwap` was given; `isEntry` that it was given that under
-    // this key.
+    // The checksum proves that the value is what `compareAndSwap` was given. `isValidEntry` checks that the
+    // value belongs under this key.
     const entry = { key, revision, value } as StoreEntry;
     if (!isValidEntry(entry)) throw damagedError(`the row "${rowKey}" holds an invalid entry`);
     entries.set(key, entry);
@@ -217,11 +230,17 @@ function restore(rows: readonly (readonly [Uint8Array, Uint8Array])[]): LoadedRo
   return { state: { storeId: header.value.storeId, revision: header.revision, entries }, hashes };
 }
 
-/** See the head of this file; made by `openEmbeddedTopologyStore`. */
+/**
+ * A topology store that serves reads from memory and persists commits in a local LevelDB. Create it with
+ * `openEmbeddedTopologyStore`.
+ */
 export class EmbeddedTopologyStore extends QueuedStore {
   readonly #database: RowWriter;
   readonly #options: EmbeddedTopologyStoreOptions;
-  /** Ahead of the disk by the group in flight; what a job reads from it is told after that group. */
+  /**
+   * The in-memory state. It is ahead of the disk by the group being written, so results read from it are
+   * delivered only after that group is durable.
+   */
   readonly #table: TopologyTable;
   readonly #hashes: Map<StoreKey, bigint>;
   #digest = 0n;
@@ -259,9 +278,7 @@ export class EmbeddedTopologyStore extends QueuedStore {
     });
   }
 
-  /**
-   * Returns the rows that bring the disk to the state after `commits`: each key's newest row, and the header.
-   */
+  /** Returns the rows that persist `commits`: the newest row of each changed key, and the updated header. */
   #encode(commits: readonly StoreCommit[]): Put[] {
     const rows = newestEntries(commits).map((entry) => {
       const rowKey = ENTRY_PREFIX + entry.key;

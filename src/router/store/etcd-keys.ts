@@ -1,13 +1,15 @@
 /**
- * What Ringkeep has in etcd, below the prefix of its URL. Values are JSON, so that `etcdctl get` shows them.
+ * Defines the keys that Ringkeep stores in etcd, under the prefix given in the etcd URL. Values are JSON, so
+ * that `etcdctl get` shows them readably.
  *
- *     store/head              format, id and revision of the store, and whether it is being moved
- *     store/entry/<key>       revision and value of an entry
- *     seat/controller         the id of the controller, on its lease; the revision at which it was made is its term
- *     seat/router/<lease>     a router, on its lease
+ *     store/head              the store's format, id and revision, and any migration in progress
+ *     store/entry/<key>       the revision and value of an entry
+ *     seat/controller         the controller's id, on its lease; the key's create revision is the term
+ *     seat/router/<lease>     a router's registration, on its lease
  *
- * INVARIANT: every write of entries writes the head too, on condition that it is the one that the writer has read, and no two heads
- * are equal. So one comparison stands for all entries, also where etcd has been restored and counts its revisions again.
+ * INVARIANT: every write of entries also writes the head, on condition that the head is still the one the
+ * writer read, and no two heads are equal. Comparing the head therefore covers all entries, even after etcd
+ * was restored and reuses its revision numbers.
  */
 import { randomBytes } from 'node:crypto';
 import { RingkeepError } from '../../common/errors.ts';
@@ -17,11 +19,14 @@ import { isValidEntry, type StoreState } from './topology-store.ts';
 
 const FORMAT = 1;
 
-/** While a head has one, no router takes the seat. */
+/** The migration state recorded in the store's head. No router becomes the controller while it is set. */
 export type StoreMove =
-  /** The entries are being copied here. */
+  /** The entries are being copied into this etcd. */
   | { readonly state: 'arriving'; readonly clusterId: string }
-  /** They are a copy of what has gone into the embedded store `storeId`, of the router at `address`. */
+  /**
+   * The topology has migrated to the embedded store `storeId` of the router at `address`. The entries in etcd
+   * are a leftover copy.
+   */
   | {
       readonly state: 'left';
       readonly clusterId: string;
@@ -29,26 +34,29 @@ export type StoreMove =
       readonly address: string;
     };
 
-/** What the head says. */
+/** The store metadata held in the `store/head` key. */
 export interface HeadFields {
   readonly storeId: string;
   readonly revision: number;
   readonly move?: StoreMove;
 }
 
-/** A head, with the very text that it is stored as. */
+/** The store's head, with the exact text stored in etcd, which transactions compare against. */
 export interface Head extends HeadFields {
   readonly text: string;
 }
 
-/** Returns a head that there has never been. */
+/** Creates a head whose text is unique, by including a random value. */
 export function makeHead({ storeId, revision, move }: HeadFields): Head {
   const fields = { storeId, revision, ...(move && { move }) };
   const text = JSON.stringify({ format: FORMAT, ...fields, write: randomBytes(8).toString('hex') });
   return { ...fields, text };
 }
 
-/** The keys below one prefix. Readers throw RingkeepError DAMAGED and FORMAT_TOO_NEW. */
+/**
+ * The etcd key names under one prefix, and parsers for their values. The parsers throw RingkeepError DAMAGED
+ * or FORMAT_TOO_NEW.
+ */
 export class EtcdKeys {
   readonly store: string;
   readonly head: string;
@@ -70,7 +78,7 @@ export class EtcdKeys {
     return put(`${this.entries}/${key}`, JSON.stringify({ revision, value }));
   }
 
-  /** Returns the head among what was found; null: there is none. */
+  /** Parses the store's head from the results of an etcd read. Returns null if they contain no head. */
   parseHead(found: readonly KeyValue[]): Head | null {
     const row = found.find(({ key }) => key === this.head);
     if (row === undefined) return null;
@@ -85,7 +93,7 @@ export class EtcdKeys {
     return { storeId, revision, ...(move && { move }), text: row.value };
   }
 
-  /** Returns the store of a head and of the entries that were found with it. */
+  /** Builds the store's state from its head and the entries that were read together with it. */
   parseState({ storeId, revision }: Head, found: readonly KeyValue[]): StoreState {
     const entries = new Map<StoreKey, StoreEntry>();
     for (const row of found.filter(({ key }) => key.startsWith(`${this.entries}/`))) {
@@ -97,13 +105,13 @@ export class EtcdKeys {
     return { storeId, revision, entries };
   }
 
-  /** Returns the object that a key holds. */
+  /** Parses the JSON object stored in an etcd key. */
   parse<T>({ key, value }: KeyValue): T {
     try {
       const parsed = JSON.parse(value);
       if (parsed instanceof Object) return parsed;
     } catch {
-      // Told below.
+      // Invalid JSON is reported as DAMAGED below.
     }
     throw this.#damagedError(key);
   }

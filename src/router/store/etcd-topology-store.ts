@@ -1,9 +1,10 @@
 /**
- * The topology store in etcd, for clusters on several machines. It decides against a copy in memory, and commits each group by one
- * transaction on condition that the head is still that of the copy (`etcd-keys.ts`). If it is not, it reads all and decides again.
- * INVARIANT: nothing is answered from the copy without that transaction, reads neither.
- * INVARIANT: a store with a fence writes only while the controller's key has that term and lease. Once it has not, or etcd holds
- * another store or an older one than was seen, every call fails.
+ * The topology store in etcd, for clusters on several machines. It evaluates calls against an in-memory copy,
+ * and commits each group in one transaction that requires the head in etcd to match the copy's
+ * (`etcd-keys.ts`). On a mismatch it reloads all entries and evaluates the group again.
+ * INVARIANT: no call, not even a read, is answered from the in-memory copy without that transaction.
+ * INVARIANT: a store with a fence writes only while the controller's key has the fence's term and lease. Once
+ * the key differs, or etcd holds a different store or an older revision than was seen, every call fails.
  */
 import { randomBytes } from 'node:crypto';
 import { assert, RingkeepError } from '../../common/errors.ts';
@@ -22,22 +23,23 @@ import { EtcdKeys, type Head, makeHead, type StoreMove } from './etcd-keys.ts';
 import { decideAll, type Job, loadStore, newestEntries, QueuedStore } from './queued-store.ts';
 import { type StoreCommit, type StoreState, TopologyTable } from './topology-store.ts';
 
-/** Of one transaction, below what etcd allows unless it is told otherwise: 128 operations and 1.5 MiB. */
+/** The size limits of one transaction, chosen below etcd's defaults of 128 operations and 1.5 MiB. */
 export const TRANSACTION_LIMITS = { entries: 120, bytes: 1024 * 1024 };
 
-/** For reading all of it, which may be megabytes. */
+/** The timeout for the initial read of the whole store, which may be several megabytes. */
 const OPEN_TIMEOUT_MS = 10_000;
 
-/** How it is opened. */
+/** The options for opening the etcd topology store. */
 export interface EtcdTopologyStoreOptions {
   /**
-   * The controller's key as its router created it. Every transaction requires that etcd still holds this key. Its revision, which is
-   * the term, is not enough: a restored etcd can give the same revision to the key of another router. If absent, writes are not fenced.
+   * The controller's key as this router created it. Every transaction requires that etcd still holds this
+   * key. Its create revision, which is the term, is not enough: a restored etcd can give the same revision to
+   * another router's key. If absent, writes are not fenced.
    */
   readonly fence?: Pick<KeyValue, 'createRevision' | 'lease'>;
-  /** For one transaction. */
+  /** The timeout of one etcd transaction. */
   readonly timeoutMs: number;
-  /** Told once, when every further call will fail. */
+  /** Called once when the store becomes unusable. All later calls fail. */
   readonly onLost?: (error: RingkeepError) => void;
 }
 
@@ -53,7 +55,10 @@ export function countFitting(writes: Iterable<readonly object[]>): number {
   return count;
 }
 
-/** Opens the store below the client's prefix, or makes an empty one. Rejects as the client does, and with DAMAGED, FORMAT_TOO_NEW. */
+/**
+ * Opens the store under the client's key prefix, creating an empty one if none exists. Rejects with the etcd
+ * client's errors, DAMAGED or FORMAT_TOO_NEW, or UNAVAILABLE during a migration.
+ */
 export async function openEtcdTopologyStore(
   client: EtcdClient,
   options: EtcdTopologyStoreOptions,
@@ -72,14 +77,20 @@ export async function openEtcdTopologyStore(
   return new EtcdTopologyStore(client, head, keys.parseState(head, found), options);
 }
 
-/** See the head of this file; made by `openEtcdTopologyStore`. The client stays its caller's. */
+/**
+ * A topology store that commits each group of calls in one etcd transaction. Create it with
+ * `openEtcdTopologyStore`. The caller remains responsible for closing the etcd client.
+ */
 export class EtcdTopologyStore extends QueuedStore {
   readonly #client: EtcdClient;
   readonly #keys: EtcdKeys;
   readonly #options: EtcdTopologyStoreOptions;
   #head: Head;
   #state: StoreState;
-  /** What others have written, or we without hearing of it, and watchers are still to be told. */
+  /**
+   * Commits found in etcd that watchers have not been notified of yet: other writers' commits, or our own
+   * with an unknown outcome.
+   */
   #unnotified: StoreCommit[] = [];
   #failure: RingkeepError | null = null;
   #stopWatch: (() => void) | null = null;
@@ -97,20 +108,22 @@ export class EtcdTopologyStore extends QueuedStore {
     return this.#head.storeId;
   }
 
-  /** As it was read or written last. */
+  /** The store's head as last read from or written to etcd. */
   get head(): Head {
     return this.#head;
   }
 
   override watch(listener: (commit: StoreCommit) => void): () => void {
-    // Any read finds out what has happened.
+    // On an etcd watch event, issue an empty read. Its transaction detects the changed head and reloads the
+    // entries.
     this.#stopWatch ??= this.#client.watch(this.#keys.store, () => this.read([], () => {}));
     return super.watch(listener);
   }
 
   /**
-   * Writes the head anew, with a move or without: no earlier write whose outcome is unknown can take effect afterwards. Calls that
-   * wait come first; no other may be made meanwhile. Resolves with all entries as they are then.
+   * Writes a new head, with or without a migration marker, so that no earlier write with an unknown outcome
+   * can still take effect. Queued calls complete first, and no other call may be made meanwhile. Resolves
+   * with the store's state at that point.
    */
   async rewriteHead(move?: StoreMove): Promise<StoreState> {
     await loadStore(this);
@@ -120,7 +133,9 @@ export class EtcdTopologyStore extends QueuedStore {
     }
   }
 
-  /** Has every call fail that is not with etcd yet: another store writes from now on. */
+  /**
+   * Fails every call that has not yet been sent to etcd, because another store instance writes from now on.
+   */
   abandon(): void {
     this.#failure ??= new RingkeepError('UNAVAILABLE', 'a newer controller instance has started');
   }
@@ -145,7 +160,10 @@ export class EtcdTopologyStore extends QueuedStore {
     this.#stopWatch?.();
   }
 
-  /** Resolves with whether the copy was up to date, and so all is written; else it is up to date now. */
+  /**
+   * Runs the conditional etcd transaction. Resolves with true if the in-memory copy was current and
+   * everything was written. Otherwise it refreshes the copy and resolves with false.
+   */
   async #commit(commits: readonly StoreCommit[], head: Head | null): Promise<boolean> {
     if (this.#failure !== null) throw this.#failure;
     const keys = this.#keys;
@@ -162,7 +180,8 @@ export class EtcdTopologyStore extends QueuedStore {
     const { succeeded, found } = await this.#client
       .txn({ compare, success, failure }, timeoutMs)
       .catch((error: RingkeepError) => {
-        // An etcd that is full, or says no, would say so again: a controller must not pause leaders for writes that cannot follow.
+        // Errors other than UNAVAILABLE, such as a full etcd or denied permission, would recur, so fail the
+        // store. The controller must not pause leaders for changes that it cannot write.
         throw error.code === 'UNAVAILABLE' ? error : this.#fail(messageWithoutCode(error));
       });
     if (succeeded) this.#head = head ?? this.#head;

@@ -1,4 +1,7 @@
-/** Where the topology is kept: the contract of a store, the one that a router has on its own disk, and the one in etcd. */
+/**
+ * Topology storage: the `TopologyStore` interface, the embedded store on a router's own disk, and the store
+ * in etcd.
+ */
 export * from './embedded-topology-store.ts';
 export * from './etcd-keys.ts';
 export * from './etcd-topology-store.ts';

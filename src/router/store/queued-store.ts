@@ -1,7 +1,8 @@
 /**
- * What the stores of a router share: calls wait in a queue, are decided against a table in their order, and are answered when their
- * group is durable. How a group is made durable is each store's own.
- * INVARIANT: nobody hears of a commit, or of what was read after it, before `carryOut` has resolved for it.
+ * The group commit logic shared by the router's topology stores. Calls are queued, evaluated in order against
+ * a table, and answered once their group is durable. Each subclass implements how a group is made durable.
+ * INVARIANT: neither a commit nor a read that follows it is reported before `commitGroup` has resolved for
+ * its group.
  */
 import { assert, RingkeepError } from '../../common/errors.ts';
 import type { StoreChange, StoreEntry, StoreKey } from '../controller/index.ts';
@@ -15,33 +16,39 @@ import {
   type TopologyTable,
 } from './topology-store.ts';
 
-/** A waiting call. */
+/** A queued call to the store. */
 export interface Job {
-  /** What it may write. */
+  /** The changes that the call may write. Empty for a read. */
   readonly changes: readonly StoreChange[];
-  /** Returns the commit to be written, if any. If it is decided again, the last time counts. */
+  /**
+   * Evaluates the call against `table` and returns the commit to write, or null. It may be called again on a
+   * retry, and the last result counts.
+   */
   decide(table: TopologyTable): StoreCommit | null;
   settle(error: RingkeepError | null): void;
 }
 
-/** A store that commits in groups. */
+/** The base class of topology stores that commit queued calls in groups. */
 export abstract class QueuedStore implements TopologyStore {
   #waiting: Job[] = [];
   #isBusy = false;
-  /** Null until it is closed. */
+  /** The callback passed to `close`. Null until `close` is called. */
   #onClosed: TopologyCallback<void> | null = null;
   readonly #listeners = new Set<(commit: StoreCommit) => void>();
 
-  /** Random, made with the store. */
+  /** The random id generated when the store was created. */
   abstract get storeId(): string;
 
-  /** Decides a group and makes it durable; resolves with the commits to be told. Rejects with RingkeepError. */
+  /**
+   * Evaluates a group of calls and makes their writes durable. Resolves with the commits to report to
+   * watchers. Rejects with RingkeepError.
+   */
   protected abstract commitGroup(group: readonly Job[]): Promise<readonly StoreCommit[]>;
 
-  /** Lets go of the storage. Rejects with RingkeepError. */
+  /** Releases the underlying storage. Rejects with RingkeepError. */
   protected abstract release(): Promise<void>;
 
-  /** How many of those who wait go together; at least one. */
+  /** Returns how many of the waiting calls form the next group. Must be at least 1. */
   protected groupSize(waiting: readonly Job[]): number {
     return waiting.length;
   }
@@ -69,7 +76,7 @@ export abstract class QueuedStore implements TopologyStore {
   }
 
   watch(listener: (commit: StoreCommit) => void): () => void {
-    // Each watch is its own, also when two of them share a function.
+    // Wrap the listener, so that two watches with the same function can be ended independently.
     const wrapper = (commit: StoreCommit): void => listener(commit);
     this.#listeners.add(wrapper);
     return () => this.#listeners.delete(wrapper);
@@ -110,7 +117,8 @@ export abstract class QueuedStore implements TopologyStore {
   #wake(): void {
     if (this.#isBusy) return;
     this.#isBusy = true;
-    // At the end of the current event, so that all its calls share one write.
+    // Start the group at the end of the current event, so that all calls made during the event share one
+    // write.
     queueMicrotask(() => this.#startGroup());
   }
 
@@ -138,24 +146,24 @@ export abstract class QueuedStore implements TopologyStore {
   }
 }
 
-/** Decides a group in its order; returns its commits. */
+/** Evaluates a group of calls in order and returns the resulting commits. */
 export function decideAll(group: readonly Job[], table: TopologyTable): StoreCommit[] {
   return group.flatMap((job) => job.decide(table) ?? []);
 }
 
-/** Returns of each key that commits have written the last entry. */
+/** Returns the last entry that `commits` wrote for each key. */
 export function newestEntries(commits: readonly StoreCommit[]): StoreEntry[] {
   return [...new Map(commits.flatMap(({ entries }) => entries.map((entry) => [entry.key, entry]))).values()];
 }
 
-/** `load` as a promise. */
+/** Calls `store.load` and returns its result as a promise. */
 export function loadStore(store: TopologyStore): Promise<StoreState> {
   return new Promise((resolve, reject) =>
     store.load((error, state) => (error ? reject(error) : resolve(state!))),
   );
 }
 
-/** `close` as a promise. */
+/** Calls `store.close` and returns its result as a promise. */
 export function closeStore(store: TopologyStore): Promise<void> {
   return new Promise((resolve, reject) => store.close((error) => (error ? reject(error) : resolve())));
 }

@@ -1,90 +1,96 @@
 /**
- * The interface to where the topology lives, and its semantics as a pure table. Implementations:
- * `embedded-topology-store.ts` (one machine), `etcd-topology-store.ts` and the simulator's. It knows the shape
- * of an entry but none of the rules of a record: those are the controller's (`record-rules.ts`).
- * INVARIANT: commits are in one order, each all or nothing, and each gives the store the next revision. An
- * entry's own revision is chosen by its writer and only grows; entries are never deleted, so equal revisions
- * mean equal writes.
- * INVARIANT: `ok` is durable. `unknown` may have taken effect, may still take effect, or never will: read it
- * back.
+ * Defines the interface of the topology store, and its semantics as an in-memory table. The implementations
+ * are `embedded-topology-store.ts` (one machine), `etcd-topology-store.ts` and the simulator's store. This
+ * file checks only the shape of an entry. The rules for records belong to the controller (`record-rules.ts`).
+ * INVARIANT: commits are totally ordered and atomic, and each one increments the store's revision.
+ * INVARIANT: an entry's own revision is chosen by its writer and only grows. Entries are never deleted, so
+ * equal revisions of a key mean the same write.
+ * INVARIANT: a write answered with `ok` is durable. A write answered with `unknown` may have been applied,
+ * may still be applied, or may never be, so the caller must read it back.
  */
 import { assert, type RingkeepError } from '../../common/errors.ts';
 import type { StoreChange, StoreEntry, StoreKey } from '../controller/index.ts';
 
-/** All of a store at one revision. */
+/** The complete contents of a topology store at one revision. */
 export interface StoreState {
-  /** Random, made with the store: another id is another store, whatever its revision. */
+  /**
+   * A random id generated when the store is created. Different ids mean different stores, regardless of their
+   * revisions.
+   */
   readonly storeId: string;
-  /** Number of commits so far. */
+  /** The store's revision, which is the number of commits so far. */
   readonly revision: number;
   readonly entries: ReadonlyMap<StoreKey, StoreEntry>;
 }
 
-/** One commit: what it wrote, and the store's revision after it. */
+/** One commit: the entries that it wrote and the store's revision after it. */
 export interface StoreCommit {
   readonly revision: number;
   readonly entries: readonly StoreEntry[];
 }
 
 /**
- * How a compare-and-swap ended. `current` has the entries of its keys that exist, in the order of the
- * changes.
+ * The result of a compare-and-swap. On a conflict, `current` has the existing entries for the requested keys,
+ * in the order of the changes.
  */
 export type CasResult =
   | { readonly status: 'ok'; readonly revision: number }
   | { readonly status: 'conflict'; readonly current: readonly StoreEntry[] }
   | { readonly status: 'unknown'; readonly error: RingkeepError };
 
-/** Told once, never inside the call that it was given to. */
+/** The completion callback of a store operation. It is called exactly once, and never synchronously. */
 export type TopologyCallback<T> = (error: RingkeepError | null, result?: T) => void;
 
 /** A linearizable store of entries. Calls take effect in call order unless their outcome is unknown. */
 export interface TopologyStore {
-  /** Reads everything. */
+  /** Reads all entries of the store at one revision. */
   load(done: TopologyCallback<StoreState>): void;
   /** Reads the entries of `keys` that exist, at one revision, in the order of `keys`. */
   read(keys: readonly StoreKey[], done: TopologyCallback<readonly StoreEntry[]>): void;
   /**
-   * Writes all entries of `changes` if every key is at its expected revision (0: absent), else none. Keys are
-   * distinct. A new entry's revision is above the expected one; a partition's value carries the same revision
-   * as its entry.
+   * Atomically writes all entries of `changes` if every key is at its expected revision (0 for an absent
+   * key), and otherwise writes nothing. The keys must be distinct, each new revision must exceed the expected
+   * one, and a partition record must carry the same revision as its entry.
    */
   compareAndSwap(changes: readonly StoreChange[], done: (answer: CasResult) => void): void;
   /**
-   * Tells every commit after this call, each once, in order; returns a function that ends it. To follow the
-   * store: watch, load, and skip the commits whose revision the loaded state has already. Commits that another process has made,
-   * or whose outcome was unknown, may be told as one.
+   * Calls `listener` once for every later commit, in order, and returns a function that ends the watch. To
+   * mirror the store, watch first, then load, and skip commits whose revision the loaded state already
+   * includes. Commits made by another process or with an unknown outcome may be merged into one.
    */
   watch(listener: (commit: StoreCommit) => void): () => void;
-  /** Finishes what was called before, then lets go of the storage. Later calls fail with SHUTTING_DOWN. */
+  /** Completes all earlier calls and then releases the storage. Later calls fail with SHUTTING_DOWN. */
   close(done: TopologyCallback<void>): void;
 }
 
-/** The semantics of a topology store, without durability and time. */
+/**
+ * An in-memory table that implements the semantics of a topology store synchronously and without durability.
+ */
 export class TopologyTable {
   readonly storeId: string;
   #revision: number;
   readonly #entries: Map<StoreKey, StoreEntry>;
 
-  /** Creates a table that holds `state`, by copy. */
+  /** Creates a table that holds a copy of `state`. */
   constructor(state: StoreState) {
     this.storeId = state.storeId;
     this.#revision = state.revision;
     this.#entries = new Map(state.entries);
   }
 
-  /** Returns everything, as a copy that later commits do not change. */
+  /** Returns a snapshot of the table that later commits do not change. */
   state(): StoreState {
     return { storeId: this.storeId, revision: this.#revision, entries: new Map(this.#entries) };
   }
 
-  /** See `TopologyStore.read`. */
+  /** Returns the entries that exist for `keys`, in the order of `keys`. */
   read(keys: readonly StoreKey[]): StoreEntry[] {
     return keys.map((key) => this.#entries.get(key)).filter((entry) => entry !== undefined);
   }
 
   /**
-   * Decides one compare-and-swap and, if it holds, commits it. Throws AssertionError on malformed changes.
+   * Evaluates one compare-and-swap and commits it if all expected revisions match. Throws AssertionError on
+   * malformed changes.
    */
   compareAndSwap(changes: readonly StoreChange[]): {
     readonly answer: Exclude<CasResult, { status: 'unknown' }>;
@@ -107,7 +113,7 @@ export class TopologyTable {
   }
 }
 
-/** Asserts that `changes` are well-formed: a caller that builds others has a bug. */
+/** Asserts that `changes` are well-formed. Malformed changes are a bug in the caller. */
 export function checkChanges(changes: readonly StoreChange[]): void {
   assert(changes.length > 0, 'a compare-and-swap changes something');
   const keys = new Set(changes.map(({ entry }) => entry.key));
@@ -123,7 +129,10 @@ export function checkChanges(changes: readonly StoreChange[]): void {
   }
 }
 
-/** Returns whether the parts of an entry agree: a stored entry that does not is damaged. */
+/**
+ * Returns whether an entry's key, revision and value are consistent. A stored entry that fails this check is
+ * damaged.
+ */
 export function isValidEntry(entry: StoreEntry): boolean {
   if (entry.key === 'cluster') return 'clusterId' in entry.value;
   if ('partition' in entry.value) {

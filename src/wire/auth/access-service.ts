@@ -1,7 +1,9 @@
 /**
- * `Admin/Access` at a router: answers questions about the policy, and makes the next one of an order. That is stored if nobody has stored another
- * meanwhile, else made again; then all processes are told, so that the caller knows where it holds.
- * INVARIANT: the caller's right is checked against the very policy that the change is made from.
+ * Serves `Admin/Access` on a router: answers queries about the access policy, and applies commands that
+ * change it. A changed policy is stored only if no other change was stored in the meantime; otherwise the
+ * command is applied again to the newer policy. The stored policy is then broadcast to all processes, so that
+ * the caller learns where it is in effect.
+ * INVARIANT: the caller's rights are checked against the same policy revision that the change is applied to.
  */
 import {
   applyChange,
@@ -25,13 +27,16 @@ import { actorOf, auditChange, isUser, recordDenial } from './protected-services
 import { ORDERS } from './rules.ts';
 import { newToken } from './tokens.ts';
 
-/** What it needs of its router. */
+/** The router functions that `AccessService` uses to store and distribute the access policy. */
 export interface PolicyStore {
-  /** Resolves with null once it is durable, or with a later one than `basedOn`. */
+  /**
+   * Stores a policy derived from revision `basedOn`. Resolves with null once it is durable, or with the
+   * stored policy if that is newer than `basedOn`.
+   */
   store(access: StoredAccess, basedOn: number): Promise<StoredAccess | null>;
-  /** Has this router go by it. */
+  /** Makes this router enforce the policy. */
   apply(access: StoredAccess): void;
-  /** Tells all other processes; resolves with the names of those that have not confirmed it. */
+  /** Sends the policy to all other processes. Resolves with the names of those that did not confirm it. */
   broadcast(access: StoredAccess): Promise<string[]>;
 }
 
@@ -39,19 +44,25 @@ type AccessQuery = PolicyRequest<'show' | 'whoami' | 'can'>;
 
 const CALL = 'Admin/Access';
 const ATTEMPTS = 8;
-/** Changes by a user who does not administer: each is a write to the topology store, and a message to every process. */
+/**
+ * Rate limit for policy changes by a non-administrator. Each change costs a write to the topology store and a
+ * message to every process.
+ */
 const SELF_SERVICE_RATE = { burst: 20, perSecond: 1 };
 
 function invalid(text: string): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', text);
 }
 
-/** See the head of this file. */
+/** Authorizes and executes the queries and commands of `Admin/Access` on one router. */
 export class AccessService {
   readonly #guard: ClusterGuard;
   readonly #store: PolicyStore;
   readonly #budgets = new Map<string, TokenBucket>();
-  /** Changes are stored one after the other, so that those of one router are not in each other's way. */
+  /**
+   * Tail of the commit queue. Changes are stored one at a time, so that this router's changes do not conflict
+   * with each other.
+   */
   #lastCommit: Promise<unknown> = Promise.resolve();
 
   constructor(guard: ClusterGuard, store: PolicyStore) {
@@ -59,7 +70,7 @@ export class AccessService {
     this.#store = store;
   }
 
-  /** Takes and answers JSON. Rejects with RingkeepError. */
+  /** Executes a JSON request and resolves with the JSON response. Rejects with RingkeepError. */
   async handle(peer: Peer, json: string): Promise<string> {
     const command = parsePolicyRequest(json);
     const administers = this.#authorize(peer, command);
@@ -79,7 +90,10 @@ export class AccessService {
     return JSON.stringify(reply);
   }
 
-  /** Returns whether the caller administers the cluster. @throws RingkeepError PERMISSION_DENIED */
+  /**
+   * Checks that the caller may run the command, and returns whether the caller is a cluster administrator.
+   * @throws RingkeepError PERMISSION_DENIED
+   */
   #authorize(peer: Peer, command: PolicyRequest): boolean {
     const { caller } = peer;
     if (!isUser(caller)) return true;
@@ -123,7 +137,8 @@ export class AccessService {
         expiresAt,
       } satisfies Identity;
     }
-    // The groups of a provider's user are known only from a token.
+    // The groups of an identity provider's user are known only from that user's token, so they count only
+    // when users ask about themselves.
     const roles =
       isUser(caller) && caller.name === command.user
         ? callerRoles
@@ -131,7 +146,10 @@ export class AccessService {
     return explain(new Rights(rolesNamed(policy, roles)), command.operation, command.keyspace, command.key);
   }
 
-  /** Makes the secrets of an order, and their hashes. */
+  /**
+   * Converts a command to a policy change, hashing its password or generating a token as needed. Also returns
+   * the new token, if there is one.
+   */
   async #prepare(
     { caller }: Peer,
     command: Exclude<PolicyRequest, AccessQuery>,

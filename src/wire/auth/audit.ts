@@ -1,13 +1,15 @@
 /**
- * The audit log of one process: who has changed what, and what was refused. JSON Lines.
- * INVARIANT: no value and no secret is given to it.
- * INVARIANT: what comes with requests costs a bounded number of lines: those of one kind within a window are counted, so that a flood cannot rotate changes away at once.
+ * The audit log of one process. It records, as JSON Lines, who changed what and which requests were refused.
+ * INVARIANT: no stored value and no secret is passed to the audit log.
+ * INVARIANT: events caused by requests produce a bounded number of lines. Identical events within a time
+ * window are only counted, so that a flood of requests cannot quickly rotate the records of changes out of
+ * the log.
  */
 import { RotatingFile } from '../../common/disk/rotating-file.ts';
 import type { Log } from '../../common/log.ts';
 import { maskSecrets } from '../../common/secrets.ts';
 
-/** Who, from where, in which call. */
+/** The origin of an audited event: the user, the remote host and the call. */
 export interface Actor {
   readonly user: string | undefined;
   readonly host: string;
@@ -23,18 +25,23 @@ export interface Refusal extends Actor {
 const FILE_BYTES = 16 * 1024 * 1024;
 const FILES_KEPT = 9;
 export const AUDIT_WINDOW_MS = 10_000;
-/** Kinds that get a line of their own in one window. */
+/**
+ * Maximum number of distinct events that get their own line in one window. Further events are counted
+ * together as `others`.
+ */
 const KINDS_MAX = 50;
 const OTHERS = JSON.stringify({ event: 'others' });
 
-/** Writes to a file, or without one to the log. */
+/**
+ * Writes audit events to a rotating file, or to the process log if there is no file or it cannot be written.
+ */
 export class AuditLog {
-  /** Since the start, by code. */
+  /** Number of refusals since the process started, by error code. */
   readonly refusals = new Map<string, number>();
   readonly #file: RotatingFile | null;
   readonly #process: string;
   readonly #log: Log;
-  /** By the line as JSON. */
+  /** How often each event was repeated in the current window, keyed by the event's JSON. */
   readonly #repeats = new Map<string, number>();
   #isFailing = false;
 
@@ -44,12 +51,12 @@ export class AuditLog {
     this.#log = log;
   }
 
-  /** `outcome`: as of a write. */
+  /** Records a change. `outcome` has the same values as for a write: applied, not_applied or unknown. */
   recordChange(actor: Actor, change: object, outcome: string): void {
     this.#write({ event: 'change', ...actor, change, outcome });
   }
 
-  /** It is noted before it is tried. */
+  /** Records a salt request before it is executed, which is why the logged outcome is `unknown`. */
   recordSalt(actor: Actor, keyspace: string): void {
     this.#writeOrCount({
       event: 'change',
@@ -75,7 +82,7 @@ export class AuditLog {
     }
   }
 
-  /** Ends a window: writes how often each line has come again. */
+  /** Ends the current window, and writes one line with the repeat count for each event that was repeated. */
   flush(): void {
     for (const [kind, count] of this.#repeats) if (count > 0) this.#write({ ...JSON.parse(kind), count });
     this.#repeats.clear();

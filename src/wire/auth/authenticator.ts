@@ -1,6 +1,8 @@
 /**
- * Who a user is, by password, token or certificate, and whether that still holds under a later policy.
- * INVARIANT: no refusal repeats what was shown: a name may be a password that was typed into the wrong field.
+ * Authenticates users by password, token or certificate, and determines whether their credentials remain
+ * valid under a later policy.
+ * INVARIANT: no error message repeats the presented credentials, because a user name may be a password that
+ * was typed into the wrong field.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Identity, Policy, User } from '../../common/access/index.ts';
@@ -12,15 +14,18 @@ import { PasswordHasher } from './passwords.ts';
 import { JwtVerifier } from './providers.ts';
 import { findToken, isOwnToken } from './tokens.ts';
 
-/** A user who has signed in. */
+/** A user whose credentials have been verified. */
 export interface AuthenticatedUser extends Caller, Pick<Identity, 'by' | 'expiresAt'> {
   readonly kind: 'user';
   readonly tokenId?: string;
-  /** Returns the user's roles; null: what was signed in with does not count any more. */
+  /**
+   * Returns the user's roles under `policy`, or null if the credentials that the user presented are no longer
+   * valid.
+   */
   rolesIn(policy: Policy): readonly string[] | null;
 }
 
-/** A failed attempt at a user who exists; the audit log says at whom. */
+/** A failed authentication. If the targeted user exists, `user` holds the name for the audit log. */
 export class AuthenticationError extends RingkeepError {
   readonly user: string | undefined;
 
@@ -67,12 +72,15 @@ function authenticateCertificate(
   };
 }
 
-/** Signs users in at one process. */
+/** Authenticates the users of one process. */
 export class Authenticator {
   readonly passwords = new PasswordHasher();
   readonly #jwtVerifier = new JwtVerifier();
 
-  /** A password or token counts before a certificate. Throws or rejects with RingkeepError. */
+  /**
+   * Authenticates a user. A password or token takes precedence over a certificate. Throws or rejects with
+   * RingkeepError.
+   */
   authenticate(
     policy: Policy,
     connection: ConnectionInfo,

@@ -1,7 +1,9 @@
 /**
- * One open stream of a user: its requests are checked and metered, and it ends with what it was opened by.
- * INVARIANT: a stream whose user has lost any right is ended as if the network had broken. Its client comes again, is checked anew and repeats what
- * was open: so a watch, a scan or a request that waits outlives no right.
+ * Enforces a user's rights and rate limits on one open stream, and ends the stream when the user's
+ * credentials expire or are revoked.
+ * INVARIANT: if the user loses any right, the stream ends as if the network had failed. The client
+ * reconnects, is authorized again and retries its open requests, so no watch, scan or waiting request
+ * outlives the right that it needs.
  */
 import type { Rights } from '../../common/access/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -23,28 +25,31 @@ import type { AuthenticatedUser } from './authenticator.ts';
 import { type RateLimiter, type RateLimits, tryAcquire } from './rates.ts';
 import { missingRight } from './request-rights.ts';
 
-/** What the visits of a process share. */
+/** The state that all authorized streams of a process share. */
 export interface AuthContext {
   readonly audit: AuditLog;
   readonly rates: RateLimits;
   readonly streams: Set<AuthorizedStream>;
-  /** By the present policy and time; null: the user is signed in no more. */
+  /**
+   * Returns the user's rights under the current policy, or null if the user's credentials have expired or
+   * were revoked.
+   */
   rightsOf(user: AuthenticatedUser): Rights | null;
 }
 
 const REVOKED_MESSAGE = 'the credentials or rights of this connection expired or were revoked';
 
-/** See the head of this file. */
+/** Checks each request on one user's stream against that user's rights and rate limits. */
 export class AuthorizedStream {
   readonly user: AuthenticatedUser;
   readonly #context: AuthContext;
   readonly #actor: Actor;
   readonly #stream: StreamHandle;
   #rights: Rights;
-  /** The meters that the answers of open requests are paid to. */
+  /** The rate limiters to which the reply bytes of each open request are charged, by request id. */
   readonly #replyLimiters = new Map<number, readonly RateLimiter[]>();
 
-  /** @throws RingkeepError UNAVAILABLE if the user is signed in no more */
+  /** @throws RingkeepError UNAVAILABLE if the user's credentials have expired or were revoked */
   constructor(context: AuthContext, user: AuthenticatedUser, actor: Actor, stream: StreamHandle) {
     const rights = context.rightsOf(user);
     if (rights === null) throw new RingkeepError('UNAVAILABLE', REVOKED_MESSAGE);
@@ -55,7 +60,9 @@ export class AuthorizedStream {
     this.#rights = rights;
   }
 
-  /** Goes by the policy and the time as they are now. */
+  /**
+   * Checks the user against the current policy and time, and fails the stream if the user has lost any right.
+   */
   reauthorize(): void {
     const rights = this.#context.rightsOf(this.user);
     if (rights?.includes(this.#rights)) this.#rights = rights;
@@ -65,7 +72,10 @@ export class AuthorizedStream {
     }
   }
 
-  /** Returns the end of a stream's sink: the visit counts from now until then. */
+  /**
+   * Registers this stream for reauthorization. Returns an `onEnd` callback that unregisters it and then calls
+   * `sink.onEnd`.
+   */
   register(sink: { onEnd(): void }): () => void {
     this.#context.streams.add(this);
     return () => {
@@ -74,7 +84,10 @@ export class AuthorizedStream {
     };
   }
 
-  /** Stands between a stream of requests and its handler. */
+  /**
+   * Wraps the handler of a request stream, so that it receives only requests that pass the rights and rate
+   * checks.
+   */
   intercept(stream: ReplyStream, open: (stream: ReplyStream) => RequestSink): RequestSink {
     const sink = open({
       get bufferedBytes() {
@@ -101,7 +114,7 @@ export class AuthorizedStream {
   }
 
   #admit(request: Request, stream: ReplyStream): boolean {
-    // Of routers alone.
+    // Only routers may set `sharedReads`, so a user's value is discarded.
     request.sharedReads = 0;
     const error = this.#checkRights(request) ?? this.#checkRate(request);
     if (error === null && !request.salt) return true;
@@ -143,7 +156,7 @@ export class AuthorizedStream {
     return refusal;
   }
 
-  /** How long a read is shows only now. */
+  /** Charges replies to the byte rate limiters. The size of a read is not known until its reply exists. */
   #chargeReplies(replies: readonly Reply[]): void {
     const now = performance.now();
     for (const reply of replies) {

@@ -1,6 +1,9 @@
-/** Token buckets. Times are monotonic ms. */
+/** Token buckets for rate limiting, and a bounded cache to keep them in. Times are monotonic milliseconds. */
 
-/** It may go into debt, so that a piece which is larger than all that it holds gets through too, and is paid for afterwards. */
+/**
+ * A token bucket whose balance may become negative, so that a request larger than the bucket's capacity can
+ * pass and be paid for afterwards.
+ */
 export class TokenBucket {
   readonly perSecond: number;
   readonly burst: number;
@@ -14,14 +17,14 @@ export class TokenBucket {
     this.#filledAt = now;
   }
 
-  /** Returns how long it takes until it holds so many; 0: it does. */
+  /** Returns the milliseconds until the bucket holds `tokens` tokens, or 0 if it already does. */
   waitMs(tokens: number, now: number): number {
     this.#tokens = Math.min(this.burst, this.#tokens + ((now - this.#filledAt) * this.perSecond) / 1_000);
     this.#filledAt = now;
     return Math.max(0, ((tokens - this.#tokens) * 1_000) / this.perSecond);
   }
 
-  /** A negative number gives tokens back. */
+  /** Removes tokens from the bucket. A negative number refunds tokens. */
   take(tokens: number, now: number): void {
     this.waitMs(0, now);
     this.#tokens -= tokens;
@@ -30,7 +33,10 @@ export class TokenBucket {
 
 const NAMES_MAX = 16_384;
 
-/** Returns what is kept under a name, made if need be. Beyond a bound the oldest is forgotten, since strangers choose the names. */
+/**
+ * Returns the cached value for `name`, creating it if necessary. A full cache evicts its oldest entry,
+ * because untrusted callers choose the names.
+ */
 export function getOrCreate<T>(cache: Map<string, T>, name: string, make: () => T): T {
   let value = cache.get(name);
   if (value !== undefined) return value;

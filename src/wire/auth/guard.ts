@@ -1,7 +1,9 @@
 /**
- * The guard of one node or router: says who calls and whether that one may (rules.ts), and follows the policy and the certificate's files.
- * INVARIANT: a hello's role and name count only if the verified certificate says the same.
- * INVARIANT: no user is let in before a topology is known: until then nobody knows who has been removed.
+ * The guard is the security layer of one node or router. It authenticates callers, checks each call against
+ * rules.ts, and keeps up with changes to the access policy and the certificate files.
+ * INVARIANT: the role and name in a hello are trusted only if they match the verified certificate.
+ * INVARIANT: no user is admitted before a topology is known, because until then the process cannot know which
+ * users were removed.
  */
 import { join } from 'node:path';
 import type { SecureContextOptions } from 'node:tls';
@@ -35,7 +37,10 @@ function permissionDenied(text: string): RingkeepError {
   return new RingkeepError('PERMISSION_DENIED', text);
 }
 
-/** Returns the node or router that a connection is of; null: it is a user's. @throws RingkeepError UNAUTHENTICATED */
+/**
+ * Returns the node or router that is calling, or null if the caller must be authenticated as a user.
+ * @throws RingkeepError UNAUTHENTICATED
+ */
 function identifyMember(
   { certificate, certificateError }: ConnectionInfo,
   { hello }: AuthRequest,
@@ -57,23 +62,26 @@ function identifyMember(
   );
 }
 
-/** See the head of this file. */
+/** Provides TLS, authentication, authorization, rate limits and the audit log for one node or router. */
 export class ClusterGuard implements Guard, AuthContext {
   readonly audit: AuditLog;
   readonly rates = new RateLimits();
   readonly streams = new Set<AuthorizedStream>();
   readonly authenticator = new Authenticator();
-  /** How this process dials others. */
+  /** Opens connections to other processes with this process's certificate. */
   readonly connector: Connector;
   readonly #certificate: OwnCertificate;
   readonly #allowsPlain: boolean;
   readonly #stopTimers: (() => void)[];
   #currentPolicy: { readonly revision: number; readonly policy: Policy } | null = null;
-  /** By the names of roles. */
+  /** Cache of computed rights, keyed by the comma-separated role names. */
   readonly #rights = new Map<string, Rights>();
   #plainConnections = 0;
 
-  /** Reads the files. @throws RingkeepError INVALID_ARGUMENT */
+  /**
+   * Loads the certificate files.
+   * @throws RingkeepError INVALID_ARGUMENT
+   */
   constructor(options: SecurityOptions, self: CertificateIdentity, directory: string | undefined, log: Log) {
     const { auditLog = directory && join(directory, 'audit.jsonl'), allowPlain = false } = options;
     this.#certificate = new OwnCertificate(options, self, log);
@@ -87,13 +95,13 @@ export class ClusterGuard implements Guard, AuthContext {
     ];
   }
 
-  /** Idempotent. */
+  /** Stops the timers and closes the audit log. Idempotent. */
   close(): void {
     for (const stop of this.#stopTimers) stop();
     this.audit.close();
   }
 
-  /** What is told of it. */
+  /** Returns the TLS status for heartbeats, status replies and metrics. */
   stats(): Omit<Security, 'exposed'> {
     return {
       tls: this.#allowsPlain ? 'both' : 'on',
@@ -102,14 +110,20 @@ export class ClusterGuard implements Guard, AuthContext {
     };
   }
 
-  /** The policy that it goes by. @throws RingkeepError NOT_READY */
+  /**
+   * The access policy that this process enforces.
+   * @throws RingkeepError NOT_READY before the first topology has arrived
+   */
   get currentPolicy(): { readonly revision: number; readonly policy: Policy } {
     if (this.#currentPolicy !== null) return this.#currentPolicy;
     const text = 'this process has no topology yet, so it cannot authenticate users';
     throw new RingkeepError('NOT_READY', text, 'not_applied', { retryAfterMs: 100 });
   }
 
-  /** Takes what a topology says of the policy, if that is news. */
+  /**
+   * Adopts the access policy from a topology if it is newer than the current one, and reauthorizes all open
+   * streams.
+   */
   applyPolicy(access: StoredAccess | null | undefined): void {
     const revision = access?.revision ?? 0;
     if (this.#currentPolicy !== null && revision <= this.#currentPolicy.revision) return;
@@ -161,7 +175,8 @@ export class ClusterGuard implements Guard, AuthContext {
       return identified;
     };
     const refuse = (error: unknown): never => {
-      // A probe that tries plain text first would fill the log.
+      // Refusals of calls that need no credentials are not audited, because a health probe that tries plain
+      // text first would flood the log.
       if (
         error instanceof RingkeepError &&
         error.code !== 'NOT_READY' &&
@@ -211,7 +226,8 @@ export class ClusterGuard implements Guard, AuthContext {
     const rule = ruleOf(call);
     if (rule === undefined) throw permissionDenied(`nobody may call ${call}`);
     if (caller.kind === 'anonymous') {
-      // Whoever can speak plain text now must not leave a user behind for later, nor have the policy moved to an etcd of theirs.
+      // While plain text is allowed, an anonymous caller must not gain lasting access by creating a user, or
+      // by moving the policy to an etcd that the caller controls.
       if (/Access$|MoveTopology$/.test(call))
         throw new RingkeepError('TLS_FAILED', 'changing or moving users and rights requires TLS');
     } else if (!isUser(caller)) {
@@ -235,7 +251,10 @@ function ruleOf(call: string): CallRule | undefined {
   return Object.hasOwn(CALLS, call) ? CALLS[call] : undefined;
 }
 
-/** Returns how a process is protected; undefined: it speaks plain text on loopback, of which nothing is told. */
+/**
+ * Returns the security status of a process, or undefined if it uses plain text on loopback only, which is not
+ * reported.
+ */
 export function securityStatus(guard: ClusterGuard | null, exposed: boolean): Security | undefined {
   if (guard !== null) return { ...guard.stats(), exposed };
   return exposed ? { tls: 'off', exposed, expiresAt: 0, plainConnections: 0 } : undefined;

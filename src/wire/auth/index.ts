@@ -1,4 +1,7 @@
-/** What makes a node or a router secure: its certificate, who calls, what that one may, how much of it, and the record of it all. */
+/**
+ * The security layer of nodes and routers: certificates, authentication, authorization, rate limits and the
+ * audit log.
+ */
 
 export { AccessService } from './access-service.ts';
 export { ClusterGuard, securityStatus } from './guard.ts';

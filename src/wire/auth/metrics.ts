@@ -1,8 +1,11 @@
-/** What a secure process tells Prometheus of its guard. */
+/**
+ * The Prometheus metrics of a secure process: certificate expiry, plain-text connections and refused
+ * requests.
+ */
 import { byLabel, expose, type Registry } from '../../common/metrics.ts';
 import type { ClusterGuard } from './guard.ts';
 
-/** Registers the metrics of a guard. */
+/** Registers the security metrics, which are read from `guard`. */
 export function exposeSecurity(registry: Registry, guard: ClusterGuard): void {
   expose(
     registry,

@@ -1,6 +1,8 @@
 /**
- * The certificate of a node or a router, with its key and the authorities that it trusts. The files are looked at again and again.
- * INVARIANT: what is in use was checked as a whole; files that are half written or wrong change nothing but the log.
+ * Loads the certificate, private key and trusted CAs of a node or router, and reloads the files when they
+ * change.
+ * INVARIANT: the certificate, key and CAs in use were validated together. Partially written or invalid files
+ * only cause a log entry.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
@@ -11,26 +13,32 @@ import type { Log } from '../../common/log.ts';
 import { type CertificateIdentity, parseIdentity, protocolOptions } from '../dial/index.ts';
 import { messageWithoutCode } from '../protocol/index.ts';
 
-/** What makes a node or a router secure. */
+/** The TLS and audit log options of a node or router. */
 export interface SecurityOptions {
-  /** A directory of `ringkeep certs`. */
+  /** A certificate directory created by `ringkeep certs`. */
   readonly certs?: string | undefined;
-  /** Files in PEM, in the place of those there. */
+  /** `ca`, `cert` and `key` are paths of PEM files, which override the files in the `certs` directory. */
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
-  /** Default: 1.3. */
+  /** The minimum TLS version. Defaults to 1.3. */
   readonly tlsMin?: '1.2' | '1.3' | undefined;
-  /** While a cluster is switched: plain text is taken too, from anybody and for anything, and spoken to who knows no TLS. */
+  /**
+   * For migrating a cluster to or from TLS: also accepts plain-text connections, without authentication or
+   * authorization, and uses plain text with peers that do not support TLS.
+   */
   readonly allowPlain?: boolean | undefined;
-  /** Default: `audit.jsonl` in the data directory; without one, the log. */
+  /**
+   * Path of the audit log. Defaults to `audit.jsonl` in the data directory, or to the process log if there is
+   * no data directory.
+   */
   readonly auditLog?: string | undefined;
 }
 
 interface LoadedCertificate {
   readonly options: SecureContextOptions;
   readonly context: SecureContext;
-  /** Of the certificate or what it rests on, whichever ends first; ms since 1970. */
+  /** The earliest expiry in the certificate's chain, in ms since 1970. */
   readonly expiresAt: number;
 }
 
@@ -41,7 +49,10 @@ function invalid(text: string, cause?: unknown): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', text, 'not_applied', { cause });
 }
 
-/** Returns the paths that the options name. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Returns the paths of the CA, certificate and key files that the options select.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export function resolveCertificateFiles(
   { certs, ...paths }: SecurityOptions,
   { role, name }: CertificateIdentity,
@@ -62,7 +73,10 @@ function parseCertificates(file: string, text: string): X509Certificate[] {
   }
 }
 
-/** Returns when the way from a certificate to a trusted root ends; of an authority that is there twice the later one counts. */
+/**
+ * Returns when the chain from a certificate to a trusted root expires, in ms since 1970, or 0 if there is no
+ * such chain. If a CA is present twice, its later expiry counts.
+ */
 function chainExpiry(
   certificate: X509Certificate,
   intermediates: X509Certificate[],
@@ -106,7 +120,8 @@ function validateCertificate(
     throw invalid(`${files.key} holds no private key`, cause);
   }
   if (!keyMatches) throw invalid(`${files.key} is not the key of ${files.cert}`);
-  // Both ways: 1 is for servers, 2 for clients. Without the extension it is for everything.
+  // The certificate must allow both serverAuth (OID suffix 1) and clientAuth (2). Without the extended key
+  // usage extension, it allows every usage.
   if (leaf.keyUsage && ![1, 2].every((use) => leaf.keyUsage.includes(`1.3.6.1.5.5.7.3.${use}`)))
     throw invalid(`${files.cert} needs the extended key usages serverAuth and clientAuth`);
   const expiresAt = chainExpiry(leaf, intermediates, parseCertificates(files.ca, pems.ca));
@@ -121,7 +136,7 @@ function validateCertificate(
   return expiresAt;
 }
 
-/** See the head of this file. */
+/** Holds the validated certificate of this process, and replaces it when the files change. */
 export class OwnCertificate {
   readonly #files: CertificateFiles;
   readonly #identity: CertificateIdentity;
@@ -156,7 +171,9 @@ export class OwnCertificate {
     return this.#loaded;
   }
 
-  /** Takes up files that have changed, and warns once a day of a near end. */
+  /**
+   * Reloads the certificate files if they have changed, and warns once a day if the certificate expires soon.
+   */
   reload(): void {
     try {
       const pems = this.#read();

@@ -1,18 +1,24 @@
 /**
- * Passwords: their hashes by scrypt, and how a process checks them without being worn out by somebody who guesses.
- * INVARIANT: one hash is computed at a time, off the event loop, and a host pays for each that was in vain.
- * INVARIANT: a wrong guess has the user's right password forgotten, so remembering that is no faster way to guess.
- * INVARIANT: a user who is not there takes as long, and gets the same answer, as a wrong password.
+ * Hashes passwords with scrypt, and verifies them in a way that prevents password guessing from exhausting
+ * the process.
+ * INVARIANT: only one hash is computed at a time, off the event loop, and every failed check is charged to
+ * the rate limit of the caller's host.
+ * INVARIANT: a wrong guess evicts the user's correct password from the cache, so the cache does not offer a
+ * faster way to guess.
+ * INVARIANT: an unknown user takes as long, and gets the same response, as a wrong password.
  */
 import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
 import { RingkeepError } from '../../common/errors.ts';
 import { getOrCreate, TokenBucket } from './buckets.ts';
 
-/** One of the settings that OWASP's cheat sheet on password storage names; 32 MiB. */
+/**
+ * One of the scrypt settings that the OWASP Password Storage Cheat Sheet recommends. It uses 32 MiB of
+ * memory.
+ */
 const COST = { N: 2 ** 15, r: 8, p: 3 };
 const HASH_BYTES = 32;
 const WAITING_MAX = 8;
-/** Hashes in vain for one host: at once, and per second. */
+/** Rate limit for failed password checks from one host. */
 const FAILED_HASH_RATE = { burst: 10, perSecond: 0.2 };
 
 function derive(password: string, salt: Buffer, cost: typeof COST): Promise<Buffer> {
@@ -41,31 +47,40 @@ async function matches(password: string, hash: string): Promise<boolean> {
   return timingSafeEqual(found, Buffer.from(key!, 'base64url'));
 }
 
-/** Whoever has one address of IPv6 has all that begin with the same 64 bits. */
+/**
+ * Returns the rate limit key for a host: an IPv4 address itself, or the /64 prefix of an IPv6 address,
+ * because one party controls a whole /64.
+ */
 function networkOf(host: string): string {
   if (!host.includes(':') || host.includes('.')) return host;
   const [head = [], tail = []] = host.split('::').map((part) => (part === '' ? [] : part.split(':')));
   return [...head, ...Array(8 - head.length - tail.length).fill('0'), ...tail].slice(0, 4).join(':');
 }
 
-/** Checks the passwords that one process is shown. */
+/** Hashes and verifies passwords for one process. */
 export class PasswordHasher {
   readonly #secret = randomBytes(32);
   readonly #dummyHash = formatHash(randomBytes(16), randomBytes(HASH_BYTES));
-  /** What is being checked, by a keyed hash of user, password and stored hash; and of each user the one that was right. */
+  /**
+   * Checks in progress, keyed by an HMAC of user, password and stored hash. `#verified` caches, per user, the
+   * HMAC of the last successful check.
+   */
   readonly #inFlight = new Map<string, Promise<boolean>>();
   readonly #verified = new Map<string, string>();
   readonly #budgets = new Map<string, TokenBucket>();
   #queueTail: Promise<unknown> = Promise.resolve();
   #waiting = 0;
 
-  /** Resolves with what is stored of a password. Rejects with RingkeepError OVERLOADED. */
+  /** Resolves with the salted hash to store for a password. Rejects with RingkeepError OVERLOADED. */
   async hash(password: string): Promise<string> {
     const salt = randomBytes(16);
     return formatHash(salt, await this.#enqueue(() => derive(password, salt, COST)));
   }
 
-  /** Resolves with whether a password is that of `hash`; null: nobody's. Rejects with RingkeepError RATE_LIMITED, OVERLOADED. */
+  /**
+   * Resolves with whether `password` matches `hash`. A null hash matches no password, but takes as long to
+   * check. Rejects with RingkeepError RATE_LIMITED or OVERLOADED.
+   */
   async check(host: string, user: string, password: string, hash: string | null): Promise<boolean> {
     const id = createHmac('sha256', this.#secret)
       .update(JSON.stringify([user, password, hash]))

@@ -1,4 +1,7 @@
-/** Services behind a guard: the streams of users become visits, and what changes members or settings is written to the audit log. */
+/**
+ * Wraps a server's services with authorization and auditing. Each user's stream passes through an
+ * `AuthorizedStream`, and changes to membership or settings are written to the audit log.
+ */
 import { RingkeepError } from '../../common/errors.ts';
 import {
   type AdminHandler,
@@ -11,33 +14,39 @@ import type { Actor, AuditLog } from './audit.ts';
 import type { AuthenticatedUser } from './authenticator.ts';
 import { type AuthContext, AuthorizedStream } from './authorized-stream.ts';
 
-/** Orders about moves that only ask. */
+/** The `Admin/Moves` commands that change nothing, and are therefore not audited. */
 const READ_ONLY_MOVES: ReadonlySet<string> = new Set(['MOVES_TELL', 'MOVES_PREVIEW', 'MOVES_EXPLAIN']);
 
-/** Whether a caller is a user; the guard makes no others of that kind. */
+/**
+ * Returns whether the caller is a user. Every caller of kind `user` that the guard creates is an
+ * `AuthenticatedUser`.
+ */
 export function isUser(caller: Caller | undefined): caller is AuthenticatedUser {
   return caller?.kind === 'user';
 }
 
-/** Returns what the audit log calls a caller. No user's name has a space before a colon. */
+/**
+ * Returns the caller's name for the audit log. `node NAME` and `router NAME` cannot be mistaken for users,
+ * because a user name can contain a space only after a provider's `NAME:` prefix.
+ */
 export function auditName({ kind, name }: Caller): string | undefined {
   if (kind === 'anonymous') return undefined;
   return kind === 'user' ? name : `${kind} ${name}`;
 }
 
-/** Returns who makes a call, for the audit log. */
+/** Returns the user, host and call name that the audit log records for a call. */
 export function actorOf({ caller, remote }: Peer, call: string): Actor {
   return { user: caller && auditName(caller), host: remote.replace(/:\d+$/, ''), call };
 }
 
-/** Writes down a refusal, and returns it. */
+/** Records a PERMISSION_DENIED refusal in the audit log, and returns the error. */
 export function recordDenial(audit: AuditLog, actor: Actor, text: string): RingkeepError {
   const error = new RingkeepError('PERMISSION_DENIED', text);
   audit.recordRefusal({ ...actor, code: error.code, reason: messageWithoutCode(error) });
   return error;
 }
 
-/** Writes down a change once it is known how it has ended. */
+/** Waits for `work`, and records the change with its outcome in the audit log. */
 export async function auditChange<T>(
   audit: AuditLog,
   actor: Actor,
@@ -63,7 +72,7 @@ function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
     ...admin,
     setAck: async (peer, change) => {
       const { caller } = peer;
-      // The empty name is the cluster's here.
+      // In SetAck, an empty keyspace name means the whole cluster, not the default keyspace.
       if (isUser(caller) && !context.rightsOf(caller)?.roleForRange('administer', change.keyspace || null)) {
         const text = `no role of user ${caller.name} gives the right administer that Admin/SetAck needs`;
         throw recordDenial(audit, actorOf(peer, 'Admin/SetAck'), text);
@@ -86,7 +95,7 @@ function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
   };
 }
 
-/** Returns the services as they are for those who were admitted. */
+/** Returns the services wrapped with per-request authorization and auditing for admitted callers. */
 export function protectServices(services: Services, context: AuthContext): Services {
   const { keyValue, topology, control, admin } = services;
   const boots = new Map<string, string>();
@@ -97,7 +106,7 @@ export function protectServices(services: Services, context: AuthContext): Servi
         onStream: (peer, stream) => {
           if (!isUser(peer.caller)) return keyValue.onStream(peer, stream);
           const authorized = new AuthorizedStream(context, peer.caller, actorOf(peer, 'KeyValue'), stream);
-          // Only a router tells of routers.
+          // Only a router may announce a router record, so a user's is discarded.
           const hello = { ...peer.hello, router: null };
           return authorized.intercept(stream, (checked) => keyValue.onStream({ ...peer, hello }, checked));
         },

@@ -1,24 +1,27 @@
 /**
- * Tokens of identity providers: JSON Web Tokens, checked with the keys that the provider publishes.
- * INVARIANT: a token chooses among the configured providers by its issuer, and nothing else: not the algorithm, nor where keys come from.
+ * Verifies the JSON Web Tokens of identity providers, using the keys that each provider publishes.
+ * INVARIANT: a token's issuer selects one of the configured providers. The token controls nothing else:
+ * neither the allowed algorithms nor the source of the keys.
  */
 import type { JWTPayload, JWTVerifyGetKey } from 'jose';
 import type { Provider } from '../../common/access/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { getOrCreate } from './buckets.ts';
 
-/** Somebody whom a provider has vouched for. */
+/** The identity in a successfully verified token of an identity provider. */
 export interface VerifiedToken {
   readonly provider: Provider;
   readonly user: string;
   readonly groups: readonly unknown[];
-  /** Ms since 1970, with what the clocks may differ. */
+  /** The token's expiry in ms since 1970, including the allowed clock skew. */
   readonly expiresAt: number;
 }
 
-/** Less than a client waits for its welcome. */
+/**
+ * Timeout for fetching a provider's keys. It is shorter than the time that a client waits for its welcome.
+ */
 const FETCH_MS = 2_000;
-/** A key that is not known has the set fetched again, at most this often. */
+/** Minimum interval between fetches of a provider's key set that are triggered by an unknown key. */
 const REFETCH_MS = 5_000;
 
 function unauthenticated(reason: string): RingkeepError {
@@ -52,11 +55,14 @@ function errorOf(
   }
 }
 
-/** Checks tokens, and keeps the providers' keys. */
+/** Verifies JSON Web Tokens, and caches the providers' keys. */
 export class JwtVerifier {
   readonly #keys = new Map<string, JWTVerifyGetKey>();
 
-  /** Rejects with RingkeepError UNAUTHENTICATED; UNAVAILABLE if the keys cannot be had. */
+  /**
+   * Verifies a token. Rejects with RingkeepError UNAUTHENTICATED, or with UNAVAILABLE if the provider's keys
+   * cannot be fetched.
+   */
   async verify(providers: readonly Provider[], token: string): Promise<VerifiedToken> {
     const jose = await import('jose');
     let issuer: unknown;

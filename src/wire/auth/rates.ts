@@ -1,22 +1,26 @@
 /**
- * Rates of users and keyspaces at one process. Who is over is told a time of their own, behind those that were told before, so that callers come
- * back at the rate and not all at once. Times are monotonic ms.
- * INVARIANT: over t seconds no more is let through than the rate of t + 1 seconds, and the last request. Answers are paid
- * for when they are known, so reads that are open together may run up a debt.
+ * Enforces the rate limits of users and keyspaces in one process. Each refused caller gets its own retry
+ * time, later than those of callers refused before it, so that retries arrive at the allowed rate and not all
+ * at once. Times are monotonic milliseconds.
+ * INVARIANT: in any t seconds, at most the allowance for t + 1 seconds, plus the last request, is admitted.
+ * Replies are charged only once their size is known, so concurrent reads may overdraw the limit.
  */
 import { EVERY_USER, type Rate } from '../../common/access/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { getOrCreate, TokenBucket } from './buckets.ts';
 
-/** Nobody is told to queue for longer than this, beside what is owed. */
+/**
+ * Maximum delay that earlier refused callers can add to a retry time. Repaying a negative bucket balance may
+ * take longer.
+ */
 const QUEUE_MS_MAX = 4_000;
 
-/** One rate of one user or keyspace. */
+/** Enforces one limit, on requests or on bytes per second, for one user or keyspace. */
 export class RateLimiter {
   readonly #message: string;
   readonly #bucket: TokenBucket;
   readonly countsBytes: boolean;
-  /** When the last one who was refused is to come back. */
+  /** The end of the retry slot given to the most recently refused caller. */
   #queuedUntil = 0;
 
   constructor(subject: string, unit: 'requests' | 'bytes', perSecond: number, now: number) {
@@ -25,7 +29,10 @@ export class RateLimiter {
     this.countsBytes = unit === 'bytes';
   }
 
-  /** Returns why `cost` cannot be taken now, or null. While some have been told to come back, half of the bucket is kept for them. */
+  /**
+   * Returns a RATE_LIMITED error if `cost` cannot be admitted now, otherwise null. While refused callers are
+   * due to retry, half of the bucket is reserved for retries.
+   */
   check(cost: number, isRetry: boolean, now: number): RingkeepError | null {
     const { burst, perSecond } = this.#bucket;
     const waitMs = this.#bucket.waitMs(isRetry || now >= this.#queuedUntil ? 1 : Math.max(1, burst / 2), now);
@@ -44,7 +51,7 @@ export class RateLimiter {
 
 const NONE: readonly RateLimiter[] = [];
 
-/** The meters of all rates. */
+/** Holds the rate limiters of all users and keyspaces. */
 export class RateLimits {
   #rates = new Map<string, Rate>();
   #ratesJson = '[]';
@@ -54,7 +61,7 @@ export class RateLimits {
     return this.#rates.size === 0;
   }
 
-  /** Takes the rates of a policy. What has been used is forgotten only if they are others. */
+  /** Adopts the rate limits of a policy. Recorded usage is reset only if the limits have changed. */
   set(rates: readonly Rate[]): void {
     const text = JSON.stringify(rates);
     if (text === this.#ratesJson) return;
@@ -63,7 +70,7 @@ export class RateLimits {
     this.#limiters.clear();
   }
 
-  /** Returns the meters that a request of a user in a keyspace passes. */
+  /** Returns the limiters that apply to a request by `user` in `keyspace`. */
   limitersFor(user: string, keyspace: string, now: number): readonly RateLimiter[] {
     const ofUser = this.#limitersOfSubject(`user ${user}`, this.#rates.get(`user ${EVERY_USER}`), now);
     const ofKeyspace = this.#limitersOfSubject(`keyspace ${keyspace}`, undefined, now);
@@ -82,7 +89,10 @@ export class RateLimits {
   }
 }
 
-/** Takes a request from all of its meters, or from none, and then returns why. */
+/**
+ * Charges a request to all limiters and returns null. If any limiter refuses, charges none and returns that
+ * limiter's error.
+ */
 export function tryAcquire(
   limiters: readonly RateLimiter[],
   { calls, bytes, isRetry }: { calls: number; bytes: number; isRetry: boolean },

@@ -1,13 +1,14 @@
 /**
- * Which rights a request of the data path needs.
- * INVARIANT: every operation that a request carries is looked at, not only the one that it names; one that is not known here is refused.
+ * Determines which rights a key-value request needs.
+ * INVARIANT: every operation field that is set in a request is checked, not only the one that `operation`
+ * names. An unknown operation is refused.
  */
 import type { Right, Rights } from '../../common/access/index.ts';
 import type { BatchItem, Request } from '../protocol/index.ts';
 
 type Operation = Request['operation'];
 
-/** In words, for the manual. */
+/** The rights that each operation needs, as text for the generated documentation. */
 export const REQUESTS: Readonly<Record<Operation, string>> = {
   get: 'read',
   gets: 'read, of each key',
@@ -25,7 +26,10 @@ type Write = Partial<
   Pick<Request, 'put' | 'delete' | 'increment' | 'touch' | 'condition'> & Pick<BatchItem, 'check'>
 >;
 
-/** What depends on the value that is there, or tells it, reads it. An `unread` increment does too: it may overflow. */
+/**
+ * Returns whether a write also needs the read right, because it depends on or reveals the stored value. Even
+ * an `unread` increment does, since it can fail with an overflow.
+ */
 function needsRead({ condition, increment, touch, check }: Write): boolean {
   const isConditional = Boolean(condition) && condition!.kind !== 'CONDITION_NONE';
   return isConditional || Boolean(touch ?? check ?? increment);
@@ -47,12 +51,12 @@ function missingRangeRight(rights: Rights, { keyspace, scan, watch }: Request): 
       : rights.roleForRange(right, keyspace, range.from, range.to);
   if (watch && !covered('watch', watch)) return 'watch';
   if (!scan) return null;
-  // That reads nothing, and names no range.
+  // Closing a read view reads nothing and has no key range, so the read right on any key is enough.
   const closesView = scan.viewUse === 'VIEW_CLOSE' && Boolean(scan.view);
   return (closesView ? rights.roleForAnyKey('read', keyspace) : covered('read', scan)) ? null : 'read';
 }
 
-/** Returns a right that a request needs and the caller has not; null: it is allowed. */
+/** Returns a right that the request needs but the caller lacks, or null if the request is allowed. */
 export function missingRight(rights: Rights, request: Request): Right | null {
   const { operation, keyspace, key, gets, batch } = request;
   if (!Object.hasOwn(REQUESTS, operation)) return 'administer';

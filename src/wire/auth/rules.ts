@@ -1,14 +1,16 @@
 /**
- * Every call that a secure cluster answers, and who may make it. docs/SECURITY.md has this table, made by `npm run docs:rights`.
- * INVARIANT: what is not here is refused.
+ * Lists every call that a secure cluster serves, and who may make it. `npm run docs:rights` generates the
+ * table in docs/SECURITY.md from this file.
+ * INVARIANT: a call that is not listed here is refused.
  */
 import type { PolicyRequestName } from '../../common/access/index.ts';
 
 /** Who may make a call. */
 export interface CallRule {
   /**
-   * What a user needs. `none`: not even to sign in. `per request`, `per command`: to sign in, and then what each one needs.
-   * `administer keyspace`: that right to all keys of the keyspace that is named, or to the cluster. `never`: no user may.
+   * What a user needs to make the call. `none`: no authentication. `per request`, `per command`:
+   * authentication, plus the rights that each request or command needs. `administer keyspace`: the administer
+   * right on all keys of the named keyspace, or on the cluster. `never`: users may not make the call.
    */
   readonly user:
     | 'none'
@@ -18,7 +20,7 @@ export interface CallRule {
     | 'administer keyspace'
     | 'administer'
     | 'never';
-  /** The roles of the certificates that may. */
+  /** The kinds of cluster member, identified by certificate, that may make the call. */
   readonly members: readonly ('node' | 'router')[];
 }
 
@@ -60,8 +62,9 @@ export const CALLS: Readonly<Record<string, CallRule>> = {
 };
 
 /**
- * The orders of `Admin/Access` that a user may give without administering the cluster. `self`: about nobody else; `password`: only after having
- * signed in with it, so that a stolen token cannot be made to last.
+ * The `Admin/Access` commands that non-administrators may run. `self`: only about the calling user.
+ * `password`: also only if the user authenticated with a password, so that a stolen token cannot be turned
+ * into lasting access.
  */
 export const ORDERS: { readonly [Name in PolicyRequestName]?: 'authenticated' | 'self' | 'password' } = {
   whoami: 'authenticated',

@@ -1,10 +1,11 @@
 /**
- * Shows what goes over the wire: with NODE_DEBUG=ringkeep-wire a process writes a line to stderr for each message that it sends or
- * receives, keys and values included. Fields that are 0, false, empty or absent are left out, long ones are cut, secrets masked.
+ * Logs wire traffic for debugging. With NODE_DEBUG=ringkeep-wire, a process writes a line to stderr for each
+ * message that it sends or receives, including keys and values. Fields that are 0, false, empty or absent are
+ * omitted, long ones are truncated, and secrets are masked.
  *
  *   NODE_DEBUG=ringkeep-wire ringkeep put greeting hello
  *
- * INVARIANT: without the variable no code of this file is on the way of a message.
+ * INVARIANT: without that variable, no code in this file runs when a message is sent or received.
  */
 import { debuglog, inspect } from 'node:util';
 import { textOf } from '../../common/text.ts';
@@ -13,7 +14,10 @@ import type { MessageCodec } from './protobuf.ts';
 const debug = debuglog('ringkeep-wire');
 const ONE_LINE = { depth: null, compact: true, breakLength: Number.POSITIVE_INFINITY, maxStringLength: 200 };
 
-/** The order of `Admin.Moves` is a word; that of `Admin.Access` may hold a password, and its answer a token. */
+/**
+ * Returns whether a field must be masked. The `order` of `Admin.Access` may contain a password and its
+ * `answer` a token, whereas the `order` of `Admin.Moves` is a harmless single word.
+ */
 function isSecret(name: string, field: unknown): boolean {
   return ['auth', 'policy', 'answer'].includes(name) || (name === 'order' && !/^\w+$/.test(String(field)));
 }
@@ -28,7 +32,7 @@ function toLoggable(value: unknown): unknown {
   );
 }
 
-/** Returns a codec that logs its messages under `label`; where that is not asked for, `codec` itself. */
+/** Returns a codec that logs its messages under `label`, or `codec` itself if debug logging is off. */
 export function withDebugLog<T>(label: string, codec: MessageCodec<T>): MessageCodec<T> {
   if (!debug.enabled) return codec;
   const log = (verb: string, bytes: Buffer, message: T): void =>

@@ -1,4 +1,6 @@
-/** Messages as the bytes of proto/ringkeep.proto, and the gRPC services that carry them. */
+/**
+ * Encodes and decodes the messages of proto/ringkeep.proto, and defines the gRPC services that carry them.
+ */
 export { failureCodec } from './compiled-codecs.ts';
 export { DECODED_AS } from './library-codec.ts';
 export { checkRequestSize, type Method, methods, services } from './services.ts';

@@ -1,7 +1,9 @@
 /**
- * The codecs of protobufjs, for all messages off the data path. They are made of parsed-schema.ts, so no file is read and a client
- * can be bundled; and each at its first use, so a command pays for the few that it sends.
- * INVARIANT: they read and write as those of @grpc/proto-loader do with `DECODED_AS`, except that they refuse malformed messages.
+ * The protobufjs codecs for all messages outside the data path. They are built from parsed-schema.ts, so no
+ * file is read and a client can be bundled. Each is built on first use, so a short command pays only for the
+ * messages that it uses.
+ * INVARIANT: these codecs encode and decode like those of @grpc/proto-loader with `DECODED_AS`, except that
+ * they refuse malformed messages.
  */
 import protobuf from 'protobufjs/light.js';
 import { assert } from '../../common/errors.ts';
@@ -9,7 +11,7 @@ import { PARSED_SCHEMA } from './parsed-schema.ts';
 import { type MessageCodec, malformedError } from './protobuf.ts';
 import { checkWellFormed, type Layout, layoutOf } from './well-formed.ts';
 
-/** The options that messages.ts describes the results of. */
+/** The protobufjs conversion options that produce the types declared in messages.ts. */
 export const DECODED_AS = {
   longs: Number,
   enums: String,
@@ -18,18 +20,18 @@ export const DECODED_AS = {
   oneofs: true,
 } as const;
 
-/** The schema's package. */
+/** The protobuf package name of the schema. */
 export const PACKAGE = 'ringkeep.v1';
 let namespace: protobuf.Namespace | undefined;
 
-/** Returns what the schema says of a message, an enum or a service. */
+/** Returns the protobufjs JSON descriptor of a message, enum or service. */
 export function parseSchemaEntry<T>(name: string): T {
   const text = PARSED_SCHEMA[name];
   assert(text !== undefined, `the schema has no ${name}`);
   return JSON.parse(text);
 }
 
-/** Defines a message or an enum, and those that it names. */
+/** Adds a message or enum to the namespace, along with all types that it references. */
 function define(target: protobuf.Namespace, name: string): void {
   if (target.get(name) !== null) return;
   const description = parseSchemaEntry<Partial<protobuf.IType>>(name);
@@ -45,7 +47,7 @@ function typeOf(name: string): protobuf.Type {
   return namespace.lookupType(name);
 }
 
-/** Returns the codec of a message. */
+/** Returns the protobufjs codec for the message type `name`. */
 export function libraryCodec<T>(name: string): MessageCodec<T> {
   let type: protobuf.Type | undefined;
   let layout: Layout | undefined;
@@ -61,7 +63,7 @@ export function libraryCodec<T>(name: string): MessageCodec<T> {
       try {
         return type.toObject(type.decode(bytes), DECODED_AS) as T;
       } catch (error) {
-        // As the compiled codecs refuse, and not with a RangeError.
+        // Throws the same RingkeepError as the compiled codecs, instead of protobufjs's RangeError.
         throw malformedError((error as Error).message);
       }
     },

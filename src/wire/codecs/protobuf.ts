@@ -1,16 +1,17 @@
 /**
- * The encoding of protobuf, field by field: what compiled-codecs.ts is made of. By hand, because protobufjs costs 3 to 4 µs per
- * operation and direction, which is most of a node's CPU at full load, and decodes millions of empty items before anybody can
- * refuse them; this costs about a tenth. The bytes are the schema's: a property test compares the two.
+ * The field-level protobuf writer and reader on which compiled-codecs.ts is built. They are hand-written
+ * because protobufjs costs 3 to 4 µs per operation and direction, which is most of a node's CPU at full load,
+ * and because it decodes millions of empty items before a limit can be applied. This code costs about a tenth
+ * of that. A property test checks that both implementations agree.
  *
  *   field = tag varint (number << 3 | wire type), then
  *   wire type 0: varint      1: 8 bytes      2: length varint, bytes      5: 4 bytes little-endian
  *
- * Lengths of nested messages are written after their content into a gap of 1 to 4 bytes, padded with continuation
- * bits when the gap was too wide; every protobuf reader takes that.
- * INVARIANT: the reader never reads past its end, and refuses invalid UTF-8 and integers beyond 2^53 - 1; it throws RingkeepError
- * INVALID_ARGUMENT, or MESSAGE_TOO_LARGE for too many items, and nothing else.
- * Absent fields have their defaults; defaults are not written.
+ * The length of a nested message is written after its content, into a reserved gap of 1 to 4 bytes. If the
+ * gap is too wide, the length is padded with continuation bits, which every protobuf reader accepts. Default
+ * values are not written, and absent fields decode as their defaults.
+ * INVARIANT: the reader never reads past the end of its message, and refuses invalid UTF-8 and integers
+ * beyond 2^53 - 1. It throws only RingkeepError INVALID_ARGUMENT, or MESSAGE_TOO_LARGE for too many items.
  * Source: protobuf.dev, "Encoding".
  */
 import { isUtf8 } from 'node:buffer';
@@ -18,13 +19,13 @@ import { RingkeepError } from '../../common/errors.ts';
 import { MESSAGE_ITEMS_MAX } from '../../common/limits.ts';
 import { narrowBigInt } from '../../common/text.ts';
 
-/** Turns a message into bytes, and back. */
+/** Serializes and deserializes one message type. */
 export interface MessageCodec<T> {
   serialize(message: T): Buffer;
   deserialize(bytes: Buffer): T;
 }
 
-/** What absent bytes are; shared, which is safe because it cannot be written to. */
+/** The value of an absent `bytes` field. Sharing it is safe because an empty buffer cannot be modified. */
 export const EMPTY_BYTES: Buffer = Buffer.alloc(0);
 
 /** The wire types of proto3. */
@@ -34,7 +35,7 @@ export const LENGTH_DELIMITED = 2;
 export const FIXED32 = 5;
 
 const INITIAL_BYTES = 1024;
-/** A gap of 1, 2, 3 or 4 bytes holds lengths below these. */
+/** Exclusive upper bounds of the lengths that fit into a varint of 1, 2, 3 and 4 bytes. */
 const GAPS: readonly number[] = [2 ** 7, 2 ** 14, 2 ** 21, 2 ** 28];
 
 /** Appends fields to one growing buffer. */
@@ -63,7 +64,7 @@ export class ProtoWriter {
     if (value) this.uint(field, 1);
   }
 
-  /** Writes a zigzag-encoded integer: a safe one, or a bigint of 64 bits. */
+  /** Writes a zigzag-encoded signed integer, given as a safe integer or a 64-bit bigint. */
   sint(field: number, value: number | bigint): void {
     if (!value) return;
     this.#reserve(12);
@@ -85,7 +86,7 @@ export class ProtoWriter {
     if (value.length > 0) this.element(field, value);
   }
 
-  /** Writes bytes, empty ones too; for elements of repeated fields. */
+  /** Writes a `bytes` field even if it is empty, as the elements of a repeated field require. */
   element(field: number, value: Uint8Array): void {
     this.#reserve(value.length + 12);
     this.#varint(field * 8 + LENGTH_DELIMITED);
@@ -98,7 +99,7 @@ export class ProtoWriter {
     if (value) this.textElement(field, value);
   }
 
-  /** Writes a string, an empty one too; for elements of repeated fields. */
+  /** Writes a string field even if it is empty, as the elements of a repeated field require. */
   textElement(field: number, value: string): void {
     const { length } = value;
     this.#reserve(length * 3 + 12);
@@ -121,8 +122,8 @@ export class ProtoWriter {
   }
 
   /**
-   * Opens a nested message of at most `bytesMax` bytes and returns what `end` needs.
-   * @throws RingkeepError MESSAGE_TOO_LARGE from 256 MiB
+   * Begins a nested message of at most `bytesMax` bytes, and returns the mark to pass to `end`.
+   * @throws RingkeepError MESSAGE_TOO_LARGE if `bytesMax` is 256 MiB or more
    */
   begin(field: number, bytesMax: number): number {
     let gap = 1;
@@ -194,7 +195,7 @@ export class ProtoWriter {
   }
 }
 
-/** The refusal of bytes that are no such message. */
+/** Returns the error for bytes that are not a valid encoding of the expected message. */
 export function malformedError(detail: string): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', `malformed message: ${detail}`);
 }
@@ -217,8 +218,8 @@ export function checkUtf8(bytes: Buffer, start: number, end: number): void {
 }
 
 /**
- * Reads fields from `[at, end)` of a buffer. `next` moves to a field; then exactly one of the value readers, or `skip`.
- * A known field with another wire type than its own is refused.
+ * Reads protobuf fields from a buffer. Call `next` to move to a field, and then exactly one value reader or
+ * `skip`. A known field with the wrong wire type is refused.
  */
 export class ProtoReader {
   readonly #buffer: Buffer;
@@ -250,14 +251,17 @@ export class ProtoReader {
     return this.uint() !== 0;
   }
 
-  /** Reads a value of an enum. One of a newer version is refused: it must not silently become another, or a weaker one. */
+  /**
+   * Reads an enum value and returns its name. An unknown value from a newer version is refused, so that it
+   * cannot silently become a different, possibly weaker, setting.
+   */
   named<Name>(names: readonly Name[], enumName: string): Name {
     const name = names[this.uint()];
     if (name === undefined) throw malformedError(`an unknown ${enumName}`);
     return name;
   }
 
-  /** Reads a zigzag-encoded integer: a number while that is exact, else a bigint. */
+  /** Reads a zigzag-encoded signed integer. Returns a number if it is a safe integer, otherwise a bigint. */
   sint(): number | bigint {
     this.#expect(VARINT);
     let value = 0n;
@@ -278,7 +282,7 @@ export class ProtoReader {
     return this.#buffer.readUInt32LE(at);
   }
 
-  /** Reads bytes as a view of the message. */
+  /** Reads a `bytes` field without copying: the result shares the message's buffer. */
   bytes(): Buffer {
     this.#expect(LENGTH_DELIMITED);
     const length = this.#varint();
@@ -286,7 +290,7 @@ export class ProtoReader {
     return length === 0 ? EMPTY_BYTES : this.#buffer.subarray(at, at + length);
   }
 
-  /** Reads a string; `likely` is returned itself when the bytes are the same, which spares the decoding. */
+  /** Reads a string. If the bytes equal the string `likely`, returns that string and avoids decoding. */
   text(likely = ''): string {
     this.#expect(LENGTH_DELIMITED);
     const length = this.#varint();
@@ -294,16 +298,19 @@ export class ProtoReader {
     if (length === likely.length) {
       let index = 0;
       while (index < length && this.#buffer[at + index] === likely.charCodeAt(index)) index += 1;
-      // Only ASCII bytes are equal to their code units.
+      // Comparing bytes with UTF-16 code units proves equality only for ASCII strings.
       if (index === length && isAscii(likely)) return likely;
     }
     const text = this.#buffer.toString('utf8', at, at + length);
-    // Invalid bytes decode as U+FFFD, so other strings need no check.
+    // Invalid bytes decode as U+FFFD, so only strings that contain that character need a UTF-8 check.
     if (text.includes('\ufffd')) checkUtf8(this.#buffer, at, at + length);
     return text;
   }
 
-  /** Enters a nested message, read with `next` until 0. @returns what `leave` needs */
+  /**
+   * Enters a nested message, whose fields are then read until `next` returns 0.
+   * @returns the end offset of the outer message, to be passed to `leave`
+   */
   enter(): number {
     this.#expect(LENGTH_DELIMITED);
     const length = this.#varint();
@@ -318,7 +325,10 @@ export class ProtoReader {
     this.#end = outer;
   }
 
-  /** Reads one or more integers of a repeated field, packed or not. @returns how many */
+  /**
+   * Appends one or more integers of a repeated field, packed or not, to `into`.
+   * @returns the number of integers read
+   */
   uints(into: number[], max: number): number {
     const before = into.length;
     if (this.#wireType === VARINT) return into.push(this.#varint()) - before;
@@ -331,13 +341,13 @@ export class ProtoReader {
     return into.length - before;
   }
 
-  /** Counts items against the bound of the whole message. */
+  /** Adds to the message's item count, and throws MESSAGE_TOO_LARGE beyond MESSAGE_ITEMS_MAX. */
   count(items: number): void {
     this.#items += items;
     if (this.#items > MESSAGE_ITEMS_MAX) throw tooMany(MESSAGE_ITEMS_MAX);
   }
 
-  /** Passes over a field of a newer version. */
+  /** Skips an unknown field, such as one added by a newer version. */
   skip(): void {
     if (this.#wireType === VARINT) this.#skipVarint();
     else if (this.#wireType === FIXED64) this.#advance(8);
@@ -379,7 +389,7 @@ export class ProtoReader {
     if (this.#byte() > 1) throw malformedError('a number has more than 64 bits');
   }
 
-  /** Moves over bytes. @returns where they start */
+  /** Advances the read position by `bytes`, and returns the previous position. */
   #advance(bytes: number): number {
     if (bytes > this.#end - this.#at) throw malformedError('a length beyond the end');
     const at = this.#at;
@@ -393,7 +403,7 @@ function isAscii(value: string): boolean {
   return true;
 }
 
-/** The refusal of a message with more elements than its receiver takes. */
+/** Returns the error for a message with more items than the receiver accepts. */
 export function tooMany(max: number): RingkeepError {
   return new RingkeepError('MESSAGE_TOO_LARGE', `a message has more than ${max} items`);
 }

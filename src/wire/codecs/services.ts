@@ -1,8 +1,10 @@
 /**
- * The services and methods of proto/ringkeep.proto as grpc-js takes them, each message with its codec: a compiled one on the data
- * path, else the library's. Decoded `bytes` are views of the received message: whoever keeps a small one for long copies it.
- * INVARIANT: a message that others stream to us has a bounded number of items when it is decoded (NodeMessage here,
- * ClientMessage by its compiled codec), so that 16 MiB of empty ones do not become gigabytes of objects.
+ * Defines the services and methods of proto/ringkeep.proto for grpc-js. Messages on the data path use
+ * compiled codecs, and all others use protobufjs. Decoded `bytes` fields share the buffer of the received
+ * message, so copy a small field before keeping it for long.
+ * INVARIANT: a message that a caller streams to this process decodes into a bounded number of items, so that
+ * 16 MiB of empty items cannot become gigabytes of objects. This file bounds NodeMessage; the compiled codec
+ * bounds ClientMessage.
  */
 import type { MethodDefinition } from '@grpc/grpc-js';
 import type { IService } from 'protobufjs/light.js';
@@ -14,25 +16,24 @@ import { withDebugLog } from './debug-log.ts';
 import { libraryCodec, PACKAGE, parseSchemaEntry } from './library-codec.ts';
 import { type MessageCodec, tooMany } from './protobuf.ts';
 
-/** A method with the types of its messages. */
+/** A gRPC method definition with typed request and response messages. */
 export interface Method<Request, Response> extends MethodDefinition<Request, Response> {
-  /** Returns how long a response would be. */
+  /** Returns the encoded size of a response in bytes. */
   responseBytes(response: Response): number;
 }
 
-/** Fields of NodeMessage; all are length-delimited. */
+/** The number of fields in NodeMessage, all of which are length-delimited. */
 const KNOWN_FIELDS = 6;
 
 /**
- * Counts the top-level items of an encoded NodeMessage without decoding it; stops at `max + 1`. A known field with
- * another wire type than its own is answered with `max + 1`, so that the bound holds whatever a decoder makes of
- * such bytes.
- * Other broken encodings are not judged here: the decoder refuses them.
+ * Counts the top-level items of an encoded NodeMessage without decoding it, stopping at `max + 1`. Also
+ * returns `max + 1` if a known field has the wrong wire type, so that the bound holds however a decoder
+ * interprets such bytes. Other malformed encodings are left for the decoder to refuse.
  */
 export function countItems(bytes: Uint8Array, max: number): number {
   let items = 0;
   let at = 0;
-  // Like the decoder: low 32 bits, further bytes of the varint skipped.
+  // Reads a varint as protobufjs does: keeps the low 32 bits and skips the remaining bytes.
   const varint = (): number => {
     let value = 0;
     for (let index = 0; at < bytes.length; index += 1) {
@@ -52,7 +53,7 @@ export function countItems(bytes: Uint8Array, max: number): number {
     else if (wireType === 1) at += 8;
     else if (wireType === 5) at += 4;
     else if (wireType === 2) {
-      // Not `at += varint()`, which would take `at` from before the varint.
+      // `at += varint()` would be wrong, because it reads `at` before `varint` advances it.
       const length = varint();
       at += length;
     } else if (wireType > 5) return items;
@@ -75,7 +76,11 @@ const CUSTOM_CODECS: Readonly<Record<string, MessageCodec<unknown>>> = {
 const lowerFirst = (name: string): string => name.charAt(0).toLowerCase() + name.slice(1);
 const codecOf = (message: string) => CUSTOM_CODECS[lowerFirst(message)] ?? libraryCodec(message);
 
-/** Returns a request that nobody needs long. @throws RingkeepError MESSAGE_TOO_LARGE */
+/**
+ * Checks the size of a request that is never legitimately large, such as an admin request, and returns its
+ * bytes.
+ * @throws RingkeepError MESSAGE_TOO_LARGE
+ */
 export function checkRequestSize(bytes: Buffer): Buffer {
   if (bytes.length <= ADMIN_REQUEST_BYTES_MAX) return bytes;
   throw new RingkeepError('MESSAGE_TOO_LARGE', `such a request has at most ${ADMIN_REQUEST_BYTES_MAX} bytes`);
@@ -107,7 +112,7 @@ export function service(serviceName: string): Record<string, Method<unknown, unk
   return Object.fromEntries(all);
 }
 
-/** The services, as `addService` takes them. */
+/** The service definitions in the form that grpc-js's `addService` takes. */
 export const services = {
   keyValue: service('KeyValue'),
   topology: service('TopologyService'),
@@ -116,7 +121,7 @@ export const services = {
   admin: service('Admin'),
 };
 
-/** The methods of all services, typed. */
+/** The typed method definitions of all services, by camelCase method name. */
 export const methods: {
   readonly [Name in keyof Rpcs]: Method<Rpcs[Name]['request'], Rpcs[Name]['response']>;
 } = Object.fromEntries(

@@ -41,7 +41,7 @@ export interface Layout {
   readonly [field: number]: { readonly type: Scalar | Layout; readonly repeated?: boolean };
 }
 
-/** What an unknown field is checked as, by wire type. */
+/** The scalar type as which an unknown field is validated, by wire type. */
 const UNKNOWN_AS: Readonly<Record<number, Scalar>> = {
   [VARINT]: 'uint64',
   [FIXED64]: 'fixed64',

@@ -1,13 +1,15 @@
 /**
- * Addresses as people write them: `HOST:PORT` with host names, IPv4 and bracketed IPv6 literals (`[::1]:7400`), and
- * cluster URLs (`ringkeep://h1:7400,h2:7400`, with TLS `ringkeeps://`). Pure: it resolves no names.
- * A malformed one is INVALID_ARGUMENT; all errors are not_applied, and repeat what was given, but for credentials.
+ * Parses and formats addresses and cluster URLs. An address is `HOST:PORT` with a host name, an IPv4 literal
+ * or a bracketed IPv6 literal (`[::1]:7400`). A cluster URL is `ringkeep://h1:7400,h2:7400`, or
+ * `ringkeeps://` for TLS. No names are resolved.
+ * Malformed input throws INVALID_ARGUMENT with the outcome not_applied. The error quotes the input with its
+ * credentials masked.
  */
 import { isIPv4, isIPv6 } from 'node:net';
 import { RingkeepError } from '../../common/errors.ts';
 import { maskUrl } from '../../common/secrets.ts';
 
-/** `host` carries no brackets; `port` is 1 to 65535, or 0 where a free port is asked for. */
+/** A parsed `HOST:PORT`. `host` has no brackets. `port` is 1 to 65535, or 0 to listen on any free port. */
 export interface Address {
   readonly host: string;
   readonly port: number;
@@ -53,13 +55,13 @@ export function parseAddress(text: string, options: { readonly listen?: boolean 
   return { host, port: parsePort(text, text.slice(colon + 1), lowest) };
 }
 
-/** Writes an address so that `parseAddress` reads it back. */
+/** Formats an address as `HOST:PORT`, the inverse of `parseAddress`. */
 export function formatAddress(address: Address): string {
   const host = address.host.includes(':') ? `[${address.host}]` : address.host;
   return `${host}:${address.port}`;
 }
 
-/** What a cluster URL says beside its addresses. */
+/** The TLS setting and credentials in a cluster URL. */
 export interface UrlAccess {
   readonly isSecure: boolean;
   readonly token?: string;
@@ -71,7 +73,8 @@ function splitClusterUrl(text: string): { tls?: string; user?: string; list: str
   const parts = CLUSTER_URL.exec(text)!.groups as ReturnType<typeof splitClusterUrl>;
   const { tls, user, list, query } = parts;
   if (list.includes('://')) throw invalid(text, 'the scheme must be ringkeep:// or, with TLS, ringkeeps://');
-  // What stands before it may be part of a password, and must not be repeated as an address.
+  // The text before a stray `@` may be part of a password, so it must not be quoted in an error as an
+  // address.
   if (`${list}${query}`.includes('@'))
     throw invalid(text, 'write ringkeeps://USER:PASSWORD@HOST:PORT, with ? as %3F');
   if (query !== undefined && !/^token=[^&]+$/.test(query)) throw invalid(text, 'the only parameter is token');
@@ -81,7 +84,7 @@ function splitClusterUrl(text: string): { tls?: string; user?: string; list: str
 }
 
 /**
- * Reads the scheme of a cluster URL, and `USER:PASSWORD@`, `TOKEN@` or `?token=TOKEN`.
+ * Parses the scheme of a cluster URL and its credentials: `USER:PASSWORD@`, `TOKEN@` or `?token=TOKEN`.
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function parseUrlAccess(text: string): UrlAccess {
@@ -120,7 +123,7 @@ export function parseClusterUrl(text: string): Address[] {
   return [...seen.values()];
 }
 
-/** Tells whether only this machine can reach the host: `localhost`, 127.0.0.0/8, ::1. Names are not resolved. */
+/** Returns whether the host is `localhost`, in 127.0.0.0/8, or ::1. Names are not resolved. */
 export function isLoopback(host: string): boolean {
   if (host.toLowerCase() === 'localhost') return true;
   if (isIPv4(host)) return host.startsWith('127.');
@@ -129,7 +132,7 @@ export function isLoopback(host: string): boolean {
   return canonical === '[::1]' || canonical.startsWith('[::ffff:7f');
 }
 
-/** Returns the error of an address that the system has refused to listen on with `code`. */
+/** Converts the system error `code` from a failed listen on `address` to a RingkeepError. */
 export function listenError(address: Address, code: string | undefined, cause: unknown): RingkeepError {
   const hostPort = formatAddress(address);
   return code === 'EADDRINUSE'

@@ -1,26 +1,29 @@
 /**
- * The addresses that a process has of its own: those it listens on, and those that it tells others, inside the cluster and outside.
- * They are checked before anything is made for them, for form and sense only: whether an advertised address leads anywhere is found out by who is
- * told it (src/router/shell/address-checks.ts).
- * INVARIANT: nobody is ever told a wildcard.
+ * Validates the addresses that a process listens on, and those that it advertises to cluster members and
+ * clients. The checks run before anything is created, and cover only syntax and plausibility. The router that
+ * receives an advertised address checks whether it is reachable (src/router/shell/address-checks.ts).
+ * INVARIANT: a wildcard address is never advertised.
  */
 import { isIPv4, isIPv6 } from 'node:net';
 import { RingkeepError } from '../../common/errors.ts';
 import { isLoopback, parseAddress } from './address.ts';
 import { checkListen } from './credentials.ts';
 
-/** As in the options of a node or a router. */
+/** The address-related options of a node or router. */
 export interface OwnAddresses {
   readonly listen: string;
   readonly httpListen?: string;
   readonly insecure?: boolean;
   readonly security?: { readonly allowPlain?: boolean | undefined } | undefined;
-  /** What nodes and routers are told, and clients; absent: where it listens. */
+  /**
+   * The address advertised to nodes and routers, which defaults to the listen address. `advertiseClient` is
+   * the one for clients, and defaults to this one.
+   */
   readonly advertise?: string;
   readonly advertiseClient?: string;
 }
 
-/** Tells whether the host stands for all addresses of a machine (0.0.0.0, ::): one can listen there, and connect to nothing. */
+/** Returns whether the host is a wildcard (0.0.0.0 or ::), which can be listened on but not connected to. */
 export function isWildcard(host: string): boolean {
   if (isIPv4(host)) return host === '0.0.0.0';
   return isIPv6(host) && /^\[::(ffff:0:0)?\]$/.test(new URL(`http://[${host}]`).hostname);
@@ -30,12 +33,15 @@ function acceptsPlaintext({ security }: OwnAddresses): boolean {
   return security === undefined || security.allowPlain === true;
 }
 
-/** Whether a process may listen beyond loopback. */
+/**
+ * Returns whether a process may listen on non-loopback addresses: it either requires TLS or has `insecure`
+ * set.
+ */
 export function mayListenAnywhere(own: OwnAddresses): boolean {
   return own.insecure === true || !acceptsPlaintext(own);
 }
 
-/** Whether other machines can speak to a process in plain text. */
+/** Returns whether other machines can connect to the process in plain text. */
 export function isExposed(own: OwnAddresses): boolean {
   const isNonLoopback = (listen?: string) =>
     listen !== undefined && !isLoopback(parseAddress(listen, { listen: true }).host);
@@ -49,7 +55,8 @@ function checkAdvertised(option: string, address: string): void {
 }
 
 /**
- * Checks the form and the sense of all of them. `told`: others are told the listen address if there is no `advertise`.
+ * Validates the listen and advertised addresses. `advertisesListen` means that the listen address is
+ * advertised if `advertise` is not set.
  * @throws RingkeepError INVALID_ARGUMENT, INSECURE_LISTEN
  */
 export function checkOwnAddresses(own: OwnAddresses, advertisesListen: boolean): void {
@@ -68,8 +75,8 @@ export function checkOwnAddresses(own: OwnAddresses, advertisesListen: boolean):
 }
 
 /**
- * Returns the advertised addresses that only this machine can reach although the process listens for others too: right where ports
- * are published on loopback, a mistake elsewhere.
+ * Returns the loopback addresses that a process advertises although it listens on a non-loopback address.
+ * That is correct when a container's ports are published on loopback, and a mistake otherwise.
  */
 export function advertisedLoopback({ listen, advertise, advertiseClient }: OwnAddresses): string[] {
   if (isLoopback(parseAddress(listen, { listen: true }).host)) return [];

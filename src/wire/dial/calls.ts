@@ -1,7 +1,9 @@
 /**
- * The caller's end of a stream on either transport: messages out, messages in, one end. Frames are tried first where both sides may know
- * them; whatever does not answer their preface is asked again by gRPC: an earlier version, a proxy, and also nobody at all.
- * INVARIANT: only the first message is sent before the preface is answered, so nothing else can arrive twice.
+ * The client side of a stream, over either the framed transport or gRPC. The framed transport is tried first
+ * if both sides may support it. If its preface is not answered, the call is retried over gRPC, whether the
+ * cause is an older server, a proxy or an unreachable address.
+ * INVARIANT: only the first message is sent before the preface is answered, so no other message can arrive
+ * twice.
  */
 import { connect, type Socket } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
@@ -19,7 +21,10 @@ import { handshakeFailure, tlsConnectOptions } from './tls.ts';
 export type Sent<Name extends StreamName> = Rpcs[Name]['request'];
 export type Received<Name extends StreamName> = Rpcs[Name]['response'];
 
-/** What a stream is opened with. The handlers may still be called after `cancel`, and `onEnd` more than once. */
+/**
+ * The options for opening a stream. The handlers may still be called after `cancel`, and `onEnd` may be
+ * called more than once.
+ */
 export interface OpenCallOptions<Name extends StreamName> extends Route {
   readonly name: Name;
   readonly first: Sent<Name>;
@@ -29,9 +34,12 @@ export interface OpenCallOptions<Name extends StreamName> extends Route {
 
 /** An open stream. */
 export interface Call<Name extends StreamName> {
-  /** Only after a message has come, and where the method takes more than one. */
+  /**
+   * Sends a message. Allowed only after a message has been received, and only if the method takes a stream of
+   * requests.
+   */
   write(message: Sent<Name>, onWritten: () => void): void;
-  /** Ends it and gives back all that it holds. */
+  /** Ends the stream and releases its resources. */
   cancel(): void;
 }
 
@@ -53,7 +61,7 @@ export function openGrpcCall<Name extends StreamName>(options: OpenCallOptions<N
   const call =
     duplex ?? channel.makeServerStreamRequest(path, requestSerialize, responseDeserialize, options.first);
   call.on('data', options.onMessage);
-  // Told again as 'status'; without a listener it would be thrown.
+  // The 'status' event reports the same error. Without this listener, it would be thrown.
   call.on('error', () => {});
   call.on('status', (status: StatusObject) =>
     options.onEnd(
@@ -72,19 +80,21 @@ export function openGrpcCall<Name extends StreamName>(options: OpenCallOptions<N
   };
 }
 
-/** What all connections read into: the reader copies out of it before the next read. */
+/**
+ * The read buffer that all framed connections share. `FrameReader` copies the data out before the next read.
+ */
 let readBuffer: Buffer | undefined;
 const READ_BUFFER_BYTES = 256 * 1024;
 
-/** A stream of frames, or of gRPC where the other side does not answer them. */
+/** A stream over the framed transport, which falls back to gRPC if the server does not answer the preface. */
 export class FramedCall<Name extends StreamName> implements Call<Name> {
   readonly #options: OpenCallOptions<Name>;
   readonly #method: Method<Sent<Name>, Received<Name>>;
   readonly #socket: Socket;
   readonly #reader = new FrameReader((bytes) => this.#decode(bytes));
-  /** What has come of the preface. */
+  /** The part of the server's preface that has been received so far. */
   #prefaceReceived = '';
-  /** Null until the preface is answered. */
+  /** Null until the server has answered the preface. */
   #keepalive: Keepalive | null = null;
   #grpcFallback: Call<Name> | null = null;
   #isCancelled = false;
@@ -143,7 +153,7 @@ export class FramedCall<Name extends StreamName> implements Call<Name> {
     if (problem !== null) this.#fail(problem);
   }
 
-  /** Returns how many of the bytes belong to the preface. */
+  /** Consumes the server's preface from the start of a chunk, and returns the number of bytes consumed. */
   #readPreface(chunk: Buffer, count: number): number {
     const preface = PREFACES[this.#options.name];
     const consumed = Math.min(count, PREFACE_BYTES - this.#prefaceReceived.length);

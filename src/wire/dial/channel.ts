@@ -1,7 +1,8 @@
 /**
- * The client's end of gRPC: channels with the options that the design rests on, their statuses as errors, and single calls.
- * It knows nothing of streams and handshakes; connections.ts does.
- * INVARIANT: whoever gets a channel closes it; a client that is dropped without `close()` leaks its connection.
+ * The client side of gRPC: channels and their options, the conversion of gRPC statuses to errors, and unary
+ * calls. Streams and handshakes are in connections.ts.
+ * INVARIANT: the owner of a channel closes it. A channel that is dropped without `close()` leaks its
+ * connection.
  */
 import type { Socket } from 'node:net';
 import { connect } from 'node:tls';
@@ -34,7 +35,7 @@ import { handshakeFailure, tlsConnectOptions } from './tls.ts';
 export const FAILURE_TRAILER = 'ringkeep-failure-bin';
 
 const CHANNEL_OPTIONS: ChannelOptions = {
-  // The one retry loop is the client's.
+  // gRPC must not retry, because the Ringkeep client has the only retry loop.
   'grpc.enable_retries': 0,
   'grpc.initial_reconnect_backoff_ms': RECONNECT_MS_MIN,
   'grpc.max_reconnect_backoff_ms': RECONNECT_MS_MAX,
@@ -42,14 +43,15 @@ const CHANNEL_OPTIONS: ChannelOptions = {
   'grpc.enable_http_proxy': 0,
   'grpc.max_send_message_length': MESSAGE_BYTES_MAX,
   'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
-  // A stopped process shows only by a missing pong. grpc-js gives up at the first timeout, so the timeout itself is
-  // two intervals long: a single late pong is an event-loop stall, here or there.
+  // A frozen peer can be detected only by an unanswered ping. grpc-js gives up at the first timeout, so the
+  // timeout is two ping intervals long, which tolerates an event-loop stall on either side.
   'grpc.keepalive_time_ms': KEEPALIVE_MS,
   'grpc.keepalive_timeout_ms': KEEPALIVE_TIMEOUT_MS,
   'grpc.keepalive_permit_without_calls': 1,
   'grpc-node.flow_control_window': CLIENT_WINDOW_BYTES,
   'grpc.default_compression_algorithm': 0,
-  // One TCP connection per channel: windows, back-off and pings are not shared with strangers.
+  // Each channel gets its own TCP connection, so it shares no flow-control window, backoff or pings with
+  // other channels.
   'grpc.use_local_subchannel_pool': 1,
   'grpc.enable_channelz': 0,
   'grpc.service_config_disable_resolution': 1,
@@ -58,15 +60,16 @@ const CHANNEL_OPTIONS: ChannelOptions = {
 const CODES: Partial<Record<Status, ErrorCode>> = {
   [Status.INVALID_ARGUMENT]: 'INVALID_ARGUMENT',
   [Status.DEADLINE_EXCEEDED]: 'DEADLINE_EXCEEDED',
-  // Ours carry a Failure; a bare one comes from the transport's own limits.
+  // Ringkeep's own RESOURCE_EXHAUSTED statuses carry a Failure. One without a Failure comes from gRPC's
+  // message size limits.
   [Status.RESOURCE_EXHAUSTED]: 'MESSAGE_TOO_LARGE',
-  // The other side does not know the method: not a Ringkeep of this protocol.
+  // A server that does not know the method is not a Ringkeep process with a compatible protocol.
   [Status.UNIMPLEMENTED]: 'VERSION_MISMATCH',
 };
 
 /**
- * Converts a gRPC status that is not OK. The Failure in its trailer counts, if there is one; everything that the
- * transport itself can say is UNAVAILABLE, with the outcome `unknown`.
+ * Converts a non-OK gRPC status to a RingkeepError. A Failure in the trailer takes precedence. Without one,
+ * the outcome is `unknown`, and the code is UNAVAILABLE unless `CODES` maps the status to another.
  */
 export function fromStatus(status: StatusObject): RingkeepError {
   const trailer = status.metadata?.get(FAILURE_TRAILER)[0];
@@ -81,9 +84,12 @@ export function fromStatus(status: StatusObject): RingkeepError {
   return new RingkeepError(code, `${Status[status.code]}: ${status.details}`, 'unknown');
 }
 
-/** What a channel does with its connections. TLS is made here as frames have it: grpc-js would tell of a failed handshake only in words. */
+/**
+ * Channel credentials that perform the TLS handshake in the same way as the framed transport. With its own
+ * TLS, grpc-js would report a failed handshake only as text.
+ */
 class RouteCredentials extends ChannelCredentials {
-  /** What has ended the last handshake, unless that was the network. */
+  /** The error of the last failed TLS handshake. Null if none failed, or if the cause was a network error. */
   failure: RingkeepError | null = null;
   readonly #route: Route;
 
@@ -124,7 +130,7 @@ class RouteCredentials extends ChannelCredentials {
   }
 }
 
-/** One connection to one address, which opens with the first call. Cancel its calls before closing it. */
+/** A gRPC connection to one address, opened by the first call. Cancel its calls before closing it. */
 export class Channel extends Client {
   readonly #credentials: RouteCredentials;
 
@@ -139,13 +145,16 @@ export class Channel extends Client {
     this.#credentials = credentials;
   }
 
-  /** Converts the status of one of its calls. */
+  /** Converts the status of a call on this channel to an error. A TLS handshake failure takes precedence. */
   errorOf(status: StatusObject): RingkeepError {
     return this.#credentials.failure ?? fromStatus(status);
   }
 }
 
-/** Makes one call on a channel of its own. Rejects with RingkeepError; without a reply the outcome is `unknown`. */
+/**
+ * Makes one unary call on a new channel. Rejects with RingkeepError, whose outcome is `unknown` if no reply
+ * arrived.
+ */
 export async function callOnce<Request, Response>(
   route: Route,
   { path, requestSerialize, responseDeserialize }: Method<Request, Response>,

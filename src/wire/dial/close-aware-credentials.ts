@@ -1,9 +1,12 @@
-/** Keeps a closed gRPC channel from dialing. grpc-js would, once, after a refusal, and keep that connection for ever. */
+/**
+ * Prevents a closed gRPC channel from connecting. After a refused connection, grpc-js would otherwise dial
+ * once more and keep that connection open forever.
+ */
 import { ChannelCredentials } from '@grpc/grpc-js';
 
 type ConnectorOf = ChannelCredentials['_createSecureConnector'];
 
-/** The credentials of one channel, which make no connection after it is closed. */
+/** Wraps the credentials of one channel, so that connection attempts fail once the channel is closed. */
 export class CloseAwareCredentials extends ChannelCredentials {
   readonly #inner: ChannelCredentials;
 

@@ -1,10 +1,11 @@
 /**
- * The connections that a process opens: the `Connector` of contract.ts. Each has one call of its own (calls.ts),
- * says hello, waits for the welcome within a time, and ends exactly once. Reconnecting is the caller's.
- * INVARIANT: nothing but hello (and a node's opening) leaves before the welcome, so an end before it means that no
- * request was sent.
- * INVARIANT: every way to end cancels the call.
- * INVARIANT: the policy is neither sent nor believed in plain text.
+ * Implements the `Connector` of contract.ts, which opens outgoing connections. Each connection has its own
+ * call (calls.ts), sends a hello, waits for the welcome with a timeout, and ends exactly once. The caller is
+ * responsible for reconnecting.
+ * INVARIANT: only the hello, and a node's `AttachOpening`, is sent before the welcome. If a connection ends
+ * before the welcome, no request was sent.
+ * INVARIANT: the underlying call is cancelled however the connection ends.
+ * INVARIANT: the access policy is neither sent nor accepted over a plain-text connection.
  */
 import { assert, RingkeepError } from '../../common/errors.ts';
 import {
@@ -48,21 +49,24 @@ import { addAuthorization, type Route, routeOf } from './route.ts';
 import { isPlaintextPeerError } from './tls.ts';
 
 type Handlers = EndHandler & { onWelcome?(welcome: Welcome): void };
-/** What any message of a server may have. */
+/** The fields that a server's message may have on any stream. */
 type ServerEnvelope = { readonly failure: Failure | null; readonly welcome?: Welcome | null };
 
-/** What a connection sends, if it does: the message with the hello, and after the welcome its items. */
+/**
+ * How a bidirectional connection builds its messages: `first` the one with the hello, and `compose` those
+ * with the items sent after the welcome.
+ */
 interface SendOptions<Item, Message>
   extends Pick<OutboxOptions<Item>, 'sizeOf' | 'bytesMax' | 'messageItems'> {
   first(hello: Hello): Message;
   compose(items: Item[]): Message;
 }
 
-/** One stream: the handshake, what waits to be sent, and the one end. */
+/** One outgoing stream. It performs the handshake, queues unsent items, and reports its end exactly once. */
 class Connection<Item = never> {
   readonly #address: string;
   readonly #hello: Hello;
-  /** Null from when plain text is spoken. */
+  /** The TLS credentials. Null if the connection uses plain text, from the start or after a fallback. */
   #credentials: Credentials | null;
   readonly #handlers: Handlers;
   readonly #timer: NodeJS.Timeout;
@@ -100,7 +104,7 @@ class Connection<Item = never> {
     return this.#outbox?.bytes ?? 0;
   }
 
-  /** Sends the hello, and from then on only receives. */
+  /** Opens a stream that sends only the hello and then receives messages. */
   openServerStream<Name extends 'watch' | 'subscribe'>(
     name: Name,
     onMessage: (message: Received<Name>) => void,
@@ -109,7 +113,7 @@ class Connection<Item = never> {
     return this;
   }
 
-  /** Opens a stream both ways. */
+  /** Opens a bidirectional stream. */
   openDuplex<Name extends 'session' | 'attach'>(
     name: Name,
     { first, compose, ...bounds }: SendOptions<Item, Sent<Name>>,
@@ -121,7 +125,9 @@ class Connection<Item = never> {
     return this;
   }
 
-  /** Returns a message as it may cross this connection. */
+  /**
+   * Returns the message without the access policy if this connection is in plain text, otherwise unchanged.
+   */
   redactPolicy<Message extends Pick<NodeMessage, 'topology'>>(message: Message): Message {
     return this.#credentials === null ? { ...message, topology: stripAccess(message.topology) } : message;
   }
@@ -130,12 +136,15 @@ class Connection<Item = never> {
     return this.#outbox?.push(item) ?? false;
   }
 
-  /** Queues beyond the bound; for items whose number is bounded otherwise. */
+  /**
+   * Queues an item regardless of the outbox's byte limit. Only for items whose number is bounded in another
+   * way.
+   */
   sendUnbounded(item: Item): void {
     this.#outbox?.pushUnbounded(item);
   }
 
-  /** The other side has taken our hello. */
+  /** Records that the server has accepted the hello, and starts sending the queued items. */
   markWelcomed(): void {
     this.#welcomed = true;
     clearTimeout(this.#timer);
@@ -153,7 +162,7 @@ class Connection<Item = never> {
   ): void {
     const route = routeOf(name, this.#address, this.#hello, this.#credentials);
     const onEnd = (error: RingkeepError): void => {
-      // The attempt that was given up for plain text may tell of its end again.
+      // A TLS attempt that was abandoned in favor of plain text may report its end again, which is ignored.
       if (route.credentials !== this.#credentials || this.#ended) return;
       if (!shouldFallBack(route, error)) return this.#end(error);
       this.#credentials = null;
@@ -181,7 +190,7 @@ class Connection<Item = never> {
 
   #handleEnvelope({ failure, welcome }: ServerEnvelope): void {
     if (this.#ended) return;
-    // A Failure is the last word.
+    // A Failure is always the last message of a stream.
     if (failure !== null) this.#end(fromFailure(failure));
     else if (welcome && !this.#welcomed) this.#handleWelcome(welcome);
   }
@@ -193,7 +202,7 @@ class Connection<Item = never> {
     this.#handlers.onWelcome?.(welcome);
   }
 
-  /** Ends it, once. The handler runs in a turn of its own. */
+  /** Ends the connection unless it has already ended. `onEnd` is called in a later turn of the event loop. */
   #end(error: RingkeepError): void {
     if (this.#ended) return;
     this.#ended = true;
@@ -205,7 +214,10 @@ class Connection<Item = never> {
   }
 }
 
-/** Ended before the welcome: nothing was sent. */
+/**
+ * Copies an error with the outcome `not_applied`, for a connection that ended before the welcome and so sent
+ * no request.
+ */
 function toNotApplied(error: RingkeepError): RingkeepError {
   return new RingkeepError(error.code, messageWithoutCode(error), 'not_applied', {
     cause: error,
@@ -274,7 +286,9 @@ function adminCaller(credentials: Credentials | null): AdminCaller {
   return Object.fromEntries(calls);
 }
 
-/** A function that brings tokens may never answer. */
+/**
+ * Limits the wait for a hello with credentials, because the application's token provider may never resolve.
+ */
 function withTokenTimeout(timeoutMs: number, pendingHello: Promise<Hello>): Promise<Hello> {
   return new Promise((resolve, reject) => {
     const onTimeout = () =>
@@ -284,7 +298,7 @@ function withTokenTimeout(timeoutMs: number, pendingHello: Promise<Hello>): Prom
   });
 }
 
-/** Returns the connections of contract.ts over the network; with credentials they speak TLS. */
+/** Creates the network implementation of `Connector`. Its connections use TLS if `credentials` is given. */
 export function createConnector(credentials: Credentials | null): Connector {
   return {
     ...adminCaller(credentials),
@@ -329,7 +343,8 @@ export function createConnector(credentials: Credentials | null): Connector {
       return connection.openServerStream('watch', (message) => {
         const { topology } = connection.redactPolicy(message);
         if (topology === null) return;
-        // The server has checked the hello; the first topology is the welcome.
+        // A topology watch has no welcome message. The first topology shows that the server accepted the
+        // hello.
         connection.markWelcomed();
         handlers.onTopology(topology);
       });
@@ -346,5 +361,5 @@ export function createConnector(credentials: Credentials | null): Connector {
   };
 }
 
-/** Those in plain text. */
+/** The connector for plain-text connections. */
 export const grpcConnector = createConnector(null);

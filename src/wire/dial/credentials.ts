@@ -1,26 +1,30 @@
 /**
- * What a process shows and trusts when it dials, and where it may listen without TLS.
- * INVARIANT: no server takes plain text beyond loopback without `insecure`.
+ * Defines the credentials for outgoing connections, and checks on which addresses a process may listen
+ * without TLS.
+ * INVARIANT: no server accepts plain text on a non-loopback address unless `insecure` is set.
  */
 import type { SecureContext } from 'node:tls';
 import { RingkeepError } from '../../common/errors.ts';
 import { type Address, formatAddress, isLoopback, parseAddress } from './address.ts';
 
-/** Connections that have them speak TLS. The functions are asked anew for each. */
+/** The TLS settings and login of outgoing connections. The functions are called again for each connection. */
 export interface Credentials {
   context(): SecureContext;
-  /** `Bearer …` or `Basic …`, as in HTTP. Rejects with RingkeepError. */
+  /** Resolves with an HTTP-style authorization value, `Bearer …` or `Basic …`. Rejects with RingkeepError. */
   readonly authorization?: (() => Promise<string>) | undefined;
-  /** The host that certificates must name; default: the one that is dialed. */
+  /** The host name that the server's certificate must match. Defaults to the host that is dialed. */
   readonly servername?: string | undefined;
-  /** Of a node or a router. */
+  /** True if these are the credentials of a node or router. */
   readonly isMember?: boolean;
-  /** While a cluster is switched: who speaks no TLS is spoken to in plain text. Never with an `authorization`. */
+  /**
+   * For migrating a cluster to or from TLS: falls back to plain text if the server does not support TLS.
+   * Never combined with `authorization`.
+   */
   readonly allowPlainFallback?: boolean;
 }
 
 /**
- * Refuses plain text at an address that other machines can reach, unless the operator said `--insecure`.
+ * Refuses to listen in plain text on a non-loopback address, unless the operator passed `--insecure`.
  * @throws RingkeepError INSECURE_LISTEN
  */
 export function assertListenAllowed(address: Address, insecure: boolean): void {
@@ -33,7 +37,8 @@ export function assertListenAllowed(address: Address, insecure: boolean): void {
 }
 
 /**
- * Checks a listen address before anything is made for it, so that a refused one leaves no trace. Returns it parsed.
+ * Parses and validates a listen address. Call it before creating anything, so that a refused address leaves
+ * nothing behind.
  * @throws RingkeepError INVALID_ARGUMENT, INSECURE_LISTEN
  */
 export function checkListen(listen: string, insecure: boolean): Address {

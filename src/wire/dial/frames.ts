@@ -1,20 +1,24 @@
 /**
- * Frames: the four streams of the schema on a bare TCP connection each, at the port of gRPC. The messages are gRPC's, without HTTP/2
- * around them, which costs more than a single put itself (docs/internals/protocol.md, "Frames"). This file has what both ends share.
+ * The framed transport carries each of the schema's four streams on its own bare TCP connection, on the gRPC
+ * port. It uses the same messages as gRPC but omits HTTP/2, whose overhead exceeds the cost of a single put
+ * (docs/internals/protocol.md, "Frames"). This file contains the code that client and server share.
  *
  *   caller   preface of the method, 24 bytes of ASCII | frames
  *   server   the same preface                         | frames
- *   frame    u32 BE length | message;  length 0xffffffff: no message, only a sign of life, which a server answers with one
+ *   frame    u32 BE length | message
  *
- * A preface is as long as that of HTTP/2 and ends like a request of HTTP/1, so a server that does not know it refuses at once.
- * INVARIANT: a frame holds at most twice the memory of what has arrived of it, and is refused beyond MESSAGE_BYTES_MAX.
+ * The length 0xffffffff marks a ping, which has no message. A server answers a ping with a ping.
+ * A preface is as long as the HTTP/2 preface and ends like an HTTP/1 request, so a server that does not know
+ * it refuses it immediately.
+ * INVARIANT: the buffer of a partial frame is at most twice the size of the bytes received for it, and a
+ * frame larger than MESSAGE_BYTES_MAX is refused.
  */
 import type { Socket } from 'node:net';
 import { RingkeepError } from '../../common/errors.ts';
 import { MESSAGE_BYTES_MAX, SLOW_TICK_MS } from '../../common/limits.ts';
 import { onSlowTick } from '../../common/slow-tick.ts';
 
-/** By the method that they open. */
+/** The preface that opens a framed connection, by stream method. */
 export const PREFACES = {
   session: 'RINGKEEP/1 SESSION  \r\n\r\n',
   subscribe: 'RINGKEEP/1 SUBSCRIBE\r\n\r\n',
@@ -29,7 +33,7 @@ const HEADER_BYTES = 4;
 const PING_LENGTH = 0xffff_ffff;
 const PING_FRAME = Buffer.alloc(HEADER_BYTES, 0xff);
 
-/** Returns a message with its header. */
+/** Returns the message prefixed with its 4-byte length. */
 export function encodeFrame(message: Uint8Array): Buffer {
   const frame = Buffer.allocUnsafe(HEADER_BYTES + message.length);
   frame.writeUInt32BE(message.length, 0);
@@ -37,7 +41,10 @@ export function encodeFrame(message: Uint8Array): Buffer {
   return frame;
 }
 
-/** Cuts what arrives into messages. Each gets memory of its own, so the chunks may be used again. */
+/**
+ * Splits incoming bytes into messages. Each message is copied into its own buffer, so the caller may reuse
+ * the chunks.
+ */
 export class FrameReader {
   readonly #onMessage: (message: Buffer) => void;
   readonly #onPing: () => void;
@@ -51,7 +58,10 @@ export class FrameReader {
     this.#onMessage = onMessage;
   }
 
-  /** Takes the bytes in `[at, end)`. Returns why the stream cannot go on, if it cannot. */
+  /**
+   * Consumes the bytes in `[at, end)` of a chunk. Returns an error if the stream cannot continue, otherwise
+   * null.
+   */
   feed(chunk: Buffer, at: number, end: number): RingkeepError | null {
     while (at < end) {
       if (this.#headerLeft > 0) {
@@ -92,16 +102,22 @@ export class FrameReader {
   }
 }
 
-/** What one end makes of silence. */
+/** When one side of a framed connection sends pings, and when it gives up on a silent peer. */
 export interface KeepaliveOptions {
-  /** The other end is gone after so long, ms. */
+  /** The peer is considered dead after this many milliseconds without receiving anything. */
   readonly timeoutMs: number;
   onTimeout(): void;
-  /** Whether to give a sign of life now, after so long without having spoken, and without having heard, ms. */
+  /**
+   * Returns whether to send a ping now, given the milliseconds since the last send and since the last
+   * receive.
+   */
   shouldPing(sinceSendMs: number, sinceReceiveMs: number): boolean;
 }
 
-/** Signs of life of one connection, until it closes. It counts pulses, not time: a stall of this process is held against nobody. */
+/**
+ * Sends pings and detects a silent peer on one connection until it closes. It counts slow ticks instead of
+ * elapsed time, so that a stall of this process does not time out the peer.
+ */
 export class Keepalive {
   readonly #socket: Socket;
   #sinceSendMs = 0;
@@ -118,7 +134,7 @@ export class Keepalive {
     socket.once('close', stop);
   }
 
-  /** Not behind bytes that have not left: these are as good. */
+  /** Sends a ping, unless unsent bytes are queued, which will prove liveness just as well. */
   ping(): void {
     if (!this.#socket.writable || this.#socket.writableLength > 0) return;
     this.#socket.write(PING_FRAME);

@@ -1,4 +1,4 @@
-/** The end of a connection that dials: addresses, channels, streams and unary calls. */
+/** The client side of connections: addresses, channels, streams and unary calls. */
 export * from './address.ts';
 export {
   advertisedLoopback,

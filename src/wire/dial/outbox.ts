@@ -1,11 +1,13 @@
 /**
- * The coalescing sender: what is pushed while one callback of the event loop runs, its promises included, leaves as one
- * message, without waiting for another turn of the loop. It owns the queue, its
- * bounds and the byte count; how a message is composed and written is the caller's. One message set-up costs as much
- * as many operations, so this is where the throughput of streams comes from.
- * INVARIANT: at most IN_TRANSPORT_MAX messages are with the transport; everything else waits here, counted.
- * INVARIANT: `bytes` counts what was pushed and not yet taken by the transport; `push` refuses beyond `bytesMax`.
- * Items leave in the order pushed.
+ * The coalescing send queue of a stream. Items pushed during one event-loop callback, including its promise
+ * jobs, are sent as one message without waiting for another turn of the loop. The outbox owns the queue, its
+ * limits and the byte count, and the caller composes and writes the messages. Sending a message costs as much
+ * as many operations, so this batching is the source of a stream's throughput. Items are sent in the order in
+ * which they were pushed.
+ * INVARIANT: at most IN_TRANSPORT_MAX messages are pending in the transport. All other items wait in the
+ * outbox and are counted.
+ * INVARIANT: `bytes` counts the items that were pushed but not yet written by the transport, and `push`
+ * refuses items beyond `bytesMax`.
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { ITEM_BYTES_MAX, MESSAGE_BYTES_TARGET, MESSAGE_ITEMS_TARGET } from '../../common/limits.ts';
@@ -13,23 +15,32 @@ import { ITEM_BYTES_MAX, MESSAGE_BYTES_TARGET, MESSAGE_ITEMS_TARGET } from '../.
 export interface OutboxOptions<T> {
   /** Upper estimate of an item's encoded bytes. */
   sizeOf(item: T): number;
-  /** Hands one message to the transport, which calls `taken` once it has passed it on (its flow control applies). */
+  /**
+   * Passes the items of one message to the transport, which calls `onWritten` once its flow control has let
+   * the message through.
+   */
   write(items: T[], onWritten: () => void): void;
-  /** Called after each message that the transport took, with `bytes` already lower. */
+  /** Called after the transport has written a message and the outbox's `bytes` has been reduced. */
   onMessageWritten?(): void;
-  /** Unsent bytes before `push` refuses. A single item is always taken into an empty outbox. */
+  /**
+   * Limit on unsent bytes, beyond which `push` refuses items. An empty outbox accepts an item even if it
+   * exceeds the limit.
+   */
   readonly bytesMax: number;
-  /** A message is closed at about these. */
+  /** Target size of one message in bytes. `messageItems` is the maximum number of items in one message. */
   readonly messageBytes?: number;
   readonly messageItems?: number;
-  /** Start with everything held until `release()`. */
+  /** If true, nothing is sent until `release()` is called. */
   readonly held?: boolean;
 }
 
-/** Two: the transport has the next message when it finishes one, and the rest can still grow here. */
+/**
+ * Maximum number of messages pending in the transport. With two, the transport has the next message ready
+ * when it finishes one, while later items can still be coalesced in the outbox.
+ */
 const IN_TRANSPORT_MAX = 2;
 
-/** Queues items and writes them as few messages; see the head of the file for its bounds. */
+/** Queues items up to a byte limit, and writes them in as few messages as possible. */
 export class Outbox<T> {
   readonly #options: OutboxOptions<T>;
   readonly #messageBytes: number;
@@ -50,15 +61,15 @@ export class Outbox<T> {
     this.#held = options.held ?? false;
   }
 
-  /** Bytes pushed and not yet taken by the transport. */
+  /** The number of bytes that were pushed but not yet written by the transport. */
   get bytes(): number {
     return this.#bytes;
   }
 
   /**
-   * Queues an item for the message that leaves when the present callback is done.
-   * @returns false when the bound is reached or the outbox is closed: the item was not taken
-   * @throws RingkeepError MESSAGE_TOO_LARGE when the item alone is longer than a message may be
+   * Queues an item for the message that is sent when the current callback finishes.
+   * @returns false if the item was not queued, because the byte limit is reached or the outbox is closed
+   * @throws RingkeepError MESSAGE_TOO_LARGE if the item alone exceeds the maximum message size
    */
   push(item: T): boolean {
     if (this.#closed) return false;
@@ -71,24 +82,30 @@ export class Outbox<T> {
     return true;
   }
 
-  /** Queues an item beyond the bound; for the few that end something (failures, end marks), whose number is bounded. */
+  /**
+   * Queues an item regardless of the byte limit. Only for items whose number is bounded in another way, such
+   * as failures and final replies.
+   */
   pushUnbounded(item: T): void {
     if (!this.#closed) this.#append(item, this.#options.sizeOf(item));
   }
 
-  /** Lets a held outbox send. */
+  /** Starts sending on an outbox that was created with `held`. */
   release(): void {
     this.#held = false;
     this.#schedule();
   }
 
-  /** Hands everything to the transport now, whatever is with it already; before the stream is ended in good order. */
+  /**
+   * Passes all queued items to the transport now, ignoring IN_TRANSPORT_MAX. Used before a stream is closed
+   * gracefully.
+   */
   flushAll(): void {
     this.#held = false;
     while (!this.#closed && this.#items.length > 0) this.#sendOne();
   }
 
-  /** Drops everything; later pushes are refused. */
+  /** Discards all queued items and refuses later pushes. */
   close(): void {
     this.#closed = true;
     this.#items = [];
@@ -113,7 +130,7 @@ export class Outbox<T> {
   }
 
   #flush(): void {
-    // A transport may call `taken` from inside `write`.
+    // Guards against reentry, because a transport may call `onWritten` from inside `write`.
     if (this.#flushing) return;
     this.#flushing = true;
     while (!this.#closed && !this.#held && this.#items.length > 0 && this.#inTransport < IN_TRANSPORT_MAX) {

@@ -1,37 +1,41 @@
 /**
- * Opens a connection again whenever it has ended, with a growing, jittered pause, until told to stop. Used for what
- * must always be there: a node's controller, its neighbours, a router's nodes. Requests are not repeated here.
- * INVARIANT: at most one connection is open, and none after `stop()`; no timer outlives it.
+ * Reopens a connection whenever it ends, with exponential backoff and jitter, until it is stopped. It is used
+ * for permanent connections: from a node to its controller and its peers, and from a router to the nodes. It
+ * does not retry requests.
+ * INVARIANT: at most one connection is open at a time. After `stop()`, no connection and no timer remains.
  */
 import { type Clock, systemClock } from '../../common/clock.ts';
 import { RECONNECT_MS_MAX, RECONNECT_MS_MIN } from '../../common/limits.ts';
 
 export interface Backoff {
-  /** First pause, and the longest; each is multiplied by a random number from 0.5 to 1. */
+  /**
+   * The initial reconnect delay, which doubles up to `maxMs`. Each delay is multiplied by a random factor
+   * from 0.5 to 1.
+   */
   readonly minMs: number;
   readonly maxMs: number;
 }
 
 export interface Reconnecting<C> {
-  /** The connection that is open at present; undefined during a pause and after `stop()`. */
+  /** The current connection. Undefined during a backoff delay and after `stop()`. */
   readonly current: C | undefined;
-  /** The other side is known to be back: ends a pause at once. */
+  /** Skips the remaining backoff delay. Call it when the peer is known to be back. */
   retryNow(): void;
-  /** Closes the connection and opens none any more. Idempotent. */
+  /** Closes the connection and stops reconnecting. Idempotent. */
   stop(): void;
 }
 
-/** What `open` calls to tell how its connection fares. */
+/** The callbacks through which `open` reports the state of its connection. */
 export interface ConnectionSignals {
-  /** It works: the next pause is the shortest again. Call it at the welcome. */
+  /** Reports that the connection works, which resets the backoff delay. Call it when the welcome arrives. */
   up(): void;
-  /** It has ended (`onEnd`). Only the first call counts. */
+  /** Reports that the connection has ended. Call it from `onEnd`. Only the first call counts. */
   down(): void;
 }
 
 /**
- * Keeps a connection open. `open` must call `signals.down()` exactly from the connection's `onEnd`.
- * The first attempt is made at once, in this call.
+ * Keeps a connection open by calling `open` again after each end. `open` must call `signals.down()` from the
+ * connection's `onEnd`, and only from there. The first attempt is made synchronously.
  */
 export function keepConnected<C extends { close(): void }>(
   open: (signals: ConnectionSignals) => C,
@@ -57,7 +61,7 @@ export function keepConnected<C extends { close(): void }>(
         pauseMs = Math.min(backoff.maxMs, pauseMs * 2);
       },
     });
-    // Stopped, or ended, from within `open`.
+    // `stop()` or `down()` may have been called during `open`.
     if (stopped) connection.close();
     else if (!ended) current = connection;
   };

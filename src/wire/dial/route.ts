@@ -1,4 +1,7 @@
-/** The way to one process: its address, and with TLS what is shown there and who is expected. */
+/**
+ * Describes how to connect to one process: its address and, with TLS, the credentials to present and the
+ * identity to expect.
+ */
 import type { CertificateRole } from '../../common/disk/certificate-files.ts';
 import type { Hello } from '../protocol/index.ts';
 import type { Credentials } from './credentials.ts';
@@ -6,19 +9,22 @@ import type { ExpectedPeer } from './tls.ts';
 
 export interface Route {
   readonly address: string;
-  /** Null: plain text. */
+  /** The TLS credentials, or null for a plain-text connection. */
   readonly credentials: Credentials | null;
   readonly expected: ExpectedPeer;
 }
 
-/** Only routers give orders, and only nodes replicate. */
+/**
+ * The certificate role that the server must have for certain methods: only routers control nodes and store
+ * the policy, and only nodes replicate.
+ */
 const SERVER_ROLES: Readonly<Record<string, readonly CertificateRole[]>> = {
   attach: ['router'],
   subscribe: ['node'],
   storeAccess: ['router'],
 };
 
-/** Returns the route of a call, by the name of its method. */
+/** Returns the route for calling `method` at `address`, including the server identity to expect. */
 export function routeOf(
   method: string,
   address: string,
@@ -29,7 +35,7 @@ export function routeOf(
   return { address, credentials, expected: { roles, name: hello.expectedNode } };
 }
 
-/** Resolves with the hello as it is sent: with the caller's password or token, if it has one. */
+/** Resolves with the hello to send, with the caller's password or token added if there is one. */
 export async function addAuthorization(hello: Hello, { credentials }: Route): Promise<Hello> {
   const authorization = await credentials?.authorization?.();
   return authorization === undefined ? hello : { ...hello, auth: Buffer.from(authorization) };

@@ -1,7 +1,7 @@
 /**
- * TLS at the end that dials: who a certificate says that its holder is, whether that is who was meant, and the words for a handshake that
- * has failed.
- * INVARIANT: nothing is written to a connection before the other side's certificate has been verified.
+ * The client side of TLS: parses the identity in a certificate, checks it against the expected peer, and
+ * describes handshake failures.
+ * INVARIANT: nothing is written to a connection before the server's certificate has been verified.
  */
 import { isIP } from 'node:net';
 import {
@@ -16,34 +16,40 @@ import { RingkeepError } from '../../common/errors.ts';
 import { parseAddress } from './address.ts';
 import type { Credentials } from './credentials.ts';
 
-/** Whom a certificate was made for. */
+/** The role and name to which a certificate was issued. */
 export interface CertificateIdentity {
   readonly role: CertificateRole;
   readonly name: string;
 }
 
-/** Who is meant to answer: one of these roles, and unless it is empty that name. */
+/** The identity that the server's certificate must have: one of `roles`, and `name` unless that is empty. */
 export interface ExpectedPeer {
   readonly roles: readonly CertificateRole[];
   readonly name: string;
 }
 
-/** AES-128 first: it is the cheapest. Of TLS 1.2, only suites with forward secrecy and without CBC. */
+/**
+ * The allowed cipher suites. AES-128 comes first because it is the fastest. For TLS 1.2, only suites with
+ * forward secrecy and without CBC are allowed.
+ */
 const CIPHERS =
   'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256:ECDHE+AESGCM:ECDHE+CHACHA20';
 
 /**
- * Left to itself, OpenSSL 3.0 may agree on P-384, which makes a handshake take three times as long. From 3.5 on its own choice is better than
- * a list: it begins with a post-quantum exchange.
+ * The allowed key exchange groups. By default, OpenSSL 3.0 may negotiate P-384, which triples the handshake
+ * time. From 3.5 on, its default is better than a fixed list, because it prefers a post-quantum exchange.
  */
 const KEY_EXCHANGES = /^3\.[0-4]\./.test(process.versions.openssl) ? 'X25519:P-256:P-384:P-521' : 'auto';
 
-/** Returns the versions, ciphers and key exchanges that both ends allow. */
+/** Returns the TLS versions, ciphers and key exchanges that Ringkeep's clients and servers allow. */
 export function protocolOptions(minVersion: SecureVersion = 'TLSv1.3'): SecureContextOptions {
   return { minVersion, ciphers: CIPHERS, ecdhCurve: KEY_EXCHANGES };
 }
 
-/** Returns who a subject names; null: nobody of Ringkeep's, or more than one. */
+/**
+ * Returns the role (from OU) and name (from CN) in a certificate's subject, or null unless it has exactly one
+ * Ringkeep role and one name.
+ */
 export function parseIdentity({ subject }: Pick<PeerCertificate, 'subject'>): CertificateIdentity | null {
   const roles = [subject?.OU ?? []]
     .flat()
@@ -54,7 +60,10 @@ export function parseIdentity({ subject }: Pick<PeerCertificate, 'subject'>): Ce
 
 const UNTRUSTED_CA = /UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|SELF_SIGNED|CERT_SIGNATURE_FAILURE|CERT_UNTRUSTED/;
 
-/** Says what is wrong with a certificate that OpenSSL has refused with `code`; undefined: the code is not about a certificate. */
+/**
+ * Describes the OpenSSL certificate error `code`, or returns undefined if the code is not a known certificate
+ * error.
+ */
 export function describeCertificateError(code: string): string | undefined {
   if (code === 'CERT_HAS_EXPIRED') return 'has expired';
   if (code === 'CERT_NOT_YET_VALID') return 'is not valid yet: check the system clocks';
@@ -62,7 +71,10 @@ export function describeCertificateError(code: string): string | undefined {
   return UNTRUSTED_CA.test(code) ? 'is signed by an untrusted CA' : undefined;
 }
 
-/** Nodes and routers know each other by role and name, wherever they meet; clients go by the host as well. */
+/**
+ * Checks the server's certificate against the expected peer, and returns an error on a mismatch. Nodes and
+ * routers check only role and name, regardless of the address. Clients also check the host name.
+ */
 function checkPeerIdentity(
   address: string,
   certificate: PeerCertificate,
@@ -75,7 +87,7 @@ function checkPeerIdentity(
     const text = `the certificate at ${address} is not for ${host}, but for ${certificate.subjectaltname ?? 'no host'}`;
     return new RingkeepError('TLS_FAILED', text);
   }
-  // A load balancer may show clients one of its own.
+  // Clients accept a certificate without a Ringkeep identity, because a load balancer may present its own.
   if (identity === null && !isMember) return undefined;
   const description = `the certificate at ${address} is that of ${identity === null ? 'no member' : `${identity.role} ${identity.name}`}`;
   if (identity === null || !roles.includes(identity.role))
@@ -85,7 +97,7 @@ function checkPeerIdentity(
   return undefined;
 }
 
-/** Returns what `tls.connect` is given, beside the way there. */
+/** Returns the options for `tls.connect`, except for the host, port or socket. */
 export function tlsConnectOptions(
   address: string,
   credentials: Credentials,
@@ -94,7 +106,7 @@ export function tlsConnectOptions(
   const servername = credentials.servername ?? parseAddress(address).host;
   return {
     secureContext: credentials.context(),
-    // Said, so that no variable of the environment switches it off.
+    // Set explicitly, so that NODE_TLS_REJECT_UNAUTHORIZED cannot disable verification.
     rejectUnauthorized: true,
     checkServerIdentity: (_, certificate) => checkPeerIdentity(address, certificate, credentials, expected),
     ...(isIP(servername) === 0 && { servername }),
@@ -103,12 +115,12 @@ export function tlsConnectOptions(
 
 const NOT_TLS = /WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|RECORD_LAYER_FAILURE/;
 
-/** Whether a connection has failed since the other side speaks no TLS. */
+/** Returns whether a connection failed because the server does not speak TLS. */
 export function isPlaintextPeerError({ code, cause }: RingkeepError): boolean {
   return code === 'TLS_FAILED' && NOT_TLS.test((cause as NodeJS.ErrnoException | undefined)?.code ?? '');
 }
 
-/** Returns what has ended a handshake; null: it was the network. */
+/** Converts an error during the TLS handshake to a RingkeepError, or returns null for a network error. */
 export function handshakeFailure(address: string, cause: NodeJS.ErrnoException): RingkeepError | null {
   if (cause instanceof RingkeepError) return cause;
   const { code = '' } = cause;

@@ -1,7 +1,8 @@
 /**
- * Calls to an etcd of several members. One member is asked until it fails; then all are asked at once, and the first that can read is the
- * next. So a member that is cut off costs one time limit, wherever it stands in the list.
- * INVARIANT: a call that may have reached etcd is not repeated here, unless etcd has refused its token.
+ * A client for an etcd cluster. It uses one member until that member fails, then probes all members in
+ * parallel and continues with the first that can serve a read. A partitioned member therefore costs one
+ * timeout, regardless of its position in the list.
+ * INVARIANT: a call that may have reached etcd is not retried here, unless etcd rejected its auth token.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
@@ -16,9 +17,12 @@ import {
 } from './transactions.ts';
 import type { EtcdUrl } from './url.ts';
 
-/** How etcd lets this process in. */
+/** The credentials with which this process authenticates to etcd. */
 export interface EtcdCredentials {
-  /** Asked for every new connection, so that renewed files are taken up. With it, TLS is spoken whatever the URL says. */
+  /**
+   * Returns the TLS files. It is called for every new connection, so that renewed files take effect. A
+   * non-null result enables TLS regardless of the URL's scheme.
+   */
   readonly tls?: (isSecureUrl: boolean) => EtcdTls | null;
   readonly user?: { readonly name: string; readonly password: string };
 }
@@ -29,16 +33,22 @@ interface TxnResponse {
   readonly responses: readonly { readonly range: { readonly kvs: readonly KeyValue[] } | null }[];
 }
 
-/** etcd hashes a password slowly, on purpose. */
+/** Timeout for logging in. It is long because etcd deliberately hashes passwords slowly. */
 const LOGIN_MS = 3_000;
-/** A new connection takes several round trips, where a call takes one. */
+/** Minimum timeout for connecting to a member, which takes several round trips whereas a call takes one. */
 const CONNECT_MS = 2_000;
 const WATCH_RETRY_MS = 250;
 const PROBE_RETRY_MS = 50;
-/** Its codes do not tell these from other refusals. */
+/**
+ * Matches etcd's messages for a stale auth token. Its status codes do not distinguish these from other
+ * refusals.
+ */
 const STALE_TOKEN = /invalid auth token|revision (of auth store|in header) is old|user name is empty/;
 
-/** A client. All calls reject with RingkeepError: INVALID_ARGUMENT where etcd says no, DISK_FULL, UNAVAILABLE, CLOSED. */
+/**
+ * An etcd client. Calls reject with RingkeepError: INVALID_ARGUMENT if etcd refuses the request, DISK_FULL,
+ * UNAVAILABLE or CLOSED.
+ */
 export class EtcdClient {
   readonly url: EtcdUrl;
   readonly #access: EtcdCredentials;
@@ -61,24 +71,25 @@ export class EtcdClient {
     };
   }
 
-  /** Makes a lease; resolves with its time to live, s, which etcd may have made longer. */
+  /** Creates a lease. Resolves with its time to live in seconds, which may be longer than requested. */
   async grant(id: number, seconds: number, timeoutMs: number): Promise<number> {
     return (await this.#call<{ ttl: number }>('grant', { id, ttl: seconds }, timeoutMs)).ttl;
   }
 
-  /** Renews a lease; resolves with its time to live, s, or with 0 if it is over. */
+  /** Renews a lease. Resolves with its time to live in seconds, or with 0 if it has expired. */
   async keepAlive(id: number, timeoutMs: number): Promise<number> {
     return Math.max(0, (await this.#call<{ ttl: number }>('keepAlive', { id }, timeoutMs)).ttl);
   }
 
-  /** Ends a lease and its keys. */
+  /** Revokes a lease, which deletes the keys attached to it. */
   async revoke(id: number, timeoutMs: number): Promise<void> {
     await this.#call('revoke', { id }, timeoutMs);
   }
 
   /**
-   * Tells that keys below `folder` may have changed, also after every gap, until the function that it returns is called. A watch at
-   * a member that is cut off is silent until another call finds that out.
+   * Calls `onChange` whenever keys under `prefix` may have changed, including after every reconnect. Returns
+   * a function that cancels the watch. A watch on a partitioned member stays silent until another call
+   * detects that the member has failed.
    */
   watch(prefix: string, onChange: () => void): () => void {
     let isCancelled = false;
@@ -104,7 +115,7 @@ export class EtcdClient {
     };
   }
 
-  /** Ends all calls. */
+  /** Closes the client and cancels all calls. */
   close(): void {
     this.#isClosed = true;
     for (const member of this.#members) this.#drop(member);
@@ -143,7 +154,10 @@ export class EtcdClient {
     return this.#member;
   }
 
-  /** A refusal is an answer too: the call itself will tell of it. */
+  /**
+   * Probes all members in parallel, and resolves with the first that responds. A refusal counts as a
+   * response, since the actual call will report it.
+   */
   async #probeMembers(timeoutMs: number): Promise<Member> {
     const tls = this.#access.tls?.(this.url.isSecure) ?? (this.url.isSecure ? {} : null);
     const members = this.url.members.map((address) => new Member(address, tls));
@@ -156,7 +170,8 @@ export class EtcdClient {
       } catch (error) {
         if ((error as RingkeepError).code !== 'UNAVAILABLE') return member;
         pending.delete(member);
-        // While one is waited for that may be cut off, the others may have elected a leader.
+        // Retries a failed member while others are still pending: those may be partitioned, and this member's
+        // side may elect a leader in the meantime.
         if (pending.size > 0) await delay(PROBE_RETRY_MS);
         if (pending.size === 0 || !this.#members.has(member) || Date.now() >= deadline) throw error;
         return probeMember(member);
@@ -180,7 +195,10 @@ export class EtcdClient {
     member.close();
   }
 
-  /** Resolves with the token; it is empty without a user, and where etcd asks for none. */
+  /**
+   * Resolves with the auth token, which is empty if no user is configured or etcd has authentication
+   * disabled.
+   */
   #login(member: Member): Promise<string> {
     const { user } = this.#access;
     if (user === undefined || !this.#members.has(member)) return Promise.resolve('');

@@ -1,4 +1,4 @@
-/** A client of etcd, as much of one as the topology store and the controller's lease need. */
+/** A minimal etcd client, with only the features that the topology store and the controller's lease need. */
 export { EtcdClient, type EtcdCredentials } from './client.ts';
 export type { EtcdTls } from './member.ts';
 export {

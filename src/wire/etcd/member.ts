@@ -1,4 +1,6 @@
-/** The connection to one member of etcd, and what its answers mean. Which member is asked is for client.ts to say. */
+/**
+ * The connection to one etcd member, and the conversion of its errors. client.ts chooses which member to use.
+ */
 import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import {
@@ -13,14 +15,15 @@ import { RingkeepError } from '../../common/errors.ts';
 import { CloseAwareCredentials, parseAddress } from '../dial/index.ts';
 import { etcdMethod, type MethodName } from './methods.ts';
 
-/** PEM. Without `ca` the system's authorities count. */
+/** TLS certificates and key for etcd, in PEM. Without `ca`, the system's CAs are trusted. */
 export interface EtcdTls {
   readonly ca?: Buffer;
   readonly cert?: Buffer;
   readonly key?: Buffer;
 }
 
-// No pings: etcd ends a connection that sends one more often than every five seconds. Every call has a deadline instead.
+// Keepalive pings are off, because etcd closes a connection that pings more often than every five seconds.
+// Every call has a deadline instead.
 const CHANNEL_OPTIONS: ChannelOptions = {
   'grpc.enable_retries': 0,
   'grpc.enable_http_proxy': 0,
@@ -30,7 +33,7 @@ const CHANNEL_OPTIONS: ChannelOptions = {
   'grpc.service_config_disable_resolution': 1,
 };
 
-/** etcd has understood the request, and says no. */
+/** The gRPC statuses which mean that etcd understood the request and refused it. */
 const REFUSALS: ReadonlySet<Status> = new Set([
   Status.INVALID_ARGUMENT,
   Status.FAILED_PRECONDITION,
@@ -39,12 +42,15 @@ const REFUSALS: ReadonlySet<Status> = new Set([
   Status.NOT_FOUND,
 ]);
 
-/** Returns INVALID_ARGUMENT for a refusal, DISK_FULL, or UNAVAILABLE with an unknown outcome. */
+/**
+ * Converts a gRPC status from etcd to a RingkeepError: INVALID_ARGUMENT for a refusal, otherwise DISK_FULL or
+ * UNAVAILABLE with an unknown outcome.
+ */
 function errorOf(address: string, { code, details }: StatusObject): RingkeepError {
   const message = details
     .replace(/^etcdserver: |^No connection established\. Last error: (Error: )?/, '')
     .replace(/[\s.]*(Resolution note:)?\s*$/, '');
-  // A member that is still a learner says no to everything; another one answers.
+  // An etcd learner refuses every request. That counts as UNAVAILABLE, so that another member is tried.
   if (REFUSALS.has(code) && !message.includes('learner'))
     return new RingkeepError('INVALID_ARGUMENT', `etcd at ${address} refuses: ${message}`);
   if (message.includes('database space exceeded')) {
@@ -57,7 +63,7 @@ function errorOf(address: string, { code, details }: StatusObject): RingkeepErro
 
 function metadataOf(token: string): Metadata {
   const metadata = new Metadata();
-  // A member that has lost its leader says so at once.
+  // Makes a member that has no leader fail the call immediately.
   metadata.set('hasleader', 'true');
   if (token !== '') metadata.set('token', token);
   return metadata;
@@ -68,7 +74,7 @@ function secureChannel(address: string, { ca, key, cert }: EtcdTls): Client {
   const credentials = ChannelCredentials.createSsl(ca, key, cert, {
     checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
   });
-  // grpc-js would send a number as the server's name, which TLS forbids and Node complains of.
+  // grpc-js would send an IP address as the TLS server name, which TLS forbids and Node.js warns about.
   const name = isIP(host) === 0 ? {} : { 'grpc.ssl_target_name_override': 'etcd.invalid' };
   return new Client(`dns:${address}`, new CloseAwareCredentials(credentials), {
     ...CHANNEL_OPTIONS,
@@ -76,13 +82,16 @@ function secureChannel(address: string, { ca, key, cert }: EtcdTls): Client {
   });
 }
 
-/** One channel. After a failure it is closed for a new one, which knows no back-off, no old address and no old certificate. */
+/**
+ * A gRPC channel to one etcd member. After a failure it is replaced rather than reused, so that no backoff
+ * state, stale address or old certificate carries over.
+ */
 export class Member {
   readonly address: string;
   readonly #channel: Client;
   readonly #calls = new Set<{ cancel(): void }>();
 
-  /** @throws RingkeepError INVALID_ARGUMENT for certificates that are none */
+  /** @throws RingkeepError INVALID_ARGUMENT if the TLS certificates are invalid */
   constructor(address: string, tls: EtcdTls | null) {
     this.address = address;
     try {
@@ -99,7 +108,10 @@ export class Member {
     }
   }
 
-  /** One request and its answer; also of a lease's stream, which ends after it. Rejects with RingkeepError. */
+  /**
+   * Sends one request and resolves with its response. Also used for the lease keep-alive stream, which is
+   * closed after one exchange. Rejects with RingkeepError.
+   */
   call<Response>(name: MethodName, request: object, token: string, deadline: number): Promise<Response> {
     return new Promise((resolve, reject) => {
       const method = etcdMethod<Response>(name);
@@ -118,16 +130,19 @@ export class Member {
     });
   }
 
-  /** Opens a watch: `onNews` when it stands and for everything that it tells, `onEnd` once. Returns what ends it. */
+  /**
+   * Opens a watch, and returns a function that cancels it. Calls `onEvent` when the watch is established and
+   * for every later response, and `onEnd` once when it ends.
+   */
   watch(request: object, token: string, onEvent: () => void, onEnd: () => void): () => void {
     const call = this.#channel.makeBidiStreamRequest(
       ...etcdMethod<{ canceled: boolean }>('watch'),
       metadataOf(token),
     );
     this.#calls.add(call);
-    // A watch that etcd gives up leaves its stream open.
+    // When etcd cancels a watch, it leaves the stream open, so the call must be cancelled here.
     call.on('data', ({ canceled }) => (canceled ? call.cancel() : onEvent()));
-    // Told again as 'status'; without a listener it would be thrown.
+    // The 'status' event reports the same error. Without this listener, it would be thrown.
     call.on('error', () => {});
     call.on('status', () => {
       this.#calls.delete(call);
@@ -137,7 +152,7 @@ export class Member {
     return () => call.cancel();
   }
 
-  /** Ends all calls. Idempotent. */
+  /** Cancels all calls and closes the channel. Idempotent. */
   close(): void {
     for (const call of this.#calls) call.cancel();
     this.#channel.close();

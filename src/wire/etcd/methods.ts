@@ -1,11 +1,14 @@
 /**
- * The calls of etcd's API, version 3, that Ringkeep makes, with those fields of their messages that it uses. Keys and values are
- * declared as strings, which travel as bytes do: ours are all text.
+ * Declares the methods of the etcd v3 API that Ringkeep calls, with only the message fields that it uses.
+ * Keys and values are declared as strings, which have the same wire encoding as bytes, because all of
+ * Ringkeep's are text.
  */
 import protobuf from 'protobufjs/light.js';
 import { checkWellFormed, layoutOf } from '../codecs/index.ts';
 
-/** By message, fields as `[repeated] type name number`. Enums are declared as numbers. */
+/**
+ * The fields of each etcd message, written as `[repeated] type name number`. Enums are declared as integers.
+ */
 const MESSAGES: Readonly<Record<string, readonly string[]>> = {
   Empty: [],
   Header: ['int64 revision 3'],
@@ -43,10 +46,10 @@ const METHODS = {
   authenticate: ['Auth/Authenticate', 'AuthenticateRequest', 'AuthenticateResponse'],
 } as const;
 
-/** The name of a call. */
+/** The name of an etcd method. */
 export type MethodName = keyof typeof METHODS;
 
-/** A call as grpc-js takes it: its path, and its codecs. */
+/** An etcd method as grpc-js takes it: path, request serializer and response deserializer. */
 export type EtcdMethod<Response> = [string, (request: object) => Buffer, (bytes: Buffer) => Response];
 
 let root: protobuf.Root | undefined;
@@ -59,7 +62,10 @@ function describe(fields: readonly string[]): protobuf.IType {
   return { fields: Object.fromEntries(entries) };
 }
 
-/** Returns a call. A field that is given is sent also where it is zero, as the members of etcd's oneofs have to be. */
+/**
+ * Returns the definition of an etcd method. Fields that are set are encoded even if they are zero, as the
+ * members of etcd's oneofs require.
+ */
 export function etcdMethod<Response>(name: MethodName): EtcdMethod<Response> {
   root ??= protobuf.Root.fromJSON({
     nested: Object.fromEntries(

@@ -1,22 +1,25 @@
-/** The parts of a transaction of etcd: all reading and writing is done by those. Plain values. */
+/**
+ * Types and builders for etcd transactions, through which Ringkeep does all reads and writes of etcd keys.
+ * The builders return plain values.
+ */
 
-/** A key as it is stored. */
+/** A key and its value as stored in etcd. */
 export interface KeyValue {
   readonly key: string;
   readonly value: string;
-  /** The revision of etcd at which the key was made. */
+  /** The etcd revision at which the key was created. */
   readonly createRevision: number;
-  /** 0: none. */
+  /** Id of the lease that the key is attached to, or 0 if there is none. */
   readonly lease: number;
 }
 
-/** Keys from `key` up to `rangeEnd`; without that, the one. */
+/** The keys from `key` up to but excluding `rangeEnd`, or only `key` if `rangeEnd` is absent. */
 export interface Range {
   readonly key: string;
   readonly rangeEnd?: string;
 }
 
-/** What has to hold of a key. */
+/** A comparison on one key that decides which branch of a transaction runs. */
 export type Condition = { readonly key: string; readonly result: number; readonly target: number } & (
   | { readonly createRevision: number }
   | { readonly value: string }
@@ -30,8 +33,9 @@ export type Operation =
   | { readonly erase: Range };
 
 /**
- * `success` is done if all conditions hold, else `failure`. Linearizable, if there is any operation at all: etcd answers a
- * transaction of mere conditions from whatever its member knows.
+ * An etcd transaction, which runs `success` if all conditions hold and `failure` otherwise. It is
+ * linearizable only if it has at least one operation: etcd evaluates a transaction with only conditions
+ * against the member's local state.
  */
 export interface Transaction {
   readonly compare?: readonly Condition[];
@@ -39,24 +43,24 @@ export interface Transaction {
   readonly failure?: readonly Operation[];
 }
 
-/** How it went. */
+/** The result of an etcd transaction. */
 export interface TransactionResult {
   readonly succeeded: boolean;
-  /** Of etcd, after it. */
+  /** The etcd revision after the transaction. */
   readonly revision: number;
-  /** What its ranges have found. */
+  /** The keys that the transaction's range operations returned. */
   readonly found: readonly KeyValue[];
 }
 
 const EQUAL = 0;
 const TARGETS = { createRevision: 1, value: 3, lease: 4 };
 
-/** The key was made at this revision; 0: it is absent. */
+/** Requires that the key was created at this revision. Revision 0 requires that the key is absent. */
 export function hasCreateRevision(key: string, createRevision: number): Condition {
   return { key, result: EQUAL, target: TARGETS.createRevision, createRevision };
 }
 
-/** The key has this value; null: it is absent. */
+/** Requires that the key has this value. Null requires that the key is absent. */
 export function hasValue(key: string, value: string | null): Condition {
   return value === null ? hasCreateRevision(key, 0) : { key, result: EQUAL, target: TARGETS.value, value };
 }
@@ -66,9 +70,9 @@ export function hasLease(key: string, lease: number): Condition {
   return { key, result: EQUAL, target: TARGETS.lease, lease };
 }
 
-/** All keys that begin with `folder` and a slash. */
+/** Returns the range of all keys that begin with `prefix` and a slash. */
 export function prefixRange(prefix: string): Range {
-  // The character after the slash.
+  // '0' is the character that follows '/' in ASCII.
   return { key: `${prefix}/`, rangeEnd: `${prefix}0` };
 }
 
@@ -77,17 +81,17 @@ export function range(key: string): Operation {
   return { range: { key } };
 }
 
-/** Reads all keys that begin with `folder` and a slash. */
+/** Reads all keys that begin with `prefix` and a slash. */
 export function readPrefix(prefix: string): Operation {
   return { range: prefixRange(prefix) };
 }
 
-/** Writes a key, which ends with the lease, if it is given one. */
+/** Writes a key. If a lease is given, etcd deletes the key when the lease ends. */
 export function put(key: string, value: string, lease = 0): Operation {
   return { put: { key, value, lease } };
 }
 
-/** Deletes all keys that begin with `folder` and a slash. */
+/** Deletes all keys that begin with `prefix` and a slash. */
 export function deletePrefix(prefix: string): Operation {
   return { erase: prefixRange(prefix) };
 }

@@ -1,12 +1,12 @@
-/** Where an etcd is, as people write it: `etcd://a:2379,b:2379/prefix`, and `etcds://` for TLS. */
+/** Parses and formats etcd URLs: `etcd://a:2379,b:2379/prefix`, or `etcds://` for TLS. */
 import { RingkeepError } from '../../common/errors.ts';
 import { formatAddress, parseClusterUrl } from '../dial/index.ts';
 
-/** The members of one etcd, and the part of its keys that is ours. */
+/** A parsed etcd URL: the members of the etcd cluster, and the key prefix that Ringkeep uses. */
 export interface EtcdUrl {
-  /** HOST:PORT. */
+  /** The HOST:PORT of each etcd member. */
   readonly members: readonly string[];
-  /** Begins with a slash, and ends without one. */
+  /** The key prefix, with a leading slash and no trailing slash. */
   readonly prefix: string;
   readonly isSecure: boolean;
 }
@@ -14,12 +14,15 @@ export interface EtcdUrl {
 const PREFIX_DEFAULT = '/ringkeep';
 const ETCD_URL = /^etcd(s?):\/\/([^/]*)(\/.*)?$/i;
 
-/** Whether a text is meant to name an etcd. */
+/** Returns whether the text has the form of an `etcd://` or `etcds://` URL. */
 export function isEtcdUrl(text: string): boolean {
   return ETCD_URL.test(text);
 }
 
-/** @throws RingkeepError INVALID_ARGUMENT, which never repeats a password */
+/**
+ * Parses an etcd URL.
+ * @throws RingkeepError INVALID_ARGUMENT, whose message never contains a password
+ */
 export function parseEtcdUrl(text: string): EtcdUrl {
   const invalid = (reason: string) => new RingkeepError('INVALID_ARGUMENT', `the URL of etcd: ${reason}`);
   if (text.includes('@'))
@@ -32,7 +35,7 @@ export function parseEtcdUrl(text: string): EtcdUrl {
   return { members: parseClusterUrl(members).map(formatAddress), prefix, isSecure: secure !== '' };
 }
 
-/** Writes a URL so that `parseEtcdUrl` reads it back. */
+/** Formats an etcd URL, the inverse of `parseEtcdUrl`. */
 export function formatEtcdUrl({ members, prefix, isSecure }: EtcdUrl): string {
   return `etcd${isSecure ? 's' : ''}://${members.join(',')}${prefix === PREFIX_DEFAULT ? '' : prefix}`;
 }

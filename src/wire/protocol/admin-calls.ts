@@ -1,54 +1,76 @@
 /**
- * The unary calls of administration, in one table. `Connector` and `AdminHandler` have their methods from it, and both ends of the
- * wire go by it: a new call is an `rpc` of the service Admin in proto/ringkeep.proto, a row here, and its handlers.
- * Every call rejects with RingkeepError. A handler is given what was decoded, not validated.
+ * The table of unary admin calls. `Connector` and `AdminHandler` derive their methods from it, and both
+ * client and server are driven by it. To add a call, add an `rpc` to the Admin service in
+ * proto/ringkeep.proto, a row here, and its handlers.
+ * Every call rejects with RingkeepError. Handlers receive requests that are decoded but not validated.
  */
 import { SCRUB_PROTOCOL } from '../../common/limits.ts';
 import type { Hello, Rpcs } from './messages.ts';
 
-/** How a call differs from a plain one. */
+/** The options of one admin call, all of which are optional. */
 export interface AdminCall {
-  /** Its name on a `Connector`, if that is another. */
+  /** The method name on `Connector`, if it differs from the name in the schema. */
   readonly calledAs?: string;
-  /** Callers and handlers pass this one field of the request; default: all, as an object. */
+  /**
+   * If set, callers and handlers pass only this field of the request. By default they pass all fields as an
+   * object.
+   */
   readonly field?: string;
-  /** Fields that a caller may leave out. */
+  /** Default values for request fields that a caller may omit. */
   readonly defaults?: object;
-  /** Callers that speak an earlier protocol version are refused with VERSION_MISMATCH. */
+  /** The protocol version that introduced the call. Callers with an earlier version get VERSION_MISMATCH. */
   readonly since?: number;
-  /** It only reads, and its reply may be long: that counts against the server's unsent bytes. */
+  /**
+   * True if the call is read-only and its reply may be large. The reply then counts against the server's
+   * limit on unsent bytes.
+   */
   readonly isLongRead?: boolean;
-  /** It carries passwords, or their hashes: it is never made in plain text. */
+  /** True if the call carries passwords or password hashes, so it is never made in plain text. */
   readonly isSecret?: boolean;
-  /** A server need not have a handler, and then refuses with these words. */
+  /** Makes the handler optional. A server without the handler refuses the call with this message. */
   readonly ifUnhandled?: string;
 }
 
-/** The calls, by the names of their methods in the schema. */
+/** The admin calls, by method name in the schema. */
 export const ADMIN_CALLS = {
-  /** Tells the status of a node or a router. */
+  /** Returns the status of a node or router. */
   status: { calledAs: 'adminStatus', isLongRead: true },
-  /** Tells the hash of a partition's rows on a node. */
+  /** Returns the hash of a partition's rows on a node. */
   hashPartition: { field: 'partition' },
-  /** Has a node give up the keys that it has lost of partitions; resolves once that is durable. */
+  /**
+   * Makes a node accept the loss of the keys that it has lost in these partitions. Resolves once that is
+   * durable.
+   */
   giveUp: { field: 'partitions', ifUnhandled: 'a router has no keys: ask a node' },
   /** Sets a default acknowledgement level on a router; resolves with all defaults once the change is durable. */
   setAck: {},
-  /** Asks a router for something of moves; resolves with how they stand, once a change is durable. */
+  /**
+   * Sends a command about replica moves to a router. Resolves with the status of the moves once any change is
+   * durable.
+   */
   moves: {
     defaults: { settings: null, replicationFactor: 0, node: '', membership: 'NODE_MEMBER', partition: 0 },
   },
-  /** Tells what a node or a router is asked for most: at most `limit` keys and partitions, 0: 10. */
+  /**
+   * Returns the most requested keys and partitions of a node or router, at most `limit` of each (10 if
+   * `limit` is 0).
+   */
   hot: { field: 'limit', isLongRead: true },
-  /** Begins a scrub, or asks how one stands; resolves at once with what is known. INVALID_ARGUMENT for a run that is not known. */
+  /**
+   * Starts or polls a scrub, and resolves immediately with its status. Rejects with INVALID_ARGUMENT for an
+   * unknown `run` id.
+   */
   scrub: { since: SCRUB_PROTOCOL },
-  /** Has the controller move the topology to another store; resolves once it is there. */
+  /** Makes the controller move the topology to another store. Resolves once the move is complete. */
   moveTopology: { ifUnhandled: 'a node has no topology store: send the request to a router' },
-  /** Gives an order about users and rights, as JSON; resolves with its answer. */
+  /** Sends a JSON command about users and rights, and resolves with the JSON response. */
   access: { field: 'order', isSecret: true, ifUnhandled: 'only the routers of a secure cluster know users' },
-  /** Has the controller store a policy; resolves once that is durable, or with the later one that is there. */
+  /**
+   * Makes the controller store an access policy. Resolves once it is durable, or with the newer policy that
+   * is stored instead.
+   */
   storeAccess: { isSecret: true, ifUnhandled: 'only the routers of a secure cluster store users' },
-  /** Tells a process of the policy that has been stored; resolves once it goes by it. */
+  /** Sends the stored access policy to a process. Resolves once that process enforces it. */
   tellAccess: {
     field: 'access',
     isSecret: true,
@@ -65,7 +87,10 @@ type Defaulted<N extends AdminName> = Calls[N] extends { defaults: infer D }
   : never;
 type Fields<N extends AdminName> = Omit<RequestOf<N>, 'hello' | Defaulted<N>> &
   Partial<Pick<RequestOf<N>, Defaulted<N>>>;
-/** The one field, or `All`, or nothing where a request is only a hello. */
+/**
+ * The argument list of an admin call: its single `field` if it has one, nothing if the request has only a
+ * hello, otherwise `All`.
+ */
 type Argument<N extends AdminName, All> = Calls[N] extends { field: infer F extends keyof RequestOf<N> }
   ? [argument: RequestOf<N>[F]]
   : keyof RequestOf<N> extends 'hello'
@@ -76,7 +101,7 @@ type Handlers<Caller> = {
 };
 type Optional = { [N in AdminName]: Calls[N] extends { ifUnhandled: string } ? N : never }[AdminName];
 
-/** The calls as they are made, such as `hot(address, hello, limit, timeoutMs)`. */
+/** The client-side methods of the admin calls, such as `hot(address, hello, limit, timeoutMs)`. */
 export type AdminCaller = {
   [N in keyof Calls as Calls[N] extends { calledAs: infer As extends string } ? As : N]: (
     address: string,
@@ -84,15 +109,21 @@ export type AdminCaller = {
     ...rest: [...Argument<N, Fields<N>>, timeoutMs: number]
   ) => ResponseOf<N>;
 };
-/** The calls as they are answered, such as `hot(peer, limit)`. */
+/** The server-side handlers of the admin calls, such as `hot(peer, limit)`. */
 export type AdminHandlerFor<Caller> = Omit<Handlers<Caller>, Optional> &
   Partial<Pick<Handlers<Caller>, Optional>>;
 
-/** A default acknowledgement level of a keyspace, or with the empty name of the cluster. ACK_DEFAULT: none is set. */
+/**
+ * Sets the default acknowledgement level of a keyspace, or of the cluster if the keyspace name is empty.
+ * ACK_DEFAULT clears the setting.
+ */
 export type AckChange = Fields<'setAck'>;
-/** What is asked for of moves; what an order does not need is left out. */
+/** A command about replica moves. Fields that the command does not need may be omitted. */
 export type MovesCall = Fields<'moves'>;
-/** Where the topology is to go, and whether that is only to be checked. */
+/** A request to move the topology: the target store, and whether it is a dry run. */
 export type TopologyMove = Fields<'moveTopology'>;
-/** `run` 0 begins one of these partitions, or of all; another tells how that one stands. */
+/**
+ * A scrub request. With `run` 0, it starts a scrub of the listed partitions, or of all if none is listed. Any
+ * other `run` polls the scrub with that id.
+ */
 export type ScrubCall = Fields<'scrub'>;

@@ -1,12 +1,15 @@
-/** What the SDK and the nodes ask of the operations of a batch, so that both count alike. */
+/**
+ * Helpers for batch items. The SDK and the nodes share them, so that both measure and classify a batch in the
+ * same way.
+ */
 import type { BatchItem } from './messages.ts';
 
-/** Bytes of the keys and values of a batch. */
+/** Returns the total size of a batch's keys and values in bytes. */
 export function batchBytes(items: readonly BatchItem[]): number {
   return items.reduce((sum, { key, put }) => sum + key.length + (put?.value.length ?? 0), 0);
 }
 
-/** Whether an operation's effect or result depends on what is there. */
+/** Returns whether a batch item's effect or result depends on the stored value. */
 export function dependsOnValue({ operation, condition }: BatchItem): boolean {
   return operation === 'increment' || (condition?.kind ?? 'CONDITION_NONE') !== 'CONDITION_NONE';
 }

@@ -1,10 +1,13 @@
 /**
- * What the wire offers to the rest of Ringkeep, without a transport in it: connections that a process opens
- * (`Connector`) and services that it answers (`Services`). Two implementations: gRPC in dial/ and server/, and an in-memory
- * twin for tests.
- * INVARIANT: no handler is called from inside a call of yours; every handler call is its own event.
- * INVARIANT: after `onWelcome`/`onStream`/... exactly one `onEnd` follows, whoever ended it, and nothing after it.
- * Array arguments belong to the callee; decoded bytes are views of the received message (copy what is kept).
+ * The transport-independent interface of the wire layer: the connections that a process opens (`Connector`)
+ * and the services that it provides (`Services`). It has a network implementation in dial/ and server/, and
+ * an in-memory one for tests.
+ * Array arguments become the property of the callee. Decoded bytes share the buffer of the received message,
+ * so copy any that you keep.
+ * INVARIANT: the wire layer never calls a handler synchronously from within a call into the wire layer. Every
+ * handler call is a separate event.
+ * INVARIANT: after `onWelcome`, `onStream` and the like, exactly one `onEnd` follows, whichever side ended
+ * the stream, and no handler is called after it.
  */
 import type { RingkeepError } from '../../common/errors.ts';
 import type { RouterRecord, Topology } from '../../common/topology.ts';
@@ -24,74 +27,92 @@ import type {
 
 // ------------------------------------------------------------ connections that this process opens
 
-/** Ends of every connection that this process opened. */
+/** The handler for the end of an outgoing connection. */
 export interface EndHandler {
   /**
-   * The connection is over; called exactly once, also after `close()` (then CLOSED).
-   * Outcome `not_applied`: it ended before it was welcomed, so nothing that was sent has left this process.
-   * Outcome `unknown`: whatever was sent and not answered may or may not have been received.
-   * Codes: UNAVAILABLE, VERSION_MISMATCH, WRONG_CLUSTER, WRONG_NODE, MESSAGE_TOO_LARGE, CLOSED, or as the other side said.
+   * Called exactly once when the connection ends, including after `close()`, in which case the code is
+   * CLOSED.
+   * The outcome `not_applied` means that the connection ended before the welcome, so no queued request left
+   * this process. With `unknown`, unanswered requests may or may not have been received.
+   * The code is UNAVAILABLE, VERSION_MISMATCH, WRONG_CLUSTER, WRONG_NODE, MESSAGE_TOO_LARGE, CLOSED, or one
+   * sent by the server.
    */
   onEnd(error: RingkeepError): void;
 }
 
 export interface OpenOptions {
-  /** Time until the other side must have welcomed us; default CONNECT_TIMEOUT_MS. */
+  /** How long to wait for the server's welcome. Defaults to CONNECT_TIMEOUT_MS. */
   readonly connectTimeoutMs?: number;
-  /** Unsent bytes before `send` refuses; default STREAM_SEND_BYTES_MAX. */
+  /**
+   * Limit on unsent bytes, beyond which `send` returns false. Defaults to STREAM_SEND_BYTES_MAX, or to
+   * PUSH_SEND_BYTES_MAX for `attachController`.
+   */
   readonly sendBytesMax?: number;
 }
 
 export interface RequestStreamHandlers extends EndHandler {
   onWelcome(welcome: Welcome): void;
-  /** Replies of one message, in the order sent. */
+  /** Receives the replies of one message, in the order in which they were sent. */
   onReplies(replies: Reply[]): void;
-  /** A router tells which routers there are; never none. */
+  /** Receives the cluster's list of routers from a router. The list is never empty. */
   onRouters?(routers: readonly RouterRecord[]): void;
-  /** The other side is about to stop: no new requests please, open ones will be answered. Then `close()`. */
+  /**
+   * Called when the server is about to stop. Send no new requests, wait for the replies to open ones, and
+   * then call `close()`.
+   */
   onGoaway(): void;
 }
 
-/** A client's stream of requests. What is sent before the welcome is held, in order, within `sendBytesMax`. */
+/**
+ * A client's stream of requests. Requests sent before the welcome are queued in order, up to `sendBytesMax`.
+ */
 export interface RequestStream {
-  /** Welcomed and not ended. */
+  /** True from the welcome until the stream ends. */
   readonly ready: boolean;
-  /** Bytes that the transport has not taken yet. */
+  /** The number of queued bytes that the transport has not written yet. */
   readonly bufferedBytes: number;
   /**
-   * Queues a request; everything queued in one callback of the event loop leaves as one message.
-   * @returns false when the bound is reached or the stream has ended: the request was not sent
+   * Queues a request. All requests queued in one event-loop callback are sent as one message.
+   * @returns false if the request was not sent, because the byte limit is reached or the stream has ended
    * @throws RingkeepError MESSAGE_TOO_LARGE
    */
   send(request: Request): boolean;
-  /** Tells that no reply to this request is wanted any more. The end mark still comes. */
+  /**
+   * Notifies the server that replies to this request are no longer wanted. A final reply with `end` still
+   * arrives.
+   */
   cancel(id: number): void;
-  /** Allows that many more replies of a request with many. */
+  /** Allows the server to send `replies` more replies to a request that has several. */
   credit(id: number, replies: number): void;
-  /** Ends it at once; unsent requests are dropped. Idempotent. */
+  /** Ends the stream immediately and drops unsent requests. Idempotent. */
   close(): void;
 }
 
 export interface WatchHandlers extends EndHandler {
-  /** The full topology first (`full`), then the records that changed. */
+  /** Receives the full topology first (with `full` set), and then only the records that changed. */
   onTopology(topology: Topology): void;
 }
 
 export interface AttachHandlers extends EndHandler {
   onWelcome(welcome: Welcome): void;
-  /** Everything but `welcome` and `failure`, which are handled here. */
+  /**
+   * Receives the controller's messages. The connection itself handles their `welcome` and `failure` fields.
+   */
   onMessage(message: ControllerMessage): void;
 }
 
-/** What a node says first to a controller: all of its replicas. */
+/**
+ * The content of a node's first message to the controller: its registration and reports on all of its
+ * replicas.
+ */
 export interface AttachOpening {
   readonly register: Register;
   readonly reports: ReplicaReport[];
-  /** The last topology the node was pushed, or null. */
+  /** The last topology that the node received, or null if it has none. */
   readonly topology: Topology | null;
 }
 
-/** Parts of a NodeMessage or ControllerMessage; what is left out is empty. */
+/** The payload of a NodeMessage, and below of a ControllerMessage. Omitted fields are sent empty. */
 export type NodePart = Partial<Pick<NodeMessage, 'heartbeat' | 'sealReplies' | 'reports'>>;
 export type ControllerPart = Partial<
   Pick<ControllerMessage, 'topology' | 'seals' | 'prepares' | 'addressCheck' | 'routers'>
@@ -116,9 +137,14 @@ export interface Subscription {
   close(): void;
 }
 
-/** Opens connections. Each is one channel of its own; reconnecting is the caller's (see reconnecting.ts). */
+/**
+ * Opens outgoing connections, each on its own channel. The caller is responsible for reconnecting (see
+ * reconnecting.ts).
+ */
 export interface Connector extends AdminCaller {
-  /** Opens KeyValue.Session on a node or router. Never throws for network reasons: `onEnd` tells. */
+  /**
+   * Opens KeyValue.Session on a node or router. Network errors are reported through `onEnd`, never thrown.
+   */
   openStream(
     address: string,
     hello: Hello,
@@ -135,7 +161,10 @@ export interface Connector extends AdminCaller {
     handlers: AttachHandlers,
     options?: OpenOptions,
   ): Attachment;
-  /** Opens Replication.Subscribe on a node, from another node, which then pushes what it has for the caller. */
+  /**
+   * Opens Replication.Subscribe from one node to another, which then pushes its replication messages for the
+   * caller.
+   */
   subscribePeer(
     address: string,
     hello: Hello,
@@ -146,7 +175,10 @@ export interface Connector extends AdminCaller {
 
 // ------------------------------------------------------------ services that this process answers
 
-/** Who this process is, asked anew for every handshake. `clusterId` is empty until it is known. */
+/**
+ * The identity and limits of this server, read again for every handshake. `clusterId` is empty until it is
+ * known.
+ */
 export interface ServerIdentity {
   readonly clusterId: string;
   readonly role: 'router' | 'node';
@@ -155,58 +187,64 @@ export interface ServerIdentity {
   readonly partitions: number;
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
-  /** Of a router's topology store. */
+  /** Id of the topology store. Set only by routers. */
   readonly storeId?: string;
-  /** Of a router: see `Welcome`. */
+  /** The controller's term. Like `standby`, it is set only by routers and sent in `Welcome`. */
   readonly term?: number;
   readonly standby?: boolean;
-  /** The highest protocol version that it speaks; default: PROTOCOL_MAX. */
+  /** The highest protocol version that this server speaks. Defaults to PROTOCOL_MAX. */
   readonly protocolMax?: number;
 }
 
-/** Who a caller has proven to be. */
+/** The authenticated identity of a caller. */
 export interface Caller {
-  /** `anonymous`: nobody was asked, as in an open cluster. */
+  /** `anonymous` means that the caller was not asked to authenticate. */
   readonly kind: 'anonymous' | 'user' | 'node' | 'router';
   readonly name: string;
 }
 
-/** The caller of a stream or call, its hello already checked. */
+/** The remote side of an incoming stream or call, whose hello has been validated. */
 export interface Peer {
   readonly hello: Hello;
-  /** The version that both sides speak. */
+  /** The negotiated protocol version. */
   readonly protocol: number;
-  /** Network address, for logs. */
+  /** The caller's network address, for logs. */
   readonly remote: string;
-  /** Absent: the server has no guard. */
+  /** The authenticated caller. Absent if the server runs without security, that is, without a guard. */
   readonly caller?: Caller;
 }
 
-/** The server's end of any stream. */
+/** The server side of any stream. */
 export interface StreamHandle {
-  /** Bytes that the transport has not taken yet. */
+  /** The number of queued bytes that the transport has not written yet. */
   readonly bufferedBytes: number;
-  /** Sends what is queued, then the error, and ends the stream. */
+  /** Sends the queued messages and then the error, and ends the stream. */
   fail(error: RingkeepError): void;
-  /** Sends what is queued and ends the stream. */
+  /** Sends the queued messages and ends the stream. */
   close(): void;
 }
 
 export interface ReplyStream extends StreamHandle {
   /**
-   * Queues replies. Every request must get one with `end`, cancelled ones too. Replies after the end of the stream,
-   * or to ids that are not open, are dropped. When the client does not read, values and rows are replaced by
-   * OVERLOADED beyond a bound.
+   * Queues replies. Every request, even a cancelled one, must get a reply with `end`. Replies are dropped if
+   * the stream has ended or their id is not open. If too many bytes are waiting for a client that does not
+   * read, replies with values or rows are replaced by OVERLOADED.
    */
   reply(replies: Reply[]): void;
-  /** Tells the client which routers there are, in the place of a list that has not left yet. Absent: the caller has no use for them. */
+  /**
+   * Sends the list of routers to the client, replacing any list that is still queued. Absent if the caller
+   * has no use for the list.
+   */
   sendRouters?(routers: readonly RouterRecord[]): void;
   /** Asks the client to send no new requests. */
   goaway(): void;
 }
 
 export interface RequestSink {
-  /** New requests with ids that are not open. Fields are decoded, not validated: `operation` may be absent. */
+  /**
+   * Receives new requests, whose ids differ from all open ones. They are decoded but not validated, so
+   * `operation` may be absent.
+   */
   onRequests(requests: Request[]): void;
   onCancels(ids: number[]): void;
   onCredits(credits: Credit[]): void;
@@ -219,7 +257,10 @@ export interface KeyValueHandler {
 }
 
 export interface TopologyPush extends StreamHandle {
-  /** Queues a topology. A watcher that does not read is ended with OVERLOADED; it comes back for the full one. */
+  /**
+   * Queues a topology update. A watcher that does not read is ended with OVERLOADED, and reconnects to get
+   * the full topology.
+   */
   send(topology: Topology): void;
 }
 export interface EndSink {
@@ -244,7 +285,10 @@ export interface ControlHandler {
 }
 
 export interface PeerPush extends StreamHandle {
-  /** Queues messages, all or none. @returns false when the bound is reached or the stream has ended */
+  /**
+   * Queues either all of the messages or none.
+   * @returns false if the byte limit is reached or the stream has ended
+   */
   push(messages: PeerMessage[]): boolean;
 }
 export interface ReplicationHandler {
@@ -252,10 +296,10 @@ export interface ReplicationHandler {
   onSubscribe(peer: Peer, push: PeerPush): EndSink;
 }
 
-/** Answers the calls of admin-calls.ts. */
+/** The server-side handlers for the calls in admin-calls.ts. */
 export type AdminHandler = AdminHandlerFor<Peer>;
 
-/** What a server answers; what is left out is answered as unimplemented. */
+/** The services that a server provides. Calls to an omitted service fail as unimplemented. */
 export interface Services {
   readonly keyValue?: KeyValueHandler;
   readonly topology?: TopologyHandler;

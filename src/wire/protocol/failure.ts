@@ -1,7 +1,8 @@
 /**
- * Operating errors on the wire: RingkeepError to the `Failure` message of proto/ringkeep.proto and back.
- * It does not know how a Failure travels (in a stream message, or in the trailer of a unary call): dial/ and server/ do.
- * INVARIANT: what is not a RingkeepError crosses the wire as INTERNAL with outcome `unknown`, its text withheld.
+ * Converts between RingkeepError and the `Failure` message of proto/ringkeep.proto. dial/ and server/
+ * transport the Failure, in a stream message or in the trailer of a unary call.
+ * INVARIANT: any error other than a RingkeepError is sent as INTERNAL with the outcome `unknown`, and its
+ * message is withheld.
  */
 import {
   ERROR_CODES,
@@ -12,7 +13,7 @@ import {
 } from '../../common/errors.ts';
 import type { Failure } from './messages.ts';
 
-/** Tells whether `code` is one this build knows. */
+/** Returns whether `code` is an error code that this build knows. */
 export function isErrorCode(code: string): code is ErrorCode {
   return Object.hasOwn(ERROR_CODES, code);
 }
@@ -23,7 +24,7 @@ export function messageWithoutCode(error: RingkeepError): string {
   return error.message.startsWith(prefix) ? error.message.slice(prefix.length) : error.message;
 }
 
-/** The details of a Failure that has none. */
+/** The empty values for the detail fields of a Failure. */
 export const NO_DETAILS: Omit<Failure, 'code' | 'outcome' | 'message'> = {
   retryAfterMs: 0,
   leader: '',
@@ -56,8 +57,9 @@ export function toFailure(error: unknown): Failure {
 }
 
 /**
- * Converts a Failure to the error it stands for. A code or outcome of a newer version becomes INTERNAL or `unknown`.
- * The partition is told only together with an epoch or a leader, since 0 is also a partition.
+ * Converts a Failure to a RingkeepError. An unknown code from a newer version becomes INTERNAL, and an
+ * unknown outcome becomes `unknown`. Partition 0 looks the same as an unset field, so it is reported only if
+ * an epoch or a leader is set too.
  */
 export function fromFailure(failure: Failure): RingkeepError {
   const known = isErrorCode(failure.code);
@@ -78,7 +80,7 @@ export function fromFailure(failure: Failure): RingkeepError {
   return new RingkeepError(code, message, outcome, details);
 }
 
-/** Whether an error is about certificates, credentials or rights: somebody has to put that right. */
+/** Returns whether an error concerns certificates, credentials or rights, which a person has to fix. */
 export function isAuthError({ code }: RingkeepError): boolean {
   return code === 'TLS_FAILED' || code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED';
 }

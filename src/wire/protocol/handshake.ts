@@ -1,10 +1,10 @@
 /**
- * The handshake, checked in one place for every stream and call: versions, cluster, node, role, client id.
- * Pure. Who the caller is, a guard has found out before (src/wire/auth).
- * INVARIANT: no handler of a service sees a caller of another cluster, of no shared protocol version, or one that
- * meant to reach another node (addresses are reused; ids are not).
- * INVARIANT: what is chosen is the highest version that both sides offer: a side that offers less than its build knows is spoken
- * to as if it knew no more.
+ * Validates the handshake of every stream and call: protocol versions, cluster, node, role and client id. The
+ * functions are pure. Authentication happens earlier, in src/wire/auth.
+ * INVARIANT: no service handler sees a caller that belongs to another cluster, shares no protocol version, or
+ * intended to reach another node (addresses are reused, but ids are not).
+ * INVARIANT: the negotiated version is the highest that both sides offer. A side that offers a lower version
+ * than its build supports is treated as if it supported only that version.
  */
 import { RingkeepError } from '../../common/errors.ts';
 import {
@@ -18,10 +18,16 @@ import type { ServerIdentity } from './contract.ts';
 import type { Hello, Welcome } from './messages.ts';
 
 const ROLES: readonly string[] = ['client', 'router', 'node'];
-/** It is passed on to every node and client. */
+/**
+ * Limit on the JSON length of the router record in a hello, because the record is forwarded to every node and
+ * client.
+ */
 const ROUTER_RECORD_LENGTH_MAX = 4_096;
 
-/** Builds a Hello of this build's versions, unless `protocolMax` is lower; what is left out is empty. */
+/**
+ * Builds a Hello that offers this build's protocol versions, unless `fields` overrides them. Omitted fields
+ * are empty.
+ */
 export function makeHello(fields: Partial<Hello> & Pick<Hello, 'role'>): Hello {
   return {
     protocolMin: PROTOCOL_MIN,
@@ -57,7 +63,7 @@ function checkShape(hello: Hello): void {
 }
 
 /**
- * Checks a Hello against who we are and returns the Welcome that answers it.
+ * Validates a Hello against this server's identity, and returns the Welcome to send.
  * @throws RingkeepError INVALID_ARGUMENT, VERSION_MISMATCH, WRONG_CLUSTER, WRONG_NODE
  */
 export function answerHello(
@@ -107,8 +113,9 @@ export function answerHello(
 }
 
 /**
- * Checks what came back for our Hello; the server checks the same, but may be older.
- * @returns the error, or undefined when the welcome is good
+ * Validates the server's Welcome against the Hello that was sent. The server makes the same checks, but may
+ * be an older version.
+ * @returns the error, or undefined if the welcome is valid
  */
 export function checkWelcome(welcome: Welcome, hello: Hello): RingkeepError | undefined {
   if (welcome.protocol < hello.protocolMin || welcome.protocol > hello.protocolMax) {
@@ -123,7 +130,10 @@ export function checkWelcome(welcome: Welcome, hello: Hello): RingkeepError | un
   return undefined;
 }
 
-/** The refusal of a call that there is from version `since` on, where both sides speak `protocol`. */
+/**
+ * Returns the error for a call that requires protocol version `since` on a connection that negotiated the
+ * earlier `protocol`.
+ */
 export function protocolTooOldError(
   protocol: number,
   since: number,

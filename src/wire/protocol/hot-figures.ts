@@ -1,10 +1,13 @@
-/** What a cluster is asked for most, as users see it: the result of the SDK's `hot()`, and the JSON of the command and of `/hot`. */
+/**
+ * The user-facing statistics of a cluster's most requested keys, partitions and nodes: the result of the
+ * SDK's `hot()`, and the JSON of the `hot` command and of `/hot`.
+ */
 import { textOf, toJson } from '../../common/text.ts';
 import type { HotReply } from './messages.ts';
 
-/** How much something is asked for. */
+/** The request rates of a key, partition, node or cluster. */
 export interface HotRates {
-  /** Reads per second, at all levels. */
+  /** Reads per second, at all read levels. */
   readonly reads: number;
   /** Writes per second. */
   readonly writes: number;
@@ -15,81 +18,84 @@ function shareOf({ reads, writes }: HotRates, all: HotRates): number {
   return sum === 0 ? 0 : (reads + writes) / sum;
 }
 
-/** A key among the hottest. */
+/** The statistics of one of the most requested keys. */
 export interface HotKeyFigures extends HotRates {
-  /** Empty: the default keyspace. */
+  /** The key's keyspace. Empty for the default keyspace. */
   readonly keyspace: string;
-  /** Its bytes, of text as UTF-8. */
+  /** The key's bytes. A text key is encoded as UTF-8. */
   readonly key: Uint8Array;
-  /** Where it lies. */
+  /** The partition that contains the key. */
   readonly partition: number;
-  /** Of all operations of the cluster, 0 to 1. */
+  /** The key's fraction of all operations in the cluster, from 0 to 1. */
   readonly share: number;
-  /** So many operations per second it may have had besides, before it was counted. */
+  /** Error bound: the key may have had this many more operations per second before counting of it began. */
   readonly error: number;
 }
 
-/** A partition among the hottest. */
+/** The statistics of one of the most requested partitions. */
 export interface HotPartitionFigures extends HotRates {
-  /** Its number, from 0. */
+  /** The partition number, starting at 0. */
   readonly partition: number;
-  /** Of all operations of the cluster, 0 to 1. */
+  /** The partition's fraction of all operations in the cluster, from 0 to 1. */
   readonly share: number;
 }
 
-/** What a node carries out. */
+/** The request rates that one node serves. */
 export interface HotNodeFigures extends HotRates {
-  /** Its id; where only nodes were asked, the endpoint that it answers at. */
+  /** The node's id, or its endpoint if the nodes were queried directly instead of through a router. */
   readonly node: string;
-  /** Of all operations of the cluster, 0 to 1. */
+  /** The node's fraction of all operations in the cluster, from 0 to 1. */
   readonly share: number;
-  /** Why it is left out; empty: it is not. */
+  /** Why the node is missing from the totals. Empty if it is included. */
   readonly problem: string;
 }
 
 /** A copy of a hot key. */
 export interface KeyCopyFigures {
-  /** Whose leader has it in memory. */
+  /** The partition whose leader keeps the copy in memory. */
   readonly partition: number;
-  /** Leads the partition; empty: not known. */
+  /** The node that leads the copy's partition. Empty if unknown. */
   readonly node: string;
-  /** It answers reads, as far as the key's home knows. */
+  /** True if the copy serves reads, as far as the leader of the key's home partition knows. */
   readonly held: boolean;
 }
 
-/** A key that is read at copies too. */
+/** A salted key, whose load is spread over copies or sub-counters in other partitions. */
 export interface SaltedKeyFigures {
-  /** Empty: the default keyspace. */
+  /** The key's keyspace. Empty for the default keyspace. */
   readonly keyspace: string;
-  /** Its bytes, of text as UTF-8. */
+  /** The key's bytes. A text key is encoded as UTF-8. */
   readonly key: Uint8Array;
-  /** Its home. */
+  /** The key's home partition. */
   readonly partition: number;
-  /** Leads the home. */
+  /** The node that leads the home partition. */
   readonly node: string;
-  /** Where else it can be read; of a counter, where its sub-counters are. */
+  /** The locations of the key's copies or, for a counter, of its sub-counters. */
   readonly copies: readonly KeyCopyFigures[];
-  /** Writes that wait until the copies are gone. */
+  /** The number of writes that are waiting for the copies to be dropped. */
   readonly waitingWrites: number;
-  /** Salted by its node while it is hot; else by `salt`, until `unsalt`. */
+  /**
+   * True if the node salted the key automatically for as long as it is hot. False if it was salted with
+   * `salt`, which lasts until `unsalt`.
+   */
   readonly automatic: boolean;
 }
 
-/** What a cluster is asked for most. */
+/** A cluster's total request rates, with its most requested keys and partitions. */
 export interface HotFigures extends HotRates {
-  /** Time that the rates are of, about, s: older operations count less and less. */
+  /** The approximate period that the rates cover, in seconds. Older operations have less and less weight. */
   readonly seconds: number;
-  /** The hottest ones, the first one first. */
+  /** The most requested keys, hottest first. */
   readonly keys: readonly HotKeyFigures[];
-  /** The hottest ones, the first one first. */
+  /** The most requested partitions, hottest first. */
   readonly partitions: readonly HotPartitionFigures[];
-  /** All that were asked, by their ids. */
+  /** All nodes that were queried, sorted by id. */
   readonly nodes: readonly HotNodeFigures[];
-  /** All keys that are salted, hot or not. */
+  /** All salted keys, whether or not they are hot. */
   readonly salts: readonly SaltedKeyFigures[];
 }
 
-/** Returns the figures of an answer. */
+/** Converts a `HotReply` to user-facing statistics, adding each item's share of the total. */
 export function toHotFigures(reply: HotReply): HotFigures {
   const { seconds, reads, writes } = reply;
   const withShare = <T extends HotRates>(item: T): T & { share: number } => ({
@@ -105,7 +111,7 @@ export function toHotFigures(reply: HotReply): HotFigures {
   };
 }
 
-/** Returns them as one line of JSON; a key that is not UTF-8 as `{"$base64": "..."}`. */
+/** Formats the statistics as one line of JSON. A key that is not UTF-8 is written as `{"$base64": "..."}`. */
 export function formatHotJson(figures: HotFigures): string {
   const decodeKey = <T extends { readonly key: Uint8Array }>(item: T) => ({
     ...item,

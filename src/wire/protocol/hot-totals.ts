@@ -1,34 +1,37 @@
 /**
- * What a cluster is asked for most, out of what its nodes tell: rates of one key are added up, since a key
- * is read at every replica of its partition.
+ * Merges the nodes' hot-key reports into totals for the cluster. The rates of a key are summed over the
+ * nodes, because every replica of its partition can serve reads.
  */
 import { HOT_REPORTED_DEFAULT, HOT_REPORTED_MAX } from '../../common/limits.ts';
 import type { HotRates } from './hot-figures.ts';
 import type { HotKey, HotNode, HotPartition, HotReply, SaltedKey } from './messages.ts';
 
-/** What a node has told, or why it has not. */
+/** One node's hot-key report, or the reason why it is missing. */
 export interface NodeHotResult {
   readonly node: string;
   readonly reply: HotReply | null;
   readonly problem: string;
 }
 
-/** Returns how many are told of, out of how many were asked for; 0: the default. */
+/**
+ * Returns how many hot keys and partitions to report: `requested`, capped at the maximum, or the default if
+ * it is 0.
+ */
 export function hotLimit(requested: number): number {
   return Math.min(requested === 0 ? HOT_REPORTED_DEFAULT : requested, HOT_REPORTED_MAX);
 }
 
-/** Returns those with the most operations, the first one first. */
+/** Returns the `limit` items with the most operations, in descending order. */
 function hottest<T extends HotRates>(all: Iterable<T>, limit: number): T[] {
   return [...all].sort((a, b) => b.reads + b.writes - (a.reads + a.writes)).slice(0, limit);
 }
 
-/** Adds up what nodes have told. */
+/** Sums the nodes' reports into one reply with at most `limit` keys and partitions. */
 export function mergeHot(results: readonly NodeHotResult[], limit: number): HotReply {
   const keys = new Map<string, HotKey>();
   const partitions = new Map<number, HotPartition>();
   const nodes: HotNode[] = [];
-  // A leader that has not heard of its end yet tells of its keys as well.
+  // Salted keys are deduplicated, because a leader that does not yet know it was deposed reports them too.
   const salts = new Map<string, SaltedKey>();
   let seconds = 0;
   for (const { node, reply, problem } of results) {

@@ -1,4 +1,7 @@
-/** What processes say to each other: the messages, their versions and sizes, and the contract of a connection. Pure. */
+/**
+ * The protocol between processes: messages, versions, size estimates and the connection interfaces. This
+ * module does no I/O.
+ */
 export * from './admin-calls.ts';
 export * from './batch-items.ts';
 export * from './contract.ts';

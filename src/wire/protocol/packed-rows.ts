@@ -1,7 +1,8 @@
 /**
- * The rows of a page of one keyspace as one string of bytes (`Rows.packed`), which a router passes on without looking into it.
+ * Encodes a scan page of one keyspace as a single byte string (`Rows.packed`), which a router forwards
+ * without decoding. Integers are little-endian.
  *
- *   row   u16 bytes of the key | u8 codec | u32 bytes of the value | u64 version | u64 expires at | key | value      little-endian
+ *   row   u16 key length | u8 codec | u32 value length | u64 version | u64 expires at | key | value
  */
 import { asBuffer, readU64, writeU64 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -9,7 +10,7 @@ import type { Row } from './messages.ts';
 
 const HEAD_BYTES = 23;
 
-/** Packs rows; their keyspace is left out. */
+/** Encodes rows in the packed format, which omits their keyspace. */
 export function packRows(rows: readonly Row[]): Uint8Array {
   let length = 0;
   for (const { key, value } of rows) length += HEAD_BYTES + key.length + value.length;
@@ -29,8 +30,8 @@ export function packRows(rows: readonly Row[]): Uint8Array {
 }
 
 /**
- * Returns the rows, whose keys and values are views of `bytes`.
- * @throws RingkeepError INTERNAL if they end within a row
+ * Decodes packed rows. Their keys and values share the buffer of `bytes`.
+ * @throws RingkeepError INTERNAL if the last row is truncated
  */
 export function unpackRows(bytes: Uint8Array, keyspace: string): Required<Row>[] {
   const packed = asBuffer(bytes);

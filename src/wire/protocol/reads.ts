@@ -1,7 +1,7 @@
-/** Read levels and the gets that ask for them. */
+/** Constant get operations for the read levels that need no parameters. */
 import type { GetOperation } from './messages.ts';
 
-/** A get at the default level. */
+/** A linearizable get served by the leader, which is the default read level. */
 export const LINEARIZABLE_GET: GetOperation = {
   level: 'READ_LINEARIZABLE',
   sessionIndex: 0,
@@ -9,5 +9,5 @@ export const LINEARIZABLE_GET: GetOperation = {
   maxStalenessMs: 0,
 };
 
-/** A linearizable get that any voter may answer, with a quorum of them. */
+/** A linearizable get that any voter may serve after querying a quorum. */
 export const QUORUM_GET: GetOperation = { ...LINEARIZABLE_GET, level: 'READ_QUORUM' };

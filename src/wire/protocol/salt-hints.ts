@@ -1,7 +1,9 @@
 /**
- * Where hot keys can be read as well, as the answers of their homes have told, and which way a read takes: what routers and direct clients go
- * by (docs/HOT-KEYS.md). A hint may be wrong at any time: whoever holds no copy says so, and the read goes home.
- * INVARIANT: at most SALT_HINTS_MAX keys, and none whose home has not named its copies for SALT_HINT_MS.
+ * Caches which partitions hold copies of hot keys, as reported in replies from each key's home partition, and
+ * chooses where to send a read. Routers and direct clients use it (docs/HOT-KEYS.md). A hint may be stale at
+ * any time: a leader without a copy refuses the read, which is then sent to the home partition.
+ * INVARIANT: the cache holds at most SALT_HINTS_MAX keys, and a hint expires unless the home partition
+ * confirms it within SALT_HINT_MS.
  */
 import type { ErrorCode } from '../../common/errors.ts';
 import { SALT_HINT_MS, SALT_HINTS_MAX } from '../../common/limits.ts';
@@ -12,12 +14,18 @@ interface Hint {
   readonly expiresAt: number;
 }
 
-/** A way that is near is preferred only while less is unanswered there: a key is salted to spread its load. */
+/**
+ * A nearby target is preferred only while it has fewer unanswered requests than this, because the purpose of
+ * salting is to spread load.
+ */
 const NEAR_LOAD_MAX = 16;
 
 const NO_PARTITIONS: readonly number[] = [];
 
-/** What a copy says that cannot answer just now, though the key's home may: the read goes there. Nothing of it has any effect. */
+/**
+ * The error codes with which a key copy refuses a read that the home partition may still be able to serve.
+ * The refused read has no effect, so it is retried there.
+ */
 const RETRY_AT_HOME_CODES: ReadonlySet<string> = new Set<ErrorCode>([
   'NOT_LEADER',
   'NOT_READY',
@@ -26,21 +34,26 @@ const RETRY_AT_HOME_CODES: ReadonlySet<string> = new Set<ErrorCode>([
   'UNAVAILABLE',
 ]);
 
-/** Whether a read that a copy refused with this code is sent home at once. */
+/**
+ * Returns whether a read that a key copy refused with this code is retried immediately at the home partition.
+ */
 export function shouldRetryAtHome(code: string): boolean {
   return RETRY_AT_HOME_CODES.has(code);
 }
 
-/** The copies of hot keys, by a name of the key. Times are monotonic ms. */
+/**
+ * Caches the partitions that hold copies of each hot key, by a string that identifies the key. Times are
+ * monotonic milliseconds.
+ */
 export class SaltHints {
-  /** The one that was confirmed longest ago first. */
+  /** The hints by key, least recently confirmed first. */
   readonly #hints = new Map<string, Hint>();
 
   get size(): number {
     return this.#hints.size;
   }
 
-  /** Takes the word of a key's home: where it has copies; nowhere: it is a key like any other. */
+  /** Records the partitions in which the key's home reports copies. An empty list removes the hint. */
   set(name: string, partitions: readonly number[], now: number): void {
     this.#hints.delete(name);
     if (partitions.length === 0) return;
@@ -50,7 +63,7 @@ export class SaltHints {
     this.#hints.delete(oldest!);
   }
 
-  /** Returns the partitions with copies, as far as is known. */
+  /** Returns the partitions that are believed to hold copies of the key. */
   get(name: string, now: number): readonly number[] {
     const hint = this.#hints.get(name);
     if (hint === undefined) return NO_PARTITIONS;
@@ -59,7 +72,7 @@ export class SaltHints {
     return NO_PARTITIONS;
   }
 
-  /** The key has no copy there, after all. */
+  /** Removes a partition from the key's hint after it turned out to hold no copy. */
   removeCopy(name: string, partition: number): void {
     const hint = this.#hints.get(name);
     if (hint === undefined) return;
@@ -68,16 +81,18 @@ export class SaltHints {
   }
 }
 
-/** One way to a salted key. */
+/** One destination for a read of a salted key: its home partition or a copy. */
 export interface SaltedTarget<L> {
-  /** As in `Request.saltIn`: 1 more than the partition whose copy is read; 0: home. */
+  /** The value for `Request.saltIn`: 1 plus the partition whose copy is read, or 0 for the home partition. */
   readonly saltIn: number;
   readonly link: L;
 }
 
 /**
- * Returns the less loaded of two random ways, of those that are open; undefined if none is. `linkOf` gives the way to a partition's leader, or null.
- * Who leads several of them is one way, home before copies. Those that are near come first while they have little to do.
+ * Chooses where to read a salted key: the less loaded of two random reachable targets, or undefined if none
+ * is reachable. `linkOf` returns the connection to a partition's leader, or null. A node that leads several
+ * of the partitions counts as one target, with the home partition taking precedence. Nearby targets are
+ * preferred while they are lightly loaded.
  */
 export function chooseSaltedTarget<L>(
   home: number,

@@ -1,11 +1,11 @@
 /**
- * What nodes, routers and the command line say of a scrub alike: its shape (`PartitionScrub`), and when what it has found
- * bad counts as repaired. How one is carried out is the node's (src/node/core/scrub/round.ts).
+ * Helpers for the scrub status (`PartitionScrub`) that nodes, routers and the CLI share, including the rule
+ * for when bad replicas count as repaired. The scrub itself is in src/node/core/scrub/round.ts.
  */
 import type { PartitionRecord, Replica, Topology } from '../../common/topology.ts';
 import type { PartitionScrub } from './messages.ts';
 
-/** Returns a scrub of which nothing is known yet. */
+/** Returns the initial status of a scrub that has no results yet. */
 export function blankScrub(partition: number): PartitionScrub {
   return {
     partition,
@@ -22,18 +22,21 @@ export function blankScrub(partition: number): PartitionScrub {
   };
 }
 
-/** Returns the replicas that a scrub has found bad: they are replaced from the others. */
+/** Returns the replicas that a scrub found damaged or differing, which are rebuilt from the others. */
 export function badReplicas({ damaged, differing }: PartitionScrub): readonly Replica[] {
   return [...damaged, ...differing];
 }
 
-/** None of these replicas votes any more, and as many voters as there should be serve the partition. */
+/**
+ * Returns whether none of `replicas` is a voter any more, and the partition is established with at least
+ * `voters` voters and no reconfiguration in progress.
+ */
 function isReplaced(record: PartitionRecord, replicas: readonly Replica[], voters: number): boolean {
   if (!record.established || record.previousVoters.length > 0 || record.voters.length < voters) return false;
   return !record.voters.some((voter) => replicas.some(({ id }) => id === voter.id));
 }
 
-/** Returns a scrub with what the topology says of the repair. */
+/** Returns the scrub status with `repaired` computed from the topology. */
 export function addRepairStatus(scrub: PartitionScrub, topology: Topology | null): PartitionScrub {
   const bad = badReplicas(scrub);
   const record = topology?.records.find(({ partition }) => partition === scrub.partition);

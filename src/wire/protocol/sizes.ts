@@ -1,20 +1,25 @@
 /**
- * What messages weigh, for all who bound them: upper estimates of encoded sizes, by which messages are closed and unsent bytes counted
- * (cheaper than encoding twice), and what a request holds in memory.
- * INVARIANT: an estimate is never less than the encoding (a test compares), so that a message that fits here fits the transport.
+ * Estimates the sizes of messages for code that enforces limits. Upper bounds of the encoded size decide when
+ * a message is full and count unsent bytes, which is cheaper than encoding twice. `heldBytes` estimates the
+ * memory that a request holds.
+ * INVARIANT: an estimate is never smaller than the encoded size (a test compares them), so a message that
+ * fits by its estimate also fits the transport.
  */
 import { NO_BYTES } from '../../common/bytes.ts';
 import type { Replica, Topology } from '../../common/topology.ts';
 import type { ControllerPart, NodePart } from './contract.ts';
 import type { Changes, PeerMessage, Reply, Request, Rows, Salts, Value } from './messages.ts';
 
-/** A varint of at most ten bytes and its tag. */
+/** Upper bound of an encoded integer field: a varint of at most ten bytes plus its tag. */
 const NUMBER = 12;
-/** Tag and length of a nested field. */
+/** Upper bound of the bytes for the tag and length of a length-delimited field. */
 const NESTED = 8;
 const NAMES_BYTES = 512;
 
-/** UTF-16 units to UTF-8 bytes, at most. */
+/**
+ * Returns an upper bound of the encoded size of a string field. A UTF-16 code unit takes at most 3 bytes in
+ * UTF-8.
+ */
 function text(value: string): number {
   return value.length === 0 ? 0 : value.length * 3 + NESTED;
 }
@@ -23,7 +28,7 @@ function bytes(value: Uint8Array): number {
   return value.length === 0 ? 0 : value.length + NESTED;
 }
 
-/** Returns at least the encoded bytes of a request within its message. */
+/** Returns an upper bound of the encoded size of a request within its message. */
 export function sizeOfRequest(request: Request): number {
   let size =
     160 + text(request.keyspace) + bytes(request.key) + bytes(request.clientId) + text(request.traceParent);
@@ -39,25 +44,28 @@ export function sizeOfRequest(request: Request): number {
     for (const { key, put } of request.batch.items)
       size += bytes(key) + 3 * NESTED + 6 * NUMBER + bytes(put?.value ?? NO_BYTES);
   }
-  // Generous, so that a message of short keys stays within MESSAGE_ITEMS_MAX.
+  // Deliberately overestimated, so that a message full of short keys stays within MESSAGE_ITEMS_MAX.
   if (request.gets) size += sizeOfAll(request.gets.keys) + request.gets.keys.length * 2 * NUMBER;
   if (request.idempotencyKey !== undefined) size += bytes(request.idempotencyKey);
   return size;
 }
 
-/** At least the encoded bytes of a cancel within its message. */
+/** Upper bound of the encoded size of a cancel within its message. */
 export const CANCEL_BYTES = NUMBER;
-/** At least the encoded bytes of a credit within its message. */
+/** Upper bound of the encoded size of a credit within its message. */
 export const CREDIT_BYTES = NESTED + 2 * NUMBER;
 
-/** What an operation of a batch weighs in memory beside its key and value. */
+/** The estimated memory of one batch item, excluding its key and value. */
 const ITEM_HELD_BYTES = 400;
 
-/** Returns what a request holds in memory beside its fixed cost: keys, values, and the objects of a batch. */
+/**
+ * Estimates the memory that a request holds beyond its fixed cost: keys, values and the objects of a batch.
+ */
 export function heldBytes(request: Request): number {
   const { key, put, batch, gets, idempotencyKey, scan, watch, keyspace, clientId, traceParent } = request;
   let size = key.length + (put?.value.length ?? 0) + (idempotencyKey?.length ?? 0);
-  // These are short, and part of what any request costs, unless somebody means harm.
+  // These identifiers are normally short and covered by the fixed cost. They count only if they are abusively
+  // long.
   const names = keyspace.length + clientId.length + traceParent.length + (scan?.view?.length ?? 0);
   if (names > NAMES_BYTES) size += names;
   const range = scan ?? watch;
@@ -69,7 +77,10 @@ export function heldBytes(request: Request): number {
   return size;
 }
 
-/** Returns how many calls of a client a request stands for: several, if it is a run. */
+/**
+ * Returns the number of client calls that a request represents, which is more than one for a coalesced
+ * request.
+ */
 export function countCalls({ batch, gets }: Request): number {
   return gets?.keys.length ?? (batch?.run ? batch.items.length : 1);
 }
@@ -98,7 +109,7 @@ function sizeOfValue({ value, salts }: Value): number {
   return bytes(value) + 9 * NUMBER + (salts ? sizeOfSalts(salts) : 0);
 }
 
-/** Returns at least the encoded bytes of a reply within its message. */
+/** Returns an upper bound of the encoded size of a reply within its message. */
 export function sizeOfReply(reply: Reply): number {
   let size = 2 * NESTED + 2 * NUMBER;
   if (reply.value) size += sizeOfValue(reply.value);
@@ -128,7 +139,7 @@ function sizeOfAll(list: readonly Uint8Array[]): number {
   return size;
 }
 
-/** Returns at least the encoded bytes of a replication message within its batch. */
+/** Returns an upper bound of the encoded size of a replication message within its batch. */
 export function sizeOfPeerMessage(message: PeerMessage): number {
   let size = 2 * NESTED + 2 * NUMBER + text(message.from) + text(message.to);
   if (message.append) {

@@ -1,21 +1,24 @@
 /**
- * What the protocol versions differ in, for the one place where a node sends to another: a connection carries what was known to
- * the version that its two sides have agreed upon, whatever the build at either end knows.
+ * Lists the differences between protocol versions, and adapts messages to older peers. A connection carries
+ * only the features of its negotiated version, even if the builds at both ends support more. Each version
+ * adds:
  *
- *     1   everything but the following
- *     2   Admin.Scrub; of the peers' Scrub: under_way, rows, bytes, and from a follower `damaged`, which has no hash;
- *         ControllerMessage.address_check, which is not cut here: to version 1 it is a message without parts, and passed over
- *     3   PeerMessage.copy_order, copy_reply, counter_order and counter_reply, which are not sent to others; of requests, increments of
- *         sub-counters
- *     4   of requests: watches, and scans with a range, a direction, a bound of rows, or a read view
- *     5   of requests: runs (Request.gets, BatchOperation.run); frames (dial/frames.ts); AppendReply.reads_stale, and
- *         with it rare heartbeats to followers who lack nothing
- *     6   log entries that check expiry (core/state/entry.ts). They are not cut here: leaders append them only behind the protocol
- *         gate (router/controller/state/protocol-gate.ts)
+ *     1   everything that is not listed below
+ *     2   Admin.Scrub; in the peer message Scrub: under_way, rows, bytes, and a follower's `damaged` without
+ *         a hash; ControllerMessage.address_check, which is not removed here because version 1 ignores it
+ *     3   PeerMessage.copy_order, copy_reply, counter_order and counter_reply, which are not sent to older
+ *         peers; requests that increment sub-counters
+ *     4   watch requests, and scans with a range, a direction, a row limit or a read view
+ *     5   coalesced requests (Request.gets, BatchOperation.run); the framed transport (dial/frames.ts);
+ *         AppendReply.reads_stale, and with it infrequent heartbeats to followers that are caught up
+ *     6   log entries that check expiry (core/state/entry.ts). They are not removed here: leaders append them
+ *         only when the protocol gate allows it (router/controller/state/protocol-gate.ts)
  *
- * A version that is added here gets a number in limits.ts, and its predecessor stays, behind `--protocol-max` (docs/UPGRADES.md).
- * INVARIANT: a leader that speaks version 1 takes whatever names its round for a hash, so nothing without one is sent to it: equal
- * empty hashes of two damaged replicas would be a quorum against the good one.
+ * A new version gets a constant in limits.ts, and its predecessor remains available through `--protocol-max`
+ * (docs/UPGRADES.md).
+ * INVARIANT: no Scrub message without a hash is sent to a version 1 leader, which treats every Scrub message
+ * for its round as a hash. The equal empty hashes of two damaged replicas would otherwise outvote the intact
+ * replica.
  */
 import {
   COALESCING_PROTOCOL,
@@ -28,7 +31,10 @@ import type { PeerMessage, Request, ScanOperation } from './messages.ts';
 
 const SALT_BODIES = new Set<PeerMessage['body']>(['copyOrder', 'copyReply', 'counterOrder', 'counterReply']);
 
-/** Returns what is sent in the place of a message where `protocol` is spoken: itself, something less, or null for nothing. */
+/**
+ * Adapts a peer message to the negotiated `protocol`. Returns the message itself, a copy without the newer
+ * fields, or null if it must not be sent.
+ */
 export function downgradeMessage(protocol: number, message: PeerMessage): PeerMessage | null {
   if (SALT_BODIES.has(message.body) && protocol < SALT_PROTOCOL) return null;
   if (protocol >= SCRUB_PROTOCOL || message.body !== 'scrub' || !message.scrub) return message;
@@ -37,14 +43,20 @@ export function downgradeMessage(protocol: number, message: PeerMessage): PeerMe
   return { ...message, scrub: { index, hash, damaged, underWay: 0, rows: 0, bytes: 0 } };
 }
 
-/** Whether a scan asks for more than the next rows of a keyspace: who does not know that would pass over it, and tell too much. */
+/**
+ * Returns whether a scan uses options beyond plain paging through a keyspace. An older server would ignore
+ * them and return too much.
+ */
 function isRanged(scan: ScanOperation): boolean {
   const { from, to, reverse, rowsMax, content = 'SCAN_ROWS', view, viewUse = 'VIEW_NONE' } = scan;
   const isBounded = Boolean(from?.length) || Boolean(to?.length) || Boolean(rowsMax);
   return isBounded || reverse === true || content !== 'SCAN_ROWS' || Boolean(view) || viewUse !== 'VIEW_NONE';
 }
 
-/** Returns the first protocol version that knows what a request asks for; to earlier ones it must not be sent. */
+/**
+ * Returns the lowest protocol version that supports the request. It must not be sent on a connection with an
+ * earlier version.
+ */
 export function requiredProtocol(
   request: Pick<Request, 'scan' | 'watch' | 'saltSet' | 'gets' | 'batch'>,
 ): number {

@@ -1,17 +1,19 @@
 /**
- * Admission control: whether a request starts now, waits or is refused, so that no client takes a server's
- * time or memory from the others. `StreamAdmission` decides it for one stream, by its connection's `Share`
- * (fair-shares.ts) and by the `ServerLoad`. It knows only the ids, sizes and deadlines of requests, and which
- * of them are reads. Pure; times are monotonic ms.
- * INVARIANT: requests start in the order in which they came; what waits has not been seen by the handler, so ending it
- * here is always `not_applied`.
- * INVARIANT: at most 2 * inFlightMax requests are with the handler; beyond inFlightMax nothing more is read, and what
- * still arrives in a message already read is refused with OVERLOADED, unseen by the handler.
- * INVARIANT: a client that sends and does not read is not read either beyond replyBytesMax of unsent replies. Its reads
- * start as far as their answers should fit into STREAM_REPLY_ROOM times that (reply-budget.ts); what fits into neither
- * STREAM_REPLY_OVERRUN times that nor its part of what the server has left is refused when it is answered.
- * Clients that keep to the credit in Welcome, and to STREAM_WAITING_BYTES_MAX while the server is busy with others, are
- * never paused for it, so their cancels and credits always get through.
+ * Admission control decides whether a request starts now, waits or is refused, so that no client takes a
+ * server's time or memory from the others. `StreamAdmission` decides for one stream, based on its
+ * connection's `Share` (fair-shares.ts) and on the `ServerLoad`. It uses only the ids, sizes and deadlines of
+ * requests, and whether they are reads. It does no I/O, and times are monotonic milliseconds.
+ * INVARIANT: requests start in arrival order. The handler has not seen a waiting request, so ending one here
+ * always has the outcome `not_applied`.
+ * INVARIANT: the handler has at most 2 * inFlightMax requests of a stream. Beyond inFlightMax the stream is
+ * no longer read, and excess requests in a message that was already read are refused with OVERLOADED before
+ * the handler sees them.
+ * INVARIANT: a stream with more than replyBytesMax of unsent replies is no longer read. Its read requests
+ * start only while their estimated replies fit into STREAM_REPLY_BUDGET_FACTOR times that limit
+ * (reply-budget.ts). A finished reply is refused if the stream's unsent bytes exceed either
+ * STREAM_REPLY_OVERRUN times that limit or the stream's part of the server's free reply memory.
+ * A client that stays within the credit in Welcome, and within STREAM_WAITING_BYTES_MAX while the server is
+ * busy with others, is never paused by those two limits, so its cancels and credits always get through.
  */
 import { assert, RingkeepError } from '../../common/errors.ts';
 import {
@@ -35,23 +37,23 @@ import { overloaded, type StreamLimits } from './bounds.ts';
 import { FairShares, type Share, type Ticket, unitsOf } from './fair-shares.ts';
 import { ReplyBudget } from './reply-budget.ts';
 
-/** Of the reply bytes that the server has left, the part that one stream may hold unread. */
+/** The fraction of the server's free reply memory that one stream's unsent replies may occupy. */
 const FREE_REPLY_FRACTION = 1 / 2;
-/** Calls of a run that cost about as much as one more request. */
+/** The number of calls in a coalesced request that cost about as much as one separate request. */
 const COALESCED_CALLS_PER_UNIT = 4;
 
-/** What all streams and calls of a server hold together. */
+/** Tracks the combined load of all streams and calls of a server. */
 export class ServerLoad {
   readonly shares: FairShares;
   #replyBytes = 0;
   #waitingBytes = 0;
 
-  /** `onActive`: as of `FairShares`. */
+  /** `onActive` is called whenever a connection submits a request, as in `FairShares`. */
   constructor(onActive?: () => void) {
     this.shares = new FairShares(onActive);
   }
 
-  /** Of replies that are not sent yet. */
+  /** The total bytes of replies that have not been sent yet. */
   get replyBytes(): number {
     return this.#replyBytes;
   }
@@ -61,7 +63,7 @@ export class ServerLoad {
     assert(this.#replyBytes >= 0, 'more reply bytes were sent than queued');
   }
 
-  /** Of requests that wait for their stream's share. */
+  /** The total bytes of requests that are queued until their stream's share lets them start. */
   get waitingBytes(): number {
     return this.#waitingBytes;
   }
@@ -75,42 +77,45 @@ export class ServerLoad {
 interface QueuedRequest {
   readonly request: Request;
   readonly bytes: number;
-  /** Monotonic, ms. */
+  /** When the request was queued, in monotonic milliseconds. */
   readonly since: number;
-  /** Told while it waited. */
+  /** Reply credits that the client granted while the request was queued. */
   credits: number;
 }
 
-/** What `resume` found. */
+/** The requests that `resume` took out of the queue. */
 interface ResumeResult {
-  /** To be handed on, with the time that they have left. */
+  /** The requests to pass to the handler, with `timeLeftMs` reduced by their time in the queue. */
   readonly requests: Request[];
   readonly credits: Credit[];
-  /** Ids of those whose time ran out here. */
+  /** Ids of the requests that timed out in the queue. */
   readonly expired: number[];
 }
 
 function unitsOfRequest(request: Request): number {
-  // It waits for news most of the time, and must not take the place of work.
+  // A watch mostly waits for changes, so it must not use up its connection's share of work.
   if (request.operation === 'watch') return 0;
   return unitsOf(heldBytes(request)) + Math.floor(countCalls(request) / COALESCED_CALLS_PER_UNIT);
 }
 
-/** The requests of one stream that have no end mark yet: those with the handler, and those that wait for a share or for room. */
+/**
+ * Tracks the open requests of one stream: those that the handler is executing, and those that are waiting for
+ * the connection's share or for reply budget.
+ */
 export class StreamAdmission {
   readonly #limits: StreamLimits;
   readonly #load: ServerLoad;
-  /** Bytes of answers that the client has not read. */
+  /** Returns the bytes of replies that the client has not read yet. */
   readonly #unreadBytes: () => number;
   readonly #started = new Map<number, Ticket>();
-  /** Those of `#started` that read. */
+  /** Ids of the started requests that hold reply budget. */
   readonly #reads = new Set<number>();
   readonly #waiting = new Map<number, QueuedRequest>();
   #waitingBytes = 0;
   #share: Share;
   #replyBudget: ReplyBudget;
   #replyFactor = 1;
-  /** What `#load` has been told of this stream. */
+  /** The reply bytes, and below the waiting bytes, that this stream last reported to `#load`. */
   #accountedReplies = 0;
   #accountedWaiting = 0;
 
@@ -122,7 +127,10 @@ export class StreamAdmission {
     this.#replyBudget = new ReplyBudget(STREAM_REPLY_BUDGET_FACTOR * limits.replyBytesMax);
   }
 
-  /** Gives the stream the bounds of a router, which shares its work out among its own clients already. Before any request. */
+  /**
+   * Gives the stream the higher limits of a router, which already shares work fairly among its own clients.
+   * Must be called before the first request.
+   */
   widenForRouter(connection: string): void {
     this.#load.shares.leave(this.#share);
     this.#share = this.#load.shares.join(connection, ROUTER_SHARE_WEIGHT, false);
@@ -140,7 +148,7 @@ export class StreamAdmission {
     return this.#started.has(id) || this.#waiting.has(id);
   }
 
-  /** Why a request cannot even wait; empty when it can. */
+  /** Returns why a request can be neither started nor queued, or the empty string if it can. */
   overloadReason(request: Request, now: number): string {
     if (this.size >= 2 * this.#limits.inFlightMax) return 'more requests than the stream has credit for';
     if (this.mayStart(request, now)) return '';
@@ -149,18 +157,25 @@ export class StreamAdmission {
     return full ? 'too many requests are queued' : '';
   }
 
-  /** What is told instead of a reply that is too long, or that the client does not read; null: the reply itself. */
+  /**
+   * Returns the error to send instead of a reply if the reply is too large or the client is not reading.
+   * Returns null if the reply may be sent.
+   */
   checkReply(reply: Reply): RingkeepError | null {
     if (!reply.value && !reply.values && !reply.rows && !reply.changes) return null;
     if (sizeOfReply(reply) > ITEM_BYTES_MAX)
       return new RingkeepError('MESSAGE_TOO_LARGE', 'the reply does not fit into a message');
-    // A part of what is free: those who read get through, however many there are who do not.
+    // A stream may use only a fraction of the free reply memory, so that clients that read are served however
+    // many others do not read.
     const free = (this.#limits.serverReplyBytesMax - this.#load.replyBytes) * FREE_REPLY_FRACTION;
     const allowed = Math.min(this.#replyFactor * STREAM_REPLY_OVERRUN * this.#limits.replyBytesMax, free);
     return this.#unreadBytes() <= allowed ? null : overloaded('replies are not read fast enough');
   }
 
-  /** Tells the server's load what the stream holds now. @returns whether more of it may be read */
+  /**
+   * Reports the stream's current reply bytes and waiting bytes to the server's load.
+   * @returns whether the server may continue reading from the stream
+   */
   account(): boolean {
     const { inFlightMax, waitingBytesMax, replyBytesMax } = this.#limits;
     const unreadBytes = this.#unreadBytes();
@@ -172,12 +187,12 @@ export class StreamAdmission {
     return !this.#share.overdrawn && this.#waitingBytes <= waitingBytesMax && unreadBytes <= replyBytesMax;
   }
 
-  /** Whether a request that has just come may go on at once. */
+  /** Returns whether a newly arrived request may start immediately. */
   mayStart(request: Request, now: number): boolean {
     return this.#waiting.size === 0 && this.#hasCapacity(request, now);
   }
 
-  /** Whether `resume` would find anything. */
+  /** Returns whether the first queued request may start now. */
   mayResume(now: number): boolean {
     for (const { request } of this.#waiting.values()) return this.#hasCapacity(request, now);
     return false;
@@ -190,7 +205,7 @@ export class StreamAdmission {
     );
   }
 
-  /** Opens a request that is handed on now. */
+  /** Registers a request that is passed to the handler immediately. */
   start(request: Request, now: number): void {
     this.#share.enter(unitsOfRequest(request), now);
     this.#begin(request, now);
@@ -203,7 +218,7 @@ export class StreamAdmission {
     this.#replyBudget.reserve();
   }
 
-  /** Opens a request that has to wait. */
+  /** Queues a request that cannot start yet. */
   wait(request: Request, now: number): void {
     const bytes = sizeOfRequest(request);
     this.#share.enter(unitsOfRequest(request), now);
@@ -211,14 +226,14 @@ export class StreamAdmission {
     this.#waitingBytes += bytes;
   }
 
-  /** Takes what may go on now out of the queue, at most so many. */
+  /** Dequeues and starts up to `countMax` waiting requests, as far as capacity allows. */
   resume(now: number, countMax: number): ResumeResult {
     const resumed: ResumeResult = { requests: [], credits: [], expired: [] };
     for (const [id, { request, since, credits }] of this.#waiting) {
       if (!this.#hasCapacity(request, now) || resumed.requests.length >= countMax) break;
       this.#dequeue(id);
       const left = request.timeLeftMs - Math.ceil(now - since);
-      // Zero asks for the default time.
+      // A `timeLeftMs` of 0 requests the default timeout, so such a request does not expire in the queue.
       if (request.timeLeftMs > 0 && left < 1) {
         this.#share.withdraw(unitsOfRequest(request), now);
         resumed.expired.push(id);
@@ -232,7 +247,7 @@ export class StreamAdmission {
     return resumed;
   }
 
-  /** Closes a request that waits; false if it does not. */
+  /** Removes a queued request without starting it. Returns false if the request is not queued. */
   withdraw(id: number, now: number): boolean {
     const request = this.#dequeue(id);
     if (request === undefined) return false;
@@ -240,7 +255,7 @@ export class StreamAdmission {
     return true;
   }
 
-  /** Takes a request out of the queue, if it is there. */
+  /** Removes a request from the queue and returns it, or undefined if it is not queued. */
   #dequeue(id: number): Request | undefined {
     const waiting = this.#waiting.get(id);
     if (waiting === undefined) return undefined;
@@ -250,7 +265,7 @@ export class StreamAdmission {
     return waiting.request;
   }
 
-  /** Keeps a credit for a request that waits; false if it does not. */
+  /** Saves a reply credit until its queued request starts. Returns false if the request is not queued. */
   credit({ id, replies }: Credit): boolean {
     const waiting = this.#waiting.get(id);
     if (waiting === undefined) return false;
@@ -258,7 +273,7 @@ export class StreamAdmission {
     return true;
   }
 
-  /** Closes a request that was handed on with its last answer. */
+  /** Releases the share and reply budget of a started request when its final reply is ready. */
   end(reply: Reply, now: number): void {
     const { id } = reply;
     const ticket = this.#started.get(id);
@@ -266,9 +281,9 @@ export class StreamAdmission {
     this.#started.delete(id);
     const read = this.#reads.delete(id);
     const bytes = read ? sizeOfReply(reply) : 0;
-    // What has waited for news has done no work.
+    // A watch, which has 0 units, is not charged for its reply either.
     this.#share.end(ticket, ticket.units === 0 ? 0 : unitsOf(bytes), now);
-    // A refusal tells nothing of how long the next answer will be.
+    // A failure says nothing about the size of future replies, so it does not update the estimate.
     if (read) this.#replyBudget.release(reply.failure ? null : bytes);
   }
 
@@ -276,7 +291,7 @@ export class StreamAdmission {
     return this.#started.has(id);
   }
 
-  /** The stream has ended: forgets everything. */
+  /** Releases all requests and the connection's share when the stream has ended. */
   close(now: number): void {
     for (const ticket of this.#started.values()) this.#share.end(ticket, 0, now);
     for (const { request } of this.#waiting.values()) this.#share.withdraw(unitsOfRequest(request), now);

@@ -1,19 +1,31 @@
-/** What a server takes at most, and how it refuses more. src/common/limits.ts has the reason of each number. */
+/**
+ * The resource limits of a server, and the error for exceeding them. src/common/limits.ts explains each
+ * number.
+ */
 import { RingkeepError } from '../../common/errors.ts';
 import * as limits from '../../common/limits.ts';
 
-/** The bounds of a server that is given no others. */
+/** The limits that apply unless a server's options override them. */
 export const DEFAULT_LIMITS = {
-  /** Requests of one stream without an end mark. */
+  /** Maximum number of requests on one stream that have no final reply yet. */
   inFlightMax: limits.STREAM_IN_FLIGHT_MAX,
-  /** Unsent reply bytes of one stream before it is not read any more. */
+  /** Limit on one stream's unsent reply bytes, beyond which the server stops reading the stream. */
   replyBytesMax: limits.STREAM_REPLY_BYTES_MAX,
-  /** Unsent reply bytes of all streams and unary calls before values are refused. */
+  /**
+   * Limit on the unsent reply bytes of all streams and unary calls, beyond which replies with values are
+   * refused.
+   */
   serverReplyBytesMax: limits.SERVER_REPLY_BYTES_MAX,
-  /** Request bytes of one stream that wait for its share before it is not read any more; and of all of them. */
+  /**
+   * Limit on one stream's queued request bytes, beyond which the server stops reading the stream.
+   * `serverWaitingBytesMax` limits the total of all streams.
+   */
   waitingBytesMax: limits.STREAM_WAITING_BYTES_MAX,
   serverWaitingBytesMax: limits.SERVER_WAITING_BYTES_MAX,
-  /** Unsent bytes of a subscriber, and of a watcher or node, before a push is refused. */
+  /**
+   * Limit on the unsent bytes for a replication subscriber, beyond which pushes are refused. `pushBytesMax`
+   * is the same for a topology watcher or an attached node.
+   */
   peerBytesMax: limits.PEER_SEND_BYTES_MAX,
   pushBytesMax: limits.PUSH_SEND_BYTES_MAX,
   streamsMax: limits.SERVER_STREAMS_MAX,
@@ -21,10 +33,10 @@ export const DEFAULT_LIMITS = {
   helloTimeoutMs: limits.HELLO_TIMEOUT_MS,
 };
 
-/** What a server's streams and calls may use. */
+/** The resource limits of a server's streams and calls. */
 export type StreamLimits = { readonly [Name in keyof typeof DEFAULT_LIMITS]: number };
 
-/** The refusal of a bound. */
+/** Returns the OVERLOADED error for a request that exceeds a limit. */
 export function overloaded(reason: string): RingkeepError {
   return new RingkeepError('OVERLOADED', reason, 'not_applied', {
     retryAfterMs: limits.OVERLOADED_RETRY_AFTER_MS,

@@ -1,4 +1,7 @@
-/** What every stream and call is given by its server, and how the refusal of a handler is told from its bug. */
+/**
+ * The context that a server gives to its streams and calls, and helpers that distinguish a handler's refusal
+ * from a bug.
+ */
 
 import type { Metadata } from '@grpc/grpc-js';
 import { RingkeepError } from '../../common/errors.ts';
@@ -6,29 +9,30 @@ import type { Caller, Hello, ServerIdentity } from '../protocol/index.ts';
 import type { ServerLoad } from './admission.ts';
 import type { StreamLimits } from './bounds.ts';
 
-/** What a call of either transport shows of where it comes from. */
+/** The remote address and metadata of a call, on either transport. */
 export interface CallOrigin {
   readonly metadata?: Metadata;
   getPeer(): string;
 }
 
-/** What the streams and calls of one server share. */
+/** The state that the streams and calls of one server share. */
 export interface ServerContext {
   readonly limits: StreamLimits;
   readonly load: ServerLoad;
   identity(): ServerIdentity;
-  /** As `Guard.admit`; absent: everybody is let in. */
+  /** Authenticates and authorizes a call, like `Guard.admit`. If absent, every caller is admitted. */
   readonly admit?: (call: string, origin: CallOrigin, hello: Hello | null) => Caller | Promise<Caller>;
   /**
-   * Takes a slot for a long-lived stream or a unary call, and returns what gives it back.
+   * Takes a slot for a long-lived stream or a unary call, and returns a function that releases it.
    * @throws RingkeepError OVERLOADED, SHUTTING_DOWN
    */
   takeSlot(kind: 'streams' | 'calls', origin: CallOrigin): () => void;
 }
 
 /**
- * Runs a handler's code. RingkeepErrors go to `refuse`; anything else is a bug and must end the process: thrown in a
- * turn of its own, because grpc-js would turn it into a status.
+ * Runs a handler's code and passes any RingkeepError to `refuse`. Any other error is a bug that must end the
+ * process. It is rethrown in a later turn of the event loop, because grpc-js would otherwise convert it to a
+ * status.
  */
 export function runOrRefuse(run: () => void, refuse: (error: RingkeepError) => void): void {
   try {
@@ -44,8 +48,9 @@ export function runOrRefuse(run: () => void, refuse: (error: RingkeepError) => v
 }
 
 /**
- * Has `serve` run for a caller who is let in: at once, unless a password or a token takes its time. Returns whether it does.
- * RingkeepErrors, those of `serve` too, go to `refuse`.
+ * Calls `serve` once the caller is admitted, which is synchronous unless a password or token needs an
+ * asynchronous check. Returns true if the check is asynchronous. RingkeepErrors from the check or from
+ * `serve` go to `refuse`.
  */
 export function whenAdmitted(
   { admit }: Pick<ServerContext, 'admit'>,

@@ -1,37 +1,48 @@
 /**
- * Fair sharing of a server's work among its connections. `FairShares` measures the demand of all connections
- * in each period, and a `Share` decides whether one connection may start more work. admission.ts queues the
- * requests that have to wait. Pure; times are monotonic ms.
- * INVARIANT: a connection with nothing in progress may start something once its pause is over: nobody starves.
- * INVARIANT: work counts for one to two periods only. What takes longer waits for something else (a failover) than for
- * its turn, and must not keep its connection from everything else.
+ * Shares a server's capacity fairly among its connections. `FairShares` measures the demand of all
+ * connections in each period, and a `Share` decides whether one connection may start more work. admission.ts
+ * queues the requests that have to wait. Work is measured in units, where a small request is one unit. This
+ * file does no I/O, and times are monotonic milliseconds.
+ * INVARIANT: a connection with no work in progress may start a request once its pause is over, so no
+ * connection starves.
+ * INVARIANT: started work counts against its connection for only one to two periods. Work that takes longer
+ * is waiting for something else, such as a failover, and must not block the connection's other requests.
  */
 import { assert } from '../../common/errors.ts';
 
-/** Units that heavy connections together have in progress at least, and that make nobody heavy. */
+/**
+ * The minimum number of work units that all heavy connections together may have in progress. A connection
+ * with no more than this many open is never heavy.
+ */
 const HEAVY_UNITS = 8;
-/** Units that a connection which has more open than its credit has in progress beside others. */
+/**
+ * The work units that a connection may have in progress if it has exceeded its request credit while other
+ * connections are active.
+ */
 const OVERDRAWN_UNITS = 1;
-/** Pauses end after this at the latest: what has waited for a failover must not be paid for tenfold. */
+/**
+ * Maximum pause of a connection. A pause is a multiple of a request's duration, so without this cap a request
+ * delayed by a failover would be penalized many times over.
+ */
 const PAUSE_MS_MAX = 2_000;
-/** Bytes that cost about as much as one more request. */
+/** The number of payload bytes that cost about as much as one more request. */
 const BYTES_PER_UNIT = 16 * 1024;
 
-/** The work of a request with this many bytes of key and value, or of an answer, from 1. */
+/** Returns the work units of a request or reply with this many payload bytes. The result is at least 1. */
 export function unitsOf(bytes: number): number {
   return 1 + Math.floor(bytes / BYTES_PER_UNIT);
 }
 
-/** Work that was started. */
+/** The record of a started request, which is passed to `Share.end` when the request finishes. */
 export interface Ticket {
   readonly units: number;
   readonly startedAt: number;
   readonly generation: number;
-  /** Units that its connection might have in progress then. */
+  /** The connection's limit on work units in progress when the request started. */
   readonly limit: number;
 }
 
-/** The value that half of the weight does not exceed; 0 of nothing. Sorts in place. */
+/** Returns the weighted median of the values, or 0 if there are none. Sorts `entries` in place. */
 function weightedMedian(entries: { readonly value: number; readonly weight: number }[]): number {
   entries.sort((a, b) => a.value - b.value);
   let rest = entries.reduce((sum, { weight }) => sum + weight, 0) / 2;
@@ -42,31 +53,39 @@ function weightedMedian(entries: { readonly value: number; readonly weight: numb
   return 0;
 }
 
-/** What every share is measured against. */
+/** The server-wide state from which every connection's share is computed. */
 interface Contention {
-  /** Periods that have passed. */
+  /** The number of measurement periods that have passed. */
   generation: number;
-  /** Active connections: they have something open, or had within the last two periods. */
+  /** The connections that have open requests, or had some within the last two periods. */
   readonly active: Set<Share>;
   readonly onActive: () => void;
-  /** Units per weight: what a connection may have open and not be heavy, and what a heavy one may have in progress. */
+  /**
+   * A connection is heavy if its open work units per weight exceed this. It may then have only `heavyLimit`
+   * units per weight in progress.
+   */
   heavyThreshold: number;
   heavyLimit: number;
 }
 
 /**
- * How much of a server's work each connection may have in progress at a time, so that one that floods makes itself wait
- * and not the others: every answer takes about as long as what is in progress in front of it, anywhere in the cluster.
- * So a connection that has more open than is usual beside it (*heavy*) may have in progress what is typical, or its part of
- * a quarter of what all those have that are not heavy; where all want much, much is typical. What is longer than that part it
- * pays for with a pause, as if it had been done piece by piece. One that takes more than its credit has one thing at a time.
- * Alone, a connection is not limited, and clients that ask for little do not wait here.
+ * Limits how much work each connection may have in progress, so that a flooding client delays itself and not
+ * the others. A reply's latency depends mostly on the work in progress ahead of it, anywhere in the cluster.
+ * A connection is *heavy* if it has much more work open than the median connection. It may then have in
+ * progress either the median demand or its part of a quarter of the other connections' demand, whichever is
+ * more. If all connections have high demand, the median is high too.
+ * A request larger than the connection's limit is followed by a pause, as if it had been executed piece by
+ * piece. A connection that exceeds its request credit runs one request at a time. A connection that is alone
+ * is not limited, and clients with little demand never wait here.
  */
 export class FairShares {
   readonly #contention: Contention;
   readonly #byConnection = new Map<string, { readonly share: Share; streams: number }>();
 
-  /** `onActive` is told when a connection asks for something: from then on periods are needed, until `isIdle`. */
+  /**
+   * `onActive` is called whenever a connection submits a request. From then on, `tick` must be called every
+   * period until `isIdle` is true.
+   */
   constructor(onActive = () => {}) {
     this.#contention = {
       generation: 0,
@@ -82,8 +101,9 @@ export class FairShares {
   }
 
   /**
-   * Returns the share of a connection for one more stream of it; `leave` when that ends. One that carries many clients has
-   * a higher weight; one that is not `limited` only counts for the others.
+   * Registers a stream and returns its connection's share. Call `leave` when the stream ends. A connection
+   * that carries many clients has a higher `weight`. A connection that is not `limited` never waits, but its
+   * demand affects the limits of the others.
    */
   join(connection: string, weight: number, limited: boolean): Share {
     const name = `${connection} ${weight} ${limited}`;
@@ -97,7 +117,7 @@ export class FairShares {
     return share;
   }
 
-  /** A stream of the connection has ended, with all that it had open. */
+  /** Unregisters a stream after it and all its requests have ended. */
   leave(share: Share): void {
     const known = this.#byConnection.get(share.name);
     assert(known?.share === share, 'a stream leaves the share that it has joined');
@@ -107,7 +127,7 @@ export class FairShares {
     this.#contention.active.delete(share);
   }
 
-  /** A period is over. */
+  /** Ends a measurement period, and recomputes the threshold and limit for heavy connections. */
   tick(now: number): void {
     this.#contention.generation += 1;
     for (const share of this.#contention.active) {
@@ -128,24 +148,35 @@ export class FairShares {
   }
 }
 
-/** One connection's part. Made by `FairShares.join`. */
+/** One connection's share of the server's capacity, created by `FairShares.join`. */
 export class Share {
   readonly name: string;
   readonly weight: number;
-  /** It has taken more than the credit that it was told: no client of ours, or a broken one. */
+  /**
+   * True if the connection has more open requests than its credit allows, which only a foreign or broken
+   * client does.
+   */
   overdrawn = false;
-  /** Units that it had open on average in the last period, or in the one before if that is more. */
+  /**
+   * The connection's average open work units in the last period, or in the period before if that is higher.
+   */
   demand = 0;
   readonly #contention: Contention;
   readonly #limited: boolean;
-  /** Units of everything unanswered, its integral over this period, and the average of the one before. */
+  /**
+   * The work units of all unanswered requests. `#openMs` is their integral over the current period, and
+   * `#average` their average in the previous period.
+   */
   #open = 0;
   #openMs = 0;
   #openAt = 0;
   #periodAt = 0;
   #average = 0;
   #generation = 0;
-  /** Units in progress that were started in this generation and in the one before. */
+  /**
+   * Work units in progress that were started in the current period. `#previousUnits` has those of the period
+   * before.
+   */
   #currentUnits = 0;
   #previousUnits = 0;
   #pausedUntil = Number.NEGATIVE_INFINITY;
@@ -157,30 +188,30 @@ export class Share {
     this.#limited = limited;
   }
 
-  /** Nothing is open, nor has been within the last two periods. */
+  /** True if the connection has no open requests and had none in the last two periods. */
   get idle(): boolean {
     return this.#open === 0 && this.demand === 0;
   }
 
-  /** Whether it has more open than is usual. */
+  /** True if the connection's demand exceeds the threshold for heavy connections. */
   get isHeavy(): boolean {
     return this.demand > this.weight * this.#contention.heavyThreshold;
   }
 
-  /** Units that it may have in progress beside others. */
+  /** The work units that the connection may have in progress while other connections are active. */
   get limit(): number {
     if (this.overdrawn) return OVERDRAWN_UNITS;
     const { heavyThreshold, heavyLimit } = this.#contention;
     return this.weight * (this.isHeavy ? heavyLimit : Math.max(heavyThreshold, heavyLimit));
   }
 
-  /** Whether no other connection is active. */
+  /** True if no other connection is active. */
   get isAlone(): boolean {
     const { active } = this.#contention;
     return active.size === (active.has(this) ? 1 : 0);
   }
 
-  /** Whether it may start something more now. */
+  /** Returns whether the connection may start another request now. */
   mayStart(now: number): boolean {
     if (!this.#limited || this.isAlone) return true;
     if (now < this.#pausedUntil) return false;
@@ -189,14 +220,14 @@ export class Share {
     return counted === 0 || counted < this.limit;
   }
 
-  /** A request has come; it is started, or waits. */
+  /** Counts a newly arrived request as open, whether it starts or waits. */
   enter(units: number, now: number): void {
     this.#addOpenUnits(units, now);
     this.#contention.active.add(this);
     this.#contention.onActive();
   }
 
-  /** A request that has entered has been started. */
+  /** Counts a request as in progress. `enter` must have been called for it. */
   start(units: number, now: number): Ticket {
     this.#rotateGeneration();
     const limit = this.#limited && !this.isAlone ? this.limit : Number.POSITIVE_INFINITY;
@@ -204,7 +235,10 @@ export class Share {
     return { units, startedAt: now, generation: this.#generation, limit };
   }
 
-  /** A request that was started has ended, with an answer of `answerUnits`: how long a read is shows only now. */
+  /**
+   * Ends a started request, and pauses the connection if the request or its reply was larger than the
+   * connection's limit. `replyUnits` is passed here because the size of a read is known only from its reply.
+   */
   end({ units, startedAt, generation, limit }: Ticket, replyUnits: number, now: number): void {
     this.#rotateGeneration();
     if (generation === this.#generation) this.#currentUnits -= units;
@@ -218,13 +252,13 @@ export class Share {
     this.withdraw(units, now);
   }
 
-  /** A request that has entered has ended without a start. */
+  /** Stops counting a request as open. Call it directly for a request that ends without having started. */
   withdraw(units: number, now: number): void {
     this.#addOpenUnits(-units, now);
     assert(this.#open >= 0, 'what ends has entered');
   }
 
-  /** Closes a period: `demand` is as of now. */
+  /** Ends a measurement period and updates `demand`. */
   closePeriod(now: number): void {
     this.#addOpenUnits(0, now);
     const average = this.#openMs / Math.max(1, now - this.#periodAt);
@@ -235,7 +269,7 @@ export class Share {
   }
 
   #addOpenUnits(units: number, now: number): void {
-    // Idle since long before this period: it begins with what comes.
+    // If the connection was idle, its measurement period starts with this request.
     if (this.demand === 0 && this.#open === 0 && this.#openMs === 0) this.#periodAt = now;
     else this.#openMs += this.#open * (now - this.#openAt);
     this.#openAt = now;

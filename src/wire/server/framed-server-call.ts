@@ -1,7 +1,9 @@
 /**
- * The server's end of a stream of frames (dial/frames.ts), in the shape of a call of gRPC, so that streams.ts serves both alike.
- * INVARIANT: behind a closed gate nothing is decoded, and at most the rest of one chunk waits here; TCP holds the sender back.
- * INVARIANT: 'cancelled' is emitted once, when the connection is closed, however it ended.
+ * The server side of a framed stream (dial/frames.ts). It has the interface of a gRPC call, so that
+ * streams.ts can serve both transports with the same code.
+ * INVARIANT: while reading is paused (the gate is closed), nothing is decoded, and at most the rest of one
+ * chunk is buffered here. TCP flow control holds back the sender.
+ * INVARIANT: 'cancelled' is emitted exactly once, when the connection closes for any reason.
  */
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
@@ -11,13 +13,16 @@ import { encodeFrame, FrameReader, Keepalive, PREFACES, type StreamName } from '
 import { peerOf } from './port.ts';
 import type { Call, Gate } from './streams.ts';
 
-/** Emits 'data' with each message, and 'cancelled'. A caller that stops writing has gone: there is no half-closed stream. */
+/**
+ * A framed stream on the server, which emits 'data' for each message and 'cancelled' at the end. Half-closed
+ * streams are not supported: a caller that closes its sending side is disconnected.
+ */
 export class FramedServerCall extends EventEmitter implements Call<unknown>, Gate {
   readonly #socket: Socket;
   readonly #peer: string;
   readonly #method: Method<unknown, unknown>;
   readonly #keepalive: Keepalive;
-  /** Messages that have come behind the closed gate. */
+  /** Messages that arrived while reading was paused, not yet decoded. */
   #held: Buffer[] = [];
   #isPaused = false;
   #hasEnded = false;
@@ -29,11 +34,13 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
     this.#peer = peerOf(socket);
     this.#method = methods[name] as Method<unknown, unknown>;
     this.#keepalive = new Keepalive(socket, {
-      // Only for a caller that gets through, or is not read: one whose bytes are lost has to notice.
+      // Pings only a caller whose bytes are arriving, or whose stream is paused. A caller whose bytes are
+      // being lost must time out, so that it notices.
       shouldPing: (sinceSendMs, sinceReceiveMs) =>
         sinceSendMs >= KEEPALIVE_MS && (sinceReceiveMs < sinceSendMs || this.#isPaused),
       timeoutMs: 2 * SERVER_KEEPALIVE_MS,
-      // Who is not read cannot be heard: then it lives as long as it takes what it is sent.
+      // Nothing is received from a caller while reading is paused, so it counts as alive as long as it
+      // accepts the data sent to it.
       onTimeout: () =>
         this.#isPaused && socket.writableLength === 0 ? this.#keepalive.markReceived() : socket.destroy(),
     });
@@ -45,7 +52,7 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
       () => this.#keepalive.ping(),
     );
     socket.on('data', (chunk: Buffer) => {
-      // After the last word, signs of life keep no connection.
+      // After the server has ended the stream, incoming pings must not keep the connection alive.
       if (this.#hasEnded) return;
       this.#keepalive.markReceived();
       if (reader.feed(chunk, 0, chunk.length) !== null) socket.destroy();
@@ -67,12 +74,15 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
         onWritten();
       });
     } catch {
-      // As with gRPC, a message that cannot be encoded ends its stream alone.
+      // As with gRPC, a message that cannot be encoded ends only its own stream.
       this.#socket.destroy();
     }
   }
 
-  /** Goes on reading until the caller closes: bytes left unread would reset the connection, and take the last word with it. */
+  /**
+   * Ends the stream, but keeps reading until the caller closes. Unread bytes would cause a TCP reset, which
+   * could discard the final message.
+   */
   end(): void {
     this.#hasEnded = true;
     this.#isPaused = false;
@@ -89,7 +99,7 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
   open(): void {
     if (!this.#isPaused) return;
     this.#isPaused = false;
-    // A message that waits would otherwise be handled inside the call that opened the gate.
+    // Deferred, so that a held message is not handled synchronously inside the call to `open`.
     queueMicrotask(() => {
       while (!this.#isPaused && this.#held.length > 0) this.#decode(this.#held.shift()!);
       if (!this.#isPaused) this.#socket.resume();

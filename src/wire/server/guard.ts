@@ -1,53 +1,65 @@
-/** What a server asks of whoever protects it; src/wire/auth has the answers. A server without a guard speaks plain text, and lets everybody in. */
+/**
+ * Defines `Guard`, the interface through which a server gets TLS, authentication and authorization.
+ * src/wire/auth implements it. A server without a guard uses plain text and admits every caller.
+ */
 import type { SecureContextOptions } from 'node:tls';
 import type { CertificateIdentity } from '../dial/index.ts';
 import type { Caller, Hello, Services } from '../protocol/index.ts';
 
-/** What is known of a connection before anything is said on it. */
+/** The transport-level facts about a connection, which are known before its first message. */
 export interface ConnectionInfo {
-  /** The address of the other side, without its port. */
+  /** The remote address, without the port. */
   readonly host: string;
   readonly isSecure: boolean;
-  /** Only of a certificate that was verified; the time is ms since 1970. */
+  /**
+   * The identity in the client's certificate, with its expiry in ms since 1970. Null unless a certificate was
+   * verified.
+   */
   readonly certificate: (CertificateIdentity & { readonly expiresAt: number }) | null;
-  /** What is wrong with one that was shown and does not count; else empty. */
+  /** Why the client's certificate was rejected. Empty if it is valid or none was presented. */
   readonly certificateError: string;
 }
 
-/** Somebody wants to make a call. */
+/** A call that needs to be authenticated and authorized. */
 export interface AuthRequest {
-  /** `Service/Method`, or `GET /path`. */
+  /** The name of the call: `Service/Method`, or `GET /path` for HTTP. */
   readonly call: string;
-  /** Undefined: its connection is gone. */
+  /** The caller's connection. Undefined if it has already closed. */
   readonly connection: ConnectionInfo | undefined;
   readonly hello: Hello | null;
-  /** The header of that name; empty: none. */
+  /** The value of the `authorization` header, or the empty string if there is none. */
   readonly authorization: string;
 }
 
 export interface Guard {
-  /** What handshakes are made with: another object once the files have changed. */
+  /**
+   * Returns the options for TLS handshakes. The result is a new object after the certificate files have
+   * changed.
+   */
   tls(): SecureContextOptions;
-  /** Told the open connections without TLS whenever there are more or fewer. */
+  /** Called with 1 when a plain-text connection opens, and with -1 when one closes. */
   countPlain(change: 1 | -1): void;
   handshakeFailed(host: string, reason: string): void;
-  /** Finds out who calls, and whether that one may. Throws or rejects with RingkeepError. */
+  /** Authenticates the caller and authorizes the call. Throws or rejects with RingkeepError. */
   admit(request: AuthRequest): Caller | Promise<Caller>;
-  /** Returns the services as they are for those who were admitted: each request is checked. */
+  /** Returns the services wrapped so that each request of an admitted caller is authorized. */
   protect(services: Services): Services;
 }
 
-/** Returns a role if it is that of a member of the cluster, else null. */
+/** Returns `role` if it is that of a cluster member (node or router), otherwise null. */
 export function memberKind(role: string | undefined): 'node' | 'router' | null {
   return role === 'node' || role === 'router' ? role : null;
 }
 
-/** Whether a caller may be told the policy, and is believed about it. */
+/**
+ * Returns whether the caller is an authenticated node or router. Only those may receive or supply the access
+ * policy.
+ */
 export function isMember(caller: Caller | undefined): boolean {
   return memberKind(caller?.kind) !== null;
 }
 
-/** Whether a connection has shown the certificate of a node or a router. */
+/** Returns whether the connection presented a verified node or router certificate. */
 export function isMemberConnection(connection: ConnectionInfo | undefined): boolean {
   return memberKind(connection?.certificate?.role) !== null;
 }

@@ -1,7 +1,7 @@
 /**
- * The small HTTP port of a process: `GET /metrics` for Prometheus, `GET /healthz` for whoever restarts processes, and pages of its owner's.
- * It serves nothing else and takes no request bodies.
- * INVARIANT: it listens beyond loopback only where the gRPC port may (`insecure`).
+ * The HTTP server of a process. It serves `GET /metrics` for Prometheus, `GET /healthz` for process
+ * supervisors, and the JSON pages that its owner adds. It serves nothing else and ignores request bodies.
+ * INVARIANT: it listens on a non-loopback address only if the gRPC port may do so too (`insecure`).
  */
 import { createServer as createHttp, type IncomingMessage, type ServerResponse } from 'node:http';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
@@ -10,26 +10,26 @@ import { checkListen, formatAddress } from '../dial/index.ts';
 import { type Guard, isMember } from './guard.ts';
 import { Port, peerOf } from './port.ts';
 
-/** What `/healthz` answers: 200 when `healthy`, else 503; all of it as JSON. */
+/** The JSON body of `/healthz`. The status is 200 if `healthy` is true, otherwise 503. */
 export interface Health {
   readonly healthy: boolean;
   readonly [detail: string]: string | number | boolean;
 }
 
 export interface HttpOptions {
-  /** HOST:PORT; port 0 takes a free one. */
+  /** The HOST:PORT to listen on. Port 0 selects a free port. */
   readonly listen: string;
   readonly insecure: boolean;
-  /** Absent: plain text, and everybody is let in. */
+  /** Provides TLS and access control. If absent, the server uses plain text and admits every caller. */
   readonly guard?: Guard | undefined;
   readonly registry: Registry;
   readonly health: () => Health;
-  /** Further pages, JSON on one line, by path. */
+  /** Additional pages by path. Each function resolves with one line of JSON. */
   readonly pages?: Readonly<Record<string, () => Promise<string>>>;
 }
 
 export interface HttpServer {
-  /** HOST:PORT as bound. */
+  /** The HOST:PORT that the server is bound to. */
   readonly address: string;
   /** Closes the port and every connection. Idempotent. */
   stop(): Promise<void>;
@@ -76,7 +76,8 @@ async function handleRequest(
     response.writeHead(200, { 'content-type': options.registry.contentType }).end(text);
   } else if (path === '/healthz') {
     const health = options.health();
-    // A probe needs no more, and has no credentials.
+    // Over TLS, only nodes and routers get the details. A health probe has no credentials and needs only
+    // `healthy`.
     const body =
       port.connectionInfo(peer)?.isSecure !== false && !isMember(caller)
         ? { healthy: health.healthy }
@@ -89,7 +90,7 @@ async function handleRequest(
 }
 
 /**
- * Starts the HTTP port. `health` and the registry are asked at every request.
+ * Starts the HTTP server. `health` and the metrics registry are evaluated for each request.
  * @throws RingkeepError INVALID_ARGUMENT, INSECURE_LISTEN, ADDRESS_IN_USE
  */
 export async function createHttpServer(options: HttpOptions): Promise<HttpServer> {
@@ -111,7 +112,8 @@ export async function createHttpServer(options: HttpOptions): Promise<HttpServer
     handleRequest(options, port, request, response).catch((error) => sendError(error, response));
   });
   const bound = await port.bind(listenAddress);
-  // It keeps its time limits only from this event on.
+  // Node's HTTP server enforces its timeouts only after the 'listening' event, and this one never listens
+  // itself.
   server.emit('listening');
   return {
     address: formatAddress({ host: listenAddress.host, port: bound }),

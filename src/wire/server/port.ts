@@ -1,6 +1,7 @@
 /**
- * The listening port of a server. The first byte of a connection tells whether it speaks TLS, the first ones within whether it carries frames.
- * INVARIANT: a connection that does not show what it is within the time of a hello is closed.
+ * The listening port of a server. It detects TLS from the first byte of a connection, and the framed
+ * transport from the first bytes of application data.
+ * INVARIANT: a connection whose protocol is not identified within the hello timeout is closed.
  */
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
@@ -13,34 +14,40 @@ import { UnauthenticatedConnections } from './unauthenticated-connections.ts';
 
 const NAMES = Object.keys(PREFACES) as StreamName[];
 const TLS_HANDSHAKE = 0x16;
-/** Whatever is no TLS ends a handshake with an error that says so. */
+/**
+ * The response to a TLS handshake on a plain-text port. Any non-TLS bytes make the client's handshake fail
+ * with an error that shows the cause.
+ */
 const NO_TLS = 'this port speaks plain text\r\n';
 
 interface Connection {
   readonly socket: Socket;
-  /** Null until it has shown what it carries. */
+  /** Null until the connection's protocol has been detected. */
   info: ConnectionInfo | null;
 }
 
-/** As gRPC tells it of a call. */
+/** Returns a socket's remote address and port, formatted like `getPeer()` of a gRPC call. */
 export function peerOf({ remoteAddress, remotePort }: Socket): string {
   return `${remoteAddress}:${remotePort}`;
 }
 
-/** Who takes connections. All that has arrived is still to be read from them, except for a preface of frames. */
+/**
+ * The settings of a port and the handlers that take over its connections. All received bytes can still be
+ * read from the socket that a handler gets, except for the preface of a framed stream.
+ */
 export interface PortOptions {
   readonly helloTimeoutMs: number;
-  /** Absent: no TLS. */
+  /** Provides TLS and access control. If absent, the port does not accept TLS. */
   readonly guard: Guard | undefined;
-  /** What TLS calls the protocol of those that carry no frames. */
+  /** The ALPN protocol name for TLS connections that do not use the framed transport. */
   readonly alpn: 'h2' | 'http/1.1';
-  /** Whether frames are taken for that stream. */
+  /** Returns whether the server accepts the framed transport for this stream. */
   acceptsFrames(name: StreamName): boolean;
   onFrames(name: StreamName, socket: Socket): void;
   onOther(socket: Socket): void;
 }
 
-/** Listens, and knows every connection until it is closed. */
+/** Listens for connections, and tracks each one until it closes. */
 export class Port {
   readonly #options: PortOptions;
   readonly #listeners: Server[] = [];
@@ -59,12 +66,16 @@ export class Port {
       new TlsAcceptor(options.guard, options.alpn, (socket, info) => this.#detectProtocol(socket, info));
   }
 
-  /** Asks the guard, which it must have, about a call on a connection. That stays open once somebody has signed in on it. */
+  /**
+   * Authenticates and authorizes a call through the guard, which the port must have. Once a caller has
+   * authenticated, its connection is exempt from the limits on unauthenticated connections.
+   */
   admit(peer: string, request: Omit<AuthRequest, 'connection'>): Caller | Promise<Caller> {
     const connection = this.#connections.get(peer);
     const info = connection?.info ?? undefined;
     const onAdmitted = (caller: Caller): Caller => {
-      // Plain text is admitted only while it may do anything.
+      // A plain-text connection counts as authenticated, because it is admitted only while plain text has
+      // unrestricted access.
       if (caller.kind !== 'anonymous' || !info!.isSecure) this.#unauthenticated.delete(connection!.socket);
       return caller;
     };
@@ -74,7 +85,7 @@ export class Port {
     return caller.then(onAdmitted);
   }
 
-  /** Returns what is known of an open connection, by `peerOf`. */
+  /** Returns the information about an open connection, where `peer` is the result of `peerOf`. */
   connectionInfo(peer: string): ConnectionInfo | undefined {
     return this.#connections.get(peer)?.info ?? undefined;
   }
@@ -100,7 +111,8 @@ export class Port {
           firstError ??= error;
           continue;
         }
-        // Of one connection that could not be accepted, for lack of descriptors: the port goes on.
+        // An 'error' means that one connection could not be accepted, for lack of file descriptors. The port
+        // keeps listening.
         this.#listeners.push(listener.on('error', () => {}));
         port = (listener.address() as AddressInfo).port;
       }
@@ -111,21 +123,22 @@ export class Port {
     }
   }
 
-  /** Takes no more connections. */
+  /** Stops accepting connections. */
   close(): void {
     for (const listener of this.#listeners.splice(0)) listener.close();
   }
 
-  /** Breaks all connections without a word. */
+  /** Destroys all connections without notifying the peers. */
   destroyConnections(): void {
     for (const { socket } of this.#connections.values()) socket.destroy();
   }
 
   #accept(socket: Socket): void {
-    // 'close' follows.
+    // Socket errors are ignored, because a 'close' event follows and cleans up.
     socket.on('error', () => {});
     const peer = peerOf(socket);
-    // One port of the other side may be connected to two addresses of this machine: neither must be taken for the other.
+    // One remote address and port can be connected to two local addresses. The second connection is refused,
+    // so that it cannot be mistaken for the first.
     if (this.#connections.has(peer)) return void socket.destroy();
     const connection: Connection = { socket, info: null };
     this.#connections.set(peer, connection);
@@ -149,7 +162,10 @@ export class Port {
     });
   }
 
-  /** Hands a connection on by its first bytes; with TLS `socket` is the one within. */
+  /**
+   * Detects a connection's protocol from its first bytes, and passes it to the matching handler. With TLS,
+   * `socket` is the decrypted socket.
+   */
   #detectProtocol(socket: Socket, info: ConnectionInfo): void {
     const connection = this.#connections.get(peerOf(socket));
     if (connection === undefined) return void socket.destroy();

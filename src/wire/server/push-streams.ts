@@ -1,9 +1,11 @@
 /**
- * The server's ends of the three streams that push messages to nodes and watchers: Replication.Subscribe,
+ * The server side of the three streams that push messages to nodes and watchers: Replication.Subscribe,
  * TopologyService.Watch and Control.Attach.
- * INVARIANT: the policy is told to, and believed of, nobody but nodes and routers that have shown their certificates.
- * INVARIANT: a stream whose reader is slow costs at most its bound: replication and control are refused (`push` and
- * `send` return false; the protocols above send again), a watcher is ended and comes back for the full topology.
+ * INVARIANT: the access policy is sent to, and accepted from, only nodes and routers that authenticated with
+ * a certificate.
+ * INVARIANT: a slow reader costs at most its stream's byte limit. On replication and control streams, `push`
+ * and `send` then return false, and the higher-level protocols resend. A watcher is disconnected, and
+ * reconnects to get the full topology.
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { PROTOCOL_MAX } from '../../common/limits.ts';
@@ -32,7 +34,10 @@ import { type ServerContext, whenAdmitted } from './context.ts';
 import { isMember } from './guard.ts';
 import { type Call, ServerStream } from './streams.ts';
 
-/** Serves Replication.Subscribe: a node is pushed what we have for it. `onEnd` is told when the stream is over. */
+/**
+ * Serves Replication.Subscribe, which pushes this node's replication messages to the calling node. Calls
+ * `onEnd` when the stream ends.
+ */
 export function serveSubscribe(
   call: Call<PeerBatch>,
   context: ServerContext,
@@ -50,7 +55,7 @@ export function serveSubscribe(
     stream.writeWelcome(welcome);
     const isOlder = peer.protocol < PROTOCOL_MAX;
     const push = (messages: PeerMessage[]): boolean => {
-      // The bound is looked at once per call: all or none.
+      // The byte limit is checked once per call, so that either all messages are queued or none.
       if (stream.ended || stream.bufferedBytes > context.limits.peerBytesMax) return false;
       for (const message of messages) {
         const downgraded = isOlder ? downgradeMessage(peer.protocol, message) : message;
@@ -67,7 +72,7 @@ function redactPolicyFor<T extends Topology | null>({ caller }: Peer, topology: 
   return isMember(caller) ? topology : stripAccess(topology);
 }
 
-/** Serves TopologyService.Watch. `onEnd` is told when the stream is over. */
+/** Serves TopologyService.Watch. Calls `onEnd` when the stream ends. */
 export function serveWatch(
   call: Call<TopologyMessage>,
   context: ServerContext,
@@ -86,7 +91,7 @@ export function serveWatch(
     (peer: Peer) =>
     (topology: Topology): void => {
       if (stream.ended || stream.outbox.push(redactPolicyFor(peer, topology))) return;
-      // What is queued would not be read either.
+      // Discards the queued updates, because the watcher would not read them either.
       stream.outbox.close();
       stream.fail(overloaded('the watcher is not reading its updates'));
     };
@@ -103,7 +108,9 @@ const NO_CONTROL: ControllerMessage = {
   addressCheck: null,
 };
 
-/** Serves Control.Attach: a node and its controller. `onEnd` is told when the stream is over. */
+/**
+ * Serves Control.Attach, the stream between a node and the controller. Calls `onEnd` when the stream ends.
+ */
 export function serveAttach(
   call: Call<ControllerMessage>,
   context: ServerContext,
@@ -136,7 +143,7 @@ export function serveAttach(
       );
     });
   };
-  // A node's first message may be very large once it is decoded: its certificate is looked at before.
+  // Checks the node's certificate before reading, because its first message may be very large once decoded.
   whenAdmitted(
     context,
     ['Control/Attach', call, makeHello({ role: 'node' })],

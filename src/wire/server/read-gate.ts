@@ -1,15 +1,19 @@
 /**
- * The `Gate` of a gRPC call: a server interceptor that pauses and resumes the reading of a stream.
- * INVARIANT: behind a closed gate at most one message that was already asked for still arrives.
+ * Implements `Gate` for gRPC calls, as a server interceptor that pauses and resumes the reading of a stream.
+ * INVARIANT: after the gate closes, at most one more message arrives: the one whose read was already
+ * requested.
  */
 import { type Metadata, ServerInterceptingCall, type ServerInterceptor } from '@grpc/grpc-js';
 import { assert } from '../../common/errors.ts';
 import type { Gate } from './streams.ts';
 
-/** A call and its handler share nothing public but the metadata object. */
+/**
+ * The gate of each call, keyed by its metadata, which is the only public object that an interceptor and the
+ * call's handler share.
+ */
 const gates = new WeakMap<Metadata, ReadGate>();
 
-/** Returns the gate of a call of gRPC that its caller writes to. */
+/** Returns the read gate of a gRPC call with a request stream. */
 export function gateOf({ metadata }: { readonly metadata: Metadata }): Gate {
   const gate = gates.get(metadata);
   assert(gate !== undefined, 'the stream was opened without the read-gate interceptor');
@@ -17,9 +21,9 @@ export function gateOf({ metadata }: { readonly metadata: Metadata }): Gate {
 }
 
 /**
- * Stops reading a server stream without reading ahead. Node's object streams decode up to 16 messages ahead of a
- * paused reader, which at 16 MiB each is no bound; this gate sits below them, where single reads are asked for, so
- * that behind a closed gate HTTP/2 flow control holds the sender back.
+ * Pauses a server stream without reading ahead. Node's object streams decode up to 16 messages ahead of a
+ * paused reader, which is too much at 16 MiB each. This gate sits below them and withholds individual reads,
+ * so that HTTP/2 flow control holds back the sender while it is closed.
  */
 class ReadGate extends ServerInterceptingCall {
   #closed = false;
@@ -34,7 +38,7 @@ class ReadGate extends ServerInterceptingCall {
     this.#closed = false;
     if (!this.#readWanted) return;
     this.#readWanted = false;
-    // A message that waits would otherwise be handled inside the call that opened the gate.
+    // Deferred, so that a waiting message is not handled synchronously inside the call to `open`.
     queueMicrotask(() => this.startRead());
   }
 
@@ -56,6 +60,6 @@ class ReadGate extends ServerInterceptingCall {
   }
 }
 
-/** Gives every stream that clients write to a gate, which starts open. */
+/** The interceptor that gives every call with a request stream a read gate, which is initially open. */
 export const readGates: ServerInterceptor = (method, call) =>
   method.requestStream ? new ReadGate(call) : new ServerInterceptingCall(call);

@@ -1,17 +1,22 @@
 /**
- * How many reads of one stream may be on their way, so that the answers fit into what may wait for a client that does not
- * read them: how long an answer is shows only when it has been made, so the ones before it are the guess. Pure.
- * A guess that is too low costs work, not memory: what does not fit then is refused after all (admission.ts).
- * INVARIANT: a stream whose answers are all read may start a read: nobody starves, however long its values are.
+ * Limits the concurrent reads of one stream, so that their replies fit into the memory allowed for a client
+ * that is not reading. A reply's size is unknown until it is produced, so it is estimated from earlier
+ * replies. An estimate that is too low wastes work but not memory, because admission.ts refuses replies that
+ * do not fit. This file does no I/O.
+ * INVARIANT: a stream whose replies have all been read may start a read, so no stream starves however large
+ * its values are.
  */
 import { assert } from '../../common/errors.ts';
 
-/** Before the first answer: few enough that a stream that begins with long values makes no heap of them. */
+/**
+ * The estimated reply size before the first reply. It is high, so that a stream that begins with large values
+ * starts only a few reads at once.
+ */
 const INITIAL_ESTIMATE_BYTES = 256 * 1024;
-/** The guess follows the last eight answers or so. */
+/** The weight of a new reply in the moving average, which therefore reflects about the last eight replies. */
 const EWMA_WEIGHT = 1 / 8;
 
-/** The room for answers of one stream. */
+/** The memory budget for the replies of one stream. */
 export class ReplyBudget {
   readonly #bytesMax: number;
   #estimateBytes = INITIAL_ESTIMATE_BYTES;
@@ -21,25 +26,28 @@ export class ReplyBudget {
     this.#bytesMax = bytesMax;
   }
 
-  /** Whether one more read may start while `unread` bytes of answers wait for the client. */
+  /** Returns whether another read may start while `unreadBytes` of replies are waiting for the client. */
   mayStart(unreadBytes: number): boolean {
     if (this.#pendingReads === 0) return unreadBytes < this.#bytesMax;
     return unreadBytes + (this.#pendingReads + 1) * this.#estimateBytes <= this.#bytesMax;
   }
 
-  /** A read has been started. */
+  /** Reserves budget for a read that has started. */
   reserve(): void {
     this.#pendingReads += 1;
   }
 
-  /** Its last answer has been made, with so many bytes; null if that says nothing of other answers. */
+  /**
+   * Releases a read's reservation, and updates the size estimate with the `bytes` of its final reply. Pass
+   * null if the reply is not representative.
+   */
   release(bytes: number | null): void {
     this.#pendingReads -= 1;
     assert(this.#pendingReads >= 0, 'a read is answered once');
     if (bytes !== null) this.#estimateBytes += (bytes - this.#estimateBytes) * EWMA_WEIGHT;
   }
 
-  /** Nothing is expected any more. */
+  /** Releases all reservations. */
   clear(): void {
     this.#pendingReads = 0;
   }

@@ -24,10 +24,16 @@ import { overloaded } from './bounds.ts';
 import type { ServerContext } from './context.ts';
 import { type Call, type Gate, ServerStream } from './streams.ts';
 
-/** One client's message must not keep the process from its heartbeats: the rest of it has to wait for the next turn. */
+/**
+ * Maximum number of one stream's requests that start in one turn of the event loop, so that a large message
+ * cannot delay the process's heartbeats.
+ */
 const TURN_REQUESTS_MAX = 512;
 
-/** What is said beside replies: goaway, or else the routers, which are taken out as they leave. */
+/**
+ * An outbox item that is not a reply: either a goaway or a list of routers. `routers` is emptied when the
+ * list is sent.
+ */
 interface Notice {
   readonly goaway: boolean;
   routers: readonly RouterRecord[];
@@ -45,20 +51,29 @@ function composeReplies(items: ReplyItem[]): ServerMessage {
   return message;
 }
 
-/** Serves KeyValue.Session: hands requests to the handler as they are admitted, and its replies to the client. */
+/**
+ * Serves KeyValue.Session: passes requests to the handler as they are admitted, and sends its replies to the
+ * client.
+ */
 export class ServerRequestStream implements ReplyStream {
   readonly #gate: Gate;
   readonly #requests: StreamAdmission;
   readonly #stream: ServerStream<ReplyItem, ServerMessage, RequestSink>;
-  /** Requests that may be handed on before the event loop has turned, and whether that is awaited. */
+  /**
+   * How many more requests may start in this turn of the event loop. `#resuming` is true while a reset for
+   * the next turn is scheduled.
+   */
   #turnBudget = TURN_REQUESTS_MAX;
   #resuming = false;
   #halfClosed = false;
   #goawaySent = false;
-  /** In the outbox while it has routers, so that a client which does not read costs one list. */
+  /**
+   * The single, reused outbox item for the router list, so that a client that does not read has at most one
+   * list queued. It is in the outbox whenever `routers` is not empty.
+   */
   readonly #routersNotice: Notice = { goaway: false, routers: [] };
 
-  /** `onEnd` is told when the stream is over. */
+  /** `onEnd` is called when the stream ends. */
   constructor(
     call: Call<ServerMessage>,
     gate: Gate,
@@ -102,7 +117,7 @@ export class ServerRequestStream implements ReplyStream {
     return this.#stream.bufferedBytes;
   }
 
-  /** No request waits for its end mark and every reply has left. */
+  /** True if no request is open and every reply has been sent. */
   get idle(): boolean {
     return this.#requests.size === 0 && this.#stream.bufferedBytes === 0;
   }
@@ -121,7 +136,7 @@ export class ServerRequestStream implements ReplyStream {
     this.#closeWhenDone();
   }
 
-  /** Hands on what waited for the stream's share, as far as that goes now. */
+  /** Passes queued requests to the handler, as far as the stream's share now allows. */
   resume(): void {
     const now = performance.now();
     const { sink } = this.#stream;
@@ -136,7 +151,10 @@ export class ServerRequestStream implements ReplyStream {
     this.#closeWhenDone();
   }
 
-  /** The handler is not called from inside a call of its own. */
+  /**
+   * Schedules `resume` for the next turn of the event loop, so that the handler is never reentered from its
+   * own call.
+   */
   #resumeSoon(): void {
     if (this.#resuming) return;
     this.#resuming = true;
@@ -226,12 +244,15 @@ export class ServerRequestStream implements ReplyStream {
     this.#closeWhenDone();
   }
 
-  /** Ends a request with an error that is not the handler's. */
+  /** Ends a request with an error that comes from the stream itself rather than from the handler. */
   #end(id: number, error: RingkeepError): void {
     this.#stream.outbox.pushUnbounded({ id, end: true, result: 'failure', failure: toFailure(error) });
   }
 
-  /** Counts what is held, and reads on or not; called whenever a reason may have changed. */
+  /**
+   * Updates the server's load and pauses or resumes reading. Called whenever the stream's open requests or
+   * unsent bytes may have changed.
+   */
   #applyBackpressure(): void {
     if (this.#requests.account()) this.#gate.open();
     else this.#gate.close();

@@ -1,8 +1,9 @@
 /**
- * A listening server: binds one address, answers the services it is given with event-style handlers, by gRPC and by frames,
- * with health and reflection, and stops in good order. Nothing of gRPC is in its interface.
- * INVARIANT: whatever bytes arrive, at worst their call ends with an error status; the process lives on.
- * INVARIANT: `stop` ends within its grace and a little, whatever clients do.
+ * The wire server. It binds one address, serves the given services through event-style handlers over gRPC and
+ * the framed transport, adds the health and reflection services, and shuts down gracefully. Its interface
+ * exposes no gRPC types.
+ * INVARIANT: no input can crash the process. At worst, the affected call ends with an error status.
+ * INVARIANT: `stop` finishes shortly after its grace period at the latest, whatever clients do.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import {
@@ -39,22 +40,22 @@ import type { Call, Gate } from './streams.ts';
 import { UnaryMethods } from './unary.ts';
 
 export interface ServerOptions {
-  /** HOST:PORT; port 0 takes a free one. */
+  /** The HOST:PORT to listen on. Port 0 selects a free port. */
   readonly listen: string;
-  /** Allows addresses that other machines can reach. */
+  /** Allows listening on addresses that other machines can reach. */
   readonly insecure: boolean;
-  /** Absent: plain text, and everybody is let in. */
+  /** Provides TLS and access control. If absent, the server uses plain text and admits every caller. */
   readonly guard?: Guard | undefined;
   readonly identity: () => ServerIdentity;
   readonly services: Services;
   readonly limits?: Partial<StreamLimits>;
 }
 
-/** Figures for metrics. */
+/** The server's statistics for metrics. */
 export interface ServerStats {
-  /** Long-lived streams that hold a slot. */
+  /** The number of long-lived streams that hold a slot. */
   readonly streams: number;
-  /** Of these, the streams of requests; named as their metric is. */
+  /** The number of request streams (KeyValue.Session) among `streams`. The name matches the metric. */
   readonly sessions: number;
   readonly unary: number;
   /** Unsent reply bytes of all streams and unary calls. */
@@ -62,18 +63,19 @@ export interface ServerStats {
 }
 
 export interface WireServer {
-  /** HOST:PORT as bound. */
+  /** The HOST:PORT that the server is bound to. */
   readonly address: string;
-  /** What the health service answers; not serving at first. */
+  /** Sets the status that the gRPC health service reports, which is initially not serving. */
   setServing(serving: boolean): void;
   stats(): ServerStats;
   /**
-   * Refuses new streams, asks clients to go, waits until their requests are answered or `graceMs` is over, ends every
-   * stream and closes the port. Calls `onStreamsEnded` right after it has ended the streams, and resolves when all is
-   * closed. Idempotent; only the arguments of the first call count.
+   * Shuts down gracefully: refuses new streams, sends goaway to clients, waits up to `graceMs` for their
+   * requests to be answered, ends every stream and closes the port. Calls `onStreamsEnded` right after ending
+   * the streams, and resolves when everything is closed. Idempotent; only the arguments of the first call
+   * count.
    */
   stop(graceMs: number, onStreamsEnded?: () => void): Promise<void>;
-  /** Closes the port and breaks all connections without a word, as the end of a process does. */
+  /** Closes the port and destroys all connections without notice, as if the process had died. */
   kill(): void;
 }
 
@@ -86,10 +88,13 @@ const SERVER_OPTIONS: ChannelOptions = {
   'grpc.default_compression_algorithm': 0,
 };
 
-/** After goaway a stream must have been idle this long before it is ended, so that what is on its way arrives. */
+/**
+ * After goaway, the streams must be idle for this long before they are ended, so that requests in transit can
+ * arrive.
+ */
 const GOAWAY_IDLE_MS = 100;
 const STOP_POLL_MS = 10;
-/** Time for last words to leave, and then for connections to close. */
+/** Timeout of each final shutdown step: sending the last messages, and then closing the connections. */
 const SHUTDOWN_STEP_MS = 250;
 
 class ListeningServer implements WireServer {
@@ -97,13 +102,13 @@ class ListeningServer implements WireServer {
   readonly #server: Server;
   readonly #injector: ConnectionInjector;
   readonly #port: Port;
-  /** How each stream that this server has is served, on either transport. */
+  /** The function that serves each of this server's stream methods, on either transport. */
   readonly #streams: { [Name in StreamName]?: (call: Call<unknown>, gate: Gate) => void } = {};
   readonly #standard: StandardServices;
   readonly #clients = new Set<ServerRequestStream>();
   readonly #pushes = new Set<StreamHandle>();
   readonly #slots = { streams: 0, calls: 0 };
-  /** Runs while any connection asks for something. */
+  /** The timer for fair-share periods. It runs only while some connection is active. */
   #shareTimer: NodeJS.Timeout | undefined;
   #address: Address = { host: '', port: 0 };
   #stopping: Promise<void> | undefined;
@@ -126,7 +131,7 @@ class ListeningServer implements WireServer {
     this.#server = new Server({ ...SERVER_OPTIONS, interceptors: [readGates] });
     this.#standard = new StandardServices(this.#server, this.#context);
     this.#addServices(guard?.protect(options.services) ?? options.services);
-    // TLS is the port's.
+    // `Port` terminates TLS, so gRPC gets decrypted connections and needs no credentials.
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
     this.#port = new Port({
       helloTimeoutMs: this.#context.limits.helloTimeoutMs,
@@ -197,7 +202,8 @@ class ListeningServer implements WireServer {
     this.#standard.setServing(false);
     const deadline = performance.now() + graceMs;
     for (const stream of this.#clients) stream.goaway();
-    // Clients leave by themselves. Those that stay are ended when nothing of theirs has moved for a moment.
+    // Clients normally disconnect after goaway. The remaining streams are ended once all have been idle for
+    // GOAWAY_IDLE_MS.
     let idleSince = performance.now();
     while (performance.now() < deadline && this.#clients.size + this.#slots.calls > 0) {
       const busy = this.#slots.calls > 0 || [...this.#clients].some((stream) => !stream.idle);
@@ -216,7 +222,10 @@ class ListeningServer implements WireServer {
     await waitUntil(() => this.#port.connections === 0, SHUTDOWN_STEP_MS);
   }
 
-  /** Users cannot keep nodes and routers out. */
+  /**
+   * Takes a stream or call slot, and returns a function that releases it. Nodes and routers are exempt from
+   * the limit, so that users cannot lock them out.
+   */
   #takeSlot(kind: 'streams' | 'calls', isMember: boolean): () => void {
     if (this.#stopping !== undefined) {
       const retryAfterMs = limits.OVERLOADED_RETRY_AFTER_MS;
@@ -281,19 +290,19 @@ class ListeningServer implements WireServer {
   }
 }
 
-/** Waits until something holds, but no longer than `ms`. */
+/** Waits until `condition` holds, for at most `ms` milliseconds. */
 async function waitUntil(condition: () => boolean, ms: number): Promise<void> {
   const deadline = performance.now() + ms;
   while (!condition() && performance.now() < deadline) await delay(STOP_POLL_MS);
 }
 
 /**
- * Listens and serves until `stop`.
+ * Creates a server that listens and serves until `stop` is called.
  * @throws RingkeepError INVALID_ARGUMENT, INSECURE_LISTEN, ADDRESS_IN_USE
  */
 export async function createServer(options: ServerOptions): Promise<WireServer> {
   const listen = checkListen(options.listen, options.insecure);
-  // grpc-js writes to stderr by itself, where each line is one of our log's.
+  // Silences grpc-js, which would otherwise write to stderr, where every line must be a Ringkeep log entry.
   setLogVerbosity(logVerbosity.NONE);
   const server = new ListeningServer(options);
   await server.bind(listen);

@@ -1,6 +1,6 @@
 /**
- * gRPC's own services, health and reflection. Their libraries take longer to load than all the rest of a server takes to start, and
- * most servers are never asked: each is loaded by its first call.
+ * The standard gRPC health and reflection services. Each library is loaded on its first call, because loading
+ * them takes longer than the rest of a server's startup, and most servers never get such a call.
  */
 import type { EventEmitter } from 'node:events';
 import { createRequire } from 'node:module';
@@ -16,16 +16,24 @@ import { toStatus } from './unary.ts';
 
 const load = createRequire(import.meta.url);
 
-/** Absolute path of the schema file; sources, dist and the package's build are equally deep. */
+/**
+ * Absolute path of the schema file. The relative path is the same from the sources, from dist and from the
+ * package's build.
+ */
 export const PROTO_PATH = fileURLToPath(new URL('../../../proto/ringkeep.proto', import.meta.url));
 
-/** Reads everything in the schema file by full name, with the descriptors that reflection publishes. */
+/**
+ * Loads all definitions in the schema file by full name, including the descriptors that reflection publishes.
+ */
 export function packageDefinition(): PackageDefinition {
   const library: typeof import('@grpc/proto-loader') = load('@grpc/proto-loader');
   return library.loadSync(PROTO_PATH, DECODED_AS);
 }
 
-/** The layouts of the requests, as in health.proto and reflection.proto. The libraries' decoders accept malformed messages. */
+/**
+ * The following layouts mirror the requests in health.proto and reflection.proto. Requests are checked
+ * against them, because the libraries' decoders accept malformed messages.
+ */
 const STRING = { type: 'string' } as const;
 const HEALTH_CHECK_REQUEST: Layout = { 1: STRING };
 const EXTENSION_REQUEST: Layout = { 1: STRING, 2: { type: 'int32' } };
@@ -38,7 +46,7 @@ const REFLECTION_REQUEST: Layout = {
   7: STRING,
 };
 
-/** By path, the type of a call and the layout of its request. */
+/** The call type and request layout of each method, by path. */
 type Calls = Readonly<Record<string, readonly [type: string, request: Layout]>>;
 
 const HEALTH: Calls = {
@@ -109,7 +117,7 @@ export class StandardServices {
     });
   }
 
-  /** What the health service answers; not serving at first. */
+  /** Sets the status that the gRPC health service reports, which is initially not serving. */
   setServing(serving: boolean): void {
     this.#status = serving ? 'SERVING' : 'NOT_SERVING';
     this.#health?.setStatus('', this.#status);

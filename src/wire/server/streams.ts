@@ -1,10 +1,11 @@
 /**
- * `ServerStream`, the part that the server's ends of all four streams share: the handshake, the outbox, the
- * final message and the end of the stream. request-stream.ts and push-streams.ts build on it;
- * dial/connections.ts has the callers' ends.
- * INVARIANT: `onEnd` runs once, in a turn of its own, whoever ended the stream; nothing is written after the last word.
- * INVARIANT: a stream keeps its slot of SERVER_STREAMS_MAX until the transport is done with it, not only until we are:
- * a client that does not read cannot pile up ended streams.
+ * Defines `ServerStream`, the server-side code that all four streams share: the handshake, the outbox, the
+ * final message and the end of the stream. request-stream.ts and push-streams.ts build on it. The client side
+ * is in dial/connections.ts.
+ * INVARIANT: `onEnd` runs exactly once, in its own turn of the event loop, whichever side ended the stream.
+ * Nothing is written after the final message.
+ * INVARIANT: a stream keeps its slot (see SERVER_STREAMS_MAX) until the transport has finished with it, not
+ * just until the server has ended it, so a client that does not read cannot accumulate ended streams.
  */
 import type { EventEmitter } from 'node:events';
 import { assert, RingkeepError } from '../../common/errors.ts';
@@ -21,44 +22,56 @@ import {
 } from '../protocol/index.ts';
 import { type CallOrigin, runOrRefuse, type ServerContext, whenAdmitted } from './context.ts';
 
-/** What is used of a gRPC server call; framed-server-call.ts has the same. */
+/** The subset of a gRPC server call that streams use. framed-server-call.ts implements it too. */
 export interface Call<Message> extends EventEmitter, CallOrigin {
   readonly request?: Hello;
   write(message: Message, onWritten: () => void): void;
   end(): void;
 }
 
-/** Stops and continues the reading of a call. */
+/** Pauses (`close`) and resumes (`open`) the reading of a call. */
 export interface Gate {
   open(): void;
   close(): void;
 }
 
 interface StreamOptions<Item, Message> extends Omit<OutboxOptions<Item>, 'write'> {
-  /** `Service/Method`. */
+  /** The name of the call, as `Service/Method`. */
   readonly name: string;
-  /** Closed while the caller signs in; without one, the caller has to be silent meanwhile. */
+  /**
+   * Pauses reading while the caller is being authenticated. Without a gate, a message that arrives during
+   * authentication fails the stream.
+   */
   readonly gate?: Gate;
-  /** Of no items: an empty message. */
+  /** Builds a message from the items. With no items, it returns an empty message. */
   compose(items: Item[]): Message;
-  /** The stream is over for us, if not yet for the transport; told before the sink is. */
+  /**
+   * Called when the stream has ended, even if the transport is still sending. It is called before the sink's
+   * `onEnd`.
+   */
   onEnd(): void;
 }
 
-/** What all four share: the slot, the handshake, the outbox, the last word and the one end. */
+/**
+ * The server side of one stream. It holds a slot, performs the handshake, queues outgoing messages, and ends
+ * exactly once.
+ */
 export class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements StreamHandle {
-  /** Closed when the stream ends. */
+  /** The queue of outgoing items, which is closed when the stream ends. */
   readonly outbox: Outbox<Item>;
   readonly #call: Call<Message>;
   readonly #context: ServerContext;
   readonly #options: StreamOptions<Item, Message>;
   #sink: Sink | undefined;
   #helloTimer: NodeJS.Timeout | undefined;
-  /** What has come while the caller signs in; null at all other times. */
+  /**
+   * Callbacks that replay the events received while the caller is being authenticated. Null at all other
+   * times.
+   */
   #held: (() => void)[] | null = null;
   #ended = false;
 
-  /** Takes a slot before the first message is read, or fails the stream. */
+  /** Takes a stream slot before the first message is read. If none is available, the stream fails. */
   constructor(call: Call<Message>, context: ServerContext, options: StreamOptions<Item, Message>) {
     this.#call = call;
     this.#context = context;
@@ -71,7 +84,7 @@ export class ServerStream<Item, Message, Sink extends EndSink = EndSink> impleme
       this.outbox.close();
       this.#end();
     });
-    // grpc-js turns it into the call's status; 'cancelled' follows.
+    // grpc-js converts an 'error' event to the call's status, and 'cancelled' follows.
     call.on('error', () => {});
     this.#runOrFail(() => call.once('cancelled', context.takeSlot('streams', call)));
   }
@@ -84,12 +97,15 @@ export class ServerStream<Item, Message, Sink extends EndSink = EndSink> impleme
     return this.#ended;
   }
 
-  /** The handler's end, once the caller is accepted. */
+  /** The handler's receiver for this stream. Undefined until the caller has been accepted. */
   get sink(): Sink | undefined {
     return this.#sink;
   }
 
-  /** Reads a stream that the caller writes to. It fails unless the caller is accepted in time, and before it is done writing. */
+  /**
+   * Starts reading the caller's messages. The stream fails if the hello does not arrive in time, or if the
+   * caller closes its side before sending one.
+   */
   read<Received>(onMessage: (message: Received) => void, onHalfClose: () => void): void {
     if (this.#ended) return;
     this.#helloTimer = setTimeout(() => {
@@ -107,13 +123,16 @@ export class ServerStream<Item, Message, Sink extends EndSink = EndSink> impleme
     const onEnd = (): void => {
       if (this.#held !== null) this.#held.push(onEnd);
       else if (this.#sink !== undefined) onHalfClose();
-      // Also the way in which the transport shows a first message that was cut off.
+      // The transport also reports a truncated first message as the end of the stream.
       else this.fail(new RingkeepError('INVALID_ARGUMENT', 'the stream ended before its hello'));
     };
     this.#call.on('data', onData).on('end', onEnd);
   }
 
-  /** Accepts a caller that says nothing but its hello: gRPC has that with the call, frames bring it next. */
+  /**
+   * Accepts a caller that sends only a hello. With gRPC the hello is the call's request, and with the framed
+   * transport it is the first message.
+   */
   acceptReader(open: (peer: Peer, welcome: Welcome) => Sink): void {
     const { request } = this.#call;
     if (request !== undefined) return this.accept(request, open);
@@ -124,7 +143,10 @@ export class ServerStream<Item, Message, Sink extends EndSink = EndSink> impleme
     this.read(onHello, () => this.close());
   }
 
-  /** Checks a caller and its hello, and has `open` make the sink; a RingkeepError of any fails the stream. Then `accepted` runs. */
+  /**
+   * Authenticates the caller, validates its hello, calls `open` to create the sink, and then calls
+   * `onAccepted`. A RingkeepError in any of these steps fails the stream.
+   */
   accept(
     hello: Hello | null,
     open: (peer: Peer, welcome: Welcome) => Sink,
@@ -154,7 +176,7 @@ export class ServerStream<Item, Message, Sink extends EndSink = EndSink> impleme
     gate?.close();
   }
 
-  /** Writes past the outbox, before anything else. */
+  /** Writes the welcome directly, bypassing the outbox, so that it precedes all other messages. */
   writeWelcome(welcome: Welcome): void {
     this.#call.write({ ...this.#options.compose([]), welcome }, () => {});
   }

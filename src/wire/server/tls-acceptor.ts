@@ -1,7 +1,7 @@
 /**
- * The server's end of TLS handshakes. Every caller is asked for a certificate and none needs one: what is wrong with one is told in words, after
- * the handshake, by who refuses the call.
- * INVARIANT: a certificate that was not verified gives nobody a name.
+ * The server side of TLS handshakes. A client certificate is requested but not required. An invalid
+ * certificate does not fail the handshake: the guard later refuses the call with a readable explanation.
+ * INVARIANT: an unverified certificate never yields an identity.
  */
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -27,7 +27,7 @@ function readConnectionInfo(socket: TLSSocket): ConnectionInfo {
   };
 }
 
-/** Makes handshakes on connections that it is given, with the guard's newest certificate. */
+/** Performs TLS handshakes on accepted sockets, using the guard's current certificate. */
 export class TlsAcceptor {
   readonly #guard: Guard;
   readonly #server: Server;
@@ -51,7 +51,8 @@ export class TlsAcceptor {
 
   accept(socket: Socket): void {
     const options = this.#guard.tls();
-    // A session that is resumed shows no certificate anew, and would outlive it.
+    // Session tickets are disabled, because a resumed session does not present the certificate again and
+    // could outlive it.
     if (options !== this.#appliedOptions)
       this.#server.setSecureContext({ ...options, secureOptions: constants.SSL_OP_NO_TICKET });
     this.#appliedOptions = options;

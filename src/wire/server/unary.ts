@@ -1,10 +1,12 @@
 /**
- * Unary calls on a server: Get, Put, Delete, Increment and Batch for any gRPC client, as streams of one request with the same handler,
- * and administration. Here the server plays the client of the data path: it brings deduplication ids for callers that
- * have none, and repeats a write once the leader has told its log time (SESSION_TIME).
- * INVARIANT: an id of the pool belongs to one write at a time, with a sequence of its own that is never used again; its
- * low-water mark is that sequence, so a late duplicate of an abandoned write is refused, not applied.
- * The pool keeps the dedup table small: one id per write in flight, not one per write.
+ * Serves the unary calls: the admin calls, and Get, Put, Delete, Increment and Batch for any gRPC client.
+ * Each key-value call runs as a single-request stream through the same handler as KeyValue.Session.
+ * For these calls the server does the work of a client. It supplies a deduplication id if the caller has
+ * none, and retries a write after the leader has returned its log time (SESSION_TIME). The ids are pooled to
+ * keep the dedup table small: there is one per write in flight, not one per write.
+ * INVARIANT: a pooled id is used by one write at a time, with a sequence number that is never reused. The
+ * write's low-water mark is that sequence number, so a late duplicate of an abandoned write is refused, not
+ * applied.
  */
 import { randomBytes } from 'node:crypto';
 import { type handleUnaryCall, Metadata, type ServerUnaryCall, status as Status } from '@grpc/grpc-js';
@@ -75,7 +77,7 @@ const STATUSES: Record<ErrorCode, Status> = {
   SHUTTING_DOWN: Status.UNAVAILABLE,
   NOT_READY: Status.UNAVAILABLE,
   CLOSED: Status.UNAVAILABLE,
-  // It is repaired from the other replicas: asking again helps.
+  // Damaged data is repaired from the other replicas, so a retry can succeed.
   DAMAGED: Status.UNAVAILABLE,
   WRITE_LOST: Status.DATA_LOSS,
   TLS_FAILED: Status.FAILED_PRECONDITION,
@@ -85,7 +87,10 @@ const STATUSES: Record<ErrorCode, Status> = {
   INTERNAL: Status.INTERNAL,
 };
 
-/** Converts a Failure to what grpc-js takes as an error. The text is plain ASCII, as a header must be. */
+/**
+ * Converts a Failure to a grpc-js error status. The details are restricted to ASCII, because they are sent in
+ * a header.
+ */
 export function toStatus(failure: Failure): { code: Status; details: string; metadata: Metadata } {
   const metadata = new Metadata();
   metadata.set(FAILURE_TRAILER, failureCodec.serialize(failure));
@@ -94,11 +99,14 @@ export function toStatus(failure: Failure): { code: Status; details: string; met
   return { code, details, metadata };
 }
 
-/** Deduplication ids for callers without one. */
+/** A pool of deduplication ids for callers that have none. */
 export class ClientIdPool {
   readonly #free: { clientId: Uint8Array; sequence: number }[] = [];
 
-  /** Takes an id with a fresh sequence. Give it back once, when its write has ended, however it ended. */
+  /**
+   * Takes a client id with a new sequence number. Release it exactly once when the write has ended, whatever
+   * the outcome.
+   */
   acquire(): { clientId: Uint8Array; sequence: number } {
     const entry = this.#free.pop() ?? { clientId: randomBytes(16), sequence: 0 };
     entry.sequence += 1;
@@ -110,14 +118,20 @@ export class ClientIdPool {
   }
 }
 
-/** Resends after SESSION_TIME: the leader may change between two attempts, but not for ever. */
+/**
+ * Maximum number of retries after SESSION_TIME. More than one may be needed, because the leader can change
+ * between attempts.
+ */
 const SESSION_TIME_ATTEMPTS = 3;
 
 type UnaryKind = 'get' | 'put' | 'delete' | 'increment' | 'batch';
 
 const WITH_ARGUMENTS: readonly UnaryKind[] = ['put', 'increment', 'batch'];
 
-/** Completes a request for `kind`, from what the caller left out. @throws RingkeepError INVALID_ARGUMENT */
+/**
+ * Validates a unary request for the operation `kind`, and fills in the fields that the caller omitted.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
 export function completeRequest(
   received: Request | null,
   kind: UnaryKind,
@@ -143,7 +157,7 @@ export function completeRequest(
   };
 }
 
-/** Sends one request through a stream of its own and hands over the reply with the end mark. */
+/** Sends one request through its own handler stream, and passes the final reply to `done`. */
 class SingleRequestStream {
   readonly #done: (reply: Reply | Failure) => void;
   #sink: RequestSink | undefined;
@@ -171,7 +185,7 @@ class SingleRequestStream {
     if (!this.#finished) sink.onRequests([request]);
   }
 
-  /** The caller has gone. */
+  /** Cancels the request after the caller has cancelled or disconnected. */
   cancel(): void {
     if (this.#finished) return;
     this.#sink?.onCancels([1]);
@@ -196,26 +210,26 @@ function deadlineLeftMs(call: ServerUnaryCall<UnaryRequest, unknown>): number | 
   return Number.isFinite(at) ? Math.max(1, Math.floor(at - Date.now())) : undefined;
 }
 
-/** How a call is ended: by one of these, once. */
+/** The functions that end a unary call. A call must be ended exactly once. */
 interface Responder<Response> {
   respond(response: Response): void;
   fail(failure: Failure): void;
-  /** Runs code of a handler, whose RingkeepError fails the call. */
+  /** Runs a handler's code, and fails the call if it throws a RingkeepError. */
   orFail(run: () => void): void;
 }
 
-/** Makes the unary methods of one server, as `addService` takes them. */
+/** Builds the unary method handlers of one server, in the form that grpc-js's `addService` takes. */
 export class UnaryMethods {
   readonly #context: ServerContext;
   readonly #pool = new ClientIdPool();
-  /** Unsent bytes by connection, which is told by its remote address and port. */
+  /** Unsent reply bytes per connection, keyed by remote address and port. */
   readonly #unsent = new Map<string, number>();
 
   constructor(context: ServerContext) {
     this.#context = context;
   }
 
-  /** Returns those of the service KeyValue. */
+  /** Returns the unary method handlers of the KeyValue service. */
   keyValue(handler: KeyValueHandler): Record<UnaryKind, handleUnaryCall<UnaryRequest, Value | Receipt>> {
     const method = (kind: UnaryKind) =>
       this.#method<UnaryRequest, Value | Receipt>(
@@ -233,7 +247,7 @@ export class UnaryMethods {
     };
   }
 
-  /** Returns those of the service Admin. */
+  /** Returns the method handlers of the Admin service. */
   admin(handler: AdminHandler): Record<string, handleUnaryCall<AdminRequest, unknown>> {
     const names = Object.keys(ADMIN_CALLS) as AdminName[];
     return Object.fromEntries(names.map((name) => [name, this.#adminMethod(handler, name)]));
@@ -310,14 +324,20 @@ export class UnaryMethods {
     attempt(pooledId ? { ...received, ...pooledId, lowWater: pooledId.sequence } : received);
   }
 
-  /** Checks the hello of a call, which may have none. @throws RingkeepError as `answerHello` */
+  /**
+   * Validates the call's optional hello, and returns the peer.
+   * @throws RingkeepError with the same codes as `answerHello`
+   */
   #peerOf(call: ServerUnaryCall<AdminRequest, unknown>, caller: Caller | undefined): Peer {
     const hello = call.request.hello ?? makeHello({ role: 'client' });
     const { protocol } = answerHello(hello, this.#context.identity());
     return { hello, protocol, remote: call.getPeer(), ...(caller && { caller }) };
   }
 
-  /** Returns a method that holds a slot while `serve` works. With `sizeOf`, its replies need room. */
+  /**
+   * Returns a method handler that holds a call slot while `serve` runs. If `sizeOf` is given, the reply
+   * counts against the server's limit on unsent bytes.
+   */
   #method<CallRequest extends AdminRequest, Response>(
     service: string,
     method: string,
@@ -352,17 +372,19 @@ export class UnaryMethods {
   }
 
   /**
-   * Counts a long reply until the transport has sent it; false where there is no room.
-   * HTTP/2's own bound, the memory of a session, is not used: it refuses any new stream, with neither code nor outcome.
-   * INVARIANT: a connection holds no more than the server has left, so one that does not read leaves room for the others.
-   * INVARIANT: only replies of reads come here: a refusal says `not_applied`.
+   * Counts a large reply against the server's limit until the transport has sent it. Returns false if the
+   * reply does not fit. HTTP/2's session memory limit is not used for this, because it refuses every new
+   * stream without an error code or outcome.
+   * INVARIANT: a connection holds no more unsent bytes than the server has free, so one that does not read
+   * leaves capacity for the others.
+   * INVARIANT: only replies to reads are counted here, because a refusal has the outcome `not_applied`.
    */
   #reserveReplyBytes(call: ServerUnaryCall<unknown, unknown>, bytes: number): boolean {
     const peer = call.getPeer();
     const free = this.#context.limits.serverReplyBytesMax - this.#context.load.replyBytes;
     if ((this.#unsent.get(peer) ?? 0) + bytes > free) return false;
     this.#addUnsent(peer, bytes);
-    // grpc-js says so at the end of every call, also of one that went well.
+    // grpc-js emits 'cancelled' at the end of every call, even a successful one.
     call.once('cancelled', () => this.#addUnsent(peer, -bytes));
     return true;
   }

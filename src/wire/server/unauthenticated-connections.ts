@@ -1,19 +1,25 @@
 /**
- * The connections of a port that nobody has vouched for yet: they have not said what they carry, or with a guard nobody has signed in on them.
- * INVARIANT: each ends within the time of a hello, which starts again once, after the server's first check of its credentials.
- * INVARIANT: with bounds, their number and what they have sent together stay within those.
+ * Limits a port's unauthenticated connections: those whose protocol is not yet known and, on a port with a
+ * guard, those on which no caller has authenticated.
+ * INVARIANT: a connection that stays unauthenticated is closed after the hello timeout. The timeout restarts
+ * once, after the server's first check of its credentials.
+ * INVARIANT: if `isBounded` is set, the number of these connections stays within HANDSHAKES_MAX, and their
+ * total received bytes within UNAUTHENTICATED_BYTES_MAX.
  */
 import type { Socket } from 'node:net';
 import { HANDSHAKES_MAX, UNAUTHENTICATED_BYTES_MAX } from '../../common/limits.ts';
 
-/** HTTP/2 reads a socket without a word to JavaScript, so it has to be looked at. */
+/**
+ * Interval for polling the sockets' received bytes. Polling is needed because Node's HTTP/2 reads a socket
+ * without emitting events to JavaScript.
+ */
 const POLL_MS = 20;
 
-/** See the head of this file. */
+/** Tracks unauthenticated connections, and closes those that exceed the time, count or byte limits. */
 export class UnauthenticatedConnections {
   readonly #timeoutMs: number;
   readonly #isBounded: boolean;
-  /** The oldest first. */
+  /** The timeout of each unauthenticated connection, oldest connection first. */
   readonly #timers = new Map<Socket, NodeJS.Timeout>();
   readonly #extended = new WeakSet<Socket>();
   #pollTimer: NodeJS.Timeout | undefined;
@@ -32,8 +38,9 @@ export class UnauthenticatedConnections {
   }
 
   /**
-   * Stops a connection's timer until `check` has settled, and then starts it again. A password may wait for several other hashes, and
-   * that delay is not the caller's. Only the first check counts, so that further attempts cannot keep the connection open.
+   * Stops a connection's timer until `check` has settled, and then restarts it. A password check may queue
+   * behind other hashes, and that delay is not the caller's fault. Only the first check counts, so that
+   * further attempts cannot keep the connection open.
    */
   extendFor(socket: Socket, check: Promise<unknown>): void {
     if (!this.#timers.has(socket) || this.#extended.has(socket)) return;
@@ -45,7 +52,7 @@ export class UnauthenticatedConnections {
     check.then(restart, restart);
   }
 
-  /** It is none any more, or is closed. */
+  /** Stops tracking a connection that has authenticated or closed. */
   delete(socket: Socket): void {
     clearTimeout(this.#timers.get(socket));
     this.#timers.delete(socket);

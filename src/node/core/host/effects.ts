@@ -1,8 +1,9 @@
 /**
- * What the node core wants done. The core is pure and synchronous: the shell (and the simulator) feed it events, then
- * `take()` the effects and carry them out in the order of the fields below: WAL appends first, so that a message can
- * never leave before the record it speaks of is in the WAL's buffer. Results come back through the `done` functions and
- * the core's event methods, after the shell has set the time with `advance`.
+ * Defines the effects that the node core asks its caller to execute. The core is pure and synchronous. The
+ * shell or the simulator feeds it events, calls `takeEffects`, and executes the effects in the order of the
+ * fields of `Effects`. WAL appends come first, so that a message is never sent before the record that it
+ * refers to is in the WAL's buffer. Results return through the `done` callbacks and the core's event methods,
+ * after the shell has set the time with `advanceClock`.
  * INVARIANT: `store` is one ordered queue; an `openView` sees exactly the writes before it.
  */
 import type { DiskError } from '../../../common/disk/disk.ts';
@@ -11,7 +12,7 @@ import type { PeerMessage, ReplicaReport, Reply, SealReply } from '../../../wire
 import type { WalAppend, WalEntry } from '../../wal/index.ts';
 import type { StoreEffect } from '../state/index.ts';
 
-/** A read of log entries that are no longer in memory. */
+/** A request to read log entries from the WAL because they are no longer in memory. */
 export interface WalReadEffect {
   readonly partition: number;
   readonly from: number;
@@ -20,7 +21,7 @@ export interface WalReadEffect {
   readonly done: (error: DiskError | null, result?: { gone: boolean; entries: WalEntry[] }) => void;
 }
 
-/** A log event for the shell's logger: never a key or a value in it. */
+/** An event for the shell's logger. It must never contain a user's key or value. */
 export interface CoreEvent {
   readonly level: 'info' | 'warn' | 'error';
   readonly event: string;
@@ -28,19 +29,22 @@ export interface CoreEvent {
   readonly [field: string]: unknown;
 }
 
-/** Everything that one or more events caused, in order within each list. */
+/** The effects of one or more events. Each list is in execution order. */
 export interface Effects {
   readonly wal: WalAppend[];
   readonly walReads: WalReadEffect[];
-  /** Lowest entry index needed per partition: drop the WAL's head below (`Wal.truncateHead`). Null: nothing now. */
+  /**
+   * The lowest entry index that each partition still needs. The shell truncates the WAL below these indexes
+   * (`Wal.truncateHead`). Null if no truncation is requested.
+   */
   walFloors: { readonly floors: Map<number, number>; readonly keepBytes: number } | null;
   readonly store: StoreEffect[];
   readonly peers: { readonly node: string; readonly message: PeerMessage }[];
   readonly sealReplies: SealReply[];
-  /** Replicas whose report changed. */
+  /** Replica reports to send to the controller. */
   readonly reports: ReplicaReport[];
   readonly replies: { readonly connection: number; readonly reply: Reply; readonly calls: number }[];
   readonly events: CoreEvent[];
-  /** What changed of the topology, to be persisted and pushed to those who watch; null: nothing. */
+  /** The topology changes to persist and to push to subscribers. Null if nothing has changed. */
   topologyChanged: Topology | null;
 }

@@ -1,6 +1,6 @@
 /**
- * What a replica needs from its node: time, the WAL's and the store's queues, a way out for messages and replies. The
- * node core implements it; replicas know nothing else of each other.
+ * Defines the interface through which a replica uses its node: the clock, the WAL and store queues, and the
+ * sending of messages and replies. `NodeCore` implements it. Replicas have no other access to each other.
  */
 import type { RingkeepError } from '../../../common/errors.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
@@ -12,87 +12,102 @@ import type { CoreEvent, WalReadEffect } from './effects.ts';
 import type { NodeCoreOptions } from './options.ts';
 import type { PeerProtocols } from './peer-protocols.ts';
 
-/** An open client request on this node; its identity is that of the object. */
+/** An open client request on this node. Handles are compared by object identity. */
 export interface RequestHandle {
   readonly connection: number;
   readonly id: number;
-  /** What it may make this node hold until it is answered, bytes. */
+  /** The memory in bytes that the request can occupy on this node until it is answered. */
   readonly bytes: number;
-  /** On the core's monotonic clock, ms. */
+  /** The time at which the request times out, in ms on the core's monotonic clock. */
   readonly deadline: number;
-  /** When it came, on the same clock; null for a watch, whose waiting is no delay. */
+  /**
+   * The arrival time in ms on the core's monotonic clock. Null for a watch, because the time that a watch
+   * stays open is not latency.
+   */
   readonly receivedAt: number | null;
-  /** Of the client that it stands for: several, if it is a run. */
+  /** The number of client calls that the request represents: more than one for a coalesced request. */
   readonly calls: number;
 }
 
-/** The body of a peer message: what `Host.send` puts into its envelope. */
+/** A peer message without the addressing fields, which `Host.send` adds. */
 export type PeerBody = Omit<PeerMessage, 'partition' | 'from' | 'to' | 'epoch'>;
 
-/** The node, as its replicas see it. */
+/** The services that a node provides to its replicas. */
 export interface Host {
   readonly options: NodeCoreOptions;
-  /** Monotonic and wall time of the current event, ms. */
+  /** The monotonic time of the current event in ms. `wallMs` is its wall-clock time. */
   readonly now: number;
   readonly wallMs: number;
-  /** The last tick was a beat: one of those, BEAT_MS apart, at which replicas at rest do what is due. */
+  /**
+   * True if the last tick was an idle heartbeat tick. These occur every `IDLE_HEARTBEAT_MS` and are the only
+   * ticks that quiescent replicas receive.
+   */
   readonly isIdleHeartbeatTick: boolean;
-  /** Every record up to this lsn is fsynced. */
+  /** All WAL records up to this LSN are fsynced. */
   readonly durableLsn: number;
-  /** The disk takes no further entries; promises still go through. */
+  /** True if the disk is too full for further log entries. Epoch promises are still written. */
   readonly diskFull: boolean;
-  /** What is led here and not applied yet holds as much memory as it may: no more writes are taken from clients. */
+  /**
+   * True if the unapplied entries of the partitions that this node leads exceed their memory limit. The node
+   * then rejects client writes.
+   */
   readonly overloaded: boolean;
-  /** The deduplication tables hold as much memory as they may: no further client gets a session. */
+  /** True if the dedup tables exceed their memory limit. The node then opens no sessions for new clients. */
   readonly dedupFull: boolean;
-  /** What is committed and not applied here yet holds as much memory as it may: followers take no more writes. */
+  /**
+   * True if the node's committed but unapplied entries exceed their memory limit. Its followers then accept
+   * no further writes.
+   */
   readonly applyBehind: boolean;
   /** Bytes of applied entries that one replica may keep in memory for followers. */
   readonly logCacheBytes: number;
   readonly protocols: PeerProtocols;
   /**
-   * The highest protocol version whose entries a leader may append, as the controller last pushed it. It can fall again. Never use it to
-   * decide an entry: replicas hear of it at different times.
+   * The highest protocol version whose entries a leader may append, as last pushed by the controller. It can
+   * decrease. Never use it when deciding an entry, because replicas receive updates of it at different times.
    */
   readonly protocolGate: number;
   appendWal(record: WalAppend): number;
   readWal(effect: WalReadEffect): void;
   store(effect: StoreEffect): void;
-  /** Reads a value in its turn, if it is still `wanted` then; without `wanted`, before those (store-queue.ts). */
+  /**
+   * Queues a store read, which is dropped if `isWanted` returns false when its turn comes. A read without
+   * `isWanted` is urgent and runs before the others (store-queue.ts).
+   */
   read(read: StoreRead, isWanted?: () => boolean): void;
   send(partition: number, epoch: number, from: string, to: ReplicaName, body: PeerBody): void;
-  /** Passes a message of another replica on to a node. */
+  /** Forwards another replica's message to `node`. */
   relay(node: string, message: PeerMessage): void;
   sendSealReply(reply: SealReply): void;
-  /** Counts the bytes of a client's write that took effect here. */
+  /** Adds the size of a client write that took effect on this node to the node's total. */
   countClientBytes(bytes: number): void;
-  /** Asks for `flush` of a replica before the effects are taken. */
+  /** Schedules a flush of the partition's replica before the next effects are taken. */
   markDirty(partition: number): void;
   event(event: CoreEvent): void;
-  /** A generation number that no copy of a partition on this node ever had. */
+  /** Returns a generation number that has never been used for any partition on this node. */
   nextGeneration(): number;
-  /** A fresh id, unique with overwhelming probability. */
+  /** Returns a new random id, which is unique with overwhelming probability. */
   uniqueId(): string;
-  /** What may be sent and taken to fill replicas. */
+  /** The node's bandwidth budget for sending and receiving replica transfers. */
   readonly transfers: TransferBudget;
-  /** Whether there is room for those. */
+  /** Tracks whether the disk has enough free space for incoming replica transfers. */
   readonly diskHeadroom: DiskHeadroom;
-  /** What of the WAL is kept for those who are sent a snapshot from here. */
+  /** Tracks the WAL data that is retained for replicas to which this node sends a snapshot. */
   readonly walHolds: WalHolds;
-  /** A replica does not need what was held for it any more. */
+  /** Stops retaining WAL data for a replica that no longer needs it. */
   releaseWalHold(replica: string): void;
-  /** The records of all partitions that this node has heard of. */
+  /** Returns all partition records that this node has received. */
   records(): Iterable<PartitionRecord>;
-  /** Partitions of the cluster. */
+  /** The number of partitions in the cluster. */
   readonly partitionCount: number;
-  /** A partition's record as this node has heard it; undefined: it has not. */
+  /** Returns this node's cached record of a partition, or undefined if it has received none. */
   recordOf(partition: number): PartitionRecord | undefined;
 
-  /** The level at which writes to a keyspace are acknowledged that name none, as the cluster has it. */
+  /** Returns the cluster's default acknowledgement level for writes to a keyspace that specify no level. */
   defaultAck(keyspace: string): AckLevel;
-  /** Whether anybody still waits for the answer. */
+  /** Returns true if the request is still waiting for its reply. */
   isOpen(handle: RequestHandle): boolean;
-  /** Ends a request. A request that was cancelled meanwhile is skipped silently. */
+  /** Sends the final reply to a request. Does nothing if the request has been cancelled. */
   reply(handle: RequestHandle, result: Omit<Reply, 'id' | 'end'>): void;
   succeed(handle: RequestHandle, receipt: Receipt): void;
   fail(handle: RequestHandle, error: RingkeepError): void;

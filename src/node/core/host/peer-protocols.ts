@@ -1,4 +1,4 @@
-/** Which protocol versions the other nodes speak with this one, as far as they have connected since its start. */
+/** Tracks the protocol version negotiated with each node that has connected since this process started. */
 
 import { PROTOCOL_MAX } from '../../../common/limits.ts';
 
@@ -10,17 +10,19 @@ export class PeerProtocols {
     this.#selfId = selfId;
   }
 
-  /** A node has connected that speaks this version with us. */
+  /** Records the protocol version negotiated with a node that has connected. */
   set(node: string, protocol: number): void {
     this.#versions.set(node, protocol);
   }
 
-  /** The version that a node speaks; the present one while that is not known. */
+  /** Returns a node's protocol version, or this build's newest version if the node's is not known yet. */
   versionOf(node: string): number {
     return this.#versions.get(node) ?? PROTOCOL_MAX;
   }
 
-  /** Whether a node is known to speak that version, or a later one; this one is. */
+  /**
+   * Returns true if a node is known to support `protocol` or a later version. Always true for the local node.
+   */
   supports(node: string, protocol: number): boolean {
     return node === this.#selfId || (this.#versions.get(node) ?? 0) >= protocol;
   }

@@ -1,8 +1,10 @@
 /**
- * What the leader of a key's home tells the leaders that hold copies of it, and what it learns from their answers: dropped, held, or neither
- * known. It decides nothing about which copies there are to be (home-copies.ts).
- * INVARIANT: a copy counts as dropped only if its holder says so, in the epoch in which the copy was installed or a later one; if nobody knows
- * who may have installed it, only a leader says so that a quorum has confirmed since; or if another leader is established there by now.
+ * Sends the requests from a key's home leader to the leaders that hold its copies, and tracks each copy's
+ * state from their replies: dropped, held or uncertain. Which copies should exist is decided in
+ * home-copies.ts.
+ * INVARIANT: a copy counts as dropped only in three cases. Its holder reports so, in the epoch in which the
+ * copy was installed or a later one. Or, if it is unknown who may have installed the copy, a leader reports
+ * so after a fresh confirmation by a quorum. Or a newer leader is established in the copy's partition.
  */
 
 import { assert } from '../../../common/errors.ts';
@@ -13,24 +15,30 @@ import type { Leader, Replica } from '../replication/index.ts';
 import { chooseTarget, isDirect } from './relay.ts';
 import type { CopyState, SaltedKey } from './salted-key.ts';
 
-/** An order that is not answered is repeated after this, ms, under its number: its answer may take longer. */
+/**
+ * An unanswered copy request is resent after this time. It keeps its request id, because the reply may just
+ * be slow.
+ */
 const REQUEST_RETRY_MS = 100;
-/** How often holders are asked whether they still hold a copy, and how often it was read, ms. */
+/** How often each holder is asked whether it still has its copy and how many reads the copy has served. */
 const POLL_INTERVAL_MS = 1_000;
-/** After an install that was refused the key is left alone for so long, ms: its holder may have no room. */
+/**
+ * After a refused install, no copy of the key is installed for this long, because the holder may be out of
+ * memory for copies.
+ */
 const REFUSAL_BACKOFF_MS = 5_000;
 
-/** The orders of one leadership. */
+/** Sends and tracks the copy requests of one leadership. */
 export class CopyRequests {
   readonly #host: Host;
   readonly #replica: Replica;
   readonly #leader: Leader;
   readonly #onDropped: (salted: SaltedKey) => void;
   #lastRequestId = 0;
-  /** Those that are not answered yet, by number. */
+  /** The unanswered copy requests, by request id. */
   readonly #pending = new Map<number, { readonly salted: SaltedKey; readonly copy: CopyState }>();
 
-  /** `dropped` is told of every copy that can answer no more. */
+  /** Creates the component. `onDropped` is called whenever a copy is known to be dropped. */
   constructor(replica: Replica, leader: Leader, onDropped: (salted: SaltedKey) => void) {
     this.#host = replica.host;
     this.#replica = replica;
@@ -38,18 +46,20 @@ export class CopyRequests {
     this.#onDropped = onDropped;
   }
 
-  /** Has all copies of a key dropped. */
+  /** Asks the holders to drop all copies of a key. */
   dropAll(salted: SaltedKey): void {
     for (const copy of salted.copies)
       if (copy.state !== 'dropped') this.#sendRequest(salted, copy, 'COPY_DROP');
   }
 
-  /** Asks for the token of a copy's next install. */
+  /**
+   * Requests the token for a copy's next install. A holder issues a new token in reply to every drop request.
+   */
   requestToken(salted: SaltedKey, copy: CopyState): void {
     this.#sendRequest(salted, copy, 'COPY_DROP');
   }
 
-  /** Installs a copy. From here on it may answer. */
+  /** Sends a copy's value to its holder. From this point on, the copy must be assumed to serve reads. */
   install(salted: SaltedKey, copy: CopyState, value: Value): void {
     assert(copy.state === 'dropped' && copy.token !== '', 'a copy is installed under its token');
     assert(salted.copies.includes(copy), 'a copy is installed in a partition of the set');
@@ -57,7 +67,7 @@ export class CopyRequests {
     this.#sendRequest(salted, copy, 'COPY_INSTALL', value);
   }
 
-  /** Follows the topology, and looks after what is installed. */
+  /** Checks a key's copies for leader changes, and polls the holders of sent and installed copies. */
   tick(salted: SaltedKey): void {
     const { now } = this.#host;
     for (const copy of salted.copies) {
@@ -68,7 +78,10 @@ export class CopyRequests {
     }
   }
 
-  /** Where another leader is established, a copy that was installed under an earlier one can answer nothing. */
+  /**
+   * Marks a copy as dropped if its partition has a newer established leader, because a copy installed under
+   * an earlier leader can no longer serve reads.
+   */
   #checkLeaderChange(salted: SaltedKey, copy: CopyState): void {
     const record = this.#host.recordOf(copy.partition);
     if (copy.state === 'unknown' || record?.established !== true || record.epoch <= copy.epoch) return;
@@ -85,7 +98,10 @@ export class CopyRequests {
     copy.pendingRequestId = 0;
   }
 
-  /** Sends an order to the leader of a copy's partition, unless one is under way that does as well. */
+  /**
+   * Sends a request to the leader of a copy's partition, unless a recent request of the same kind or a drop
+   * request is still in flight.
+   */
   #sendRequest(salted: SaltedKey, copy: CopyState, kind: CopyOrderKind, value: Value | null = null): void {
     const isInFlight = copy.pendingRequestId > 0 && this.#host.now - copy.requestedAt < REQUEST_RETRY_MS;
     if (isInFlight && (copy.requestKind === kind || copy.requestKind === 'COPY_DROP')) return;
@@ -100,7 +116,7 @@ export class CopyRequests {
     copy.requestKind = kind;
     copy.requestedAt = this.#host.now;
     const isInstall = kind === 'COPY_INSTALL';
-    // An install goes to the one whose token it has.
+    // An install must go to the holder that issued its token.
     const record = this.#host.recordOf(copy.partition);
     const to = isInstall ? copy.holder : chooseTarget(record, this.#host.options.nodeId, copy.retries);
     if (to === null) return;
@@ -112,20 +128,25 @@ export class CopyRequests {
     this.#leader.send(to, { body: 'copyOrder', copyOrder }, copy.partition);
   }
 
-  /** The leader `from` of a copy's partition, in its epoch, has carried out an order. */
+  /**
+   * Handles the reply to a copy request. `from` is the leader of the copy's partition, and `epoch` is its
+   * epoch.
+   */
   onReply(from: ReplicaName, epoch: number, reply: CopyReply): void {
     if (reply.homeEpoch !== this.#leader.epoch) return;
     const pending = this.#pending.get(reply.number);
-    // One of an earlier epoch knows nothing of what was installed since.
+    // Ignore a leader of an earlier epoch, which does not know about copies installed since.
     if (pending === undefined || epoch < pending.copy.epoch) return;
     const { salted, copy } = pending;
-    // One that was repeated is answered again, under a token that makes the one before void.
+    // Keep a drop request registered: if it was resent, another reply follows with a new token that
+    // invalidates this one.
     if (copy.requestKind === 'COPY_DROP') copy.pendingRequestId = 0;
     else this.#clearPending(copy);
     copy.lastReplyAt = this.#host.now;
     if (copy.requestKind === 'COPY_DROP') {
       copy.state = 'dropped';
-      // Where it cannot be reached nothing is installed.
+      // Discard the token of a relayed reply, because copies are installed only on directly reachable
+      // holders.
       copy.token = isDirect(from) ? reply.token : '';
       copy.holder = from;
       copy.epoch = epoch;
@@ -135,7 +156,8 @@ export class CopyRequests {
       copy.state = 'held';
       salted.copyReads += reply.reads;
     } else {
-      // Not there, or not yet: only a token that is void keeps a late install away.
+      // The holder has no copy, but a delayed install may still arrive. Only a drop request, which
+      // invalidates the token, prevents that.
       if (copy.requestKind === 'COPY_INSTALL') salted.quietUntil = this.#host.now + REFUSAL_BACKOFF_MS;
       this.#sendRequest(salted, copy, 'COPY_DROP');
     }

@@ -1,6 +1,7 @@
 /**
- * What the leader of a salted counter's home has the leaders of its sub-counters do, and what these ask of it: each order is repeated under its number until it is
- * answered, by whoever leads the partition by then. It decides nothing (home-counters.ts, counter-sums.ts).
+ * Sends the requests between a salted counter's home leader and the leaders of its sub-counters, in either
+ * direction. Each request is resent with the same id to the partition's current leader until it is answered.
+ * Which requests to send is decided elsewhere (home-counters.ts, counter-sums.ts).
  */
 
 import { narrowBigInt } from '../../../common/text.ts';
@@ -10,33 +11,33 @@ import type { Leader, Replica } from '../replication/index.ts';
 import type { CounterSet } from '../state/index.ts';
 import { chooseTarget } from './relay.ts';
 
-/** An order that is not answered is repeated after this, ms. */
+/** An unanswered counter request is resent after this time. */
 const RETRY_MS = 100;
 
-/** What the leader of a sub-counter has answered. */
+/** The state of a sub-counter, as reported by the leader of its partition. */
 export interface CounterResult {
   readonly closed: boolean;
   readonly value: bigint;
 }
 
-/** An order on its way. */
+/** A counter request that has not been answered yet. */
 export interface PendingCounterRequest {
-  /** Partition of the sub-counter. */
+  /** The partition whose leader receives the request. */
   readonly partition: number;
   readonly message: CounterOrder;
   readonly done: (result: CounterResult) => void;
   sentAt: number;
-  /** How often it was sent. */
+  /** Number of attempts made to send the request. */
   attempts: number;
 }
 
-/** The orders of one leadership. */
+/** Sends and retries the counter requests of one leadership. */
 export class CounterRequests {
   readonly #host: Host;
   readonly #replica: Replica;
   readonly #leader: Leader;
   #lastRequestId = 0;
-  /** Those that are not answered yet, by number. */
+  /** The unanswered counter requests, by request id. */
   readonly #pending = new Map<number, PendingCounterRequest>();
 
   constructor(replica: Replica, leader: Leader) {
@@ -45,7 +46,10 @@ export class CounterRequests {
     this.#leader = leader;
   }
 
-  /** Has something done with one sub-counter of a set, and tells the answer once, unless it is called off. */
+  /**
+   * Sends a request about a sub-counter set to the leader of `partition`. Calls `done` once with the reply,
+   * unless the request is cancelled.
+   */
   send(
     kind: CounterOrderKind,
     key: Uint8Array,
@@ -68,7 +72,7 @@ export class CounterRequests {
     return pending;
   }
 
-  /** Its answer is not wanted any more. */
+  /** Stops resending a request and ignores any reply to it. */
   cancel({ message }: PendingCounterRequest): void {
     this.#pending.delete(message.number);
   }

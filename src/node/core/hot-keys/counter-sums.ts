@@ -1,10 +1,14 @@
 /**
- * What a salted counter has come to: the sum of its sub-counters, which their leaders tell in rounds, as linearizable reads, and of the home's
- * own part, which is read last, while the set is still the same. A read comes here when it may be answered from the home's present state: a
- * quorum has confirmed this leader since it was called, if it is to be linearizable. What another leader has done since is newer than its call.
- * If all increments add the same, a sum is linearizable: it is between what the counter was at the call and what it is when the last part was
- * read, so at some moment in between the counter was just that. With other deltas it may never have been that: only weaker reads are told it.
- * INVARIANT: a read joins only a round that begins after it came; a sum is of one set.
+ * Computes the total of a salted counter: the sum of its sub-counters plus the home partition's own part.
+ * Each round reads the sub-counters linearizably from their leaders, then reads the home's part last and
+ * checks that the sub-counter set is unchanged. A read arrives here once it may be answered from the home's
+ * current state; for a linearizable read, a quorum has confirmed this leader since the read was invoked.
+ * Anything that another leader has written since is therefore newer than the invocation.
+ * If all increments have the same delta, the sum is linearizable: it lies between the counter's value at the
+ * invocation and its value when the last part was read, so the counter had exactly that value at some moment
+ * in between. With mixed deltas the counter may never have had that value, so only weaker reads get the sum.
+ * INVARIANT: a read joins only a round that starts after the read arrived, and all parts of a sum belong to
+ * one sub-counter set.
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
@@ -23,18 +27,24 @@ import {
 } from '../state/index.ts';
 import type { CounterRequests, CounterResult, PendingCounterRequest } from './counter-requests.ts';
 
-/** A read of a sum waits for so long at the most, ms, until a partition has failed over; then it asks again: its place is for others. */
+/**
+ * Longest time that a read waits for a sum, enough for a partition to fail over. The client must then retry,
+ * which frees the slot for other reads.
+ */
 const WAIT_MS_MAX = 5_000;
-/** Reads of sums that may wait, of all counters of a partition. */
+/** Maximum number of reads waiting for a sum, across all salted counters of a partition. */
 const READERS_MAX = 1_024;
 
-/** Is told a sum; null: the counter is not salted any more, or anew, and is to be read again. */
+/**
+ * Receives the total of a salted counter. Null means that the counter was unsalted or salted again, and the
+ * read must be repeated.
+ */
 export type SumCallback = (sum: Value | null) => void;
 
 interface Reader {
   readonly handle: RequestHandle;
   readonly done: SumCallback;
-  /** Until then it waits. */
+  /** Time at which the read stops waiting for the sum, in ms on the core's clock. */
   readonly deadline: number;
 }
 
@@ -48,12 +58,12 @@ interface Round {
 
 interface SumState {
   readonly key: Uint8Array;
-  /** They came while a round was under way. */
+  /** Reads that arrived during the current round and wait for the next one. */
   waiting: Reader[];
   round: Round | null;
 }
 
-/** The sums of one leadership. */
+/** Computes the totals of salted counters for one leadership. */
 export class CounterSums {
   readonly #host: Host;
   readonly #machine: Machine;
@@ -61,12 +71,12 @@ export class CounterSums {
   readonly #leader: Leader;
   readonly #requests: CounterRequests;
   readonly #onClosedFound: (key: Uint8Array, set: SubCounterSet) => void;
-  /** By user key (latin1). */
+  /** The state of each counter that is being summed, by user key (latin1). */
   readonly #states = new Map<string, SumState>();
-  /** Those that wait. */
+  /** Number of reads waiting for a sum, across all counters. */
   #readerCount = 0;
 
-  /** `foundClosed` is told of sets of which a sub-counter is closed. */
+  /** Creates the component. `onClosedFound` is called when a round finds a closed sub-counter in a set. */
   constructor(
     replica: Replica,
     leader: Leader,
@@ -81,7 +91,10 @@ export class CounterSums {
     this.#onClosedFound = onClosedFound;
   }
 
-  /** Takes a read of a counter that has these sub-counters. `weak`: it need not be linearizable. */
+  /**
+   * Queues a read of the salted counter whose sub-counters are `set`. `weak` means that the read does not
+   * need to be linearizable.
+   */
   add(handle: RequestHandle, key: Uint8Array, set: SubCounterSet, weak: boolean, done: SumCallback): void {
     if (!weak && set.counter.delta === 0n) {
       const message =
@@ -103,7 +116,7 @@ export class CounterSums {
     this.#startRound(state);
   }
 
-  /** Asks all sub-counters of a key once, so that one that is closed is found. */
+  /** Queries every sub-counter of a key once, to detect any that are closed. */
   poll(key: Uint8Array): void {
     this.#startRound(this.#getOrCreate(key), true);
   }
@@ -142,7 +155,10 @@ export class CounterSums {
     }
   }
 
-  /** The home's own part is read last. */
+  /**
+   * Reads the home partition's own part of the counter, after all sub-counters have replied, and completes
+   * the round.
+   */
   #readHome(state: SumState, round: Round): void {
     const isWanted = (): boolean => this.#leader.isCurrent;
     this.#machine.read(state.key, isWanted, (error, stored, index) => {
@@ -165,18 +181,18 @@ export class CounterSums {
     index: number,
   ): void {
     const { salts, partition } = this.#machine;
-    // What was read belongs to this set only if that is in effect still.
+    // The home's part can be added to the sum only if the same sub-counter set is still in effect.
     if (salts.subCounterSetOf(key)?.counter.id !== set.counter.id) return done(null);
     const total = sum + readCounter(stored);
     if (stored === null || !isInt64(total)) {
       const message = 'the sum of the sub-counters does not fit into 64 bits';
       return this.#replica.refuse(handle, 'COUNTER_OVERFLOW', message);
     }
-    // It is of no single write.
+    // The total does not come from a single write, so its version and epoch are 0.
     done(buildGetReply({ ...stored, ...encodeCounter(total), version: 0, epoch: 0 }, partition, index));
   }
 
-  /** Ends what is past its deadline. */
+  /** Fails the reads that are past their deadline, and starts rounds for those still waiting. */
   tick(): void {
     if (this.#states.size === 0) return;
     for (const [name, state] of this.#states) {
@@ -198,7 +214,7 @@ export class CounterSums {
     state.round = null;
   }
 
-  /** Whether somebody still waits; tells who has waited for too long. */
+  /** Returns whether a read is still waiting for its sum. Fails the read if it has waited too long. */
   #keepOrExpire({ handle, deadline }: Reader, round: Round | null): boolean {
     const { now } = this.#host;
     if (this.#host.isOpen(handle) && deadline > now) return true;
@@ -211,7 +227,7 @@ export class CounterSums {
     return false;
   }
 
-  /** The leadership ends: nothing that waits may be answered. */
+  /** Fails all waiting reads with `NOT_LEADER` when the leadership ends. */
   end(): void {
     for (const { waiting, round } of this.#states.values())
       for (const { handle } of [...waiting, ...(round?.readers ?? [])])

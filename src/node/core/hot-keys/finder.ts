@@ -1,10 +1,11 @@
 /**
- * What a node is asked for most, always on: rates of all its partitions, and of the keys with the most operations, which are sampled where there
- * are many. Old operations count less and less: half after `HALF_LIFE_MS`.
- * top-keys.ts counts the sampled keys.
- * INVARIANT: memory is bounded: `HOT_KEYS_MAX` keys, `SAMPLES_TOGETHER` samples, and two numbers for each partition that is asked for.
- * Cheap on purpose, since every operation passes here (docs/internals/hot-keys.md): what is looked at is put down, and counted with many others at a time, when
- * the processor has at hand what that takes.
+ * Measures the request rates of all partitions of a node and of its most requested keys. It is always on.
+ * Under high load, keys are sampled; top-keys.ts counts the sampled keys. Counts are halved every
+ * `HALF_LIFE_MS`, so old operations fade out.
+ * INVARIANT: memory is bounded by `HOT_KEYS_MAX` keys, `SAMPLE_BATCH_SIZE` samples, and two numbers for each
+ * partition that receives requests.
+ * Every operation passes through this code, so it must be cheap (docs/internals/hot-keys.md). Samples are
+ * buffered and counted in batches, which makes better use of the CPU cache.
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
@@ -13,11 +14,17 @@ import type { Request } from '../../../wire/protocol/index.ts';
 import { splitUserKey, userKey } from '../state/index.ts';
 import { TopKeys } from './top-keys.ts';
 
-/** After so long, ms, an operation counts half; what is told are the rates of about the last half minute. */
+/**
+ * Interval at which all operation counts are halved. The reported rates therefore cover roughly the last 30
+ * seconds.
+ */
 export const HALF_LIFE_MS = 10_000;
-/** With more operations than twice that per second, samples are looked at: that many, up to twice as many, per second. */
+/**
+ * Target sampling rate. Above twice this many operations per second, only a sample is counted: between one
+ * and two times this many per second.
+ */
 const SAMPLES_PER_SECOND = 1_000;
-/** How often it is looked how to sample, ms. */
+/** How often the sampling interval is recalculated from the operation rate. */
 const RATE_WINDOW_MS = 1_000;
 
 /** Operations per second. */
@@ -29,9 +36,12 @@ export interface Rates {
 export interface HotKey extends Rates {
   readonly keyspace: string;
   readonly key: Uint8Array;
-  /** Requests among the reads that only the leader answers: linearizable ones, where those that came together are one. */
+  /**
+   * Rate of the read requests that only the leader can answer, that is, linearizable ones. Gets that were
+   * merged into one request count once.
+   */
   readonly led: number;
-  /** Operations per second that it may have had besides. */
+  /** Upper bound on the operations per second that the key may have had in addition to the counted ones. */
   readonly error: number;
 }
 
@@ -39,9 +49,11 @@ export interface HotPartition extends Rates {
   readonly partition: number;
 }
 
-/** What a node is asked for, per second. */
+/**
+ * The request rates of a node, in operations per second: in total, and for its hottest keys and partitions.
+ */
 export interface HotReport extends Rates {
-  /** Time that the rates are of, about, s. */
+  /** Approximate length of the period that the rates cover, in seconds. */
   readonly seconds: number;
   readonly keys: readonly HotKey[];
   readonly partitions: readonly HotPartition[];
@@ -52,43 +64,43 @@ interface Counts {
   writes: number;
 }
 
-/** Operations on a key that were looked at and are not counted yet. */
+/** Sampled operations on one key that have not been added to the top-keys sketch yet. */
 interface Sample extends Rates {
   /** User key (latin1). */
   readonly name: string;
   readonly led: number;
 }
 
-/** Samples that are counted together. */
+/** Number of samples that are buffered before they are added to the top-keys sketch together. */
 const SAMPLE_BATCH_SIZE = 256;
 
-/** Counts for one node. Times are monotonic ms. */
+/** Counts the operations of one node by key and by partition. Times are monotonic ms. */
 export class HotKeyFinder {
   readonly #sketch = new TopKeys(HOT_KEYS_MAX);
   readonly #partitions = new Map<number, Counts>();
-  /** Time that the counts are of, ms; halved as they are. */
+  /** Length of the period that the counts cover, in ms. It is halved together with the counts. */
   #spanMs = 0;
   #now = 0;
   #halvedAt = 0;
   #rateWindowStart = 0;
   #rateWindowCount = 0;
   #sampleInterval = 1;
-  /** Operations until the next one that is looked at. */
+  /** Number of operations until the next one is sampled. */
   #skip = 1;
   #randomState: number;
   #samples: Sample[] = [];
 
-  /** `seed` chooses which operations are looked at. */
+  /** Creates a finder. `seed` initializes the random generator that picks the sampled operations. */
   constructor(seed: number) {
     this.#randomState = (seed ^ 0x2545f491) | 1;
   }
 
-  /** Counts a request that is carried out here. */
+  /** Counts a request that this node executes. */
   record(partition: number, request: Request): void {
     const { operation, keyspace, batch, gets } = request;
     if (operation === 'scan' || operation === 'watch' || operation === 'salt') return;
     if (operation === 'get') {
-      // Gets that a router has made one are one request.
+      // Gets that a router has merged count as one leader read.
       const led = request.get?.level === 'READ_LINEARIZABLE' ? 1 : 0;
       this.#count(partition, keyspace, request.key, 1 + (request.sharedReads ?? 0), 0, led);
     } else if (gets) for (const key of gets.keys) this.#count(partition, keyspace, key, 1, 0, 1);
@@ -121,7 +133,7 @@ export class HotKeyFinder {
     if (this.#samples.length >= SAMPLE_BATCH_SIZE) this.#flushSamples();
   }
 
-  /** Returns the sketch with everything counted that was looked at. */
+  /** Adds the buffered samples to the top-keys sketch and returns the sketch. */
   #flushSamples(): TopKeys {
     const sketch = this.#sketch;
     for (const { name, reads, writes, led } of this.#samples) sketch.add(name, reads, writes, led);
@@ -129,7 +141,9 @@ export class HotKeyFinder {
     return sketch;
   }
 
-  /** Returns 1 to 2 * interval - 1, each as probable as the others (xorshift32). */
+  /**
+   * Draws the number of operations until the next sample, uniformly from 1 to 2 * interval - 1 (xorshift32).
+   */
   #drawSkip(): number {
     if (this.#sampleInterval === 1) return 1;
     let x = this.#randomState;
@@ -140,7 +154,7 @@ export class HotKeyFinder {
     return 1 + ((x >>> 0) % (2 * this.#sampleInterval - 1));
   }
 
-  /** Time has passed. */
+  /** Advances the clock, recalculates the sampling interval, and halves the counts when that is due. */
   tick(now: number): void {
     if (this.#now === 0) {
       this.#halvedAt = now;
@@ -168,7 +182,10 @@ export class HotKeyFinder {
     }
   }
 
-  /** Shares of all operations that the hottest key and the hottest partition have, 0 to 1. */
+  /**
+   * Returns the fractions of all operations, from 0 to 1, that go to the hottest key and to the hottest
+   * partition.
+   */
   shares(): { hottestKeyShare: number; hottestPartitionShare: number } {
     let total = 0;
     let max = 0;
@@ -180,12 +197,12 @@ export class HotKeyFinder {
     return { hottestKeyShare: share(this.#flushSamples().maxCount()), hottestPartitionShare: share(max) };
   }
 
-  /** The requests per second that only the leader answers of the key that has the most of them. */
+  /** Returns the highest rate of leader-only (linearizable) reads that any single key has, per second. */
   maxLeaderReads(): number {
     return this.#spanMs === 0 ? 0 : (this.#flushSamples().maxLeaderReads() * 1_000) / this.#spanMs;
   }
 
-  /** What is counted of one key, per second; nothing where it is not among those that are. */
+  /** Returns the rates of one key, per second. All rates are 0 if the key is not among the tracked keys. */
   ratesOf(keyspace: string, key: Uint8Array): Rates & { readonly led: number } {
     const seconds = this.#spanMs / 1_000;
     const counted = this.#flushSamples().get(toLatin1(userKey(keyspace, key)));
@@ -194,7 +211,7 @@ export class HotKeyFinder {
     return { reads: reads / seconds, writes: writes / seconds, led: led / seconds };
   }
 
-  /** Tells what is asked for most: at most `limit` keys and as many partitions, the most asked one first. */
+  /** Reports the most requested keys and partitions, at most `limit` of each, hottest first. */
   report(limit: number): HotReport {
     const seconds = this.#spanMs / 1_000;
     const rate = (count: number): number => (seconds === 0 ? 0 : count / seconds);
@@ -218,7 +235,7 @@ export class HotKeyFinder {
   }
 }
 
-/** One of how many operations is looked at: a power of two. */
+/** Returns N such that one in N operations is sampled at this operation rate. N is a power of two. */
 function sampleIntervalFor(perSecond: number): number {
   return Math.max(1, 2 ** Math.floor(Math.log2(Math.max(1, perSecond) / SAMPLES_PER_SECOND)));
 }

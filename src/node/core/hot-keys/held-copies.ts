@@ -1,9 +1,10 @@
 /**
- * The copies of hot keys of other partitions that a leader holds, in memory: what they are answered from goes through this partition's
- * linearizable reads, so a copy can answer only while nobody else may lead this partition, and is gone with the leadership. Nothing of it
- * is in any log. The home's leader (home-copies.ts) says what is held; this side only keeps the tokens apart.
- * INVARIANT: a copy is installed only under the token that was made when it was dropped last, and each token serves once: an order that
- * was overtaken, repeated or sent by a deposed leader installs nothing.
+ * Holds the copies of other partitions' hot keys in a leader's memory. Reads of a copy go through this
+ * partition's linearizable read path, so a copy serves reads only while no other replica can be the leader.
+ * Copies are never logged and end with the leadership. The leader of the key's home partition
+ * (home-copies.ts) decides which copies exist; this side only issues and checks install tokens.
+ * INVARIANT: a copy is installed only with the token issued when it was last dropped, and each token is used
+ * once. A reordered or duplicated request, or one from a deposed leader, therefore installs nothing.
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
@@ -16,26 +17,29 @@ import { userKey } from '../state/index.ts';
 import type { Requester } from './relay.ts';
 
 interface HeldCopy {
-  /** Of the leader of the key's home that was heard last. */
+  /**
+   * Epoch of the home partition's leader that last dropped this copy. Requests from earlier epochs are
+   * ignored.
+   */
   readonly homeEpoch: number;
-  /** Of the next install; empty once it was used. */
+  /** The token that the next install must present. Empty once it has been used. */
   token: string;
   value: Value | null;
-  /** Since the home asked last. */
+  /** Number of reads that the copy has served since the count was last reported to the home partition. */
   reads: number;
 }
 
-/** The copies that one leadership holds. */
+/** Stores and serves the key copies held by one leadership. */
 export class HeldCopies {
   readonly #host: Host;
   readonly #replica: Replica;
   readonly #leader: Leader;
   readonly #readIndex: ReadIndex;
   readonly #counts: { keyCopyBytes: number };
-  /** By user key (latin1), the one that was dropped longest ago first. */
+  /** The copies and their install tokens, by user key (latin1), least recently dropped first. */
   readonly #held = new Map<string, HeldCopy>();
 
-  /** `counts` are those of all leaderships of the node. */
+  /** Creates the component. `counts` is shared by all leaderships on the node. */
   constructor(replica: Replica, leader: Leader, readIndex: ReadIndex, counts: { keyCopyBytes: number }) {
     this.#host = replica.host;
     this.#replica = replica;
@@ -44,19 +48,23 @@ export class HeldCopies {
     this.#counts = counts;
   }
 
-  /** Copies that may be read. */
+  /** Number of copies that are installed and can serve reads. */
   get count(): number {
     return [...this.all()].length;
   }
 
-  /** The copies that may be read, by user key (latin1). */
+  /** Yields the installed copies as pairs of user key (latin1) and value. */
   *all(): Iterable<readonly [name: string, value: Value]> {
     for (const [name, { value }] of this.#held) if (value !== null) yield [name, value];
   }
 
-  /** Takes an order of the leader of a key's home. An order that is not answered is repeated. */
+  /**
+   * Handles a copy request from the leader of a key's home partition. Ignoring a request is safe, because the
+   * sender retries.
+   */
   onRequest(requester: Requester, copyRequest: CopyOrder): void {
-    // Not before its own reads are served: what it says of copies is as good as those.
+    // Ignore requests until this leader serves reads: its replies about copies are only as reliable as its
+    // reads.
     if (!this.#leader.serving) return;
     const name = toLatin1(copyRequest.key);
     const existing = this.#held.get(name);
@@ -84,7 +92,10 @@ export class HeldCopies {
     this.#held.delete(name);
   }
 
-  /** Forgets tokens, oldest first: their installs are refused, and asked for again. */
+  /**
+   * Evicts the oldest entry without a value if there are more than COPIES_HELD_MAX entries. An install with
+   * the evicted token is refused, and the home leader requests a new token.
+   */
   #evictOldestToken(): void {
     if (this.#held.size <= COPIES_HELD_MAX) return;
     for (const [name, { value }] of this.#held) {
@@ -111,12 +122,15 @@ export class HeldCopies {
     this.#leader.send(requester.replica, { body: 'copyReply', copyReply }, home);
   }
 
-  /** The leadership ends, and with it its copies. */
+  /** Discards all held copies when the leadership ends. */
   end(): void {
     for (const name of [...this.#held.keys()]) this.#remove(name);
   }
 
-  /** Reads the copy of a key, if there is one. */
+  /**
+   * Serves a get from the key's copy after confirming the leadership. Fails with `NOT_LEADER` if no copy is
+   * held.
+   */
   read(handle: RequestHandle, request: Request, home: number): void {
     const key = userKey(request.keyspace, request.key);
     this.#readIndex.read(handle, () => this.#serve(handle, key, request, home));

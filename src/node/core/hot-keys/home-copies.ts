@@ -1,12 +1,17 @@
 /**
- * The salted keys of a partition as its leader sees them: it lets the leaders of other partitions hold copies of a key, and has all of them
- * drop these before it appends a write of the key. So while a copy can answer, the log has no newer write of its key than the copy's, and
- * whoever reads, at whatever level, sees nothing that the copy does not (docs/internals/hot-keys.md).
- * INVARIANT: a write of a salted key is appended only while none of its copies can answer (copy-requests.ts). Asserted in `appended`.
- * INVARIANT: a check removes a key that has expired, so it counts as a write once the copies' value may have. No expired value is installed.
- * INVARIANT: a key's copies include those of every set in the log that is not decided here yet: an earlier leader may have decided it.
- * INVARIANT: an install carries what is decided, no entry of the log behind that touches the key, and a quorum has confirmed this leader
- * after the token of the install was made. A leader that was deposed meanwhile has no use for the tokens that it has.
+ * Manages the keys with copies on the leader of their home partition. The leader installs copies of a key on
+ * the leaders of other partitions, and has all copies dropped before it appends a write to the key. So while
+ * a copy can serve reads, the log contains no newer write to its key, and no read at any level sees a newer
+ * value than the copy's (docs/internals/hot-keys.md).
+ * INVARIANT: a write to a salted key is appended only while none of its copies can serve reads
+ * (copy-requests.ts). `onAppended` asserts this.
+ * INVARIANT: a check removes an expired key, so it counts as a write once the copies' value may have expired.
+ * An expired value is never installed.
+ * INVARIANT: a key's copies include those of every set in the log that is not decided locally yet, because an
+ * earlier leader may have decided that set.
+ * INVARIANT: an install carries a decided value, no later log entry touches the key, and a quorum has
+ * confirmed this leader after the install's token was created. A leader that was deposed in the meantime
+ * cannot use its tokens.
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
@@ -41,32 +46,38 @@ import {
   unknownCopy,
 } from './salted-key.ts';
 
-/** A key that was not written for so long gets its copies back, ms. */
+/** The copies of a key are reinstalled once the key has not been written for this long. */
 const QUIET_MS = 25;
-/** Writes of one key that may wait for its copies, and for how long each, ms: others need the room. A failover is over by then. */
+/**
+ * Maximum number of writes per key that wait for copies to be dropped, and the longest wait of each. The
+ * limits leave capacity for other requests, and the wait is long enough for a failover.
+ */
 const WAITING_MAX = 256;
 const WAIT_MS_MAX = 5_000;
-/** A holder that has not answered for so long is not named to readers, ms. */
+/** A copy is no longer advertised to readers if its holder has not replied for this long. */
 const HOLDER_TIMEOUT_MS = 2_500;
-/** A holder that has told no token is asked for one again after this, ms. */
+/** A copy's holder that has not supplied an install token is asked again after this time. */
 const TOKEN_RETRY_MS = 1_000;
-/** After so long, ms, an install that came to nothing is tried again. */
+/** An attempt to install copies that has not completed is retried after this time. */
 const INSTALL_RETRY_MS = 3_000;
-/** A key that was unsalted by hand is left so by the leader, ms. */
+/** After a key is unsalted manually, the leader does not salt it automatically for this long. */
 const AUTO_SALT_SUPPRESS_MS = 600_000;
-/** A key whose copies were dropped for its value to expire has none for so long, ms. */
+/** After a key's copies are dropped so that its value can expire, they are not reinstalled for this long. */
 const EXPIRY_QUIET_MS = 1_000;
 
-/** A write that waits until no copy of its keys can answer. */
+/** A write that is held back until all copies of its keys are dropped. */
 interface BlockedWrite {
   readonly proposal: Proposal;
-  /** Those of its keys that are salted. */
+  /** The salted keys among those that the write changes. */
   readonly keys: readonly SaltedKey[];
-  /** Whoever waits for longer, ms, asks again: its place is for others. */
+  /**
+   * Time at which the write stops waiting, in ms. The client must then retry, which frees the slot for other
+   * writes.
+   */
   readonly deadline: number;
 }
 
-/** The keys of one leadership that have copies. */
+/** Manages the keys that have copies, for one leadership of their home partition. */
 export class HomeCopies {
   readonly #host: Host;
   readonly #machine: Machine;
@@ -75,11 +86,14 @@ export class HomeCopies {
   readonly #readIndex: ReadIndex;
   readonly #home: HomePartition;
   readonly requests: CopyRequests;
-  /** By user key (latin1). */
+  /** The keys that have copies or are about to get them, by user key (latin1). */
   readonly #keys = new Map<string, SaltedKey>();
-  /** Writes that wait until no copy of their keys can answer any more, in order; bounded like all open requests. */
+  /**
+   * Writes that wait for the copies of their keys to be dropped, in arrival order. The limit on open requests
+   * bounds this list.
+   */
   #waiting: BlockedWrite[] = [];
-  /** Until when a key is not salted by itself, ms. */
+  /** Time in ms until which automatic salting is suppressed, by user key (latin1). */
   readonly #suppressedUntil = new Map<string, number>();
 
   constructor(replica: Replica, leader: Leader, readIndex: ReadIndex, home: HomePartition) {
@@ -92,7 +106,10 @@ export class HomeCopies {
     this.requests = new CopyRequests(replica, leader, (salted) => this.#resumeIfDropped(salted));
   }
 
-  /** An earlier leader may have installed copies there, by the entry at `index`. */
+  /**
+   * Records that an earlier leader may have installed copies of a key in the set's partitions. `index` is the
+   * log index of the set's entry, or 0 if the set is already decided.
+   */
   inherit(key: Uint8Array, { partitions, automatic }: SaltSet, index: number): void {
     const salted = this.#getOrCreate(key);
     salted.inheritedIndex = index;
@@ -106,7 +123,8 @@ export class HomeCopies {
     const name = toLatin1(key);
     const existing = this.#keys.get(name);
     if (existing !== undefined) return existing;
-    // Whatever is in the log may touch the key; a new leadership begins with an entry behind all of that.
+    // Any entry already in the log may touch the key. A new leadership starts with an entry after all of
+    // them, so use that index.
     const salted = createSaltedKey(key, this.#replica.log.lastIndex + 1);
     this.#keys.set(name, salted);
     this.#home.enableWriteGate();
@@ -121,19 +139,19 @@ export class HomeCopies {
     return this.#keys.size;
   }
 
-  /** Writes that wait for copies to be dropped. */
+  /** Number of writes that are waiting for copies to be dropped. */
   get waitingCount(): number {
     return this.#waiting.length;
   }
 
-  /** What is salted here, for those who look at it. */
+  /** Returns a status report for each key that has copies. */
   report(): SaltReport[] {
     return [...this.#keys.values()].map((salted) => buildKeyReport(salted, this.#replica.partition));
   }
 
   // ---------------------------------------------------------------- reads
 
-  /** Where a key can be read as well; null: nowhere. */
+  /** Returns the partitions that hold a readable copy of a key, or null if there are none. */
   copiesOf(key: Uint8Array): Salts | null {
     const salted = this.#find(key);
     if (salted === undefined) return null;
@@ -142,13 +160,19 @@ export class HomeCopies {
     return held.length === 0 ? null : { partitions: held.map(({ partition }) => partition) };
   }
 
-  /** Where a key has copies, or is about to have them; null: it is not salted. */
+  /**
+   * Returns the partitions in which a key has copies or is about to get them. Returns null if the key is not
+   * salted.
+   */
   setOf(key: Uint8Array): SaltSet | null {
     const salted = this.#find(key);
     return salted === undefined ? null : setOf(salted);
   }
 
-  /** All salted keys, and how often their copies were read since the last question. */
+  /**
+   * Returns every key that has copies, with the number of reads that its copies served since the previous
+   * call, and resets those counts.
+   */
   takeReads(): (SaltSet & { readonly key: Uint8Array; readonly copyReads: number })[] {
     return [...this.#keys.values()].map((salted) => {
       const { key, copyReads } = salted;
@@ -165,19 +189,24 @@ export class HomeCopies {
     if (!this.#leader.checksExpiry) return written;
     const { clock } = this.#leader;
     const checked = checkedKeys(command).flatMap((key) => this.#find(key) ?? []);
-    // If no copy can answer, the next install finds out by itself whether the value has expired.
+    // If all copies are dropped, nothing needs to wait: the next install checks whether the value has
+    // expired.
     const mayExpire = (salted: SaltedKey): boolean =>
       !areAllCopiesDropped(salted) && (salted.expiresAt === null || isExpired(salted.expiresAt, clock));
     return [...written, ...checked.filter(mayExpire)];
   }
 
-  /** Takes a write that has to wait until copies of its keys are dropped; false: it has not. */
+  /**
+   * Holds back or refuses a write whose keys still have copies, and starts dropping them. Returns false if
+   * the write can proceed.
+   */
   intercept(proposal: Proposal): boolean {
     if (this.#keys.size === 0) return false;
     const keys = this.#changedBy(proposal.command);
     if (keys.every(areAllCopiesDropped)) return false;
     if (proposal.handle.calls > 1) {
-      // A copy that does not answer would hold up all its other keys. Its client sends them one by one.
+      // One unresponsive copy would delay all other keys of the coalesced request. After this refusal the
+      // client sends the writes individually.
       this.#replica.refuse(
         proposal.handle,
         'BATCH_TOO_LARGE',
@@ -206,7 +235,10 @@ export class HomeCopies {
     return true;
   }
 
-  /** An entry that this leader has appended. */
+  /**
+   * Records an entry that this leader has appended, and postpones reinstalling the copies of the keys it
+   * changes.
+   */
   onAppended(command: Command, index: number): void {
     if (this.#keys.size === 0) return;
     for (const salted of this.#changedBy(command)) {
@@ -216,18 +248,21 @@ export class HomeCopies {
     }
   }
 
-  /** Whether the value of a key may be ended now; if not, its copies are dropped for that. */
+  /**
+   * Returns whether a key's value may be expired now. If the key still has copies, starts dropping them and
+   * returns false.
+   */
   mayExpire(key: Uint8Array): boolean {
     const salted = this.#find(key);
     if (salted === undefined) return true;
-    // What is due is looked for again after a while.
+    // Expiry rechecks due keys only after a while, so keep the copies from being reinstalled until then.
     salted.quietUntil = this.#host.now + EXPIRY_QUIET_MS;
     if (areAllCopiesDropped(salted)) return true;
     this.requests.dropAll(salted);
     return false;
   }
 
-  /** No copy of a key can answer any more: what has waited for that goes on. */
+  /** Resumes a key's pending set change and blocked writes, if all its copies are dropped. */
   #resumeIfDropped(salted: SaltedKey): void {
     if (!areAllCopiesDropped(salted)) return;
     this.#propose(salted);
@@ -235,13 +270,13 @@ export class HomeCopies {
   }
 
   #releaseWrites(): void {
-    // They are told with the next tick that another leader is to come.
+    // A paused leader is about to be replaced. The next tick fails the waiting writes with `NOT_LEADER`.
     if (this.#leader.isPaused) return;
     for (const { proposal } of this.#removeWaiting(({ keys }) => keys.every(areAllCopiesDropped)))
       if (this.#host.isOpen(proposal.handle)) this.#home.resume(proposal);
   }
 
-  /** Takes writes out of those that wait, in their order. */
+  /** Removes the matching writes from the wait list and returns them in arrival order. */
   #removeWaiting(matches: (waiting: BlockedWrite) => boolean): BlockedWrite[] {
     const taken: BlockedWrite[] = [];
     this.#waiting = this.#waiting.filter((waiting) => {
@@ -255,7 +290,7 @@ export class HomeCopies {
 
   // ---------------------------------------------------------------- installs
 
-  /** Gives the copies back that were dropped, once the key is quiet. */
+  /** Reinstalls the dropped copies of a key once the key has not been written for a while. */
   #install(salted: SaltedKey): void {
     const isQuiet =
       this.#host.now >= salted.quietUntil && this.#machine.decidedIndex >= salted.lastWriteIndex;
@@ -263,19 +298,20 @@ export class HomeCopies {
     const dropped = salted.copies.filter(({ state }) => state === 'dropped' || state === 'unknown');
     const ready = dropped.filter(({ state, token }) => state === 'dropped' && token !== '');
     for (const copy of dropped) {
-      // One that was heard without a token cannot be reached directly.
+      // A holder that replied but left no token is not directly reachable, so ask it again only after a
+      // delay.
       if (!ready.includes(copy) && this.#host.now - copy.lastReplyAt >= TOKEN_RETRY_MS)
         this.requests.requestToken(salted, copy);
     }
     if (ready.length === 0) return;
     salted.busyUntil = this.#host.now + INSTALL_RETRY_MS;
     const tokens = new Map(ready.map((copy) => [copy, copy.token]));
-    // The tokens are older than this question: whoever leads after this leader makes them void.
+    // Confirm the leadership after the tokens were obtained. Any later leader then invalidates these tokens.
     this.#readIndex.confirm(() => this.#readAndInstall(salted, tokens));
   }
 
   #mayInstall(salted: SaltedKey): boolean {
-    // The copies of a set that is not decided yet would not be known to the next leader.
+    // Install only for a decided set. The next leader might not know about the copies of an undecided one.
     const isDecided = this.#machine.salts.has(salted.key);
     return isDecided && salted.change === null && salted.waitingWrites === 0;
   }
@@ -299,9 +335,12 @@ export class HomeCopies {
     });
   }
 
-  // ---------------------------------------------------------------- the set
+  // ---------------------------------------------------------------- changes to the set of copies
 
-  /** Gives a key so many copies, or none any more, for a client, who is told once that is decided. */
+  /**
+   * Handles a client's request to set the number of copies of a key; 0 unsalts the key. Replies once the
+   * change is decided.
+   */
   request(handle: RequestHandle, key: Uint8Array, copies: number): void {
     const refuse = (code: ErrorCode, message: string, retryAfterMs = 0): void =>
       this.#replica.refuse(handle, code, message, retryAfterMs);
@@ -318,7 +357,7 @@ export class HomeCopies {
     this.#changeSet(key, { partitions, automatic: false, counter: null }, handle);
   }
 
-  /** Tells a client that nothing is to be done, once a quorum has confirmed who says so. */
+  /** Replies that a key's copies already match the request, after a quorum has confirmed this leader. */
   #replyUnchanged(handle: RequestHandle, key: Uint8Array): void {
     const current = this.setOf(key);
     this.#readIndex.read(handle, () => {
@@ -329,7 +368,9 @@ export class HomeCopies {
     });
   }
 
-  /** Somebody wants this key without copies: it gets none by itself for a while. */
+  /**
+   * Suppresses automatic salting of a key for AUTO_SALT_SUPPRESS_MS, because a client has asked to unsalt it.
+   */
   #suppressAutoSalt(key: Uint8Array): void {
     const { now } = this.#host;
     for (const [name, deadline] of this.#suppressedUntil)
@@ -338,7 +379,10 @@ export class HomeCopies {
       this.#suppressedUntil.set(toLatin1(key), now + AUTO_SALT_SUPPRESS_MS);
   }
 
-  /** The same by itself (salt-policy.ts), where nothing is in its way. */
+  /**
+   * Sets the number of copies of a key on behalf of the automatic policy (salt-policy.ts). Does nothing if
+   * the change is not possible now.
+   */
   adapt(key: Uint8Array, copies: number): void {
     const existing = this.#find(key);
     const isChanging = (existing !== undefined && existing.change !== null) || this.#home.isCounter(key);
@@ -347,12 +391,12 @@ export class HomeCopies {
     if (existing === undefined && (this.#suppressedUntil.get(toLatin1(key)) ?? 0) > this.#host.now) return;
     const partitions = copies === 0 ? [] : chooseCopyPartitions(key, copies, this.#host);
     if (copies > 0 && partitions.length === 0) return;
-    // Spread anew, but not over fewer: the node that is missing may come back.
+    // Never redistribute the copies over fewer nodes than before, because the missing node may come back.
     if (copies > 0 && partitions.length < (existing?.copies.length ?? 0)) return;
     this.#changeSet(key, { partitions, automatic: existing?.automatic ?? true, counter: null }, null);
   }
 
-  /** Why a key cannot get copies; empty: it can. */
+  /** Returns the reason why a key cannot get copies, or an empty string if it can. */
   #blockingReason(key: Uint8Array): string {
     if (!this.#leader.serving) return 'the leader is not established yet';
     if (this.#find(key) === undefined && this.#home.saltedKeyCount() >= SALTS_MAX)
@@ -379,14 +423,16 @@ export class HomeCopies {
     this.#propose(salted);
   }
 
-  /** Appends what a key's copies are to become, once none of the present ones can answer. */
+  /** Appends the entry for a key's new set of copies, once all current copies are dropped. */
   #propose({ key, change, copies }: SaltedKey): void {
     if (change === null || change.index > 0 || !this.#leader.mayAppend) return;
     if (copies.some(({ state }) => state !== 'dropped')) return;
     change.index = this.#leader.append({ kind: 'salt', salted: key, set: change.set });
   }
 
-  /** An entry was decided. */
+  /**
+   * Applies a decided entry that changes a key's set of copies, and replies to the clients waiting for it.
+   */
   onDecided({ command, index }: Entry): void {
     if (command.kind !== 'salt' || command.set.counter !== null) return;
     const { salted: key, set } = command;
@@ -394,7 +440,8 @@ export class HomeCopies {
     const salted = this.#getOrCreate(key);
     if (index < salted.inheritedIndex) return;
     const { change, copies: before } = salted;
-    // Who removed a partition from the set before knew that it had no copy, and no token of that time is worth anything.
+    // If this leader made the change, new partitions start as dropped: a leader that removed one from the set
+    // earlier knew that it held no copy, and tokens from that time are invalid.
     const createCopy = change?.index === index ? droppedCopy : unknownCopy;
     salted.copies = partitions.map(
       (partition) => before.find((copy) => copy.partition === partition) ?? createCopy(partition),
@@ -411,9 +458,11 @@ export class HomeCopies {
     this.#resumeIfDropped(salted);
   }
 
-  // ---------------------------------------------------------------- time
+  // ---------------------------------------------------------------- timers
 
-  /** Repeats orders, gives copies back, and ends what is past its deadline. */
+  /**
+   * Resends copy requests, reinstalls dropped copies, and fails the requests that are past their deadline.
+   */
   tick(): void {
     if (this.#keys.size === 0) return;
     this.#expire();
@@ -440,7 +489,10 @@ export class HomeCopies {
     for (const salted of this.#keys.values()) this.#expireChange(salted);
   }
 
-  /** Tells who has waited for too long for another set. What nobody waits for, and is not in the log yet, is given up. */
+  /**
+   * Fails the timed-out requests for a change to a key's copies. Abandons the change if no client is waiting
+   * and it is not in the log yet.
+   */
   #expireChange(salted: SaltedKey): void {
     const { change } = salted;
     if (change === null || change.handles.length === 0) return;
@@ -458,12 +510,12 @@ export class HomeCopies {
 
   #failChange({ index }: SetChange, handle: RequestHandle, code: ErrorCode, reason: string): void {
     const message = `the copies of the key have not changed: ${reason}`;
-    // What is in the log may be committed by the next leader.
+    // An appended entry may still be committed by the next leader, so the outcome is unknown.
     const outcome = index > 0 ? 'unknown' : 'not_applied';
     this.#replica.fail(handle, code, message, outcome);
   }
 
-  /** The leadership ends. */
+  /** Fails all blocked writes and pending set changes with `NOT_LEADER` when the leadership ends. */
   end(): void {
     for (const { proposal } of this.#waiting) this.#replica.refuse(proposal.handle, 'NOT_LEADER', 'deposed');
     for (const { change } of this.#keys.values())

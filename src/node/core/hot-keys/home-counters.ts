@@ -1,9 +1,13 @@
 /**
- * The salted counters of a partition as its leader sees them. To salt one, it has a sub-counter opened in each partition, holds back the writes of
- * the key until it knows what that holds, and appends the set; to unsalt it, it has all of them closed, and appends one entry that adds what they have come to and ends the
- * set. Whatever leader comes next goes on from what is decided: a set that was never appended is named nowhere, and what was closed stays so.
- * INVARIANT: while a set is in the log, nothing is appended that touches its key but increments that the set allows, and its end.
- * INVARIANT: a set is appended only after all of its sub-counters are open, its end only after all of them are closed.
+ * Manages the salted counters of a partition on its leader. To salt a counter, the leader opens a sub-counter
+ * in each chosen partition, holds back writes to the key while it reads the current value, and appends the
+ * sub-counter set. To unsalt it, the leader closes all sub-counters and appends one fold entry, which adds
+ * their sum to the key and ends the set. A new leader can continue from the decided state: a set that was
+ * never appended is not referenced anywhere, and a closed sub-counter stays closed.
+ * INVARIANT: while a set is in the log, the only entries appended for its key are the increments that the set
+ * allows and the fold entry.
+ * INVARIANT: a set is appended only after all its sub-counters are open, and its fold entry only after all of
+ * them are closed.
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
@@ -40,14 +44,20 @@ import {
 } from './salted-counter.ts';
 import type { SaltReport } from './salted-key.ts';
 
-/** Sub-counters that are not open after so long are given up, so that writes go on, ms. */
+/**
+ * Salting is aborted if the sub-counters are not open within this time, so that writes to the key can
+ * continue.
+ */
 const OPEN_TIMEOUT_MS = 3_000;
-/** A counter that cannot be unsalted since its sum does not fit is left alone for so long, ms. */
+/**
+ * After unsalting fails because the sum overflows 64 bits, the leader does not retry on its own for this
+ * long.
+ */
 const OVERFLOW_BACKOFF_MS = 1_000;
-/** Sub-counters are looked at for one that an earlier leader had closed, each after so long, ms. */
+/** How often a counter's sub-counters are polled to detect one that an earlier leader has closed. */
 const POLL_INTERVAL_MS = 5_000;
 
-/** The salted counters of one leadership. */
+/** Manages the salted counters of a home partition for one leadership. */
 export class HomeCounters {
   readonly #host: Host;
   readonly #machine: Machine;
@@ -57,9 +67,12 @@ export class HomeCounters {
   readonly #home: HomePartition;
   readonly sums: CounterSums;
   readonly requests: CounterRequests;
-  /** By user key (latin1). */
+  /** The counters that are salted or being salted, by user key (latin1). */
   readonly #keys = new Map<string, SaltedCounter>();
-  /** Writes of keys that are about to be salted, in order; bounded like all open requests. */
+  /**
+   * Writes held back because their keys are about to be salted, in arrival order. The limit on open requests
+   * bounds this list.
+   */
   #waiting: Proposal[] = [];
 
   constructor(replica: Replica, leader: Leader, readIndex: ReadIndex, home: HomePartition) {
@@ -73,7 +86,7 @@ export class HomeCounters {
     this.sums = new CounterSums(replica, leader, this.requests, (key, set) => this.#onClosedFound(key, set));
   }
 
-  /** An earlier leader has appended this set. */
+  /** Takes over a sub-counter set that an earlier leader has appended. */
   inherit(key: Uint8Array, set: SubCounterSet, phase: 'salted' | 'setting'): void {
     this.#keys.set(toLatin1(key), createSaltedCounter(key, set, phase));
     this.#home.enableWriteGate();
@@ -91,12 +104,12 @@ export class HomeCounters {
     return this.#waiting.length;
   }
 
-  /** Whether a key is a salted counter, or is about to be one. */
+  /** Returns whether a key is a salted counter or is being salted as one. */
   has(key: Uint8Array): boolean {
     return this.#find(key) !== undefined;
   }
 
-  /** What is salted here, for those who look at it. */
+  /** Returns a status report for each salted counter. */
   report(): SaltReport[] {
     return [...this.#keys.values()].map((salted) => {
       const waiting = this.#waiting.filter(({ command }) => this.#countersIn(command).includes(salted));
@@ -104,7 +117,7 @@ export class HomeCounters {
     });
   }
 
-  /** Where increments of a key may go as well; null: nowhere. */
+  /** Returns the sub-counters that also accept increments of a key, or null if there are none. */
   subCountersOf(key: Uint8Array): Salts | null {
     const salted = this.#find(key);
     if (salted?.phase !== 'salted' || salted.isStuck) return null;
@@ -117,7 +130,10 @@ export class HomeCounters {
     return keysOfCommand(command).flatMap((key) => this.#find(key) ?? []);
   }
 
-  /** Takes a write of a salted counter that has to wait, or is refused; false: it is one like any other. */
+  /**
+   * Holds back a write to a counter that is being salted, or refuses a write that a salted counter does not
+   * allow. Returns false if the write can proceed.
+   */
   intercept(proposal: Proposal): boolean {
     if (this.#keys.size === 0) return false;
     const counters = this.#countersIn(proposal.command);
@@ -131,7 +147,7 @@ export class HomeCounters {
     return true;
   }
 
-  /** An entry that this leader appends. */
+  /** Asserts that an entry appended by this leader does nothing to a salted counter but increment it. */
   onAppended(command: Command): void {
     if (this.#keys.size === 0) return;
     for (const salted of this.#countersIn(command))
@@ -141,7 +157,7 @@ export class HomeCounters {
       );
   }
 
-  /** What has waited for a key goes on. */
+  /** Resumes the held-back writes whose counters are no longer in the `reading` phase. */
   #releaseWrites(): void {
     const waiting = this.#waiting;
     this.#waiting = [];
@@ -153,9 +169,9 @@ export class HomeCounters {
     }
   }
 
-  // ---------------------------------------------------------------- what clients ask for
+  // ---------------------------------------------------------------- client requests
 
-  /** Makes a key a salted counter, or one like any other, for a client, who is told once that is decided. */
+  /** Handles a client's request to salt or unsalt a counter, and replies once the change is decided. */
   request(handle: RequestHandle, key: Uint8Array, operation: SaltOperation): void {
     const existing = this.#find(key);
     const { copies } = operation;
@@ -185,7 +201,9 @@ export class HomeCounters {
     else this.#close(existing, null, desired);
   }
 
-  /** Tells a client that nothing is to be done, once a quorum has confirmed who says so. */
+  /**
+   * Replies that a counter's salting already matches the request, after a quorum has confirmed this leader.
+   */
   #replyUnchanged(handle: RequestHandle, key: Uint8Array, set: SubCounterSet | null): void {
     this.#readIndex.read(handle, () => {
       if ((this.#find(key)?.set ?? null) === set) this.#reply(handle, set);
@@ -197,7 +215,7 @@ export class HomeCounters {
     return chooseCopyPartitions(key, copies, this.#host).length;
   }
 
-  /** Why a key cannot be salted; empty: it can. */
+  /** Returns the reason why a counter cannot be salted, or an empty string if it can. */
   #blockingReason(partitions: readonly number[]): string {
     if (!this.#leader.serving) return 'the leader is not established yet';
     if (this.#home.saltedKeyCount() >= SALTS_MAX) return `a partition has at most ${SALTS_MAX} salted keys`;
@@ -225,7 +243,7 @@ export class HomeCounters {
     let missing = set.partitions.length;
     salted.pendingRequests = set.partitions.map((partition) =>
       this.requests.send('COUNTER_OPEN', key, set.counter, partition, ({ closed }) => {
-        // An id that was used before would be.
+        // A sub-counter is closed here only if its set id was used before. It does not count as opened.
         if (!closed) missing--;
         if (missing > 0) return;
         salted.phase = 'reading';
@@ -235,7 +253,10 @@ export class HomeCounters {
     );
   }
 
-  /** Reads what the key holds, once all is decided that may touch it. */
+  /**
+   * Reads the key's current value once every entry that may change it is decided, and appends the set if the
+   * value can be salted.
+   */
   #read(salted: SaltedCounter): void {
     if (salted.phase !== 'reading' || salted.isReading || this.#machine.decidedIndex < salted.blockedAtIndex)
       return;
@@ -260,13 +281,16 @@ export class HomeCounters {
 
   #append(salted: SaltedCounter): void {
     if (this.#leader.isPaused || this.#find(salted.key) !== salted) return;
-    // The entry itself may be appended.
+    // Change the phase first: `onAppended` asserts that nothing is appended for a key in the `reading` phase.
     salted.phase = 'setting';
     this.#leader.append({ kind: 'salt', salted: salted.key, set: salted.set });
     this.#releaseWrites();
   }
 
-  /** It is not salted after all. What was opened for it is cleared away by who has it (sub-counter-sweeper.ts). */
+  /**
+   * Aborts salting a counter and fails the waiting requests. Sub-counters that were already opened are
+   * removed later by their own partitions (sub-counter-sweeper.ts).
+   */
   #abortSalting(salted: SaltedCounter, code: ErrorCode, message: string): void {
     for (const pending of salted.pendingRequests) this.requests.cancel(pending);
     this.#keys.delete(toLatin1(salted.key));
@@ -290,14 +314,20 @@ export class HomeCounters {
     );
   }
 
-  /** A sub-counter is closed: an earlier leader has begun to unsalt its key. */
+  /**
+   * Resumes unsalting a counter after one of its sub-counters was found closed, which means that an earlier
+   * leader started to unsalt it.
+   */
   #onClosedFound(key: Uint8Array, set: SubCounterSet): void {
     const salted = this.#find(key);
     if (salted?.phase !== 'salted' || salted.set.counter.id !== set.counter.id) return;
     if (this.#host.now >= salted.unsaltNotBefore) this.#close(salted, null, null);
   }
 
-  /** Appends the end of a set, once all of its sub-counters are closed. */
+  /**
+   * Appends the fold entry, which adds the sub-counters' sum to the key and ends the set, once all
+   * sub-counters are closed.
+   */
   #fold(salted: SaltedCounter): void {
     const { key, set, finalValues } = salted;
     const isReady = salted.phase === 'closing' && finalValues.size === set.partitions.length;
@@ -314,7 +344,11 @@ export class HomeCounters {
     });
   }
 
-  /** Its sub-counters stay closed, and are summed, until the sum fits: all increments come here, and may add anything. */
+  /**
+   * Fails unsalting with `COUNTER_OVERFLOW` because the sum does not fit into 64 bits. Until it fits, the
+   * sub-counters stay closed and are still included in sums, and the home partition takes all increments,
+   * with any delta.
+   */
   #onOverflow(salted: SaltedCounter): void {
     salted.phase = 'salted';
     salted.isStuck = true;
@@ -326,9 +360,9 @@ export class HomeCounters {
     for (const handle of handles) this.#replica.refuse(handle, 'COUNTER_OVERFLOW', message);
   }
 
-  // ---------------------------------------------------------------- what is decided
+  // ---------------------------------------------------------------- decided entries
 
-  /** An entry was decided. */
+  /** Advances the salting or unsalting of counters after an entry is decided. */
   onDecided({ command }: Entry): void {
     if (this.#keys.size === 0) return;
     if (command.kind === 'salt' && isSubCounterSet(command.set))
@@ -341,7 +375,7 @@ export class HomeCounters {
     const salted = this.#find(key);
     if (salted?.set.counter.id !== set.counter.id) return;
     const isApplied = this.#machine.salts.subCounterSetOf(key)?.counter.id === set.counter.id;
-    // No leader appends a set that has no effect.
+    // This is a safeguard: a leader never appends a set that has no effect when it is applied.
     if (!isApplied)
       return this.#abortSalting(
         salted,
@@ -354,7 +388,10 @@ export class HomeCounters {
     this.#event('counter_salted', set);
   }
 
-  /** Whether this leader, which a quorum has confirmed, knows of a set in its log, or is about to append it. If not, nobody ever will. */
+  /**
+   * Returns whether a sub-counter set is in this leader's log or about to be appended. If a quorum has
+   * confirmed this leader and the result is false, no leader will ever append the set.
+   */
   knowsSet(key: Uint8Array, id: number): boolean {
     const sets = [this.#find(key)?.set, this.#machine.salts.subCounterSetOf(key)];
     return sets.some((set) => set?.counter.id === id);
@@ -379,7 +416,7 @@ export class HomeCounters {
     this.#replica.event('info', event, details);
   }
 
-  // ---------------------------------------------------------------- time
+  // ---------------------------------------------------------------- timers
 
   tick(): void {
     this.requests.tick();
@@ -420,7 +457,10 @@ export class HomeCounters {
           );
   }
 
-  /** Tells who waits for a change that it is not seen here any more. What has begun may yet be brought to its end, here or by the next leader. */
+  /**
+   * Fails a client's request to salt or unsalt a counter. If the set is in the log, the outcome is unknown,
+   * because this leader or the next may still complete the change.
+   */
   #failChange(salted: SaltedCounter, handle: RequestHandle, code: ErrorCode, message: string): void {
     const outcome = isSetInLog(salted) ? 'unknown' : 'not_applied';
     this.#replica.fail(handle, code, message, outcome);
@@ -430,7 +470,7 @@ export class HomeCounters {
     this.#home.reply(handle, set === null ? { partitions: [] } : saltsOf(set, this.#machine.decidedIndex));
   }
 
-  /** The leadership ends. */
+  /** Fails all held-back writes and pending requests with `NOT_LEADER` when the leadership ends. */
   end(): void {
     for (const { handle } of this.#waiting) this.#replica.refuse(handle, 'NOT_LEADER', 'deposed');
     for (const salted of this.#keys.values())
@@ -446,7 +486,10 @@ function waitingHandles({ handles, next }: SaltedCounter): readonly RequestHandl
   return next === null ? handles : [...handles, next.handle];
 }
 
-/** `index`: of an entry that is decided, as the set is. */
+/**
+ * Builds the `Salts` that describe a sub-counter set to clients. `index` is a decided log index at which the
+ * set is in effect.
+ */
 function saltsOf({ partitions, counter }: SubCounterSet, index: number): Salts {
   return { partitions: [...partitions], set: counter.id, delta: narrowBigInt(counter.delta), index };
 }

@@ -1,21 +1,24 @@
 /**
- * What keys with copies (home-copies.ts) and salted counters (home-counters.ts) have in common at the leader of their home.
+ * Declares what keys with copies (home-copies.ts) and salted counters (home-counters.ts) share on the leader
+ * of their home partition.
  */
 
 import type { Salts } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { Proposal } from '../replication/index.ts';
 
-/** What both kinds ask of the partition in which they are at home. */
+/** The services of the home partition's leader that both `HomeCopies` and `HomeCounters` use. */
 export interface HomePartition {
-  /** A key is about to be salted: writes have to be looked at from now on. */
+  /** Makes all further writes pass through the write gate. Called when a key is about to be salted. */
   enableWriteGate(): void;
-  /** Lets a write go on that has waited. */
+  /** Resubmits a write that the write gate had held back. */
   resume(proposal: Proposal): void;
-  /** Salted keys of both kinds. */
+  /**
+   * Returns the number of salted keys in the partition, counting both keys with copies and salted counters.
+   */
   saltedKeyCount(): number;
   isCounter(key: Uint8Array): boolean;
   hasCopies(key: Uint8Array): boolean;
-  /** Tells the client who has asked for it what a key is salted with. */
+  /** Replies to a client's salt or unsalt request with the key's resulting salts. */
   reply(handle: RequestHandle, salts: Salts): void;
 }

@@ -1,4 +1,7 @@
-/** Finds the keys that are asked for most (finder.ts), and spreads them over nodes as copies or sub-counters (salting.ts). */
+/**
+ * This module finds the most requested keys (finder.ts) and spreads their load over nodes with key copies or
+ * sub-counters (salting.ts).
+ */
 export { HotKeyFinder } from './finder.ts';
 export { relayRequest, relayTargetOfReply } from './relay.ts';
 export { SaltPolicy } from './salt-policy.ts';

@@ -1,6 +1,7 @@
 /**
- * Which partitions hold the copies of a hot key: of each other node one that it leads, so that every copy is on a node of its own. A function of
- * the key and the topology; different keys have their copies on different nodes.
+ * Chooses the partitions that hold the copies of a hot key. At most one partition is chosen per leader node,
+ * excluding this node, so that every copy is on a different node. The choice depends only on the key and the
+ * topology, and spreads the copies of different keys over different nodes.
  */
 
 import { SALT_PROTOCOL } from '../../../common/limits.ts';
@@ -12,12 +13,16 @@ interface Candidate {
   readonly rank: bigint;
 }
 
-/** Returns at most `copies` partitions whose leaders are on different nodes, none of them this one. `key`: user key of the store. */
+/**
+ * Returns at most `copies` partitions whose leaders are on different nodes, none of them this node. `key` is
+ * a user key as encoded in the store.
+ */
 export function chooseCopyPartitions(key: Uint8Array, copies: number, host: Host): number[] {
   const best = new Map<string, Candidate>();
   for (const { partition, leader, established, voters } of host.records()) {
     if (!leader || !established || leader.node === host.options.nodeId) continue;
-    // Whoever leads there next has to understand that a copy is to be dropped.
+    // Any voter may become the partition's next leader, so all of them must understand requests to drop a
+    // copy.
     if (!voters.every(({ node }) => host.protocols.supports(node, SALT_PROTOCOL))) continue;
     const rank = rankOf(key, partition);
     const known = best.get(leader.node);

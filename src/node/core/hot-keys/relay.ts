@@ -1,7 +1,8 @@
 /**
- * Messages between the leaders of two partitions whose nodes do not reach each other, while both partitions are well: any voter that hears both
- * passes them on, once. Who gets one decides by what it says, as ever; the way that it came proves nothing.
- * INVARIANT: what was passed on is not passed on again.
+ * Relays hot-key messages between the leaders of two healthy partitions whose nodes cannot reach each other.
+ * Any voter that reaches both leaders can forward a message. The receiver judges a message by its content
+ * alone; the route it took proves nothing.
+ * INVARIANT: a relayed message is never relayed again.
  */
 
 import { parseReplicaId } from '../../../common/replica-id.ts';
@@ -9,16 +10,22 @@ import type { PartitionRecord, Replica as ReplicaName } from '../../../common/to
 import type { PeerMessage } from '../../../wire/protocol/index.ts';
 import type { Replica } from '../replication/index.ts';
 
-/** The leader that has sent an order. */
+/** The leader that sent a copy request or counter request. */
 export interface Requester {
   readonly replica: ReplicaName;
   readonly epoch: number;
 }
 
-/** Of tries to reach a leader, from the third on every second one goes by another voter. */
+/**
+ * Number of initial attempts that go directly to a leader. After these, every second attempt is relayed
+ * through another voter.
+ */
 const DIRECT_ATTEMPTS = 2;
 
-/** Returns whom an order to a partition's leader is sent to at its `tries`th repetition, from 0; null: nobody is known. */
+/**
+ * Chooses the replica to send a request for a partition's leader to: the leader itself, or a voter that
+ * relays it. `attempts` counts earlier attempts, from 0. Returns null if no target is known.
+ */
 export function chooseTarget(
   record: PartitionRecord | undefined,
   selfId: string,
@@ -31,19 +38,25 @@ export function chooseTarget(
   return leader ? { id: leader.replica, node: leader.node } : null;
 }
 
-/** Whether the answer of a replica has come from its own node. */
+/** Returns whether a replica's reply came directly from its own node rather than through a relay. */
 export function isDirect({ id, node }: ReplicaName): boolean {
   return parseReplicaId(id)?.node === node;
 }
 
-/** Has a follower pass an order on to its leader, if it is one that is passed on. */
+/**
+ * Forwards a copy request or counter request from a follower to its leader, unless the message was already
+ * relayed.
+ */
 export function relayRequest({ host, currentLeader }: Replica, message: PeerMessage): void {
   const isRequest = message.body === 'copyOrder' || message.body === 'counterOrder';
   if (!isRequest || message.relayed === true || currentLeader === null) return;
   host.relay(currentLeader.node, { ...message, to: currentLeader.id, relayed: true });
 }
 
-/** Returns the node to which an answer is passed on that is for a replica elsewhere; null: it is none that is passed on. */
+/**
+ * Returns the node to forward a copy reply or counter reply to, if it is addressed to the home partition's
+ * leader on another node. Returns null if the message must not be relayed.
+ */
 export function relayTargetOfReply(message: PeerMessage, home: PartitionRecord | undefined): string | null {
   const isReply = message.body === 'copyReply' || message.body === 'counterReply';
   const leader = home?.leader;

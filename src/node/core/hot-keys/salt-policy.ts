@@ -1,8 +1,11 @@
 /**
- * Which keys a node salts by itself, of those that it leads: keys that are read so much that other nodes should answer some of it. And which
- * of those it unsalts: keys that have cooled, or are written so often that their copies are hardly ever there. Salts that were asked for by
- * hand stay; all of them are spread anew where copies have come together on one node, as leaders have moved.
- * INVARIANT: a key is salted above the bound and unsalted below a quarter of it, and for a while before either, so that it does not flap.
+ * Decides which keys a node salts and unsalts automatically, among the partitions that it leads. A key is
+ * salted when it is read so often that other nodes should share the load. It is unsalted when it has cooled
+ * down, or is written so often that its copies are rarely installed. Manually salted keys are never unsalted
+ * here. The copies of any salted key are redistributed when leader changes have put several of them on one
+ * node.
+ * INVARIANT: to prevent flapping, a key is salted above the read threshold and unsalted below a quarter of
+ * it, and either condition must hold for a while first.
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
@@ -13,48 +16,63 @@ import { splitUserKey, userKey } from '../state/index.ts';
 import type { HotKeyFinder, Rates } from './finder.ts';
 import type { HomeCopies } from './home-copies.ts';
 
-/** How often it is looked, ms. */
+/** How often the policy checks which keys to salt or unsalt. */
 const CHECK_INTERVAL_MS = 1_000;
-/** Keys that are looked at: no more can have a fifth of all operations. */
+/**
+ * Number of top keys considered for salting. More are not needed, since at most five keys can each have a
+ * fifth of all operations.
+ */
 const CANDIDATE_KEYS_MAX = 8;
-/** Of a node's operations a hot key has at least this part. */
+/** Minimum fraction of a node's operations that a key must have to count as hot. */
 const SHARE_MIN = 0.2;
-/** A hot key is written at most once in so many reads; one that is written more often than once in `COOL_READS` is unsalted. */
+/**
+ * A key is salted only if it has at least HOT_READS_PER_WRITE reads per write, and is unsalted if it has
+ * fewer than COOL_READS_PER_WRITE.
+ */
 const HOT_READS_PER_WRITE = 20;
 const COOL_READS_PER_WRITE = 10;
-/** ... and so often in a second at most, however much it is read: copies come back once it is quiet for a while. */
+/**
+ * A key is salted only up to HOT_WRITES_PER_SECOND and is unsalted above COOL_WRITES_PER_SECOND, whatever its
+ * read rate, because copies are reinstalled only after a pause in writes.
+ */
 const HOT_WRITES_PER_SECOND = 5;
 const COOL_WRITES_PER_SECOND = 10;
-/** A key that has cooled is read less than that part of the bound. */
+/** A key counts as cool when its read rate is below this fraction of `saltReadsPerSecond`. */
 const COOL_FRACTION = 0.25;
-/** For so long a key is hot before it is salted, and cool before it is unsalted, ms. */
+/** A key must stay hot for HOT_MS before it is salted, and cool for COOL_MS before it is unsalted. */
 const HOT_MS = 3_000;
 const COOL_MS = 30_000;
-/** Weight of the newest second in what is known of the reads of copies. */
+/** Weight of the latest second in the moving average of the reads served by a key's copies. */
 const EWMA_WEIGHT = 0.3;
 
-/** What it works with. */
+/** The parts of the node that the salt policy uses. */
 export interface PolicyHost {
   readonly options: { readonly nodeId: string; readonly saltReadsPerSecond: number };
   readonly hotKeys: HotKeyFinder;
   partitionCount(): number;
-  /** Of a partition that is led here. */
+  /** Returns the `HomeCopies` of a partition, or undefined if this node does not lead it. */
   homeOf(partition: number): HomeCopies | undefined;
   homes(): Iterable<HomeCopies>;
   recordOf(partition: number): PartitionRecord | undefined;
 }
 
 interface SaltedKeyState {
-  /** When it became as it is, hot, cool or badly spread, ms. */
+  /**
+   * Time since which the key has been continuously cool or had copies on the same node, in ms. Reset at every
+   * check that finds neither.
+   */
   since: number;
   copyReads: number;
 }
 
-/** The policy of one node. */
+/** Salts and unsalts the keys of one node automatically. */
 export class SaltPolicy {
   readonly #host: PolicyHost;
   #nextCheckAt = 0;
-  /** Keys that may be salted soon, and keys that are salted: by user key (latin1). */
+  /**
+   * Time since which each candidate for salting has been hot, by user key (latin1). `#salted` uses the same
+   * map keys.
+   */
   #hotSince = new Map<string, number>();
   #salted = new Map<string, SaltedKeyState>();
 
@@ -69,10 +87,10 @@ export class SaltPolicy {
     if (this.#host.options.saltReadsPerSecond > 0) this.#saltHotKeys(now);
   }
 
-  /** Looks for keys that have become hot. */
+  /** Salts the keys that have been hot for HOT_MS. */
   #saltHotKeys(now: number): void {
     const host = this.#host;
-    // Mostly there is none: then nothing is put in order.
+    // Usually no key is hot, so avoid sorting the keys for a report.
     if (host.hotKeys.maxLeaderReads() < host.options.saltReadsPerSecond) return this.#hotSince.clear();
     const report = host.hotKeys.report(CANDIDATE_KEYS_MAX);
     const minRate = SHARE_MIN * (report.reads + report.writes);
@@ -92,12 +110,15 @@ export class SaltPolicy {
     }
   }
 
-  /** So many that none of them is asked more often than the bound. */
+  /**
+   * Returns the number of copies needed so that none receives more than `saltReadsPerSecond`, up to
+   * SALT_COPIES_MAX.
+   */
   #copiesFor(reads: number): number {
     return Math.min(SALT_COPIES_MAX, Math.ceil(reads / this.#host.options.saltReadsPerSecond));
   }
 
-  /** Looks after the keys that are salted. */
+  /** Unsalts automatically salted keys that have cooled down, and redistributes copies that share a node. */
   #reviewSaltedKeys(now: number): void {
     const previous = this.#salted;
     this.#salted = new Map();
@@ -126,7 +147,7 @@ export class SaltPolicy {
     return !hasEnoughReads || writes * COOL_READS_PER_WRITE > totalReads || writes > COOL_WRITES_PER_SECOND;
   }
 
-  /** Whether two of the copies, or one and the key itself, are on one node, although another node leads something. */
+  /** Returns whether two of a key's copies, or a copy and the key's home, are on the same node. */
   #isColocated(partitions: readonly number[]): boolean {
     const nodes = partitions.map((partition) => this.#host.recordOf(partition)?.leader?.node ?? '');
     return new Set([this.#host.options.nodeId, ...nodes]).size < nodes.length + 1;

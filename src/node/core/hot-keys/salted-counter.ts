@@ -1,4 +1,7 @@
-/** One salted counter as the leader of its home sees it: how far it has come with its sub-counters. */
+/**
+ * Defines the state that the home partition's leader keeps for one salted counter, including its progress in
+ * opening or closing the sub-counters.
+ */
 
 import type { RequestHandle } from '../host/index.ts';
 import type { Proposal } from '../replication/index.ts';
@@ -7,12 +10,17 @@ import type { PendingCounterRequest } from './counter-requests.ts';
 import type { SaltReport } from './salted-key.ts';
 
 /**
- * `opening`: its sub-counters are being opened; nothing is known of them, and its writes go on. `reading`: no write of it is appended, until what it
- * holds is known. `setting`: its set is in the log. `salted`: that is decided. `closing`: its sub-counters are being closed. `folding`: what they have come to is in the log.
+ * The phases of a salted counter, in order:
+ * - `opening`: the sub-counters are being opened. They are not in use yet, and writes to the key proceed.
+ * - `reading`: writes to the key are held back until its current value has been read.
+ * - `setting`: the entry with the sub-counter set is in the log.
+ * - `salted`: that entry is decided.
+ * - `closing`: the sub-counters are being closed.
+ * - `folding`: the entry that adds their final sum to the key is in the log.
  */
 export type CounterPhase = 'opening' | 'reading' | 'setting' | 'salted' | 'closing' | 'folding';
 
-/** What a client wants a counter to be. */
+/** The number of sub-counters and the increment delta that a client has requested for a counter. */
 export interface DesiredCounter {
   readonly copies: number;
   readonly delta: bigint;
@@ -24,28 +32,35 @@ export interface SaltedCounter {
   readonly key: Uint8Array;
   readonly set: SubCounterSet;
   phase: CounterPhase;
-  /** Entries up to there may touch the key, and were appended before it was held. */
+  /**
+   * The last log index when writes to the key started to be held back. Entries up to this index may still
+   * change the key.
+   */
   blockedAtIndex: number;
-  /** On the core's clock, ms: until then it is opened, or not at all. */
+  /** Time at which salting is aborted if the set is not in the log yet, in ms on the core's clock. */
   readonly openDeadline: number;
   /** The value of the key is being read. */
   isReading: boolean;
-  /** Clients who are told of the end of what is under way. */
+  /** Client requests that are answered when the current salting or unsalting completes. */
   handles: readonly RequestHandle[];
-  /** What it is to be once it is unsalted; null: nothing more. */
+  /** The configuration with which the counter is salted again after unsalting. Null if it stays unsalted. */
   next: DesiredCounter | null;
-  /** What sub-counters have come to that are closed, by partition. */
+  /** The final values of the closed sub-counters, by partition. */
   readonly finalValues: Map<number, bigint>;
   pendingRequests: PendingCounterRequest[];
-  /** All sub-counters are closed, and yet it cannot be unsalted: its sum does not fit. Whatever brings it down comes to the home. */
+  /**
+   * True if all sub-counters are closed but the counter cannot be unsalted, because its sum overflows 64
+   * bits. The home partition then accepts increments of any size, so that clients can bring the sum back into
+   * range.
+   */
   isStuck: boolean;
-  /** When its sub-counters are looked at for one that is closed, ms. */
+  /** Time of the next poll for closed sub-counters, in ms. */
   nextPollAt: number;
-  /** It is not unsalted by itself before this time, ms. */
+  /** Earliest time at which the leader resumes unsalting this counter without a client request, in ms. */
   unsaltNotBefore: number;
 }
 
-/** A counter whose set is in the log, or decided. */
+/** Creates the leader's state for a salted counter in the given phase. */
 export function createSaltedCounter(key: Uint8Array, set: SubCounterSet, phase: CounterPhase): SaltedCounter {
   const defaults = {
     blockedAtIndex: 0,
@@ -67,24 +82,28 @@ export function createSaltedCounter(key: Uint8Array, set: SubCounterSet, phase: 
   };
 }
 
-/** Whether its set is in the log. */
+/** Returns whether the counter's sub-counter set has been appended to the log. */
 export function isSetInLog({ phase }: SaltedCounter): boolean {
   return phase !== 'opening' && phase !== 'reading';
 }
 
-/** Whether a write may become one of the home's own part of a counter with this set. */
+/**
+ * Returns whether a write may be applied to the home partition's part of a salted counter. Only increments
+ * that return no result qualify, and they must match the set's delta unless that is 0 or the counter is
+ * stuck.
+ */
 export function isAllowedAtHome({ set, isStuck }: SaltedCounter, { command, unread }: Proposal): boolean {
   const increment = incrementOf(command);
   if (increment === null || unread === null) return false;
   return isStuck || set.counter.delta === 0n || increment.delta === set.counter.delta;
 }
 
-/** The user keys that a command writes or asks about. */
+/** Returns the user keys that a command writes or checks. */
 export function keysOfCommand(command: Command): readonly Uint8Array[] {
   return keyCommands(command).map(({ key }) => key);
 }
 
-/** What others are told of a counter. */
+/** Builds the status report of a salted counter. */
 export function buildCounterReport(
   { key, set, phase }: SaltedCounter,
   partition: number,

@@ -1,39 +1,48 @@
-/** One salted key as the leader of its home sees it: what is known of its copies, and what they are to become. */
+/**
+ * Defines the state that the home partition's leader keeps for one salted key: the known state of each copy,
+ * and any pending change to the set of copies.
+ */
 
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type { CopyOrderKind } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
 import { type SaltSet, splitUserKey } from '../state/index.ts';
 
-/** One copy of one key. Times are on the core's clock, ms. */
+/** The home leader's knowledge of one copy of a key. Times are in ms on the core's clock. */
 export interface CopyState {
   readonly partition: number;
   /**
-   * `dropped`: it can answer nothing, and `token` is that of its next install, if there is one. `sent`: its install is under way. `held`:
-   * it is there, or was when its holder answered last. `unknown`: an earlier leader may have installed it.
+   * The state of the copy, as far as the home leader knows:
+   * - `dropped`: it cannot serve reads. `token`, if not empty, is the token for its next install.
+   * - `sent`: its install request is in flight.
+   * - `held`: it was installed when its holder last replied.
+   * - `unknown`: an earlier leader may have installed it.
    */
   state: 'unknown' | 'dropped' | 'sent' | 'held';
   token: string;
-  /** Who has answered last, in which epoch of its partition. */
+  /**
+   * The replica that last replied to a drop request, or null if none has. `epoch` is the latest known epoch
+   * of the copy's partition.
+   */
   holder: ReplicaName | null;
   epoch: number;
   lastReplyAt: number;
-  /** The order that is not answered yet; 0: none. */
+  /** Id of the unanswered request for this copy, or 0 if there is none. */
   pendingRequestId: number;
-  /** The last one. */
+  /** Id of the most recent request for this copy, answered or not. */
   lastRequestId: number;
   requestKind: CopyOrderKind;
-  /** How often it was repeated. */
+  /** Number of times that the current drop request has been resent. */
   retries: number;
   requestedAt: number;
 }
 
-/** What a key's copies are to become. */
+/** A pending change to the set of partitions that hold a key's copies. */
 export interface SetChange {
   readonly set: SaltSet;
-  /** Who is told. */
+  /** Client requests that are answered when the change is decided. */
   handles: readonly RequestHandle[];
-  /** Of its entry; 0: not appended yet. */
+  /** Log index of the change's entry, or 0 if it has not been appended yet. */
   index: number;
 }
 
@@ -41,39 +50,51 @@ export interface SaltedKey {
   /** User key. */
   readonly key: Uint8Array;
   copies: CopyState[];
-  /** Salted since it was hot, and no longer than that. */
+  /** True if the salt policy salted the key because it was hot, and will unsalt it when it cools down. */
   automatic: boolean;
-  /** The newest entry that may touch the key. */
+  /** Index of the newest log entry that may change the key. */
   lastWriteIndex: number;
-  /** When the value that its copies hold expires, in log time; 0: never; null: unknown, since this leader has installed none. */
+  /**
+   * Expiry time of the value in the copies, in log time. 0 if it never expires. Null if unknown, because this
+   * leader has not installed a copy yet.
+   */
   expiresAt: number | null;
-  /** The newest entry of an earlier leader that changes its set; 0: none. */
+  /**
+   * Index of the newest undecided entry inherited from an earlier leader that changes the key's set of
+   * copies, or 0 if there is none.
+   */
   inheritedIndex: number;
   /** No copy is installed before this time. */
   quietUntil: number;
-  /** An install is being prepared, until then at most. */
+  /**
+   * While an install is being prepared, the time before which no other install starts. Otherwise 0 or a past
+   * time.
+   */
   busyUntil: number;
   change: SetChange | null;
-  /** Writes that wait until its copies are gone. */
+  /** Number of writes waiting for the key's copies to be dropped. */
   waitingWrites: number;
-  /** Gets that its copies have answered, as far as they have told. */
+  /**
+   * Number of gets that the holders have reported for the key's copies since the salt policy last collected
+   * the count.
+   */
   copyReads: number;
 }
 
-/** One salted key, as others are told. */
+/** The status report of one salted key. */
 export interface SaltReport {
   readonly keyspace: string;
   readonly key: Uint8Array;
-  /** Its home. */
+  /** The key's home partition. */
   readonly partition: number;
   readonly automatic: boolean;
-  /** `held`: as far as the home knows, it answers reads. */
+  /** The key's copies. `held` is true if, as far as the home leader knows, the copy serves reads. */
   readonly copies: readonly { readonly partition: number; readonly held: boolean }[];
-  /** Writes that wait for copies to be dropped. */
+  /** Number of writes waiting for the key's copies to be dropped. */
   readonly waitingWrites: number;
 }
 
-/** A key that has no copies yet; no entry from `touchedAt` on is known to touch it. */
+/** Creates the state of a key that has no copies yet. No entry after `lastWriteIndex` may touch the key. */
 export function createSaltedKey(key: Uint8Array, lastWriteIndex: number): SaltedKey {
   const defaults = {
     expiresAt: null,
@@ -88,7 +109,7 @@ export function createSaltedKey(key: Uint8Array, lastWriteIndex: number): Salted
   return { key: Buffer.from(key), copies: [], lastWriteIndex, ...defaults };
 }
 
-/** A copy that somebody may have installed. */
+/** Creates the state of a copy that an earlier leader may have installed. */
 export function unknownCopy(partition: number): CopyState {
   const pendingRequestId = {
     pendingRequestId: 0,
@@ -108,22 +129,22 @@ export function unknownCopy(partition: number): CopyState {
   };
 }
 
-/** Where it has copies, or is about to have them. */
+/** Returns the set of partitions in which a key has copies or is about to get them. */
 export function setOf({ copies, automatic }: SaltedKey): SaltSet {
   return { partitions: copies.map(({ partition }) => partition), automatic, counter: null };
 }
 
-/** A copy that nobody has installed. */
+/** Creates the state of a copy that is known not to be installed. */
 export function droppedCopy(partition: number): CopyState {
   return { ...unknownCopy(partition), state: 'dropped' };
 }
 
-/** Whether none of its copies can answer. */
+/** Returns whether all copies of a key are dropped, so that none can serve reads. */
 export function areAllCopiesDropped({ copies }: SaltedKey): boolean {
   return copies.every(({ state }) => state === 'dropped');
 }
 
-/** What others are told of a key. */
+/** Builds the status report of a key that has copies. */
 export function buildKeyReport(
   { key, copies, automatic, waitingWrites }: SaltedKey,
   partition: number,

@@ -1,7 +1,9 @@
 /**
- * All that one leader does about salted keys. As their home it has keys with copies (home-copies.ts) and counters with sub-counters
- * (home-counters.ts); for other homes it holds copies (held-copies.ts) and sub-counters (sub-counters.ts, sub-counter-sweeper.ts).
- * INVARIANT: it is the leader's `gate` whenever a key of this partition is salted or about to be; otherwise no write comes here.
+ * Combines everything that one leader does for salted keys. As the home partition, it manages keys with
+ * copies (home-copies.ts) and counters with sub-counters (home-counters.ts). For other partitions, it holds
+ * key copies (held-copies.ts) and sub-counters (sub-counters.ts, sub-counter-sweeper.ts).
+ * INVARIANT: `Salting` is the leader's write `gate` whenever a key of this partition is salted or about to be
+ * salted. Otherwise writes bypass it.
  */
 
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
@@ -24,7 +26,7 @@ import type { SaltReport } from './salted-key.ts';
 import { SubCounterSweeper } from './sub-counter-sweeper.ts';
 import { SubCounters } from './sub-counters.ts';
 
-/** The salted keys of one leadership. */
+/** Handles salted keys for one leadership. */
 export class Salting implements WriteGate {
   readonly keyCopies: HomeCopies;
   readonly counters: HomeCounters;
@@ -64,23 +66,26 @@ export class Salting implements WriteGate {
       if (command.kind === 'salt') this.#inherit(command.salted, command.set, index);
   }
 
-  /** `index`: of its entry; 0: it is decided. */
+  /**
+   * Takes over a salt set from an earlier leader. `index` is the log index of the set's entry, or 0 if the
+   * set is already decided.
+   */
   #inherit(key: Uint8Array, set: SaltSet, index: number): void {
     if (isSubCounterSet(set)) this.counters.inherit(key, set, index === 0 ? 'salted' : 'setting');
     else this.keyCopies.inherit(key, set, index);
   }
 
-  /** Salted keys that are at home here. */
+  /** Number of salted keys whose home is this partition. */
   get size(): number {
     return this.keyCopies.size + this.counters.size;
   }
 
-  /** What is salted here, for those who look at it. */
+  /** Returns a status report for each salted key whose home is this partition. */
   report(): SaltReport[] {
     return [...this.keyCopies.report(), ...this.counters.report()];
   }
 
-  /** Salts or unsalts a key for a client, who is told once that is decided. */
+  /** Handles a client's request to salt or unsalt a key, and replies once the change is decided. */
   request(handle: RequestHandle, key: Uint8Array, salt: SaltOperation): void {
     if (this.#replica.host.diskFull)
       this.#replica.refuse(handle, 'DISK_FULL', 'the leader has no disk space', 1_000);
@@ -98,7 +103,7 @@ export class Salting implements WriteGate {
     });
   }
 
-  /** Takes an order of the leader of another partition, or its answer to one. */
+  /** Dispatches a copy or counter request from another partition's leader, or a reply from such a leader. */
   onMessage(from: ReplicaName, message: PeerMessage): void {
     const { body, epoch } = message;
     if (body === 'copyOrder') this.heldCopies.onRequest({ replica: from, epoch }, message.copyOrder!);
@@ -108,7 +113,10 @@ export class Salting implements WriteGate {
     else if (body === 'counterReply') this.counters.requests.onReply(message.counterReply!);
   }
 
-  /** An entry about salts was decided, or any entry while this is the gate. */
+  /**
+   * Handles a decided entry. Called for entries that concern salting, and for every entry while this object
+   * is the write gate.
+   */
   onDecided(entry: Entry): void {
     this.keyCopies.onDecided(entry);
     this.counters.onDecided(entry);
@@ -129,7 +137,7 @@ export class Salting implements WriteGate {
     this.counters.end();
   }
 
-  // ---------------------------------------------------------------- what writes and reads ask
+  // ---------------------------------------------------------------- hooks for the write and read paths
 
   intercept(proposal: Proposal): boolean {
     return this.counters.intercept(proposal) || this.keyCopies.intercept(proposal);

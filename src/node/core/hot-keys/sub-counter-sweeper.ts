@@ -1,8 +1,11 @@
 /**
- * What clears away sub-counters that nobody will ever ask for again: their home was to be salted and is not, or was unsalted by a leader that could
- * not tell so any more. The leader of the partition that has them goes over their rows, and asks the leaders of the homes.
- * INVARIANT: a sub-counter is cleared away only if a confirmed leader of its home has said that its set is neither in the log there nor about to
- * be: a set is appended by the leadership that has made it alone, so it never will be.
+ * Removes orphaned sub-counters. They are left behind when salting a counter was aborted, or when the leader
+ * that unsalted it could no longer notify their partitions. The leader of the partition that stores the
+ * sub-counters scans their rows and asks the leader of each counter's home partition whether they are still
+ * in use.
+ * INVARIANT: a sub-counter is removed only after a quorum-confirmed leader of its home partition has replied
+ * that its set is neither in the log nor about to be appended. Only the leadership that created a set appends
+ * it, so such a set can never appear later.
  */
 
 import { keyAfter } from '../../../common/bytes.ts';
@@ -25,28 +28,34 @@ import {
 } from '../state/index.ts';
 import type { CounterRequests } from './counter-requests.ts';
 
-/** Rows are gone over when a leadership begins and, as long as there are any, each after so long, ms. */
+/**
+ * Interval between sweeps of the sub-counter rows. The first sweep runs when a leadership begins, and sweeps
+ * repeat as long as rows exist.
+ */
 const SWEEP_INTERVAL_MS = 300_000;
-/** A store that does not answer is asked again after this, ms. */
+/** A store read that returns no page is retried after this time. */
 const RETRY_MS = 5_000;
-/** Of rows that are asked for at a time: their homes may have no leader for long. */
+/**
+ * Size of one page of sub-counter rows. It is small because each row causes a request to a home partition,
+ * which may be leaderless for a long time.
+ */
 const PAGE_BYTES = 4 * 1024;
 
-/** The sweeps of one leadership. */
+/** Sweeps the sub-counter rows of a partition during one leadership. */
 export class SubCounterSweeper {
   readonly #host: Host;
   readonly #machine: Machine;
   readonly #replica: Replica;
   readonly #leader: Leader;
   readonly #requests: CounterRequests;
-  /** Not before this time, ms. */
+  /** Earliest time for reading the next page, in ms. Infinity if the partition has no sub-counters. */
   #nextAt = 0;
   #isReading = false;
-  /** Where the next page begins; null: at the first row. */
+  /** Store key at which the next page begins. Null to start at the first row. */
   #cursor: Uint8Array | null = null;
-  /** Rows have come since the view was opened that is read. */
+  /** True if a sub-counter entry was decided since the current page read started. */
   #hasNewRows = false;
-  /** Questions of this page that are not answered yet. */
+  /** Number of unanswered requests to home partitions for the rows of the current page. */
   #pendingCount = 0;
 
   constructor(replica: Replica, leader: Leader, requests: CounterRequests) {
@@ -57,7 +66,7 @@ export class SubCounterSweeper {
     this.#requests = requests;
   }
 
-  /** An entry was decided. */
+  /** Schedules a sweep when an entry that changes a sub-counter is decided. */
   onDecided({ command }: Entry): void {
     if (command.kind !== 'sub') return;
     this.#hasNewRows = true;
@@ -93,7 +102,7 @@ export class SubCounterSweeper {
     try {
       for (const { key, value } of rows) {
         const row = rowKey(key);
-        // One that was told of its end goes by itself.
+        // A sub-counter that has received `forget` has an expiry time and is removed without the sweeper.
         if (decodeValue(row, value).expiresAt === 0) this.#queryHome(parseSubCounterKey(row));
       }
     } catch (error) {

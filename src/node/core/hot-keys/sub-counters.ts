@@ -1,7 +1,9 @@
 /**
- * The sub-counters of salted counters of other partitions that are in this one, as its leader sees them: what the leader of a counter's home
- * orders is appended to this partition's log, and answered once that is decided (apply-salts.ts). Their increments are writes of clients like
- * all others. Orders may come late, again, or from a leader that is deposed: what is decided about a set is final, whoever has asked for it.
+ * Manages, on a partition's leader, the sub-counters that the partition stores for salted counters of other
+ * partitions. A request from a counter's home leader is appended to this partition's log and answered once it
+ * is decided (apply-salts.ts). Increments of sub-counters are ordinary client writes. Requests may be late,
+ * duplicated or sent by a deposed leader; this is safe because a decided change to a set is final, whoever
+ * requested it.
  */
 
 import { SALT_PROTOCOL } from '../../../common/limits.ts';
@@ -30,7 +32,7 @@ interface PendingRequest {
   request: CounterOrder;
 }
 
-/** What there is of a sub-counter: at most one of both. */
+/** The stored rows of a sub-counter. At most one of the two exists. */
 interface SubCounterRows {
   readonly open: StoredValue | null;
   readonly closed: StoredValue | null;
@@ -42,13 +44,13 @@ const ACTIONS = {
   COUNTER_FORGET: 'forget',
 } as const satisfies Partial<Record<CounterOrder['kind'], SubCounterAction>>;
 
-/** The sub-counters that one leadership looks after. */
+/** Handles the sub-counter requests that one leadership receives. */
 export class SubCounters {
   readonly #machine: Machine;
   readonly #leader: Leader;
   readonly #readIndex: ReadIndex;
   readonly #counters: HomeCounters;
-  /** Orders whose entries are not decided yet. */
+  /** Requests whose log entries are not decided yet. */
   #waiting: PendingRequest[] = [];
 
   constructor(replica: Replica, leader: Leader, readIndex: ReadIndex, counters: HomeCounters) {
@@ -58,7 +60,10 @@ export class SubCounters {
     this.#counters = counters;
   }
 
-  /** Takes an order of the leader of a counter's home. An order that is not answered is repeated. */
+  /**
+   * Handles a counter request from another partition's leader. Ignoring a request is safe, because the sender
+   * retries.
+   */
   onRequest(requester: Requester, request: CounterOrder): void {
     if (!this.#leader.serving) return;
     const { kind } = request;
@@ -68,7 +73,10 @@ export class SubCounters {
     else this.#process(requester, request, kind);
   }
 
-  /** Here is the home of what is asked for. */
+  /**
+   * Answers `COUNTER_ASK` as the counter's home partition. The reply's `closed` flag is true if the set is
+   * not in use.
+   */
   #replyAsHome(requester: Requester, request: CounterOrder): void {
     const isKnown = this.#counters.knowsSet(request.key, request.set);
     this.#reply(requester, request, null, !isKnown);
@@ -76,7 +84,7 @@ export class SubCounters {
 
   #process(requester: Requester, request: CounterOrder, kind: 'COUNTER_LOOK' | keyof typeof ACTIONS): void {
     this.#read(request, ({ open, closed }) => {
-      // Nobody asks for the value of a set that was never opened here, nor closes it.
+      // Reads and closes of a sub-counter that was never opened here are not expected, and get no reply.
       if (kind === 'COUNTER_LOOK') {
         if (open !== null || closed !== null)
           this.#reply(requester, request, open ?? closed, closed !== null);
@@ -92,7 +100,10 @@ export class SubCounters {
     return closed === null || closed.expiresAt > 0;
   }
 
-  /** Reads what is decided. The open row first: what is closed in between is found by its other row. */
+  /**
+   * Reads the decided rows of a sub-counter. The open row is read first, so that a sub-counter closed between
+   * the two reads is still found by its closed row.
+   */
   #read(request: CounterOrder, done: (rows: SubCounterRows) => void): void {
     const { key } = request;
     const counter = counterSetOf(request);
@@ -118,7 +129,7 @@ export class SubCounters {
       return;
     }
     if (!this.#leader.mayAppend) return;
-    // Who does not know the entry would take it for damage.
+    // A replica whose protocol version does not know this entry type would treat the entry as damage.
     if (action === 'open' && this.#leader.checkProtocolSupport(SALT_PROTOCOL) !== '') return;
     const salted = Buffer.from(request.key);
     const command: Command = { kind: 'sub', action, salted, counter: counterSetOf(request) };
@@ -126,7 +137,7 @@ export class SubCounters {
     this.#waiting.push({ action, index, requester, request });
   }
 
-  /** An entry was decided: answers those whose it was. */
+  /** Answers the requests whose sub-counter entries are now decided. */
   onDecided({ command, index }: Entry): void {
     if (command.kind !== 'sub' || this.#waiting.length === 0) return;
     const ready = this.#waiting.filter((pending) => pending.index <= index);

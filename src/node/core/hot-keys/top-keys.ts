@@ -9,14 +9,14 @@
 
 import { assert } from '../../../common/errors.ts';
 
-/** A key and what was counted of it; halved as the sketch is. */
+/** A key and its operation counts. The counts are halved whenever the sketch is halved. */
 export interface KeyCount {
   readonly key: string;
   readonly reads: number;
   readonly writes: number;
-  /** Requests among them that only the leader answers by reading. */
+  /** Number of read requests that only the leader can answer. */
   readonly led: number;
-  /** What it may have had before it was counted. */
+  /** Upper bound on the operations that the key had before the sketch started tracking it. */
   readonly error: number;
 }
 
@@ -31,12 +31,12 @@ export class TopKeys {
   readonly #writes: Float64Array;
   readonly #leaderReads: Float64Array;
   readonly #errors: Float64Array;
-  /** Slots, a heap by `ranks`. */
+  /** Slot numbers, arranged as a min-heap by `#ranks`. */
   readonly #heap: Int32Array;
-  /** What the heap believes of each slot: the sum of its counts, or less. */
+  /** The heap priority of each slot. It is updated lazily, so it is at most the sum of the slot's counts. */
   readonly #ranks: Float64Array;
 
-  /** `capacity`: keys that are counted, 1 or more. */
+  /** Creates a sketch that tracks up to `capacity` keys, which must be at least 1. */
   constructor(capacity: number) {
     assert(capacity >= 1, 'keys are counted');
     this.#reads = new Float64Array(capacity);
@@ -55,27 +55,27 @@ export class TopKeys {
     this.#leaderReads[slot]! += led;
   }
 
-  /** Time passes: everything counts half from now on. */
+  /** Halves all counts, so that older operations weigh less than newer ones. */
   halve(): void {
     for (const counts of [this.#reads, this.#writes, this.#leaderReads, this.#errors, this.#ranks])
       for (let slot = 0; slot < this.#keys.length; slot += 1) counts[slot]! /= 2;
   }
 
-  /** Returns the keys with the most operations that have certainly been there, at most `limit` of them, the first one first. */
+  /** Returns up to `limit` keys with the highest guaranteed counts (excluding the error), highest first. */
   top(limit: number): KeyCount[] {
     const sums = this.#keys.map((_, slot) => this.#reads[slot]! + this.#writes[slot]!);
     const slots = [...sums.keys()].sort((one, other) => sums[other]! - sums[one]!);
     return slots.slice(0, limit).map((slot) => this.#countOf(slot));
   }
 
-  /** Returns what was counted of a key; null: it is not among those that are. */
+  /** Returns the counts of a key, or null if the key is not tracked. */
   get(key: string): KeyCount | null {
     const slot = this.#slots.get(key);
     if (slot === undefined) return null;
     return this.#countOf(slot);
   }
 
-  /** Returns the operations of the key with the most. */
+  /** Returns the highest operation count of any key. */
   maxCount(): number {
     let max = 0;
     for (let slot = 0; slot < this.#keys.length; slot += 1)
@@ -83,7 +83,7 @@ export class TopKeys {
     return max;
   }
 
-  /** Returns the requests of the key with the most that only the leader answers. */
+  /** Returns the highest count of leader-only reads of any key. */
   maxLeaderReads(): number {
     let max = 0;
     for (let slot = 0; slot < this.#keys.length; slot += 1) max = Math.max(max, this.#leaderReads[slot]!);
@@ -106,7 +106,7 @@ export class TopKeys {
       keys.push(key);
       slots.set(key, slot);
       heap[slot] = slot;
-      // It has nothing yet.
+      // The new slot's count is 0, so it moves toward the root of the min-heap.
       this.#siftUp(slot);
       return slot;
     }
@@ -125,7 +125,7 @@ export class TopKeys {
     return this.#reads[slot]! + this.#writes[slot]! + this.#errors[slot]!;
   }
 
-  /** Returns the slot with the least sum. */
+  /** Returns the slot with the lowest sum of counts, refreshing outdated heap ranks on the way. */
   #findMinSlot(): number {
     for (;;) {
       const slot = this.#heap[0]!;

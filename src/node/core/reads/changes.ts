@@ -1,5 +1,6 @@
 /**
- * From entries of the log to what those who watch are told: pure, the same at every leader, so that a watch goes on at the next one where it was.
+ * Converts the effects of log entries to the changes that watchers receive. The conversion is pure and gives
+ * the same result on every leader, so a watch can resume at the same position after a leader change.
  */
 
 import { NO_BYTES } from '../../../common/bytes.ts';
@@ -7,13 +8,13 @@ import type { Change } from '../../../wire/protocol/index.ts';
 import { type KeyEffect, splitUserKey, toClientValue } from '../state/index.ts';
 import { isWithin, type KeyRange } from './key-range.ts';
 
-/** What somebody wants to be told. */
+/** Selects the keys that a watcher receives changes for, and whether values are included. */
 export interface WatchFilter {
   readonly range: KeyRange;
   readonly keysOnly: boolean;
 }
 
-/** Returns what the entry at `version`, which has had these effects, has changed of that. */
+/** Returns the changes that match a watch filter, given the effects of the log entry at index `version`. */
 export function changesOf(
   version: number,
   effects: readonly KeyEffect[],

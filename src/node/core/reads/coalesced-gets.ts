@@ -1,6 +1,7 @@
 /**
- * Answers a run of gets as far as that is simple: up to the first key that is a salted counter or cannot be read, or until the values
- * are long. The client asks for the rest one by one, and shared-gets.ts has the rules for these.
+ * Serves the simple cases of a coalesced request, which carries many gets. The reply covers a prefix of the
+ * keys: it stops at the first key that is a salted counter or cannot be read, or when the values reach the
+ * target reply size. The client requests the remaining keys individually, and shared-gets.ts handles them.
  */
 import { COALESCED_REPLY_BYTES_TARGET } from '../../../common/limits.ts';
 import type { Request, Value } from '../../../wire/protocol/index.ts';
@@ -9,7 +10,7 @@ import type { Replica } from '../replication/index.ts';
 import { buildGetReply, userKey } from '../state/index.ts';
 import type { SaltedReads } from './leader-context.ts';
 
-/** Reads the keys of a checked run, for which the state of now is new enough. */
+/** Reads the keys of a validated coalesced request for which the current state is recent enough. */
 export function readCoalescedGets(
   replica: Replica,
   salting: SaltedReads,
@@ -31,7 +32,8 @@ export function readCoalescedGets(
   if (keys.length === 0) sendReply();
   keys.forEach((key, at) => {
     machine.read(key, isWanted, (error, stored, index) => {
-      // It may be a part of a counter that was salted meanwhile.
+      // Stop on an error or a salting change: the value may be only part of a counter that was salted during
+      // the read.
       if (error !== null || salts.revision !== revision) return sendReply();
       const value = buildGetReply(stored, partition, index);
       value.salts = salting.copiesOf(key);

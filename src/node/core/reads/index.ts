@@ -1,4 +1,4 @@
-/** Gets at every level, scans and watches. */
+/** This module serves gets at every consistency level, scans and watches. */
 
 export { readCoalescedGets } from './coalesced-gets.ts';
 export type { LeaderContext } from './leader-context.ts';

@@ -1,4 +1,7 @@
-/** Ranges of user keys (layout.ts), as scans and watches ask for them: half-open, in the order of the keys' bytes. */
+/**
+ * Converts the bounds of scan and watch requests to ranges of user keys (layout.ts). Ranges are half-open and
+ * ordered by the keys' bytes.
+ */
 
 import { asBuffer, NO_BYTES } from '../../../common/bytes.ts';
 import type { RowRange } from '../../store/index.ts';
@@ -7,15 +10,18 @@ import { INTERNAL_KEY_PREFIX, userKey } from '../state/index.ts';
 /** User keys with `from <= key < to`. */
 export type KeyRange = RowRange;
 
-/** What a scan or a watch says of its keys. */
+/** The key bounds given in a scan or watch request. */
 export interface RequestedRange {
   readonly allKeyspaces: boolean;
-  /** Keys of the keyspace; empty or absent: no bound on that side. */
+  /**
+   * Bounds within the keyspace: `from` is inclusive, `to` is exclusive. An empty or absent bound leaves that
+   * side open.
+   */
   readonly from?: Uint8Array;
   readonly to?: Uint8Array;
 }
 
-/** Returns the user keys that are asked for, never records. */
+/** Returns the range of user keys that a request covers. The range never includes internal records. */
 export function rangeOf(
   keyspace: string,
   { allKeyspaces, from = NO_BYTES, to = NO_BYTES }: RequestedRange,
@@ -27,14 +33,17 @@ export function rangeOf(
   };
 }
 
-/** The first user key behind all of a keyspace: neither its length nor a byte of its name is ever 0xff. */
+/**
+ * Returns the first user key after all keys of a keyspace. Incrementing the prefix's last byte cannot
+ * overflow, because neither the name's length nor any of its bytes is ever 0xff.
+ */
 function keyspaceEnd(keyspace: string): Buffer {
   const end = Buffer.from(userKey(keyspace, NO_BYTES));
   end[end.byteLength - 1]! += 1;
   return end;
 }
 
-/** Whether a user key is in a range. */
+/** Returns whether a user key lies within a range. */
 export function isWithin(key: Uint8Array, { from, to }: KeyRange): boolean {
   const buffer = asBuffer(key);
   return buffer.compare(from) >= 0 && buffer.compare(to) < 0;

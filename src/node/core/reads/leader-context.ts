@@ -1,5 +1,6 @@
 /**
- * What reads have at hand where their replica leads. They know hot keys by `SaltedReads` alone.
+ * Declares the parts of a leadership that reads can use when their replica is the leader. Reads depend on the
+ * hot-key code only through `SaltedReads`.
  */
 
 import type { Salts, Value } from '../../../wire/protocol/index.ts';
@@ -7,13 +8,14 @@ import type { RequestHandle } from '../host/index.ts';
 import type { Leader, ReadIndex } from '../replication/index.ts';
 import type { SubCounterSet } from '../state/index.ts';
 
-/** What a read has to ask about salted keys. */
+/** The operations on salted keys that reads need. */
 export interface SaltedReads {
-  /** Where a key can be read as well; null: nowhere. */
+  /** Returns the partitions that hold readable copies of a key, or null if there are none. */
   copiesOf(key: Uint8Array): Salts | null;
   /**
-   * Sums a salted counter up, or ends the request with an error. `weak`: it need not be linearizable. `done` gets null if the counter
-   * is not salted any more, or anew: it is to be read again.
+   * Computes the total of a salted counter, or fails the request. `weak` means that the read does not need to
+   * be linearizable. `done` receives null if the counter was unsalted or salted again in the meantime; the
+   * caller must then repeat the read.
    */
   sum(
     handle: RequestHandle,

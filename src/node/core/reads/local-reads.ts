@@ -1,8 +1,10 @@
 /**
- * Reads that any voter answers from its own state: at `session`, when it has decided what the session has seen; at `stale`, with a
- * bound of the state's age. They ask nobody, and tell the truth of a past.
- * INVARIANT: a session that has seen an entry is never shown a state without it: an entry of another epoch in its place means that
- * a write which was acknowledged at `leader` is lost, and that is an error.
+ * Serves the reads that any voter can answer from its own state. A `session` read is answered once the
+ * replica has decided everything that the session has seen. A `stale` read is answered with an upper bound on
+ * the age of the state. Neither normally needs another replica, and both return a state that really existed
+ * at some earlier time.
+ * INVARIANT: a session that has seen an entry is never shown a state without that entry. If its index holds
+ * an entry of another epoch, a write acknowledged at durability `leader` was lost, and the read fails.
  */
 
 import type { ErrorCode } from '../../../common/errors.ts';
@@ -12,10 +14,16 @@ import type { Replica } from '../replication/index.ts';
 import type { LeaderContext } from './leader-context.ts';
 import type { SharedGets } from './shared-gets.ts';
 
-/** A follower that cannot answer within this sends the client elsewhere, ms; the leader goes on to the deadline. */
+/**
+ * A follower that cannot answer a read within this time redirects the client. The leader waits until the
+ * request's deadline.
+ */
 const FOLLOWER_WAIT_MS = 250;
 
-/** Reads that wait at one replica: more are sent elsewhere. Each is looked at again in every tick. */
+/**
+ * Maximum number of reads waiting at one replica; further reads are redirected. Every tick rechecks each
+ * waiting read.
+ */
 const WAITING_MAX = 1_024;
 
 interface LocalRead {
@@ -23,20 +31,20 @@ interface LocalRead {
   readonly key: Uint8Array;
   readonly get: GetOperation;
   readonly redirectAt: number;
-  /** Those of its marks that are not decided yet. */
+  /** The session's marks (index and epoch of entries it has seen) that this replica has not decided yet. */
   pendingMarks: readonly SessionMark[];
 }
 
 type MarkStatus = 'ready' | 'wait' | 'lost';
 
-/** The session and stale reads of one replica. */
+/** Serves the session and stale reads of one replica. */
 export class LocalReads {
   readonly #gets: SharedGets;
   readonly #leaderContext: () => LeaderContext | null;
   readonly #replica: Replica;
   readonly #host: Host;
   #waiting: LocalRead[] = [];
-  /** No session read that waits is ready before this is decided. */
+  /** The lowest decided index at which a waiting read can become ready. Infinity if no read is waiting. */
   #wakeIndex = Number.POSITIVE_INFINITY;
 
   constructor(replica: Replica, gets: SharedGets, leaderContext: () => LeaderContext | null) {
@@ -50,7 +58,7 @@ export class LocalReads {
     return this.#waiting.length === 0;
   }
 
-  /** Takes a get of a client at `READ_SESSION` or `READ_STALE`. */
+  /** Handles a client's get at level `READ_SESSION` or `READ_STALE`. */
   read(handle: RequestHandle, key: Uint8Array, get: GetOperation): void {
     const read: LocalRead = {
       handle,
@@ -60,12 +68,14 @@ export class LocalReads {
       pendingMarks: get.early,
     };
     if (this.#tryComplete(read)) return;
-    // At the leader a fresh confirmation is as fast as waiting for one, and says that nothing is missing.
+    // On the leader, requesting a quorum confirmation is as fast as waiting for the next one, and it proves
+    // that the state is current.
     const context = this.#leaderContext();
     if (context?.leader.serving === true && get.level === 'READ_STALE') {
       return context.readIndex.read(handle, () => this.#gets.add(handle, key, 0, true));
     }
-    // Beyond the end of its log: a deposed leader has not heard of it, but one that is confirmed has all that was ever committed.
+    // The session has seen an index beyond the end of this log. A deposed leader may simply lack that entry,
+    // but a leader confirmed by a quorum has every committed entry, so confirm before reporting a lost write.
     if (context?.leader.serving === true && get.sessionIndex > this.#replica.log.lastIndex) {
       return context.readIndex.read(handle, () => this.#onConfirmed(read));
     }
@@ -86,7 +96,7 @@ export class LocalReads {
     this.#wakeIndex = Math.min(this.#wakeIndex, requiredIndex(read));
   }
 
-  /** Answers what can be answered now. */
+  /** Answers the waiting reads for which enough entries are now decided. */
   serve(): void {
     if (this.#waiting.length > 0 && this.#replica.machine.decidedIndex >= this.#wakeIndex)
       this.#retryWaiting();
@@ -100,7 +110,7 @@ export class LocalReads {
     );
   }
 
-  /** Ends what has waited for too long. */
+  /** Fails or redirects the reads that have waited too long, and retries the rest. */
   tick(): void {
     if (this.#waiting.length === 0) return;
     const { now } = this.#host;
@@ -135,13 +145,17 @@ export class LocalReads {
     }
     read.pendingMarks = undecided;
     if (undecided.length > 0 || sessionIndex > machine.decidedIndex) return false;
-    // A session that has seen nothing would take an empty replica's word for it: one that is filled in the place of a damaged one.
+    // A session that has seen nothing would accept the state of an empty replica, so a replica that is being
+    // filled to replace a damaged one must not answer.
     if (sessionIndex === 0 && this.#replacesVoter()) return false;
     this.#gets.add(read.handle, read.key, 0, true);
     return true;
   }
 
-  /** Routers and clients take it for the voter on its node. */
+  /**
+   * Returns whether this replica is a learner on a node that is listed as a voter. Routers and clients
+   * mistake such a learner for that voter.
+   */
   #replacesVoter(): boolean {
     const { isLearner, record } = this.#replica;
     return isLearner && record!.voters.some(({ node }) => node === this.#host.options.nodeId);
@@ -150,9 +164,10 @@ export class LocalReads {
   #checkMark({ index, epoch }: SessionMark): MarkStatus {
     const { log, machine } = this.#replica;
     const leader = this.#leaderContext()?.leader;
-    // What is decided tells for good; where not even the state knows so old an epoch, nobody can say that the write survived.
+    // Decided entries are final. If the index is so old that the state no longer records its epoch, the write
+    // cannot be shown to have survived and counts as lost.
     if (index <= machine.decidedIndex) return machine.epochs.epochAt(index) === epoch ? 'ready' : 'lost';
-    // The log of an established leader has all of lower epochs that can still become committed.
+    // An established leader's log contains every entry of an earlier epoch that can still be committed.
     const isSettled = leader?.serving === true && epoch <= leader.epoch;
     return isSettled && log.epochAt(index) !== epoch ? 'lost' : 'wait';
   }
@@ -163,12 +178,12 @@ export class LocalReads {
     if (ageMs === Number.POSITIVE_INFINITY || (maxStalenessMs > 0 && ageMs > maxStalenessMs)) return false;
     if (this.#replica.leading === null && this.#replica.freshness.isBeingRenewed(ageMs, this.#host.now))
       return false;
-    // Told as of now: what is read later is as fresh at least, but not known to be fresher.
+    // Report the staleness measured now. The value read later is at least as fresh, but not provably fresher.
     this.#gets.add(read.handle, read.key, ageMs, true);
     return true;
   }
 
-  /** Age of the decided state, ms. */
+  /** Returns an upper bound on the age of the decided state, in ms. */
   #stalenessMs(): number {
     const { machine, log, freshness } = this.#replica;
     const leader = this.#leaderContext()?.leader;
@@ -176,19 +191,22 @@ export class LocalReads {
     return Math.ceil(freshness.ageMs(machine.decidedIndex, this.#host.now));
   }
 
-  /** `epoch`: of the write that is lost. */
+  /** Fails a read and redirects its client. For `WRITE_LOST`, `epoch` is the epoch of the lost write. */
   #fail({ handle }: LocalRead, code: ErrorCode, message: string, epoch = 0): void {
     this.#replica.redirect(handle, code, message, { epoch });
   }
 
-  /** This replica answers nothing any more. */
+  /** Fails all waiting reads, because this replica has stopped serving. */
   end(): void {
     for (const read of this.#waiting) this.#fail(read, 'UNAVAILABLE', 'this replica is no longer available');
     this.#waiting = [];
   }
 }
 
-/** What has to be decided before a read can be answered; a stale one may become fresh with any entry. */
+/**
+ * Returns the index that must be decided before a read can be answered. Returns 0 for a stale read, since any
+ * new entry may make the state fresh enough.
+ */
 function requiredIndex({ get, pendingMarks }: LocalRead): number {
   if (get.level === 'READ_STALE') return 0;
   return pendingMarks.reduce((max, { index }) => Math.max(max, index), get.sessionIndex);

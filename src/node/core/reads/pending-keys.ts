@@ -1,19 +1,23 @@
 /**
- * Which keys the undecided end of a log touches. Built only where somebody asks, and from then on kept up by what was
- * appended since the last question.
- * INVARIANT: every entry above the decided index is looked at before an answer; what was truncated is forgotten.
+ * Indexes the keys that the undecided entries at the end of a log touch. The index is built lazily: each
+ * lookup adds the entries appended since the previous lookup.
+ * INVARIANT: every entry above the decided index is scanned before a lookup returns, and truncated entries
+ * are discarded.
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
 import { changeableKeys, type ReplicaLog } from '../state/index.ts';
 
-/** So many keys may be remembered before those that are decided are looked for and forgotten. */
+/** The key index may always grow to this size before it is rebuilt to discard the keys of decided entries. */
 const TRACKED_KEYS_MIN = 4_096;
 
-/** The keys of one log's undecided entries. */
+/** Tracks the keys touched by the undecided entries of one log. */
 export class PendingKeys {
   readonly #log: ReplicaLog;
-  /** Newest entry by user key (latin1); those at or below the decided index mean nothing. */
+  /**
+   * Index of the newest entry that touches each user key (latin1). Indexes at or below the decided index are
+   * obsolete.
+   */
   readonly #lastIndexByKey = new Map<string, number>();
   #scannedIndex = 0;
   #truncations = 0;
@@ -23,7 +27,10 @@ export class PendingKeys {
     this.#log = log;
   }
 
-  /** Returns the index of the newest entry above `decidedIndex` that touches the user key; 0: there is none. */
+  /**
+   * Returns the index of the newest entry above `decidedIndex` that touches the user key, or 0 if there is
+   * none.
+   */
   lastIndexOf(key: Uint8Array, decidedIndex: number): number {
     this.#refresh(decidedIndex);
     const index = this.#lastIndexByKey.get(toLatin1(key)) ?? 0;
@@ -42,7 +49,8 @@ export class PendingKeys {
     for (const entry of log.entriesAbove(this.#scannedIndex))
       for (const key of changeableKeys(entry)) this.#lastIndexByKey.set(toLatin1(key), entry.index);
     this.#scannedIndex = Math.max(this.#scannedIndex, log.lastIndex);
-    // Twice as many before the next time: then that is as much work as noting them was.
+    // Let the map double before the next rebuild, so that the cost of rebuilding is amortized over the
+    // insertions.
     if (isFull || isAllDecided)
       this.#trackedKeysMax = Math.max(TRACKED_KEYS_MIN, 2 * this.#lastIndexByKey.size);
   }

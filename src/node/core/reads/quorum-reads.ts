@@ -1,14 +1,16 @@
 /**
- * Linearizable reads at any voter, without a leader (Charapko, Ailijiang and Demirbas, "Linearizable quorum reads in Paxos",
- * HotStorage 2019): every voter is asked for the newest entry of its log that touches the key, decided or not. When a quorum has
- * answered, the read waits until the newest of these is decided here, and is answered from the own state.
+ * Serves linearizable reads at any voter, without a leader (Charapko, Ailijiang and Demirbas, "Linearizable
+ * quorum reads in Paxos", HotStorage 2019). The replica probes every voter for the newest entry in its log
+ * that touches the key, decided or not. Once a quorum has replied, the read waits until the newest reported
+ * entry is decided locally, and is then answered from the local state.
  *
- * What was acknowledged before the read is in the logs of a quorum, so one of those who answer has it; and what is decided here
- * is committed, so that whoever reads later meets it again. An entry that was never committed may be waited for, and is then
- * truncated: after a while the voters are asked again.
+ * A write acknowledged before the read is in the logs of a quorum, so at least one replying voter has it. A
+ * locally decided entry is committed, so every later read sees it too. A read may wait for an entry that is
+ * never committed and is later truncated; the voters are therefore probed again after a timeout.
  *
- * INVARIANT: only answers of a quorum of one configuration count, all given while that configuration was the last that the
- * answering replica had promised: a leader with other voters has sealed one of every such quorum before its first commit.
+ * INVARIANT: only replies from a quorum of one configuration count, and each must be given while that
+ * configuration is the last one that the replying replica has promised. This is safe because a leader with
+ * different voters seals a member of every such quorum before its first commit.
  */
 
 import { PROBE_BYTES_MAX, PROBE_KEYS_MAX } from '../../../common/limits.ts';
@@ -19,20 +21,29 @@ import type { Replica } from '../replication/index.ts';
 import { PendingKeys } from './pending-keys.ts';
 import type { SharedGets } from './shared-gets.ts';
 
-/** Rounds that may be under way at once; what arrives meanwhile waits for the next. */
+/** Maximum number of probe rounds in flight. Reads that arrive at the limit wait for the next round. */
 const ROUNDS_MAX = 4;
-/** Who has not answered a round is asked again after this, ms. */
+/** Voters that have not replied to a probe within this time are probed again. */
 const ROUND_RETRY_MS = 200;
-/** So long may what was found not be decided here before the voters are asked again, ms; and so often. */
+/**
+ * How long a read waits for the reported entry to be decided locally before the voters are probed again. This
+ * is repeated at most RETRIES_MAX times.
+ */
 const DECISION_WAIT_MS = 200;
 const RETRIES_MAX = 2;
-/** Numbers of rounds of one run of the process: late answers to another run's questions must not count. */
+/**
+ * Size of the range of round numbers reserved for each process start, so that late replies to probes from
+ * before a restart are ignored.
+ */
 const ROUNDS_PER_BOOT = 2 ** 32;
 
 interface QuorumRead {
   readonly handle: RequestHandle;
   readonly key: Uint8Array;
-  /** What has to be decided: of several rounds the least, since all of them began after the read. */
+  /**
+   * The index that must be decided before the read is answered. After several rounds it is the lowest of
+   * their results, since every round began after the read arrived.
+   */
   requiredIndex: number;
   retries: number;
 }
@@ -40,7 +51,7 @@ interface QuorumRead {
 interface Round {
   readonly round: number;
   readonly reads: readonly QuorumRead[];
-  /** By read: the newest entry that anybody has told. */
+  /** For each element of `reads`, the highest entry index that any voter has reported for its key. */
   readonly newest: number[];
   readonly configuration: number;
   readonly voters: readonly string[];
@@ -55,7 +66,7 @@ interface WaitingRead {
   readonly since: number;
 }
 
-/** The quorum reads of one replica, and its answers to those of others. */
+/** Serves the quorum reads of one replica, and answers the probes of other voters. */
 export class QuorumReads {
   readonly #gets: SharedGets;
   readonly #replica: Replica;
@@ -65,7 +76,9 @@ export class QuorumReads {
   readonly #rounds = new Map<number, Round>();
   #awaitingDecision: WaitingRead[] = [];
   #nextRound: number;
-  /** Rounds of others whose keys are being looked up, by who asked. */
+  /**
+   * Round numbers of the incoming probes whose keys are still being looked up, by id of the probing replica.
+   */
   readonly #lookups = new Map<string, Set<number>>();
 
   constructor(replica: Replica, gets: SharedGets) {
@@ -80,7 +93,7 @@ export class QuorumReads {
     return this.#waiting.length + this.#rounds.size + this.#awaitingDecision.length === 0;
   }
 
-  /** Takes a get of a client. */
+  /** Queues a client's get for the next probe round. */
   read(handle: RequestHandle, key: Uint8Array): void {
     const read = { handle, key, requiredIndex: Number.POSITIVE_INFINITY, retries: 0 };
     if (!this.#canProbe) return this.#fail(read, 'the voters are being changed');
@@ -89,7 +102,10 @@ export class QuorumReads {
     this.#replica.markDirty();
   }
 
-  /** This replica is one of the voters that the record names, and none of former ones may still have to be asked. */
+  /**
+   * Whether this replica may start a quorum read: it is a voter in the partition's record, and the record
+   * lists no previous voters that might also have to be probed.
+   */
   get #canProbe(): boolean {
     const { record } = this.#replica;
     if (record === null || record.previousVoters.length > 0) return false;
@@ -97,14 +113,17 @@ export class QuorumReads {
     return this.#isInConfiguration(record.configuration, voters);
   }
 
-  /** Whether the last promise made here is for this configuration, with this replica in it. */
+  /**
+   * Returns whether this replica's latest promise is for the given configuration and voters, and this replica
+   * is one of those voters.
+   */
   #isInConfiguration(configuration: number, voters: readonly string[]): boolean {
     const { meta, usable } = this.#replica;
     if (!usable || meta.configuration !== configuration || meta.voters.length !== voters.length) return false;
     return voters.includes(meta.replica) && meta.voters.every(({ id }) => voters.includes(id));
   }
 
-  /** Starts rounds for the reads that wait. */
+  /** Starts probe rounds for the queued reads. */
   flush(): void {
     while (this.#waiting.length > 0 && this.#rounds.size < ROUNDS_MAX) {
       if (!this.#canProbe) return this.#failAll('the voters are being changed');
@@ -150,7 +169,7 @@ export class QuorumReads {
     }
   }
 
-  /** Another voter asks. */
+  /** Answers another voter's probe with the index of the newest local entry that touches each key. */
   onProbe(from: ReplicaName, probe: Probe): void {
     const { round, configuration, voters, keys } = probe;
     const { meta, machine } = this.#replica;
@@ -162,7 +181,8 @@ export class QuorumReads {
     };
     if (!this.#isInConfiguration(configuration, voters)) return reply(false, []);
     const lookups = this.#lookups.get(from.id) ?? new Set();
-    // Who gets no answer asks again: no more work for one who is slow than there is already.
+    // Unanswered probes are resent. Ignore duplicates and excess probes, so that they do not add work to a
+    // slow replica.
     if (lookups.has(round) || lookups.size >= ROUNDS_MAX) return;
     this.#lookups.set(from.id, lookups.add(round));
     const newest = keys.map((key) => this.#pendingKeys.lastIndexOf(key, machine.decidedIndex));
@@ -173,7 +193,7 @@ export class QuorumReads {
       if (outstanding > 0) return;
       lookups.delete(round);
       if (lookups.size === 0) this.#lookups.delete(from.id);
-      // While the keys were looked up, another promise may have been made.
+      // Check the configuration again: this replica may have made a new promise during the lookups.
       if (!failed) reply(this.#isInConfiguration(configuration, voters), newest);
     };
     for (const [at, key] of keys.entries()) {
@@ -184,7 +204,8 @@ export class QuorumReads {
         () => true,
         (error, stored) => {
           if (error !== null) failed = true;
-          // A delete leaves no version behind: it may have been any entry that is decided.
+          // A deleted key has no stored version, so any decided entry may have deleted it. Report the decided
+          // index.
           else newest[at] = stored === null ? machine.decidedIndex : stored.version;
           onLookupDone();
         },
@@ -193,7 +214,7 @@ export class QuorumReads {
     onLookupDone();
   }
 
-  /** A voter has answered, with the epoch that it has promised. */
+  /** Handles a voter's reply to a probe. `epoch` is the epoch that the voter has promised. */
   onReply(from: string, epoch: number, reply: ProbeReply): void {
     this.#replica.learnCommitted(epoch, reply.commitIndex, reply.commitEpoch);
     const round = this.#rounds.get(reply.round);
@@ -223,7 +244,7 @@ export class QuorumReads {
     this.#replica.markDirty();
   }
 
-  /** Answers the reads for which enough is decided. */
+  /** Answers the reads whose required index is now decided. */
   serve(): void {
     if (this.#awaitingDecision.length === 0) return;
     const { decidedIndex } = this.#replica.machine;
@@ -235,13 +256,15 @@ export class QuorumReads {
     }
   }
 
-  /** Asks again where answers or entries stay away, and ends what is past its deadline. */
+  /**
+   * Probes again where replies or decisions are overdue, and fails the reads that are past their deadline.
+   */
   tick(): void {
     const { now } = this.#host;
     for (const round of this.#rounds.values()) {
-      // Answers to the former voters' configuration can count no more.
+      // The configuration has changed, so replies to this round can no longer count.
       if (!this.#isInConfiguration(round.configuration, round.voters)) this.#abandon(round);
-      // Each of them is told that its time is over.
+      // Use `filter`, not `some`, so that every expired read of the round receives its timeout error.
       else if (round.reads.filter(({ handle }) => this.#keepOrExpire(handle)).length === 0)
         this.#rounds.delete(round.round);
       else if (now - round.sentAt >= ROUND_RETRY_MS) {
@@ -259,14 +282,20 @@ export class QuorumReads {
     this.#waiting = this.#waiting.filter(({ handle }) => this.#keepOrExpire(handle));
   }
 
-  /** Asks again: what was waited for may have been truncated. In the end the leader knows best. */
+  /**
+   * Queues a read for another probe round, since the entry it waited for may have been truncated. After
+   * RETRIES_MAX retries, redirects the client to the leader.
+   */
   #retry(read: QuorumRead): void {
     read.retries++;
     if (read.retries > RETRIES_MAX) this.#fail(read, 'this voter is not receiving decided entries');
     else this.#waiting.push(read);
   }
 
-  /** Whether somebody still waits for the answer; tells who has waited for too long. */
+  /**
+   * Returns whether the client is still waiting for the reply. Fails the request with `DEADLINE_EXCEEDED` if
+   * its deadline has passed.
+   */
   #keepOrExpire(handle: RequestHandle): boolean {
     if (!this.#host.isOpen(handle)) return false;
     if (handle.deadline > this.#host.now) return true;
@@ -293,7 +322,7 @@ export class QuorumReads {
     this.#awaitingDecision = [];
   }
 
-  /** This replica answers nothing any more. */
+  /** Fails all pending quorum reads, because this replica has stopped serving. */
   end(): void {
     this.#failAll('this replica is no longer available');
   }

@@ -1,8 +1,10 @@
 /**
- * The read views that this node keeps open: partitions as they were at one moment, for pages of scans that name them. A view belongs to the
- * store, so it outlives the leadership under which it was opened, and ends with the process. Its id begins with the node's, by which routers and
- * direct clients find it.
- * INVARIANT: bounded in number; one that nobody has used for READ_VIEW_IDLE_MS is closed, since the store keeps what it shows.
+ * Tracks the read views that this node keeps open. A read view is a point-in-time snapshot of a partition,
+ * which later scan pages refer to by id. A view belongs to the store, so it outlives the leadership under
+ * which it was opened, but not the process. Its id starts with the node id, so that routers and direct
+ * clients can find the node.
+ * INVARIANT: the number of views is bounded, and a view unused for READ_VIEW_IDLE_MS is closed, because the
+ * store must retain all data that an open view shows.
  */
 import { RingkeepError } from '../../../common/errors.ts';
 import { READ_VIEW_IDLE_MS, READ_VIEWS_MAX } from '../../../common/limits.ts';
@@ -11,29 +13,29 @@ import type { StoreView } from '../../store/index.ts';
 import type { Host } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
 
-/** A replica's state as of an entry. */
+/** A snapshot of a replica's state as of one log entry. */
 export interface StateView {
   readonly replica: Replica;
   readonly view: StoreView;
-  /** Copy of the partition that it shows. */
+  /** The generation (local copy) of the partition's data that the view shows. */
   readonly generation: number;
-  /** Last entry that it shows. */
+  /** Index of the last log entry reflected in the view. */
   readonly index: number;
-  /** All that may be read in it, if it is kept. */
+  /** The only keyspace that may be read through the view, if it is retained as a read view. */
   readonly keyspace: string;
 }
 
 interface RetainedView extends StateView {
   usedAt: number;
-  /** Pages that are being read. */
+  /** Number of scan pages currently being read from the view. A pinned view is not closed as idle. */
   pinCount: number;
 }
 
-/** The read views of one node. */
+/** Holds the open read views of one node, by id. */
 export class ReadViews {
   readonly #host: Host;
   readonly #views = new Map<string, RetainedView>();
-  /** Views that are being opened to be kept. */
+  /** Number of slots reserved for read views that are still being opened. */
   #opening = 0;
 
   constructor(host: Host) {
@@ -44,7 +46,10 @@ export class ReadViews {
     return this.#views.size;
   }
 
-  /** Takes a place for a view that is to be kept; returns why there is none. It is given back by `keep`, or `release`. */
+  /**
+   * Reserves a slot for a new read view. Returns null on success, or an `OVERLOADED` error if the node is at
+   * its limit. The reservation must end with `retain` or `cancelReservation`.
+   */
   reserve(partition: number): RingkeepError | null {
     if (this.#views.size + this.#opening < READ_VIEWS_MAX) {
       this.#opening++;
@@ -54,12 +59,12 @@ export class ReadViews {
     return new RingkeepError('OVERLOADED', text, 'not_applied', { partition, retryAfterMs: 1_000 });
   }
 
-  /** A view for which there is a place is not kept after all. */
+  /** Frees a reserved slot whose view will not be retained. */
   cancelReservation(): void {
     this.#opening--;
   }
 
-  /** Keeps a view open for which a place was reserved, and returns its id. */
+  /** Keeps a view open in a previously reserved slot, and returns the view's id. */
   retain(state: StateView): string {
     this.#opening--;
     const id = readViewId(this.#host.options.nodeId, this.#host.uniqueId());
@@ -67,7 +72,10 @@ export class ReadViews {
     return id;
   }
 
-  /** The view of that id, which is in use until `released`; undefined: it is not there any more. */
+  /**
+   * Returns the view with this id and marks it as in use until `unpin`. Returns undefined if the view was
+   * closed or revoked.
+   */
   pin(id: string): StateView | undefined {
     const retained = this.#views.get(id);
     if (retained === undefined || retained.view.isRevoked) return undefined;
@@ -76,7 +84,7 @@ export class ReadViews {
     return retained;
   }
 
-  /** A page has been read. */
+  /** Releases a view after a scan page has been read from it, and restarts its idle timer. */
   unpin(id: string): void {
     const retained = this.#views.get(id);
     if (retained === undefined) return;
@@ -84,7 +92,7 @@ export class ReadViews {
     retained.usedAt = this.#host.now;
   }
 
-  /** Gives a view up. */
+  /** Closes a read view and frees it in the store. Unknown ids are ignored. */
   close(id: string): void {
     const retained = this.#views.get(id);
     if (retained === undefined) return;

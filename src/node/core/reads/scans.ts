@@ -1,7 +1,8 @@
 /**
- * Pages of scans: rows of one partition in key order or against it, as a view shows them that was opened behind every decided write, or as a read
- * view shows them that an earlier page has opened. Salted counters are shown with their sub-counters, which are summed up for each page, at the weaker
- * level where no other is there; a read view cannot do that, and is not opened where there are some.
+ * Serves scan pages: rows of one partition in ascending or descending key order. A page is read either from a
+ * new store view that includes every decided write, or from a read view opened by an earlier page. For each
+ * page, salted counters are summed over their sub-counters, without requiring the sum to be linearizable. A
+ * read view cannot provide such sums, so it is refused if the keyspace has salted counters in the partition.
  */
 import { compareAt, keyAfter, NO_BYTES } from '../../../common/bytes.ts';
 import type { DiskError } from '../../../common/disk/disk.ts';
@@ -38,12 +39,12 @@ import { type KeyRange, rangeOf } from './key-range.ts';
 import type { LeaderContext, SaltedReads } from './leader-context.ts';
 import type { ReadViews, StateView } from './read-views.ts';
 
-/** Bytes of a scan's page. */
+/** Returns the byte limit of a scan page: the requested size, clamped to between 1 and SCAN_BYTES_MAX. */
 export function pageBytes(requestedBytes: number): number {
   return Math.min(Math.max(requestedBytes, 1), SCAN_BYTES_MAX);
 }
 
-/** Answers one page: as linearizable as a get. */
+/** Serves one scan page, with the same linearizability guarantee as a get. */
 export function scan(
   replica: Replica,
   context: LeaderContext,
@@ -80,7 +81,8 @@ export function scan(
         if (!context.leader.isCurrent) replica.refuse(handle, 'NOT_LEADER', 'deposed');
         else if (host.isOpen(handle)) scan(replica, context, views, handle, request);
       };
-      // The view may show a part of what has been salted or unsalted since.
+      // A key was salted or unsalted since the view was opened, so the view may hold only part of a counter's
+      // value.
       if (machine.salts.revision !== revision) retry();
       else if (retainsView || request.scan!.content === 'SCAN_KEYS') done();
       else sumSaltedCounters(replica.machine.salts, context.salting, handle, rows.rows, done, retry);
@@ -92,7 +94,10 @@ function packIfRequested({ scan }: Request, page: Rows): Rows {
   return scan!.packed && !scan!.allKeyspaces ? { ...page, rows: [], packed: packRows(page.rows) } : page;
 }
 
-/** Takes a place for a read view of a keyspace, or returns why there can be none. */
+/**
+ * Reserves a slot for a read view of a keyspace. Returns null on success, or the error (`COUNTER_SALTED` or
+ * `OVERLOADED`) that prevents it.
+ */
 function reserveView(replica: Replica, views: ReadViews, keyspace: string): RingkeepError | null {
   const { machine, partition } = replica;
   const isSalted = [...machine.salts.all()].some(
@@ -105,7 +110,9 @@ function reserveView(replica: Replica, views: ReadViews, keyspace: string): Ring
   return new RingkeepError('COUNTER_SALTED', text, 'not_applied', { partition });
 }
 
-/** Answers a page of a read view that this node keeps, or gives the view up. */
+/**
+ * Serves a scan page from a read view retained on this node, or closes the view if the request asks for that.
+ */
 export function scanView(views: ReadViews, host: Host, handle: RequestHandle, request: Request): void {
   const { view: id = '', viewUse, partition } = request.scan!;
   if (viewUse === 'VIEW_CLOSE') {
@@ -138,14 +145,20 @@ function viewGoneError(partition: number): RingkeepError {
   return new RingkeepError('VIEW_GONE', text, 'not_applied', { partition });
 }
 
-/** The part of a range that a cursor has left. Going back it names the last key that was told, else one behind that. */
+/**
+ * Returns the part of a key range that remains after the cursor. In a reverse scan the cursor is the last key
+ * returned; in a forward scan it is the successor of that key.
+ */
 function remainingRange({ from, to }: KeyRange, { cursor, reverse }: ScanOperation): KeyRange {
   if (cursor.byteLength === 0) return { from, to };
   if (reverse) return { from, to: Buffer.compare(cursor, to) < 0 ? cursor : to };
   return { from: Buffer.compare(cursor, from) > 0 ? cursor : from, to };
 }
 
-/** Reads one page; `rows` null: it failed, for bad rows without an error, and its replica is damaged. */
+/**
+ * Reads one scan page from a view. On failure `done` receives null rows. If the error is null too, a row
+ * failed its checksum and the replica has been marked as damaged.
+ */
 function readPage(
   host: Host,
   { replica, view, generation, index }: StateView,
@@ -187,7 +200,10 @@ function readPage(
   });
 }
 
-/** Has salted counters in a page show what they have come to; `again`: they have changed meanwhile. */
+/**
+ * Replaces the value of each salted counter in a page with its total, then calls `done`. Calls `retry`
+ * instead if a counter's salting changed in the meantime.
+ */
 function sumSaltedCounters(
   salts: SaltSets,
   salting: SaltedReads,
@@ -217,10 +233,10 @@ function sumSaltedCounters(
   onSumDone();
 }
 
-/** Rows as clients see them; null: one of them is not what was written. */
+/** Converts store rows to the rows that clients receive. Returns null if any row is damaged. */
 function decodeRows({ rows }: Page, withValues: boolean): Row[] | null {
   const page: Row[] = [];
-  // The name of a keyspace is decoded once, not for each row.
+  // Decode the keyspace name once per keyspace, not once per row.
   let prefix = NO_BYTES;
   let keyspace = '';
   for (const { key, value } of rows) {

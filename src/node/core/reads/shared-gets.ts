@@ -1,7 +1,9 @@
 /**
- * Gets that may be answered from the state, and wait for the end of the present event: those of one key are one read of the store. A hot key
- * is asked for many times in the same round of confirmations.
- * INVARIANT: a get never joins a read that the store may have begun: a write that was decided since would be missing.
+ * Collects the gets that are ready to be answered from the replica's state until the current event ends, so
+ * that all gets of one key share one store read. This helps hot keys, which are requested many times in the
+ * same round of leadership confirmation.
+ * INVARIANT: a get never joins a read that the store may already have started, because that read could miss a
+ * write decided in the meantime.
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
@@ -12,9 +14,9 @@ import type { LeaderContext } from './leader-context.ts';
 
 interface PendingGet {
   readonly handle: RequestHandle;
-  /** Age of the state that was good enough, which a stale read is told, ms. */
+  /** Age of the state when the get was accepted, in ms. It is reported in the reply to a stale read. */
   readonly stalenessMs: number;
-  /** It need not be linearizable. */
+  /** True if the get does not need to be linearizable. */
   readonly weak: boolean;
 }
 
@@ -23,7 +25,7 @@ interface KeyGroup {
   readonly gets: PendingGet[];
 }
 
-/** The gets of one replica. */
+/** Groups the ready gets of one replica by key and reads each key once. */
 export class SharedGets {
   readonly #leaderContext: () => LeaderContext | null;
   readonly #counts: { sharedReads: number };
@@ -40,7 +42,10 @@ export class SharedGets {
     return this.#groups.size === 0;
   }
 
-  /** Takes a get: the state of now is new enough for it. `weak`: it need not be linearizable. */
+  /**
+   * Queues a get for which the current state is recent enough. `weak` means that the get does not need to be
+   * linearizable.
+   */
   add(handle: RequestHandle, key: Uint8Array, stalenessMs = 0, weak = false): void {
     const text = toLatin1(key);
     const group = this.#groups.get(text);
@@ -50,7 +55,7 @@ export class SharedGets {
     this.#replica.markDirty();
   }
 
-  /** Reads each key once. */
+  /** Starts one store read for each key that has queued gets. */
   flush(): void {
     if (this.#groups.size === 0) return;
     const groups = this.#groups;
@@ -73,7 +78,8 @@ export class SharedGets {
         for (const { handle } of gets) host.fail(handle, readError(partition, error));
         return;
       }
-      // What was read may be a part of a counter that was salted meanwhile, or of one that is not any more.
+      // A key was salted or unsalted during the read, so the value may be only part of a salted counter. Read
+      // it again.
       if (machine.salts.revision !== revision) return this.#requeue(key, gets);
       const found = buildGetReply(stored, partition, index);
       found.salts = this.#leaderContext()?.salting.copiesOf(key) ?? null;
@@ -86,7 +92,10 @@ export class SharedGets {
     for (const { handle, stalenessMs, weak } of gets) this.add(handle, key, stalenessMs, weak);
   }
 
-  /** Has the leader sum a salted counter up; a follower does not hear of all that sums have to show. */
+  /**
+   * Answers a get of a salted counter with the sum of its sub-counters. Only the leader can do this, because
+   * a follower does not learn of everything that the sum must include.
+   */
   #sum(key: Uint8Array, set: SubCounterSet, pending: PendingGet): void {
     const { handle, stalenessMs, weak } = pending;
     const context = this.#leaderContext();
@@ -98,7 +107,7 @@ export class SharedGets {
     });
   }
 
-  /** This replica answers nothing any more. */
+  /** Fails all queued gets, because this replica has stopped serving. */
   end(): void {
     const groups = this.#groups;
     this.#groups = new Map();

@@ -1,29 +1,34 @@
 /**
- * What all watches of a node share: how many wait for news, and whose turn it is to read the log from the disk.
- * INVARIANT: at most WATCH_READS_MAX read at a time, in the order in which they asked; who has read a part of it asks again, behind the others.
+ * Enforces the limits that all watches of a node share: how many may wait for changes, and how many may read
+ * the WAL from disk.
+ * INVARIANT: at most WATCH_READS_MAX watches read the WAL at a time, in first-come order. A watch that has
+ * read one batch of entries goes to the back of the queue for the next.
  */
 
 import { assert } from '../../../common/errors.ts';
 import { WATCH_READS_MAX, WATCHES_WAITING_MAX } from '../../../common/limits.ts';
 
-/** The watches of one node. */
+/** Counts the waiting watches of one node and queues their WAL reads. */
 export class WatchLimiter {
   waitingCount = 0;
   #activeReads = 0;
   readonly #queue: (() => boolean)[] = [];
 
-  /** Whether one more may wait. */
+  /** Whether one more watch may wait for changes on this node. */
   get hasCapacity(): boolean {
     return this.waitingCount < WATCHES_WAITING_MAX;
   }
 
-  /** Calls `read` when it is its turn, perhaps now. It returns whether it reads, and then says so when it has: `done`. */
+  /**
+   * Calls `read` as soon as a WAL read slot is free, possibly at once. `read` returns whether it started a
+   * read; if it did, it must call `finishRead` when the read ends.
+   */
   scheduleRead(read: () => boolean): void {
     this.#queue.push(read);
     this.#startQueued();
   }
 
-  /** One has read its part. */
+  /** Frees the slot of a finished WAL read and starts the next queued read. */
   finishRead(): void {
     this.#activeReads--;
     assert(this.#activeReads >= 0, 'a turn ends once');

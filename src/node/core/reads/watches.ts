@@ -1,10 +1,13 @@
 /**
- * Those who watch one partition at its leader: each asks what has been written behind an index, and is answered once there is something, or its
- * patience is over. What is at the end of the log is told from memory when it is decided; what is further back is read from the WAL, with
- * its outcomes from the store. Nobody is remembered: the next question names the index that the last answer ended at.
- * INVARIANT: what is told is decided, in the log's order, and without gaps up to `index` of the answer; an entry is told whole or not at all.
- * INVARIANT: an answer ends further on than its question began, unless the log ends there.
- * INVARIANT: those who wait are bounded over the node, and those who read the WAL (watch-limiter.ts); more are answered early, or wait for their turn.
+ * Serves the watches of one partition on its leader. A watch request is a long poll: it asks for the changes
+ * after a log index, and is answered when there are some or its wait time ends. Recent entries are served
+ * from memory as they are decided. Older entries are read from the WAL, and their outcomes from the store. No
+ * state is kept between requests: the next request names the index at which the previous reply ended.
+ * INVARIANT: a reply contains only decided changes, in log order, without gaps up to the reply's `index`. The
+ * changes of one entry are never split across replies.
+ * INVARIANT: a reply ends at a higher index than its request started from, unless the log ends there.
+ * INVARIANT: the number of waiting watches and the number of WAL reads are bounded per node
+ * (watch-limiter.ts). Excess watches are answered early, and excess reads are queued.
  */
 
 import { keyAfter } from '../../../common/bytes.ts';
@@ -35,28 +38,34 @@ import { rangeOf } from './key-range.ts';
 import { pageBytes } from './scans.ts';
 import type { WatchLimiter } from './watch-limiter.ts';
 
-/** Entries that are looked at from memory in one go; more are read from the WAL, which lets others have their turn. */
+/**
+ * Maximum number of entries that a watch scans from memory in one pass. A longer backlog is read from the
+ * WAL, which lets other work run in between.
+ */
 const MEMORY_ENTRIES_MAX = 1_024;
-/** An answer leaves this long before the time of the request is over, ms. */
+/** A watch is answered this long before its request's deadline. */
 const DEADLINE_MARGIN_MS = 50;
 
 interface Watcher extends WatchFilter {
   readonly handle: RequestHandle;
   readonly bytesMax: number;
-  /** When it is answered without news, on the core's clock, ms. */
+  /** Time at which the watch is answered even without changes, in ms on the core's clock. */
   readonly replyAt: number;
   readonly after: number;
-  /** What was decided when it was asked: an answer that ends there or further on has told everything that was acknowledged before. */
+  /**
+   * The decided index when the request arrived. A reply that reaches this index includes every write
+   * acknowledged before the request.
+   */
   readonly readIndex: number;
-  /** Everything up to this entry has been looked at. */
+  /** Index of the last log entry that has been scanned for this watch. */
   scannedIndex: number;
   readonly changes: Change[];
   bytes: number;
-  /** It reads the WAL, or waits for its turn to. */
+  /** True while the watch is reading the WAL or is queued to do so. */
   isReading: boolean;
 }
 
-/** The watchers of one leadership. */
+/** Serves the watch requests of one leadership. */
 export class Watches {
   readonly #host: Host;
   readonly #machine: Machine;
@@ -64,7 +73,9 @@ export class Watches {
   readonly #leader: Leader;
   readonly #limiter: WatchLimiter;
   readonly #waiting = new Set<Watcher>();
-  /** What entries have done, while all who wait are told of them. */
+  /**
+   * Cache of the decoded effects of entries, by log index, shared by all watchers during one `serve` pass.
+   */
   readonly #effects = new Map<number, readonly KeyEffect[]>();
 
   constructor(replica: Replica, leader: Leader, limiter: WatchLimiter) {
@@ -79,7 +90,7 @@ export class Watches {
     return this.#waiting.size === 0;
   }
 
-  /** Takes a watch whose read point is decided: it is answered now, or later. */
+  /** Accepts a watch request whose read index is decided, and answers it either at once or later. */
   add(handle: RequestHandle, { watch, keyspace }: Request): void {
     const { after, now, keysOnly, bytesMax, waitMs } = watch!;
     const decided = this.#machine.decidedIndex;
@@ -106,21 +117,22 @@ export class Watches {
     this.#serve(watcher);
   }
 
-  /** Tells what has been decided. */
+  /** Sends newly decided changes to the waiting watchers. */
   serve(): void {
     for (const watcher of this.#waiting) if (!watcher.isReading) this.#serve(watcher);
     this.#effects.clear();
   }
 
-  /** Ends those whose patience is over, and those who have gone. */
+  /** Answers the watchers whose wait time has ended, and removes those whose request was closed. */
   tick(): void {
     if (this.isIdle && this.#effects.size === 0) return;
-    // Nobody else could lead while they wait, and the process could not end.
+    // The leader is paused. Waiting watchers would block the leadership handover and the shutdown of the
+    // process.
     if (this.#leader.isPaused) this.end();
     else this.serve();
   }
 
-  /** Nothing is told any more. */
+  /** Fails all waiting watchers with `NOT_LEADER`. */
   end(): void {
     for (const { handle } of this.#waiting)
       this.#replica.refuse(handle, 'NOT_LEADER', 'this node is no longer the leader');
@@ -136,13 +148,17 @@ export class Watches {
     const isNear =
       watcher.scannedIndex + 1 >= inMemory && decidedIndex - watcher.scannedIndex <= MEMORY_ENTRIES_MAX;
     if (watcher.changes.length === 0 && isNear && !this.#scanMemory(watcher, decidedIndex)) return;
-    // Also in the middle of the log: the next question goes on there. It must not begin where this one did, or it would never get further.
+    // A timed-out watch may be answered in the middle of the log, and the next request continues there. The
+    // reply must advance the index, or the client would never make progress.
     const hasMoved = watcher.scannedIndex > watcher.after || watcher.scannedIndex === decidedIndex;
     if (watcher.changes.length > 0 || (this.#host.now >= watcher.replyAt && hasMoved)) this.#reply(watcher);
     else if (watcher.scannedIndex < decidedIndex) this.#scheduleRead(watcher);
   }
 
-  /** Looks at entries in memory up to `last`; false: it has ended with that. */
+  /**
+   * Collects changes from the in-memory entries up to index `last`. Returns false if the watch failed on a
+   * damaged row.
+   */
   #scanMemory(watcher: Watcher, last: number): boolean {
     const { log } = this.#replica;
     while (watcher.scannedIndex < last && watcher.bytes < watcher.bytesMax) {
@@ -152,18 +168,21 @@ export class Watches {
     return true;
   }
 
-  /** What an entry in memory has done, looked up once for all who are told of it. */
+  /** Returns the effects of an in-memory entry, decoding them only once for all watchers. */
   #effectsAt(item: LogItem): readonly KeyEffect[] {
     const cached = this.#effects.get(item.index);
     if (cached !== undefined) return cached;
     const effects = decodeEffects(entryOf(item), this.#machine.outcomes.get(item.index));
-    // The encoded form is the smaller one.
+    // Drop the decoded entry to save memory; the encoded form is smaller.
     item.entry = null;
     this.#effects.set(item.index, effects);
     return effects;
   }
 
-  /** Adds what an entry has changed of what is watched; false: it cannot be told, and the watch has ended. */
+  /**
+   * Adds an entry's changes to the watched keys to the reply. Returns false, after failing the watch, if the
+   * entry's outcome is damaged.
+   */
   #addChanges(watcher: Watcher, index: number, effects: () => readonly KeyEffect[]): boolean {
     try {
       for (const change of changesOf(index, effects(), watcher)) {
@@ -202,9 +221,9 @@ export class Watches {
     this.#replica.markDamaged(`an outcome: ${reason}`);
   }
 
-  // ---------------------------------------------------------------- further back
+  // ---------------------------------------------------------------- older entries, read from the WAL
 
-  /** Reads the next entries from the WAL, when it is its turn. */
+  /** Queues a read of the watcher's next entries from the WAL. */
   #scheduleRead(watcher: Watcher): void {
     watcher.isReading = true;
     this.#limiter.scheduleRead(() => {
@@ -249,7 +268,10 @@ export class Watches {
     if (error !== null) this.#replica.onReadError('the data for a watch', error);
   }
 
-  /** Reads the outcomes of entries from the WAL: from the store, and what that has not finished from memory. */
+  /**
+   * Loads the outcomes of entries that were read from the WAL. Outcomes come from the store, or from memory
+   * if the store has not finished writing them.
+   */
   #readOutcomes(watcher: Watcher, entries: readonly WalEntry[]): void {
     const [first, last] = [entries[0], entries[entries.length - 1]];
     if (first === undefined || last === undefined) return this.#onEntriesRead(watcher, [], new Map());
@@ -306,7 +328,7 @@ export class Watches {
   ): void {
     this.#finishRead(watcher);
     if (!this.#waiting.has(watcher)) return;
-    // Their outcomes may have gone with the head of the log before they were read.
+    // The entries' outcomes may have been deleted with the start of the log before they were read.
     if (watcher.scannedIndex < this.#machine.outcomes.since) return this.#failTooOld(watcher);
     for (const { index, payload } of entries) {
       if (watcher.bytes >= watcher.bytesMax) break;
@@ -319,7 +341,7 @@ export class Watches {
   }
 }
 
-/** Index and outcome of a row of the store. Throws `DamagedRowError`. */
+/** Decodes a store row into its log index and outcome. Throws `DamagedRowError`. */
 function decodeOutcomeRow({ key, value }: StoreRow): [number, Uint8Array] {
   const row = Buffer.from(rowKey(key));
   return [Number(row.readBigUInt64BE(0)), stripRowChecksum(row, value)];

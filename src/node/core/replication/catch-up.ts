@@ -1,7 +1,9 @@
 /**
- * What a leader does so that those who are being filled from here get level, whatever clients write: the WAL behind their snapshots is
- * kept, and writers are slowed down where nothing else helps. Says when that begins and ends.
- * INVARIANT: a replica that makes no progress for `STALLED_MS` has no part in it before it makes some again.
+ * Ensures that replicas that receive a transfer from this leader catch up under any write load. The leader
+ * retains the WAL that follows their snapshots, and throttles writes as a last resort. It logs when
+ * throttling starts and ends.
+ * INVARIANT: a replica that makes no progress for `STALLED_MS` causes no throttling until it makes progress
+ * again.
  */
 
 import type { Host } from '../host/index.ts';
@@ -16,10 +18,12 @@ import { type Leader, RECENTLY_SEEN_MS } from './leader.ts';
 import type { Progress } from './progress.ts';
 import type { Replica } from './replica.ts';
 
-/** A transfer that nobody has gone on with for so long, ms, has ended: nothing is kept for it any more. */
+/**
+ * A transfer without progress for this long counts as abandoned, and the WAL is no longer retained for it.
+ */
 const HOLD_IDLE_MS = 60_000;
 
-/** Looks after those who follow one leadership. */
+/** Manages WAL holds and write throttling for the followers of one leadership. */
 export class CatchUp {
   readonly #replica: Replica;
   readonly #leader: Leader;
@@ -33,7 +37,7 @@ export class CatchUp {
     this.#leader = leader;
   }
 
-  /** Returns what writers have to pass from now on; null: nothing. */
+  /** Updates the WAL holds and the throttle. Returns the throttle for writes, or null if none applies. */
   tick(): WriteThrottle | null {
     const { now } = this.#host;
     const { lastIndex } = this.#replica.log;
@@ -44,19 +48,22 @@ export class CatchUp {
     return this.#isThrottled ? this.#throttle : null;
   }
 
-  /** Learners that take entries: they have a state to put them on, room for more, and are heard of. */
+  /**
+   * Returns the learners that are catching up from the log: they have their initial state, accept writes and
+   * have responded recently.
+   */
   #activeLearners(): LearnerMatch[] {
     const found: LearnerMatch[] = [];
     for (const follower of this.#leader.progress.values()) {
       const { isVoter, state, match, transferUntil, lastSeenAt, replica, rejectsWrites } = follower;
-      // What is copied at the rate of moves is no reason to slow anybody down.
+      // A learner whose initial transfer is still subject to the move rate limit must not cause throttling.
       if (isVoter || rejectsWrites || state === 'snapshot' || match === 0 || match < transferUntil) continue;
       if (this.#host.now - lastSeenAt <= RECENTLY_SEEN_MS) found.push({ id: replica.id, match });
     }
     return found;
   }
 
-  /** It has what it was held for, or nobody goes on with it. */
+  /** Releases a follower's WAL hold if the follower has caught up or its transfer has been abandoned. */
   #releaseHoldIfDone(follower: Progress): void {
     const { id } = follower.replica;
     if (!this.#host.walHolds.has(id)) return;
@@ -65,7 +72,10 @@ export class CatchUp {
     if (isCaughtUp || this.#host.now - follower.lastProgressAt > HOLD_IDLE_MS) this.#host.releaseWalHold(id);
   }
 
-  /** The hold that is nearest to its bound; null: none, or nothing is kept now. */
+  /**
+   * Returns the largest WAL hold of a follower that is making progress. Returns null if there is none, or if
+   * holds are suspended because disk space is low.
+   */
   #largestHold(): WalHold | null {
     const host = this.#host;
     if (host.diskFull || host.diskHeadroom.isBelowReserve) return null;
@@ -86,7 +96,7 @@ export class CatchUp {
     else this.#replica.event('info', 'writers_not_slowed');
   }
 
-  /** Ends with its leadership. */
+  /** Releases all WAL holds and stops throttling when the leadership ends. */
   end(): void {
     for (const { replica } of this.#leader.progress.values()) this.#host.releaseWalHold(replica.id);
     this.#setThrottled(false);

@@ -1,8 +1,10 @@
 /**
- * When the WAL has grown enough, or somewhat and writes pause: write every deduplication table with its applied state, make the store durable, then
- * let the WAL drop what neither recovery nor a follower that comes back needs.
- * The tables are handed over a few per tick: encoding all of them at once would hold up heartbeats.
- * INVARIANT: the WAL keeps every entry above a partition's stored deduplication table, as of the last finished sync.
+ * Schedules and runs checkpoints. A checkpoint writes every dedup table together with its applied state,
+ * syncs the store, and then lets the WAL discard the entries that neither recovery nor a returning follower
+ * needs. It starts when the WAL has grown enough, or after less growth if writes pause.
+ * Only a few tables are written per tick, because encoding all of them at once would delay heartbeats.
+ * INVARIANT: the WAL keeps every entry above the index of a partition's stored dedup table, as of the last
+ * completed sync.
  */
 
 import type { Host } from '../host/index.ts';
@@ -13,10 +15,14 @@ interface CheckpointHost extends Pick<Host, 'now' | 'options' | 'store'> {
   dropWalBelow(floors: Map<number, number>): void;
 }
 
-/** Remembered requests whose tables are encoded in one tick, about: 10 to 20 ms of work. */
+/** The approximate number of dedup table entries to encode per tick, which takes 10 to 20 ms. */
 const REQUESTS_PER_TICK = 20_000;
 
-/** Of the growth between two checkpoints: what is worth one at a stop or in a pause, and what is a pause, in so many ms. */
+/**
+ * A stop or a pause in writes triggers an early checkpoint if the WAL has grown by this fraction of
+ * `checkpointBytes`. Writes count as paused if the WAL size changes by at most `PAUSE_FRACTION` of
+ * `checkpointBytes` in `PAUSE_MS`.
+ */
 const EARLY_FRACTION = 1 / 16;
 const PAUSE_FRACTION = 1 / 1_024;
 const PAUSE_MS = 900;
@@ -26,22 +32,29 @@ interface SubmittedTable {
   readonly index: number;
 }
 
-/** Decides when to checkpoint; one at a time. */
+/** Decides when to checkpoint, and runs one checkpoint at a time. */
 export class Checkpoints {
   readonly #host: CheckpointHost;
   readonly #replicas: ReadonlyMap<number, Replica>;
   #walBytes = 0;
+  /** The WAL size from which growth is measured. Null until the first size report arrives. */
   #walBytesAtLast: number | null = null;
-  /** The first entry that the WAL still has of a partition. */
+  /** Returns the index of a partition's first entry that is still in the WAL. */
   #firstIndex: (partition: number) => number = () => 0;
-  /** The WAL's size at the last look for a pause. */
+  /** The time and the WAL size at the last check for a pause in writes. */
   #lastSample = { at: 0, bytes: 0 };
   #isSyncing = false;
-  /** Tables that the store has been given and may not have finished: a sync covers only what has. */
+  /**
+   * The dedup tables submitted to the store in this checkpoint, by partition. The sync must wait for these
+   * writes, because it covers only completed ones. Null outside the submit phase of a checkpoint.
+   */
   #submitted: Map<number, SubmittedTable> | null = null;
-  /** Partitions whose turn is still to come. */
+  /** The partitions whose dedup tables the current checkpoint has not submitted yet. */
   #partitionsToSubmit: number[] = [];
-  /** The last one has come before the end of a replay, which fills the store though the WAL does not grow. */
+  /**
+   * True if the last checkpoint ran while a replica was still replaying its log. Another one is then needed,
+   * because replay changes the store without growing the WAL.
+   */
   #hasMissedReplay = false;
 
   constructor(host: CheckpointHost, replicas: ReadonlyMap<number, Replica>) {
@@ -49,7 +62,10 @@ export class Checkpoints {
     this.#host = host;
   }
 
-  /** Takes note of the WAL's size. Growth counts from what the last checkpoint has left, or the WAL would never shrink. */
+  /**
+   * Records the WAL's size. Growth is measured from the size that remained after the last checkpoint's
+   * truncation; otherwise the WAL would never shrink.
+   */
   onWalSize(bytes: number, firstIndex: (partition: number) => number): void {
     this.#walBytes = bytes;
     this.#firstIndex = firstIndex;
@@ -61,14 +77,14 @@ export class Checkpoints {
     this.#lastSample = { at: now, bytes };
   }
 
-  /** There is more to drop than the last checkpoint has left. */
+  /** Requests an earlier checkpoint, because more of the WAL can be discarded than at the last checkpoint. */
   requestSoon(): void {
     if (this.#walBytesAtLast !== null) this.#walBytesAtLast = 0;
   }
 
   /**
-   * Writes have paused or ended: a checkpoint saves the next start from replaying what the WAL has grown by, if that is much, and what this
-   * start has replayed.
+   * Starts a checkpoint when writes have paused or stopped, to shorten the replay at the next startup. It
+   * does so only if the WAL has grown substantially, or if a replay has finished since the last checkpoint.
    */
   beginEarly(): void {
     if (this.isInProgress) return;
@@ -136,10 +152,12 @@ export class Checkpoints {
     this.#walBytesAtLast = this.#walBytes;
     const floors = new Map<number, number>();
     for (const [partition, { usable }] of this.#replicas) {
-      // A damaged one never uses its log again; kept for it, the WAL could only grow until it is replaced.
+      // A damaged replica never uses its log again. Retaining it would grow the WAL until the replica is
+      // replaced.
       if (!usable) continue;
       const table = submitted.get(partition);
-      // A replica made or switched since has its own base; what it lacks here is kept.
+      // A replica that was created or switched to a snapshot during the checkpoint is not covered: keep its
+      // log.
       const covered = table !== undefined && this.#isCurrent(partition, table.machine);
       floors.set(partition, covered ? table.index + 1 : 0);
     }

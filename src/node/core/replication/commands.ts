@@ -21,14 +21,14 @@ import {
   type WriteCommand,
 } from '../state/index.ts';
 
-/** What a request and an item of a batch have in common. */
+/** The fields that a single-key request and a batch item have in common. */
 export type KeyOperation = Pick<Request, 'key' | 'condition' | 'put' | 'increment' | 'touch'> & {
   readonly operation: Request['operation'] | BatchItem['operation'];
 };
 
 const ACKS: Record<AckLevel, Ack> = { ACK_LEADER: 'leader', ACK_QUORUM: 'quorum', ACK_ALL: 'all' };
 
-/** `retentionMs`: how long idempotency keys are kept. */
+/** Builds the log command for a write request. `retentionMs` is how long idempotency keys are kept. */
 export function buildCommand(request: Request, clock: number, retentionMs: number): Command {
   const write = buildWriteCommand(request, clock);
   const { idempotencyKey } = request;
@@ -48,7 +48,9 @@ function buildWriteCommand(request: Request, clock: number): WriteCommand {
   };
 }
 
-/** What the fields of a request or of an item of a batch ask for. `clock`: the timestamp that the entry will have. */
+/**
+ * Builds the command for a single-key request or a batch item. `clock` is the timestamp of the future entry.
+ */
 function buildKeyCommand(keyOperation: KeyOperation, keyspace: string, clock: number): KeyCommand {
   const expiry = (ttlMs: number): number => (ttlMs === 0 ? 0 : clock + ttlMs);
   const key = userKey(keyspace, keyOperation.key);
@@ -84,7 +86,10 @@ function conditionOf(condition: Request['condition']): Condition {
   }
 }
 
-/** The level that a write asks for, or the default one; that is never below what tells the write's result. */
+/**
+ * Returns the acknowledgement level that a write requests, or else the keyspace's default. A default of
+ * `leader` is raised to `quorum` if the write's result is known only after the commit.
+ */
 export function resolveAck({ ack, keyspace }: Request, command: Command, host: Host): Ack {
   if (ack !== 'ACK_DEFAULT') return ACKS[ack];
   const level = ACKS[host.defaultAck(keyspace)];

@@ -1,14 +1,22 @@
 /**
- * The leader's search for expired values. In each round it reads the due rows of the table of expiry times, and appends entries that
- * name them. Those entries remove the values on every replica alike, so no read looks at a clock.
+ * Finds expired values on the leader. Each round reads the due rows of the expiry table and appends
+ * `expireKeys` entries that list them. Those entries remove the values identically on every replica, so reads
+ * never consult a clock.
  *
- * A round is small, so that many values that expire at once do not stall the partition. While a backlog remains:
- *   - the next round starts as soon as the last one is decided;
- *   - it grows while the round trip of replication, not the number of rows, determines how long it takes (`RoundSize`);
- *   - it grows by twice the rows that writes have added meanwhile. Later writes wait behind it in the log, so they cannot outrun expiry;
- *   - it also takes the rows that became due last, so that a backlog of older rows, which may be superseded, does not delay them.
- * INVARIANT: at most one round of a leadership is undecided; what an entry names is due at its timestamp.
- * INVARIANT: every row before `#next` is named by an entry of this leader, or is counted in the machine's `newExpiries`.
+ * A round is small, so that many values that expire at once do not stall the partition. While a backlog
+ * remains:
+ * - The next round starts as soon as the previous one is decided.
+ * - Rounds grow while their duration depends on the replication round trip rather than on the number of
+ *   rows (`RoundSize`).
+ * - A round grows by twice the rows that writes have added since the previous round. Later writes queue
+ *   behind it in the log, so they cannot outrun expiry.
+ * - A round also includes the most recently due rows, so that a backlog of older rows, which may be
+ *   obsolete, does not delay them.
+ *
+ * INVARIANT: at most one round of a leadership is undecided; every key in an entry is due at the entry's
+ * timestamp.
+ * INVARIANT: every row before `#cursor` is listed in an entry of this leader, or is counted in the machine's
+ * `newExpiries`.
  */
 
 import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
@@ -38,22 +46,23 @@ import type { Leader } from './leader.ts';
 import type { Replica } from './replica.ts';
 import { RoundSize } from './round-size.ts';
 
-/** How many of the rows that became due last a round takes ahead of a backlog. */
+/** Limits the read of the most recently due rows, which a round processes ahead of the backlog. */
 const NEWEST_ROWS_RANGE = { rowsMax: EXPIRY_KEYS_MAX / 4, bytesMax: EXPIRY_BYTES_MAX / 4, reverse: true };
 
 /**
- * How far a round looks for the next row, in ms. Renewals leave tombstones in the future, which an unbounded search would walk in
- * every round. While nothing is due the distance doubles, and beyond the maximum the search has no bound, so that the partition rests.
+ * The range of how far ahead a round searches for the next expiry row. TTL renewals leave tombstones at
+ * future times, which an unbounded search would scan in every round. The distance doubles while nothing is
+ * due. Beyond the maximum the search is unbounded, so that the partition can quiesce.
  */
 const LOOK_AHEAD_MS_MIN = 4 * IDLE_HEARTBEAT_MS;
 const LOOK_AHEAD_MS_MAX = 64 * IDLE_HEARTBEAT_MS;
 
-/** Returns the position before all rows of a time. */
+/** Returns the position in the expiry table just before all rows that expire at `expiresAt`. */
 function startOf(expiresAt: number): DueKey {
   return { expiresAt, key: NO_BYTES };
 }
 
-/** Splits due rows into those of single entries. */
+/** Splits due rows into groups that each fit into one log entry. */
 function splitIntoEntries(due: readonly DueKey[]): DueKey[][] {
   const entries: DueKey[][] = [];
   let bytes = 0;
@@ -75,22 +84,31 @@ export class Expiry {
   readonly #machine: Machine;
   readonly #replica: Replica;
   readonly #leader: Leader;
-  /** Where the next round starts reading. Starting at the table's beginning would walk over the tombstones of all removed rows. */
+  /**
+   * The position in the expiry table at which the next round starts reading. Starting at the beginning of the
+   * table would scan the tombstones of all removed rows.
+   */
   #cursor = startOf(0);
-  /** How far the last round has looked for the next row, in ms. */
+  /** How far ahead the last round searched for the next expiry row. Infinity means an unbounded search. */
   #lookAheadMs = Number.POSITIVE_INFINITY;
-  /** The last round has left due rows behind. */
+  /** True if the last round did not process all due rows. */
   #hasBacklog = false;
   readonly #roundSize = new RoundSize();
-  /** Rows that were due before this log time have had their chance to go ahead of the backlog. */
+  /**
+   * The log time at which the next search for recently due rows starts. Earlier rows have already had their
+   * chance to bypass the backlog.
+   */
   #newestFrom = 0;
-  /** The last entry of the last round; 0: none. */
+  /** The index of the last entry that a round has appended, or 0 if there is none. */
   #proposedIndex = 0;
-  /** The earliest time that this round names. */
+  /** The earliest expiry time among the rows of the last proposed round. */
   #proposedDueAt = 0;
   #nextSessionExpiryAt = 0;
   #reading = false;
-  /** No round starts before this time, ms, so that values that are due soon after each other share an entry. */
+  /**
+   * The earliest start of the next round, in monotonic ms. The delay lets values that expire close together
+   * share one entry.
+   */
   #nextRoundAt = 0;
 
   constructor(replica: Replica, leader: Leader) {
@@ -100,18 +118,20 @@ export class Expiry {
     this.#leader = leader;
   }
 
-  /** Nothing is due before this log time. It is 0 until a new leader has read the table. */
+  /** No value expires before this log time. It is 0 until a new leader has read the expiry table. */
   get #dueAt(): number {
     return Math.min(this.#cursor.expiresAt, this.#machine.newExpiries.earliest);
   }
 
-  /** How far the oldest value that is due is behind its time, ms; 0: none is due, or it is not known yet. */
+  /**
+   * How long the oldest expired value is overdue for removal. 0 if no value is due or that is not known yet.
+   */
   get latenessMs(): number {
     const oldest = this.#machine.decidedIndex < this.#proposedIndex ? this.#proposedDueAt : this.#dueAt;
     return this.#leader.serving && oldest > 0 ? Math.max(0, this.#leader.clock - oldest) : 0;
   }
 
-  /** Nothing is due until well after the next beat. */
+  /** True if no read is in progress and no value expires until well after the next idle heartbeat. */
   get isIdle(): boolean {
     return !this.#reading && this.#dueAt > this.#leader.clock + 2 * IDLE_HEARTBEAT_MS;
   }
@@ -123,12 +143,14 @@ export class Expiry {
     if (this.#dueAt <= this.#leader.clock) this.#startRound(this.#machine.newExpiries.take());
   }
 
-  /** Takes note that the `expireKeys` entry at `index` was decided. */
+  /**
+   * Handles the decision of the `expireKeys` entry at `index`. Starts the next round if a backlog remains.
+   */
   onDecided(index: number): void {
     if (this.#hasBacklog && index === this.#proposedIndex) this.tick();
   }
 
-  /** Proposes to drop idle sessions from the deduplication table, now and then. */
+  /** Periodically appends an entry that removes idle sessions from the dedup table. */
   expireSessions(): void {
     const { now, options } = this.#host;
     if (!this.#leader.serving || !this.#leader.mayAppend || now < this.#nextSessionExpiryAt) return;
@@ -138,7 +160,9 @@ export class Expiry {
       this.#leader.append({ kind: 'expireSessions', before });
   }
 
-  /** `added`: the rows that were written since the last round started. */
+  /**
+   * Starts a round. `added` summarizes the expiry rows that were written since the previous round started.
+   */
   #startRound(added: ExpirySummary): void {
     if (added.earliest <= this.#cursor.expiresAt) this.#cursor = startOf(added.earliest);
     const growth = this.#hasBacklog ? 2 : 0;
@@ -155,13 +179,16 @@ export class Expiry {
     );
   }
 
-  /** The round has read all due rows: proposes them, and looks up when the next one is due. */
+  /**
+   * Completes a round that has read all due rows: proposes their removal and looks up the next expiry time.
+   */
   #findNext(due: readonly DueKey[], notDue: DueKey): void {
     this.#cursor = notDue;
     this.#hasBacklog = false;
     this.#nextRoundAt = this.#host.now + EXPIRY_INTERVAL_MS;
     this.#propose(due, []);
-    // A row that has to wait has moved the position back.
+    // `#propose` has moved the cursor back to a row that cannot be removed yet, so the look-ahead is not
+    // needed.
     if (this.#cursor !== notDue) return;
     const lookAheadMs = due.length > 0 ? LOOK_AHEAD_MS_MIN : 2 * this.#lookAheadMs;
     this.#lookAheadMs = lookAheadMs > LOOK_AHEAD_MS_MAX ? Number.POSITIVE_INFINITY : lookAheadMs;
@@ -173,7 +200,10 @@ export class Expiry {
     });
   }
 
-  /** The round has read only the `oldest` due rows: adds those that became due last. */
+  /**
+   * Completes a round that could read only the `oldest` due rows: adds the most recently due rows and
+   * proposes both.
+   */
   #addNewest(oldest: readonly DueKey[], notDue: DueKey): void {
     const last = oldest.at(-1)!;
     const resumeFrom = { expiresAt: last.expiresAt, key: keyAfter(last.key) };
@@ -189,7 +219,7 @@ export class Expiry {
   }
 
   #propose(oldest: readonly DueKey[], newest: readonly DueKey[]): void {
-    // A planned change has begun meanwhile: the next leader will find them.
+    // A planned leader change began during the read. The next leader will find these rows.
     if (this.#leader.isPaused) return;
     const { clock, gate } = this.#leader;
     // The wall clock may have gone back, and a salted key must wait until its copies are dropped.
@@ -209,7 +239,7 @@ export class Expiry {
     return this.#machine.keyOf(TABLE_EXPIRIES, expiryRow(expiresAt, key));
   }
 
-  /** Reads rows of the table. If that fails, `done` is not called and the round ends. */
+  /** Reads rows of the expiry table. If the read fails, `done` is not called and the round ends. */
   #read(range: PageRange, done: (rows: DueKey[], more: boolean) => void): void {
     this.#reading = true;
     this.#replica.readPage(range, (error, page) => {

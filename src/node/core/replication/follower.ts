@@ -1,10 +1,12 @@
 /**
- * The follower's half of replication: promises epochs when the controller asks for a seal, checks an append against its own log,
- * truncates on conflict, takes snapshots, and acknowledges what it has verified to match *this* leader's log and what is durable here,
- * whichever is less. Elections are not its business: the controller reserves epochs.
- * The rules are those of docs/internals/protocol.md; do not simplify one without a simulation to show for it.
- * INVARIANT: nothing at or below the commit index is touched; an acknowledgement or confirmation leaves only while its epoch is the
- * promised one, and only when that promise is durable.
+ * The follower's half of replication. The follower promises epochs when the controller sends a seal, checks
+ * each append against its own log, truncates on conflict, and installs snapshots. It acknowledges up to the
+ * lower of two indexes: the last one verified against the current leader's log, and the last durable one. It
+ * takes no part in elections, because the controller reserves epochs.
+ * The rules are specified in docs/internals/protocol.md. Do not simplify one without evidence from the
+ * simulation.
+ * INVARIANT: entries at or below the commit index are never changed; an acknowledgement or confirmation is
+ * sent only while its epoch is the promised one, and only when that promise is durable.
  */
 
 import { assert } from '../../../common/errors.ts';
@@ -31,7 +33,7 @@ import {
 import type { Replica } from './replica.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 
-/** An answer to appends of a leader that do not fit behind this log. */
+/** A pending rejection of appends that do not match this replica's log. */
 interface Mismatch {
   readonly leader: ReplicaName;
   readonly epoch: number;
@@ -42,16 +44,23 @@ interface Mismatch {
 /** Follows the leader of the promised epoch. */
 export class Follower {
   readonly #replica: Replica;
-  /** To be answered once the promise is durable, with what the log is then: an install that was under way may end first. */
+  /**
+   * The accepted seal that awaits its reply. The reply is built from the log at the time when the promise
+   * becomes durable, because a snapshot install that is in progress may finish first.
+   */
   #pendingSeal: Seal | null = null;
   #receiver: SnapshotReceiver | null = null;
-  /** Up to here this leader's log is known to equal ours. */
+  /** The local log is known to match the current leader's log up to this index. */
   #verifiedIndex = 0;
+  /** True while the follower owes the leader a successful append reply. */
   #ackPending = false;
+  /** The match index in the last successful append reply to the current leader. */
   #acknowledgedIndex = 0;
+  /** The send time of the last append, in microseconds on the leader's clock. Replies echo it. */
   #leaderSentAt = 0;
-  /** What did not match, to be answered once the promise is durable. */
+  /** The log mismatch to report to the leader once the promise is durable. Null if there is none. */
   #mismatch: Mismatch | null = null;
+  /** The confirmation requests to grant once the promise is durable. */
   #confirms: { readonly leader: ReplicaName; readonly epoch: number; readonly round: number }[] = [];
 
   constructor(replica: Replica) {
@@ -61,9 +70,12 @@ export class Follower {
   // ---------------------------------------------------------------- promises
 
   /**
-   * Promises an epoch. The answer leaves after the fsync that covers the promise and everything appended before it, with
-   * the last entry before it. An equal epoch is answered again for the same reservation only, while nothing was heard of a
-   * leader of it: what that one sends changes the log, also before the first entry of its own.
+   * Handles a seal from the controller by promising its epoch. The reply reports the last log entry, and is
+   * sent after the fsync that covers the promise and all earlier appends.
+   *
+   * A repeated seal for the promised epoch is accepted only for the same reservation, and only until a leader
+   * of that epoch makes contact. That leader's appends can change the log even before its first own entry
+   * arrives.
    */
   onSeal(seal: Seal): void {
     const { meta, log } = this.#replica;
@@ -107,7 +119,7 @@ export class Follower {
     });
   }
 
-  /** Answers the seal that was accepted, once the promise is durable. */
+  /** Replies to the accepted seal once the promise is durable. */
   flushSeal(): void {
     if (this.#pendingSeal === null || !this.#replica.promiseDurable) return;
     const { log, meta } = this.#replica;
@@ -115,7 +127,7 @@ export class Follower {
     this.#pendingSeal = null;
   }
 
-  /** A new promise: nothing has been verified against its leader yet. */
+  /** Promises a higher epoch and resets the state that was tracked for the previous leader. */
   #promise(promiseEpoch: number, reservationId: string, membership: Seal | Append): void {
     const { meta } = this.#replica;
     const { configuration, voters, previousVoters } = membership;
@@ -135,14 +147,15 @@ export class Follower {
     const replica = this.#replica;
     if (epoch < replica.meta.promiseEpoch) return this.#sendRefusal(leader, epoch, append.sentAt);
     if (epoch > replica.meta.promiseEpoch) {
-      // The sets come along until the sender knows that we have them; without them the promise would be incomplete.
+      // The leader includes the voter sets until it knows that this replica has them. A promise without them
+      // would be incomplete, so report a mismatch instead.
       if (append.voters.length === 0)
         return this.#recordMismatch(leader, epoch, append.sentAt, replica.log.lastIndex);
       replica.stepDown(`epoch ${epoch} has a leader`);
-      // A leader's entries imply the promise.
+      // Accepting an append from the leader of a higher epoch implies promising that epoch.
       this.#promise(epoch, '', append);
     }
-    // The promised epoch has a leader, and its log becomes ours: an answer to its seal that has not left yet would be wrong.
+    // The promised epoch now has a leader that will change this log, so an unsent seal reply would be wrong.
     this.#pendingSeal = null;
     replica.currentLeader = leader;
     this.#leaderSentAt = append.sentAt;
@@ -176,7 +189,10 @@ export class Follower {
     }
   }
 
-  /** Appends what is new, truncating what conflicts. Returns how many of the entries are in the log now. */
+  /**
+   * Appends new entries and truncates conflicting ones. Returns how many of the message's entries are in the
+   * log afterwards.
+   */
   #appendEntries(append: Append): number {
     const { log, machine } = this.#replica;
     let index = append.prevIndex;
@@ -197,12 +213,13 @@ export class Follower {
         this.#logLostWrites(log.truncate(index - 1), () => false);
         machine.clearFetched();
       }
-      // A leader's own entries are few and small, and without the first of them no failover ends.
+      // Only deferrable entries are rejected. A leader's internal entries are few and small, and a failover
+      // cannot complete without the first entry of the new epoch.
       if (this.#rejectsWrites && isDeferrable(bytes)) {
         this.#replica.countReceivedLogBytes(appendedBytes);
         return index - 1 - append.prevIndex;
       }
-      // Decoded before it is in the log: what is not understood must not get there.
+      // Decode before appending, so that an entry that this build cannot decode never enters the log.
       const entry = decodeEntry(bytes);
       log.append(head.epoch, bytes, entry);
       machine.prefetch(entry);
@@ -218,9 +235,9 @@ export class Follower {
   }
 
   /**
-   * Counts writes that this replica, as their leader, had acknowledged at `leader` and that are lost now (G3). After a
-   * restart it is not known any more which of its epoch were answered: then all of them count. `survived` tells what
-   * reached the present leader all the same.
+   * Logs the number of lost writes that this replica had acknowledged at level `leader` while it was the
+   * leader (guarantee G3). After a restart it is unknown which writes of its epoch were acknowledged, so all
+   * of them count. `survived` returns true for an entry that reached the current leader anyway.
    */
   #logLostWrites(items: readonly LogItem[], survived: (entry: Entry) => boolean): void {
     const { meta } = this.#replica;
@@ -235,8 +252,8 @@ export class Follower {
   }
 
   /**
-   * The replica is dropped. If it never heard of an epoch after its own, no failover has waited for its answer, and what it had
-   * acknowledged without a commit is as good as lost.
+   * Logs lost writes when the replica is dropped. If the replica never promised an epoch after the one that
+   * it led, no failover took its log into account, so its acknowledged but uncommitted writes count as lost.
    */
   onDropped(): void {
     const { log, meta } = this.#replica;
@@ -268,9 +285,10 @@ export class Follower {
     if (epoch !== meta.promiseEpoch || replica.leading !== null) return;
     if (this.#receiver?.offer.snapshot === offer.snapshot) return this.#receiver.onRepeatedOffer();
     this.abortInstall('a newer snapshot is offered');
-    // Behind what is committed here: let the leader look for the place again.
+    // The snapshot is not newer than the local commit index. Report a mismatch so that the leader probes
+    // again.
     if (offer.index <= log.commitIndex) return this.#recordMismatch(leader, epoch, 0, log.lastIndex);
-    // The store must never meet a full disk; the offer is repeated.
+    // The store must never run out of disk space, so ignore the offer. The leader will repeat it.
     if (host.diskFull || !replica.hasTransferHeadroom) return;
     replica.snapshotBytes = 0;
     this.#receiver = new SnapshotReceiver(replica, offer, {
@@ -289,7 +307,7 @@ export class Follower {
     this.#receiver?.tick();
   }
 
-  /** Gives up an install under way. */
+  /** Aborts the snapshot install that is in progress, if there is one. */
   abortInstall(reason: string): void {
     if (this.#receiver === null) return;
     this.#receiver.close();
@@ -318,14 +336,17 @@ export class Follower {
     replica.event('info', 'snapshot_installed', { index: mark.index });
   }
 
-  // ---------------------------------------------------------------- answers
+  // ---------------------------------------------------------------- replies
 
   #sendRefusal(leader: ReplicaName, epoch: number, sentAt: number): void {
     if (this.#replica.promiseDurable)
       this.#send(leader, epoch, { ...this.#buildReply(sentAt), success: false });
   }
 
-  /** Several in one turn are one answer: the lowest place to go on from is right for all of them. */
+  /**
+   * Queues a mismatch reply. All mismatches between two flushes share one reply with the lowest hint index,
+   * which is valid for each of them.
+   */
   #recordMismatch(leader: ReplicaName, epoch: number, sentAt: number, hintIndex: number): void {
     const previous = this.#mismatch;
     const hint = previous?.epoch === epoch ? Math.min(previous.hintIndex, hintIndex) : hintIndex;
@@ -353,7 +374,10 @@ export class Follower {
     this.#replica.send(leader, epoch, { body: 'appendReply', appendReply });
   }
 
-  /** A stale read has come: a leader at rest hears of the first one at once, by the last answer sent again. */
+  /**
+   * Records a stale read. After the first one in a while, the follower resends its last append reply, so that
+   * a quiescent leader learns immediately that frequent heartbeats are needed.
+   */
   onStaleRead(): void {
     if (!this.#replica.freshness.recordStaleRead(this.#replica.host.now)) return;
     this.#ackPending ||= this.#leaderSentAt > 0;

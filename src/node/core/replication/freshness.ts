@@ -7,19 +7,22 @@
 
 import { IDLE_HEARTBEAT_MS } from '../../../common/limits.ts';
 
-/** A replica asks for frequent heartbeats for so long after a stale read, ms. */
+/** A replica requests frequent heartbeats for this long after a stale read. */
 const STALE_READ_WINDOW_MS = 60_000;
-/** A leader at rest needs two of its ticks to renew the bound, ms. */
+/** The time that a quiescent leader needs to renew a follower's staleness bound: two ticks. */
 const RENEWAL_MS = 100;
 
-/** Times that wait for their index to be decided. */
+/** The maximum number of staleness bounds that wait for their log index to be decided. */
 const WAITING_MAX = 64;
 
 /**
- * How old the state of a replica may be, without synchronised clocks. A follower puts its own clock on what it answers to its
- * leader; the leader echoes the newest of these that it got before it last asked a quorum that has confirmed it since, with its
- * commit index. When the follower has decided that far, its state has everything that was acknowledged before its clock showed
- * that time: before the question nobody else can have been established as leader. Only this replica's clock is compared, with itself.
+ * Bounds the staleness of a follower's state without synchronised clocks.
+ *
+ * The follower includes a reading of its own clock in each reply to the leader. The leader echoes, together
+ * with its commit index, the newest reading that it received before sending messages that a quorum has since
+ * answered. No other leader can have been established before those messages were sent. Once the follower has
+ * decided up to that commit index, its state therefore contains every write acknowledged before the reading.
+ * The follower compares the reading only with its own clock.
  */
 export class Freshness {
   #freshAsOf = Number.NEGATIVE_INFINITY;
@@ -27,7 +30,7 @@ export class Freshness {
   #requestedUntil = Number.NEGATIVE_INFINITY;
   #renewalDeadline = Number.NEGATIVE_INFINITY;
 
-  /** A stale read has come. Returns whether it is the first for long. */
+  /** Records a stale read. Returns true if it is the first one within `STALE_READ_WINDOW_MS`. */
   recordStaleRead(now: number): boolean {
     const isFirst = !this.hasRecentStaleRead(now);
     this.#requestedUntil = now + STALE_READ_WINDOW_MS;
@@ -35,7 +38,10 @@ export class Freshness {
     return isFirst;
   }
 
-  /** Whether an age is so high only because the leader was at rest, and about to fall. */
+  /**
+   * Returns true if the staleness `ageMs` is high only because the leader was quiescent, and is about to
+   * drop.
+   */
   isBeingRenewed(ageMs: number, now: number): boolean {
     return now < this.#renewalDeadline && ageMs > IDLE_HEARTBEAT_MS && ageMs <= 4 * IDLE_HEARTBEAT_MS;
   }
@@ -44,16 +50,23 @@ export class Freshness {
     return now < this.#requestedUntil;
   }
 
-  /** A state with all up to `index` has what was acknowledged before `at`, ms of the own clock. */
+  /**
+   * Records that the state at log index `index` contains every write acknowledged before `at`, which is in ms
+   * on this replica's clock.
+   */
   recordBound(index: number, at: number): void {
     const last = this.#waiting.at(-1);
     if (at <= (last?.at ?? this.#freshAsOf)) return;
-    // Replaced rather than dropped: what is decided at the later index is as fresh as the later time.
+    // If the queue is full, replace the last bound rather than drop the new one, which is the fresher of the
+    // two.
     if (this.#waiting.length >= WAITING_MAX) this.#waiting.pop();
     this.#waiting.push({ index: Math.max(index, last?.index ?? 0), at });
   }
 
-  /** Returns how long ago everything was acknowledged that the state at `decidedIndex` may lack, ms; Infinity: not known. */
+  /**
+   * Returns the staleness of the state at `decidedIndex`: the state contains every write that was
+   * acknowledged more than this many ms ago. Returns Infinity if no bound is known.
+   */
   ageMs(decidedIndex: number, now: number): number {
     let first = this.#waiting[0];
     while (first !== undefined && first.index <= decidedIndex) {
@@ -65,19 +78,22 @@ export class Freshness {
   }
 }
 
-/** Clocks that wait for a quorum to be asked; while it is lost, the newer ones do not matter. */
+/**
+ * The maximum number of clock readings that wait for a quorum confirmation. Further readings are discarded,
+ * because they are useless while the quorum is lost.
+ */
 const SAMPLES_MAX = 64;
 
-/** Clocks that come closer to each other than this are not kept apart, ms. */
+/** A clock reading is discarded if it arrives less than this long after the previous recorded one. */
 const SAMPLE_INTERVAL_MS = 5;
 
-/** What a leader knows of the clock of one follower: the other half of `Freshness`. */
+/** Tracks one follower's clock readings on the leader. This is the leader's side of `Freshness`. */
 export class FollowerClock {
   readonly #samples: { readonly at: number; readonly clock: number }[] = [];
   #echo = 0;
   #boot = 0;
 
-  /** An answer has come at `now`, ms of the leader's clock. */
+  /** Records the clock reading in a follower's reply that arrived at `now`, in ms on the leader's clock. */
   recordReply(now: number, clock: number, boot: number): void {
     if (boot !== this.#boot) {
       this.#boot = boot;
@@ -89,7 +105,10 @@ export class FollowerClock {
     if (last === undefined || now - last.at >= SAMPLE_INTERVAL_MS) this.#samples.push({ at: now, clock });
   }
 
-  /** Returns the newest clock that was heard before `contactAt`: when a quorum was asked that has confirmed the leader since. */
+  /**
+   * Returns the newest clock reading that was received before `contactAt`, which is the send time of the
+   * latest messages that a quorum has answered.
+   */
   echoFor(contactAt: number): { echo: number; echoBoot: number } {
     let first = this.#samples[0];
     while (first !== undefined && first.at < contactAt) {

@@ -1,4 +1,7 @@
-/** The log protocol: a replica's state, its roles as follower and leader, and the way of a write from request to acknowledgement. */
+/**
+ * Implements log replication: a replica's state, its follower and leader roles, and the path of a write from
+ * request to acknowledgement.
+ */
 export { CatchUp } from './catch-up.ts';
 export { Checkpoints } from './checkpoints.ts';
 export type { KeyOperation } from './commands.ts';

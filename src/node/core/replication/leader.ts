@@ -3,10 +3,13 @@
  * (from memory, from the WAL or as a snapshot), heartbeats, the commit rule, and the pause before a planned
  * change. progress.ts holds the state of each follower. The leader does not deal with clients: write-path.ts
  * accepts and acknowledges their writes, and read-index.ts confirms their reads.
- * The log protocol is that of Raft figure 2; the configuration comes with the record that named this leader.
- * INVARIANT: an index is committed once a quorum of `voters` has it durable and its entry is of this epoch; earlier
- * entries commit with it. A learner, a previous voter and a leader outside `voters` never count.
- * INVARIANT: entries that were there before a learner came are sent at the rate of moves; what came later is never held up by it.
+ * The log protocol is that of Raft figure 2. The configuration comes from the partition record that appointed
+ * this leader.
+ * INVARIANT: an index is committed once it is durable on a quorum of `voters` and its entry is from this
+ * epoch; earlier entries commit with it. A learner, a previous voter and a leader outside `voters` never
+ * count.
+ * INVARIANT: entries that predate a learner are sent to it under the rate limit for moves; that limit never
+ * applies to later entries.
  */
 
 import { assert } from '../../../common/errors.ts';
@@ -37,21 +40,32 @@ import type { Replica } from './replica.ts';
 import { emptyChunk, SnapshotSender } from './snapshot-sender.ts';
 import type { WriteGate } from './write-gate.ts';
 
-/** A learner this close to the commit index, and heard of within LEVEL_HEARD_MS, is level. */
+/**
+ * A learner counts as caught up if it is within this many entries of the commit index and has responded
+ * within `RECENTLY_SEEN_MS`.
+ */
 const CAUGHT_UP_ENTRIES = 512;
-/** A replica that was not heard of for so long, ms, may have another build by now. */
+/**
+ * A replica's protocol version is no longer trusted after this much silence: it may run another build by now.
+ */
 const PROTOCOL_KNOWN_MS = 3_000;
 
-/** Whoever is level, or is waited for, was heard of within this. */
+/** A learner must have responded within this time to count as caught up, or to cause write throttling. */
 export const RECENTLY_SEEN_MS = 2_000;
 
-/** Heartbeats until a follower's bound of staleness is a new one: its clock comes, a quorum confirms, it is echoed. */
+/**
+ * The number of heartbeats needed to renew a follower's staleness bound: one fetches the follower's clock
+ * reading, one confirms the leader with a quorum, and one echoes the reading.
+ */
 const FRESHNESS_HEARTBEATS = 3;
 
 const EMPTY: readonly never[] = [];
 const NO_ECHO = { echo: 0, echoBoot: 0 };
 
-/** The highest number that `count` of them have reached; -Infinity where there are fewer. Of so few, sorting takes longer. */
+/**
+ * Returns the highest value that at least `count` of `numbers` have reached, or -Infinity if there are fewer
+ * than `count` numbers. For so few numbers, nested loops are faster than sorting.
+ */
 function quorumValue(count: number, numbers: readonly number[]): number {
   let highest = Number.NEGATIVE_INFINITY;
   for (const number of numbers) {
@@ -62,32 +76,41 @@ function quorumValue(count: number, numbers: readonly number[]): number {
   return highest;
 }
 
-/** Leads one partition in one epoch; ends with `end`. */
+/** Leads one partition for one epoch, until `end` is called. */
 export class Leader {
   readonly replica: Replica;
   readonly #host: Host;
   readonly epoch: number;
   readonly voters: readonly ReplicaName[];
   readonly quorum: number;
+  /** True if the leader is one of `voters`. Otherwise it does not count towards the quorum. */
   readonly isSelfVoter: boolean;
+  /** The replication state of every other voter and every learner, indexed by replica id. */
   readonly progress = new Map<string, Progress>();
   /** Index of the first entry of this epoch. */
   readonly #establishIndex: number;
   readonly #startedAt: number;
+  /** Caches the result of `quorumContactAt` (`at`) and the time at which it was computed (`countedAt`). */
   #contact = { countedAt: Number.NEGATIVE_INFINITY, at: Number.NEGATIVE_INFINITY };
-  /** Requests that were handed to it, as a measure of its load. */
+  /** The number of client calls dispatched to this leader, as a measure of its load. */
   requests = 0;
-  /** An entry of this epoch is committed: reads are served. */
+  /** True once an entry of this epoch is committed. Only then does the leader serve reads. */
   serving = false;
-  /** Replica id to bring level, once a planned change was asked for: no writes are taken any more. */
+  /**
+   * The id of the replica that must catch up for a planned change. While it is set, the leader accepts no
+   * writes. Empty if the leader is not paused.
+   */
   pauseTarget = '';
-  /** Set while keys are salted here. */
+  /** Intercepts writes to salted keys. Null while the partition has no salted keys. */
   gate: WriteGate | null = null;
   readonly #probe: (to: ReplicaName) => void;
-  /** So many of the next ticks send heartbeats. */
+  /** The number of upcoming ticks that send heartbeats even if none is due. */
   #eagerHeartbeats = 0;
 
-  /** `probe` asks a replica for a confirmation: a heartbeat where an append would ask for too much. */
+  /**
+   * Creates the leader. `probe` sends a replica a confirmation request, which serves as the heartbeat when an
+   * append would refer to entries that the replica lacks.
+   */
   constructor(replica: Replica, record: PartitionRecord, probe: (to: ReplicaName) => void) {
     this.replica = replica;
     this.#host = replica.host;
@@ -101,7 +124,7 @@ export class Leader {
     this.updateMembers(record);
   }
 
-  /** False once it is deposed: what the disk answers then concerns nobody. */
+  /** False once this leader has stepped down. Results of its pending disk operations must then be ignored. */
   get isCurrent(): boolean {
     return this.replica.leading === this;
   }
@@ -110,22 +133,27 @@ export class Leader {
     return this.pauseTarget !== '';
   }
 
-  /** Whether entries that can wait may be appended now. */
+  /** True if deferrable entries may be appended now: the leader is not paused and the disk is not full. */
   get mayAppend(): boolean {
     return !this.isPaused && !this.#host.diskFull;
   }
 
-  /** The timestamp of an entry that is appended now: the leader's clock, which never goes back within a log. */
+  /**
+   * The timestamp for an entry appended now: the wall-clock time, but never below the last entry's timestamp.
+   */
   get clock(): number {
     return Math.max(this.#host.wallMs, this.replica.log.lastTimestamp);
   }
 
-  /** Whether writes that are appended now treat expired keys as absent: every node must understand such entries. */
+  /**
+   * True if newly appended writes treat expired keys as absent. This requires that every node understands
+   * such entries, which the protocol gate guarantees.
+   */
   get checksExpiry(): boolean {
     return this.#host.protocolGate >= EXPIRY_PROTOCOL;
   }
 
-  /** Appends an entry and returns its index. At most one (replica id, boot id) does in an epoch. */
+  /** Appends an entry and returns its index. At most one (replica id, boot id) pair appends in each epoch. */
   append(command: Command, requestId: RequestId | null = null, ack: Ack = 'quorum'): number {
     const { epoch, replica } = this;
     assert(epoch === replica.meta.promiseEpoch, 'a leader appends in the epoch it has promised');
@@ -139,7 +167,7 @@ export class Leader {
     return index;
   }
 
-  /** Follows the record's learners; voters are fixed within an epoch. */
+  /** Adds and removes learners to match the partition record. The voters never change within an epoch. */
   updateMembers(record: PartitionRecord): void {
     const next = this.replica.log.lastIndex + 1;
     const voters = this.voters.filter(({ id }) => id !== this.replica.meta.replica);
@@ -156,28 +184,37 @@ export class Leader {
     }
   }
 
-  /** Sends to another replica: of this partition, unless one is named. */
+  /** Sends a message to another replica. `partition` defaults to this leader's partition. */
   send(to: ReplicaName, body: PeerBody, partition?: number): void {
     this.replica.send(to, this.epoch, body, partition);
   }
 
   // ---------------------------------------------------------------- quorum and commit
 
-  /** When a quorum was last known to accept this leader: the sending time of what it answered, ms. */
+  /**
+   * Returns the latest time, in monotonic ms, at which a quorum is known to have accepted this leader. It is
+   * based on when the leader sent the messages that the voters answered.
+   */
   quorumContactAt(): number {
     const times: number[] = this.isSelfVoter ? [this.#host.now] : [];
     for (const progress of this.progress.values()) if (progress.isVoter) times.push(progress.contactAt);
     return quorumValue(this.quorum, times);
   }
 
-  /** The same, counted once per event: what has come since makes it newer only. */
+  /**
+   * Returns `quorumContactAt()`, cached until the clock advances. A cached value is safe because later
+   * replies can only increase it.
+   */
   #cachedQuorumContactAt(): number {
     if (this.#contact.countedAt !== this.#host.now)
       this.#contact = { countedAt: this.#host.now, at: this.quorumContactAt() };
     return this.#contact.at;
   }
 
-  /** False once a quorum has been silent for QUORUM_LOST_MS: requests are then refused before they are appended. */
+  /**
+   * Returns false if no quorum has responded for `QUORUM_LOST_MS`. Requests are then rejected before they are
+   * appended.
+   */
   hasQuorumContact(): boolean {
     const since = this.#host.now - QUORUM_LOST_MS;
     if (this.#startedAt >= since) return true;
@@ -187,7 +224,7 @@ export class Leader {
     return activeVoters >= this.quorum;
   }
 
-  /** The highest index that every voter has durable. */
+  /** Returns the highest index that is durable on every voter. */
   minVoterMatch(): number {
     let match = this.isSelfVoter ? this.replica.log.durableIndex : Number.POSITIVE_INFINITY;
     for (const progress of this.progress.values())
@@ -195,14 +232,14 @@ export class Leader {
     return match;
   }
 
-  /** The highest index that every follower and learner has durable. */
+  /** Returns the highest index that is durable on every follower and learner. */
   minMatch(): number {
     let match = Number.POSITIVE_INFINITY;
     for (const progress of this.progress.values()) match = Math.min(match, progress.match);
     return match;
   }
 
-  /** How many voters have `index` durable. */
+  /** Returns the number of voters on which `index` is durable (`match`) and the total number of voters. */
   ackCount(index: number): { match: number; voters: number } {
     let match = this.isSelfVoter && this.replica.log.durableIndex >= index ? 1 : 0;
     for (const progress of this.progress.values()) if (progress.isVoter && progress.match >= index) match++;
@@ -210,9 +247,12 @@ export class Leader {
   }
 
   /**
-   * Commits up to the highest index that a quorum has durable, if its entry is of this epoch. Not above what is durable here: that
-   * would be decided no earlier, and on a disk that takes no more it never is, so that every read would wait for it. Followers
-   * may not have decided it either then, so nobody has been shown it.
+   * Advances the commit index to the highest index that is durable on a quorum, if that entry is from this
+   * epoch.
+   *
+   * The commit index never exceeds the leader's own durable index. The leader could not decide such an entry
+   * any earlier, and with a full disk it never could, which would block every read. Followers cannot have
+   * decided the entry either, so no client has seen it.
    */
   advanceCommit(): void {
     const { log } = this.replica;
@@ -232,20 +272,28 @@ export class Leader {
 
   // ---------------------------------------------------------------- planned changes
 
-  /** A planned change: no more writes; `target` is brought level with everything. Not resumed before the next epoch. */
+  /**
+   * Prepares a planned change: stops accepting writes, so that `prepare.target` can catch up with the whole
+   * log. Writes resume only in the next epoch.
+   */
   prepare(prepare: Prepare): void {
     if (prepare.epoch !== this.epoch) return;
     this.pauseTarget = prepare.target;
     this.replica.markDirty();
   }
 
-  /** The process stops and nobody has taken over: no more writes here, so that what was acknowledged can commit. */
+  /**
+   * Stops accepting writes, so that writes that were already acknowledged can commit. Called when the process
+   * is stopping and no other replica has taken over.
+   */
   pause(): void {
     if (this.pauseTarget === '') this.pauseTarget = this.replica.meta.replica;
     this.replica.markDirty();
   }
 
-  /** The pause target once it holds everything of this log, durable. */
+  /**
+   * Returns the id of the pause target once the whole log is durable on it, and an empty string until then.
+   */
   caughtUpTarget(): string {
     if (this.pauseTarget === '') return '';
     const { log, meta } = this.replica;
@@ -255,13 +303,14 @@ export class Leader {
     return progress !== undefined && progress.match === log.lastIndex ? this.pauseTarget : '';
   }
 
-  /** Learners that could become voters now. */
+  /** Returns the ids of the learners that have caught up and could be promoted to voters. */
   caughtUpLearners(): readonly string[] {
     if (this.progress.size === this.voters.length - Number(this.isSelfVoter)) return EMPTY;
     const result: string[] = [];
     for (const progress of this.progress.values()) {
       if (progress.isVoter || progress.match + CAUGHT_UP_ENTRIES < this.replica.log.commitIndex) continue;
-      // In the middle of a transfer by the log nobody is level, however few entries it lacks: they may be long ones.
+      // A learner that is still receiving its initial entries is not caught up, even if it lacks only a few,
+      // because those entries may be large.
       if (progress.match < Math.max(1, progress.transferUntil)) continue;
       if (this.#host.now - progress.lastSeenAt > RECENTLY_SEEN_MS) continue;
       result.push(progress.replica.id);
@@ -269,9 +318,12 @@ export class Leader {
     return result.sort();
   }
 
-  // ---------------------------------------------------------------- answers
+  // ---------------------------------------------------------------- replies
 
-  /** Returns whether the append has matched: then more may be acknowledged. */
+  /**
+   * Handles a follower's reply to an append. Returns true if the append matched the follower's log, in which
+   * case more writes may be ready for acknowledgement.
+   */
   onAppendReply(from: string, reply: AppendReply): boolean {
     const progress = this.progress.get(from);
     if (progress === undefined) return false;
@@ -293,11 +345,13 @@ export class Leader {
     }
     const hasAdvanced = progress.acknowledge(reply.matchIndex);
     assert(progress.match <= this.replica.log.lastIndex, 'nobody holds more than its leader');
-    // What is not taken is offered again with the next heartbeat: at once, the two would spin while there is no room.
+    // Resend rejected entries only with the next heartbeat. Resending immediately would make the leader and
+    // the follower spin while the follower lacks space.
     if (progress.rejectsWrites) progress.pauseUntilHeartbeat();
     else if (progress.state === 'probe' && (hasAdvanced || reply.matchIndex + 1 >= progress.next))
       progress.replicate();
-    // A snapshot may turn out to be no news: an answer to an earlier append was overtaken by one to a later probe.
+    // Leave the snapshot state if the follower has the snapshot or turns out not to need it. The latter
+    // happens if the reply to a later probe has overtaken the reply to an earlier append.
     if (progress.state === 'snapshot' && (hasAdvanced || progress.hasSnapshot)) {
       progress.closeSender();
       progress.replicate();
@@ -310,17 +364,22 @@ export class Leader {
     return true;
   }
 
-  /** What it was sent does not fit behind its log: goes back to where it may. */
+  /**
+   * Handles an append that did not match the follower's log, by probing from the index that the follower
+   * hints.
+   */
   #onMismatch(progress: Progress, reply: AppendReply): void {
     if (progress.state === 'snapshot') return progress.sender?.onMismatch();
     if (progress.state === 'reading') return;
-    // A real mismatch hints below what was asked; anything else answers an append from before the last correction.
+    // A real mismatch hints at an index below the probed one. Any other hint answers an outdated append.
     if (progress.state === 'probe' && reply.hintIndex + 1 >= progress.next) return;
     progress.probe(reply.hintIndex + 1);
     this.replica.markDirty();
   }
 
-  /** A replica has promised a higher epoch. */
+  /**
+   * Records that a replica has promised a higher epoch, and steps down if the other voters are not a quorum.
+   */
   onHigherPromise(progress: Progress, promise: number): void {
     progress.hasHigherPromise = true;
     let remainingVoters = this.isSelfVoter ? 1 : 0;
@@ -342,7 +401,7 @@ export class Leader {
     });
   }
 
-  /** The link to a node came up anew: what was sent may be lost. */
+  /** Resumes replication to a node after a reconnect, because messages sent earlier may have been lost. */
   onReconnected(node: string): void {
     for (const progress of this.progress.values()) {
       if (progress.replica.node !== node) continue;
@@ -353,7 +412,10 @@ export class Leader {
     this.replica.markDirty();
   }
 
-  /** Says which of the other replicas may not understand `protocol`, or whether; empty: all of them do. */
+  /**
+   * Returns the reason why another replica may not support `protocol`, or an empty string if all of them are
+   * known to support it.
+   */
   checkProtocolSupport(protocol: number): string {
     for (const { replica, lastSeenAt } of this.progress.values()) {
       if (this.#host.now - lastSeenAt > PROTOCOL_KNOWN_MS)
@@ -366,7 +428,7 @@ export class Leader {
 
   // ---------------------------------------------------------------- sending
 
-  /** Sends what is new. */
+  /** Sends each follower the entries that have not been sent to it yet. */
   flush(): void {
     for (const progress of this.progress.values()) this.#replicate(progress);
   }
@@ -388,8 +450,9 @@ export class Leader {
   }
 
   /**
-   * Whether the log that a new learner lacks is longer than the rows that it amounts to: values that were overwritten. The size of
-   * the rows leaves out what is not in tables yet, so it is not asked about short logs.
+   * Returns true if the entries that a new learner lacks are larger than a snapshot, which happens when
+   * values were overwritten. `rowsBytes` excludes data that is not in the store's table files yet, so a log
+   * of up to `LOG_COPY_BYTES_MIN` never counts as larger.
    */
   #isLogLargerThanSnapshot({ isVoter, match, next }: Progress): boolean {
     if (isVoter || match > 0) return false;
@@ -398,8 +461,8 @@ export class Leader {
   }
 
   /**
-   * Whether the next entries may be sent now: those that were there before a learner are as much a transfer as a snapshot is. What came
-   * later is not held up, so that the learner gets level.
+   * Returns true if the transfer budget allows sending the follower's next entries now. Entries that predate
+   * a learner are rate-limited like a snapshot. Later entries are not, so that the learner can catch up.
    */
   #mayTransfer(progress: Progress): boolean {
     const host = this.#host;
@@ -407,7 +470,7 @@ export class Leader {
     if (progress.next > progress.transferUntil || progress.replica.id === this.pauseTarget) return true;
     const record = host.recordOf(replica.partition);
     if (record === undefined || !isMove(record, progress.replica)) return true;
-    // What was taken for entries that then did not have to be sent.
+    // Reuse the budget that was reserved earlier for entries that did not have to be sent after all.
     if (progress.reservedBytes > 0) return true;
     const chunkBytes = host.options.snapshotChunkBytes;
     if (!host.transfers.reserveSend(chunkBytes, true, progress)) return false;
@@ -463,7 +526,8 @@ export class Leader {
         progress.state = before;
         if (error !== null) return this.replica.onReadError('the WAL', error);
         assert(result !== undefined, 'a read gives a result or an error');
-        // An answer that came meanwhile may have moved the place to go on from: then nothing is known of it.
+        // If a reply has changed `next` during the read, discard the result and allow a probe at the new
+        // index.
         if (progress.next !== from) progress.probeOutstanding = false;
         else if (result.gone) this.#startSnapshot(progress);
         else this.#sendWalEntries(progress, result.entries);
@@ -494,7 +558,10 @@ export class Leader {
     progress.sender.start();
   }
 
-  /** Whether all others lack nothing, so that heartbeats wait for the node's beat, where those of all partitions share a message. */
+  /**
+   * True if every follower is fully up to date. Heartbeats then wait for the node's idle heartbeat tick, on
+   * which the heartbeats of all partitions share one message.
+   */
   get isQuiescent(): boolean {
     if (!this.serving || this.isPaused || this.gate !== null) return false;
     const { lastIndex } = this.replica.log;
@@ -503,13 +570,16 @@ export class Leader {
       if (other.match < lastIndex || other.commitSent < lastIndex || other.state !== 'replicate')
         return false;
       if (!other.isVoter || other.readsStale || now - other.lastSeenAt > 2 * IDLE_HEARTBEAT_MS) return false;
-      // One that cannot ask for frequent heartbeats gets them.
+      // A follower with an older protocol cannot request frequent heartbeats, so it always gets them.
       if (!protocols.supports(other.replica.node, QUIESCENCE_PROTOCOL)) return false;
     }
     return true;
   }
 
-  /** Heartbeats and what has to go on. A heartbeat asks about the newest entry sent, so it also finds what was lost. */
+  /**
+   * Sends due heartbeats and continues pending transfers. A heartbeat refers to the last entry that was sent,
+   * so it also detects lost appends.
+   */
   tick(): void {
     const isEager = this.#eagerHeartbeats > 0;
     if (isEager) this.#eagerHeartbeats--;
@@ -528,19 +598,22 @@ export class Leader {
 
   #sendHeartbeat(progress: Progress): void {
     const next = progress.next;
-    // All of it was sent, so the receiver may hold it, and the answer that said so be lost.
+    // Once the whole snapshot is sent, probe its index: the follower may have installed it and its reply be
+    // lost.
     const snapshotIndex = progress.state === 'snapshot' ? progress.sender?.sentIndex : undefined;
     if (snapshotIndex !== undefined) return this.#sendAppend(progress, [], snapshotIndex);
     const hasPrevEpoch = this.replica.log.epochAt(next - 1) !== undefined;
-    // While a snapshot or a WAL read is under way, the heartbeat must not ask about entries the receiver lacks.
+    // During a snapshot transfer or a WAL read, the heartbeat must not refer to entries that the follower
+    // lacks.
     if (!hasPrevEpoch || progress.state === 'snapshot' || progress.state === 'reading') {
-      // Except of one that has not answered in this epoch: only an append brings it the epoch and its sets, and without
-      // them it takes neither an offer nor a question. That it does not match is known here already.
+      // A follower that has not replied in this epoch needs an append, even though it will not match. Only an
+      // append carries the epoch and the voter sets, and without them the follower ignores snapshot offers
+      // and confirmation requests.
       if (progress.knowsEpoch) this.#probe(progress.replica);
       else this.#sendAppend(progress, [], this.replica.log.lastIndex);
       progress.probeOutstanding = false;
       progress.lastSentAt = this.#host.now;
-      // What the log does not reach back to, a snapshot brings.
+      // The next flush starts a snapshot if the log does not reach back far enough for this follower.
       return this.replica.markDirty();
     }
     if (progress.rejectsWrites && progress.state === 'probe' && next <= this.replica.log.lastIndex) {

@@ -166,14 +166,16 @@ export class Progress {
     this.lastProgressAt = now;
   }
 
-  /** Takes note of entries sent up to `index`. */
+  /** Records that an append of `bytes` bytes, with entries up to `index`, was sent to the follower. */
   recordSent(index: number, bytes: number): void {
     this.#inFlight.push({ index, bytes });
     this.inFlightBytes += bytes;
     this.next = index + 1;
   }
 
-  /** Takes note that everything up to `index` matches and is durable there. Returns whether that is news. */
+  /**
+   * Records that the follower's log matches and is durable up to `index`. Returns true if `match` advanced.
+   */
   acknowledge(index: number): boolean {
     let done = 0;
     while (done < this.#inFlight.length && this.#inFlight[done]!.index <= index) {
@@ -188,7 +190,9 @@ export class Progress {
     return true;
   }
 
-  /** Starts again at `next` with one append at a time; by default where that is known to make sense. */
+  /**
+   * Enters the `probe` state, which sends one append at a time, starting at `next` (by default `resumeAt`).
+   */
   probe(next: number = this.resumeAt): void {
     this.state = 'probe';
     this.next = Math.max(next, this.match + 1);
@@ -203,19 +207,19 @@ export class Progress {
     this.sender = null;
   }
 
-  /** It holds all of the snapshot that it is sent. */
+  /** True if the follower has acknowledged the last index of the snapshot that is being sent to it. */
   get hasSnapshot(): boolean {
     return this.match >= (this.sender?.index ?? Number.POSITIVE_INFINITY);
   }
 
-  /** Offers no more before the next heartbeat: it takes no writes now. */
+  /** Stops sending entries until the next heartbeat, because the follower currently rejects writes. */
   pauseUntilHeartbeat(): void {
     if (this.state !== 'replicate' && this.state !== 'probe') return;
     this.probe(this.match + 1);
     this.probeOutstanding = true;
   }
 
-  /** Goes on after a matching answer. */
+  /** Enters the `replicate` state, which pipelines appends, after the follower has accepted an append. */
   replicate(): void {
     this.state = 'replicate';
     this.probeOutstanding = false;

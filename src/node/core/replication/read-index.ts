@@ -1,8 +1,9 @@
 /**
- * Linearizable reads at the leader (ReadIndex of Raft):
- * note the commit index, confirm the epoch with a quorum by messages sent after the
- * read arrived (one round serves every waiting read), wait until that index is decided, answer. No clock takes part.
- * Only after an entry of the own epoch has committed (`Leader.serving`).
+ * Serves linearizable reads on the leader with Raft's ReadIndex algorithm. The leader records its commit
+ * index, confirms its epoch with a quorum using messages sent after the read arrived, waits until that index
+ * is decided, and then replies. One confirmation round serves all waiting reads, and correctness does not
+ * depend on clocks. Rounds start only after an entry of the leader's own epoch has committed
+ * (`Leader.serving`).
  */
 
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
@@ -12,21 +13,21 @@ import type { Machine } from '../state/index.ts';
 import type { Leader } from './leader.ts';
 import type { Replica } from './replica.ts';
 
-/** Rounds that may be under way at once; what arrives meanwhile waits for the next. */
+/** The maximum number of concurrent confirmation rounds. Further reads wait for the next round. */
 const ROUNDS_MAX = 4;
-/** Idle questions whose answers are still looked for. */
+/** The maximum number of heartbeat probes for which the send time is remembered. */
 const PROBES_MAX = 64;
-/** A confirmation that no client waits for is given up after this, ms. */
+/** The timeout of an internal leadership confirmation, which has no client deadline. */
 const CONFIRM_TIMEOUT_MS = 2_000;
-/** A round whose answers are missing is asked again after this, ms. */
+/** A confirmation request is resent to the voters that have not replied within this time. */
 const ROUND_RETRY_MS = 200;
 
 interface Read {
-  /** Of the client who asks; null: nobody does. */
+  /** The client's request, or null for an internal confirmation. */
   readonly handle: RequestHandle | null;
-  /** On the core's clock, ms. */
+  /** The time at which the read times out, in ms on the core's monotonic clock. */
   readonly deadline: number;
-  /** Reads and replies, once the read point is decided. */
+  /** Performs the read and replies. Called once leadership is confirmed and the read index is decided. */
   readonly onReady: () => void;
 }
 
@@ -35,12 +36,15 @@ interface Round {
   readonly reads: Read[];
   readonly readIndex: number;
   readonly grants: Set<string>;
-  /** When it was first asked: a grant may answer that message, whatever was sent again since. */
+  /**
+   * The time at which the round was first sent. A grant may answer that first message rather than a resend,
+   * so it proves contact only as of this time.
+   */
   readonly startedAt: number;
   sentAt: number;
 }
 
-/** Confirms and answers the reads of one leadership. */
+/** Confirms leadership for the linearizable reads of one epoch, and runs each read when it is safe. */
 export class ReadIndex {
   readonly #host: Host;
   readonly #machine: Machine;
@@ -48,10 +52,10 @@ export class ReadIndex {
   readonly #leader: Leader;
   #waiting: Read[] = [];
   readonly #rounds = new Map<number, Round>();
-  /** Confirmed, but their index is not decided yet; ascending by index. */
+  /** The reads of confirmed rounds whose read index is not decided yet, in ascending order of that index. */
   #confirmed: { readonly readIndex: number; readonly reads: Read[] }[] = [];
   #nextRound = 1;
-  /** When idle questions were asked, by their round, oldest first; no read waits for them. */
+  /** The send times of heartbeat probes by round number, oldest first. No read waits for a probe. */
   readonly #probes = new Map<number, number>();
 
   constructor(replica: Replica, leader: Leader) {
@@ -65,7 +69,7 @@ export class ReadIndex {
     return this.#waiting.length + this.#rounds.size + this.#confirmed.length === 0;
   }
 
-  /** Queues a read; `answer` runs once it may look at the state. */
+  /** Queues a linearizable read. `onReady` runs once the state can safely be read. */
   read(handle: RequestHandle, onReady: () => void): void {
     if (!this.#leader.hasQuorumContact()) {
       return this.#replica.refuse(handle, 'NO_QUORUM', 'no quorum of voters is responding', 250);
@@ -73,7 +77,10 @@ export class ReadIndex {
     this.#enqueue({ handle, deadline: handle.deadline, onReady });
   }
 
-  /** Runs `done` once a quorum has confirmed this leader by answers to messages sent from now on, if one does so in time. */
+  /**
+   * Calls `done` once a quorum has confirmed this leader in reply to messages sent after this call. If that
+   * does not happen in time, `done` is never called.
+   */
   confirm(done: () => void): void {
     const deadline = this.#host.now + CONFIRM_TIMEOUT_MS;
     this.#enqueue({ handle: null, deadline, onReady: done });
@@ -85,7 +92,7 @@ export class ReadIndex {
     this.#replica.markDirty();
   }
 
-  /** Starts a round for the reads that wait. */
+  /** Starts a confirmation round for the waiting reads. */
   flush(): void {
     if (!this.#leader.serving || this.#waiting.length === 0 || this.#rounds.size >= ROUNDS_MAX) return;
     const reads = this.#waiting;
@@ -115,7 +122,10 @@ export class ReadIndex {
     }
   }
 
-  /** Asks a replica for a confirmation that no read waits for: a heartbeat where an append would ask for too much. */
+  /**
+   * Sends a replica a confirmation request that no read waits for. It serves as the heartbeat when an append
+   * would refer to entries that the replica lacks.
+   */
   probe(to: ReplicaName): void {
     const round = this.#nextRound++;
     this.#probes.set(round, this.#host.now);
@@ -135,7 +145,10 @@ export class ReadIndex {
     else if (promiseEpoch > this.#leader.epoch) this.#leader.onHigherPromise(progress, promiseEpoch);
   }
 
-  /** A voter confirmed that it has promised no higher epoch since the round was first asked. Returns when that was, ms. */
+  /**
+   * Records a voter's confirmation that it has promised no higher epoch. Returns the time in ms at which the
+   * round was first sent, or -Infinity if the round is no longer known.
+   */
   #recordGrant(replica: string, number: number): number {
     const round = this.#rounds.get(number);
     if (round === undefined) return this.#probes.get(number) ?? Number.NEGATIVE_INFINITY;
@@ -152,7 +165,7 @@ export class ReadIndex {
     if (this.#waiting.length > 0) this.#replica.markDirty();
   }
 
-  /** Answers the reads whose index is decided. */
+  /** Runs the confirmed reads whose read index is decided. */
   serve(): void {
     if (this.#confirmed.length === 0) return;
     const decided = this.#machine.decidedIndex;
@@ -162,7 +175,7 @@ export class ReadIndex {
     for (const { reads } of ready) for (const read of reads) read.onReady();
   }
 
-  /** Asks again where answers are missing, and ends what is past its deadline. */
+  /** Resends unanswered confirmation requests, and fails the reads that are past their deadline. */
   tick(): void {
     const { now } = this.#host;
     for (const round of this.#rounds.values()) {
@@ -197,7 +210,7 @@ export class ReadIndex {
     if (read.handle !== null) this.#replica.refuse(read.handle, code, message);
   }
 
-  /** The leadership ends: nothing that waits may be answered. */
+  /** Fails all pending reads with `NOT_LEADER` when the leadership ends. */
   end(): void {
     const rounds = [...this.#rounds.values()].flatMap((round) => round.reads);
     const confirmed = this.#confirmed.flatMap(({ reads }) => reads);

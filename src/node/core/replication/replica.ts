@@ -1,8 +1,10 @@
 /**
- * The state of one replica, which all its roles and services are given: its promise, its log, its state machine, and its way out for
- * messages and refusals. It knows none of those who work on it (follower.ts, leader.ts, reads, hot keys); ../replica-driver.ts does.
- * freshness.ts tracks how stale the replica's state may be.
- * INVARIANT: the promise never decreases and is durable before anything that relies on it leaves; a damaged replica answers nothing.
+ * Holds the state of one replica that all its components share: the epoch promise, the log, the state
+ * machine, and methods for sending messages and errors. `Replica` does not depend on those components
+ * (follower.ts, leader.ts, reads, hot keys); ../replica-driver.ts connects them. freshness.ts tracks how
+ * stale the replica's state may be.
+ * INVARIANT: the promise never decreases and is durable before any message that relies on it is sent; a
+ * damaged replica answers nothing.
  */
 
 import type { DiskError } from '../../../common/disk/disk.ts';
@@ -30,26 +32,26 @@ import {
 } from '../state/index.ts';
 import { Freshness } from './freshness.ts';
 
-/** What happens to a replica that its roles and services have to follow. */
+/** Callbacks through which a replica notifies its components of state changes. */
 export interface ReplicaEvents {
-  /** `result` is null for entries without a request id. */
+  /** Called after an entry is decided. `result` is null for entries without a request id. */
   onDecided(entry: Entry, result: WriteResult | null): void;
-  /** It leads no more. */
+  /** Called after the replica has stopped being the leader. */
   onDeposed(): void;
-  /** Its machine is about to be replaced by that of a snapshot. */
+  /** Called before the replica's state machine is replaced with that of an installed snapshot. */
   onSnapshotSwitch(): void;
-  /** It is about to be marked as damaged. */
+  /** Called before the replica is marked as damaged. */
   onDamaged(reason: string): void;
 }
 
-/** What a replica knows of its own leader's role. */
+/** The part of `Leader` that a replica needs while it is the leader. */
 export interface LeaderRole {
   readonly epoch: number;
   readonly requests: number;
   minMatch(): number;
 }
 
-/** What a replica begins with. */
+/** The initial state of a replica. */
 export interface ReplicaInit {
   readonly meta: ReplicaMeta;
   readonly log: ReplicaLog;
@@ -62,29 +64,41 @@ export class Replica {
   readonly host: Host;
   readonly log: ReplicaLog;
   readonly freshness = new Freshness();
+  /** The replica's persistent metadata, including its epoch promise. Change it only through `setMeta`. */
   meta: ReplicaMeta;
   machine: Machine;
-  /** The newest record seen of this partition. */
+  /** The newest partition record that the replica has received, or null if it has received none. */
   record: PartitionRecord | null = null;
+  /** The leader role, or null while this replica is not the leader. */
   leading: LeaderRole | null = null;
-  /** The leader that was last heard of in the promised epoch; null while this replica leads itself, or knows of none. */
+  /**
+   * The leader of the promised epoch. Null if this replica is the leader itself, or if no leader is known.
+   */
   currentLeader: ReplicaName | null = null;
-  /** What the store's tables hold of its rows, about, as the node was last told. */
+  /** The approximate size of this replica's rows in the store's table files, as last measured. */
   rowsBytes = 0;
-  /** The node has dropped it: late answers of the store concern nobody, least of all the partition's next replica. */
+  /**
+   * True once the node has dropped this replica. Late store results must then be ignored, so that they cannot
+   * affect the partition's next replica.
+   */
   retired = false;
-  /** Keys and values that have come of the snapshot that is being installed; null: none is. */
+  /** The key and value bytes received of the snapshot being installed. Null if no install is in progress. */
   snapshotBytes: number | null = null;
-  /** Set by whoever keeps a read waiting, who must be listed in the driver's `#readsWait`: only then are reads looked at when entries are decided. */
+  /**
+   * True while reads may be pending. The driver serves pending reads after deciding entries only if this is
+   * set. A component that queues a read must set it, and must be listed in the driver's `#hasPendingReads`.
+   */
   hasReads = false;
   readonly #events: ReplicaEvents;
-  /** Bytes of entries that it was filled with by the log. */
+  /** The bytes of log entries that this replica has received as a learner. */
   #logBytes = 0;
-  /** The WAL record that holds `meta`. */
+  /** The LSN of the WAL record that holds `meta`. */
   #metaLsn = 0;
-  /** Cleared once the switch to a snapshot is durable. */
+  /**
+   * The generation that a snapshot has replaced. Its rows are deleted once the switch, at `lsn`, is durable.
+   */
   #oldGeneration: { readonly lsn: number; readonly generation: number } | null = null;
-  /** The last entry that the start has found. */
+  /** The index of the last log entry that recovery found at startup. */
   readonly #recoveredIndex: number;
 
   constructor(host: Host, { meta, log, state }: ReplicaInit, events: ReplicaEvents) {
@@ -108,7 +122,8 @@ export class Replica {
           index <= this.log.commitIndex && index <= this.log.durableIndex,
           'applied is committed and durable',
         );
-        // Everybody has it: kept any longer, it would only grow old in memory. Who comes back later is served from the WAL.
+        // Evict the entries that every replica has. Keeping them would only promote them to V8's old
+        // generation. A replica that needs them later is served from the WAL.
         this.log.evict(Math.min(index, this.leading?.minMatch() ?? index), 0);
         this.log.evict(index, host.logCacheBytes);
         this.machine.outcomes.evict(Math.min(index, this.log.firstInMemory - 1));
@@ -120,17 +135,20 @@ export class Replica {
     };
   }
 
-  /** Whether it may answer anything at all. */
+  /** False if the replica is marked as damaged. It must then not answer any request or message. */
   get usable(): boolean {
     return !this.meta.damaged;
   }
 
-  /** The promise, and whatever else `meta` says, is fsynced. */
+  /** True if the current `meta`, which includes the epoch promise, is fsynced. */
   get promiseDurable(): boolean {
     return this.#metaLsn <= this.host.durableLsn;
   }
 
-  /** Replaces the durable state; effective at once, relied on by others only when fsynced. */
+  /**
+   * Replaces the replica's metadata and appends it to the WAL. The change applies locally at once, but other
+   * processes may rely on it only after the fsync.
+   */
   setMeta(meta: ReplicaMeta): void {
     assert(meta.promiseEpoch >= this.meta.promiseEpoch, 'a promise never decreases');
     assert(!this.retired, 'a dropped replica writes nothing any more');
@@ -139,7 +157,7 @@ export class Replica {
     this.markDirty();
   }
 
-  /** Stops leading; the promise stays. */
+  /** Gives up leadership, if the replica is the leader. The epoch promise is unchanged. */
   stepDown(reason: string): void {
     if (this.leading === null) return;
     const { epoch } = this.leading;
@@ -151,7 +169,7 @@ export class Replica {
 
   // ---------------------------------------------------------------- the log
 
-  /** The WAL is durable further. */
+  /** Handles a WAL fsync: advances the durable index, and deletes a generation that was durably replaced. */
   onDurable(): void {
     if (this.#oldGeneration !== null && this.#oldGeneration.lsn <= this.host.durableLsn) {
       this.host.store({ kind: 'clear', ...storeRange(this.partition, this.#oldGeneration.generation) });
@@ -161,15 +179,18 @@ export class Replica {
     this.markDirty();
   }
 
-  /** Waits for an fsync: a record of it is not durable yet. */
+  /** True if one of this replica's WAL records is still waiting for an fsync. */
   get awaitsDurable(): boolean {
     return this.log.durableIndex < this.log.lastIndex || !this.promiseDurable || this.#oldGeneration !== null;
   }
 
   /**
-   * A voter that has promised `promise` knows an entry to be committed. If ours at that index has the same epoch, it is that
-   * entry, and all before it are the same, too. Not from above the own promise: a leader below it may lack the entry, and still
-   * send. A leader counts for itself.
+   * Advances the commit index when a voter with the promise `promise` reports that the entry (`index`,
+   * `epoch`) is committed. If the local entry at that index has the same epoch, the two logs are identical up
+   * to it.
+   *
+   * A report with a higher promise than the local one is ignored, because a leader of a lower epoch may lack
+   * the entry and still send appends. A leader ignores all reports and computes its own commit index.
    */
   learnCommitted(promise: number, index: number, epoch: number): void {
     const { log, meta } = this;
@@ -179,7 +200,7 @@ export class Replica {
     this.markDirty();
   }
 
-  /** Decides what is committed and durable here. */
+  /** Runs the state machine on the entries that are committed and locally durable. */
   decide(): void {
     const { log } = this;
     const limit = Math.min(log.commitIndex, log.durableIndex);
@@ -191,17 +212,20 @@ export class Replica {
       if (!(error instanceof UnknownEntryError)) throw error;
       return this.markDamaged(`this version cannot decode a log entry: ${error.message}`);
     }
-    // The end of the store's batch asks for the next step.
+    // During replay, write a batch now: its completion triggers the next replay step.
     if (stepLimit < limit) this.machine.flush();
     else this.machine.flushIfLarge();
   }
 
-  /** Entries that the start has found in the log are still to be decided. */
+  /** True while log entries that were recovered at startup remain to be decided. */
   get isReplaying(): boolean {
     return this.usable && this.machine.decidedIndex < Math.min(this.#recoveredIndex, this.log.lastIndex);
   }
 
-  /** What a crash has left to be decided again goes in steps: all at once, it keeps heartbeats back until the node counts as dead. */
+  /**
+   * Returns the last index to decide in this step. Entries recovered after a crash are replayed in steps,
+   * because replaying them all at once would delay heartbeats until the node is declared dead.
+   */
   #replayLimit(limit: number): number {
     const last = Math.min(limit, this.#recoveredIndex);
     let bytes = 0;
@@ -212,24 +236,30 @@ export class Replica {
     return limit;
   }
 
-  // ---------------------------------------------------------------- being filled
+  // ---------------------------------------------------------------- incoming transfers
 
   get isLearner(): boolean {
     return this.record?.learners.some(({ id }) => id === this.meta.replica) === true;
   }
 
-  /** Bytes that have come of what it is being filled with: of a snapshot, or of the log where no snapshot was needed; 0: it is not. */
+  /**
+   * The bytes received in the current transfer to this replica: snapshot bytes, or log bytes if no snapshot
+   * was needed. 0 if no transfer is in progress.
+   */
   get copiedBytes(): number {
     if (this.snapshotBytes !== null) return this.snapshotBytes;
     return this.isLearner && this.meta.baseIndex === 0 ? this.#logBytes : 0;
   }
 
-  /** Whether what it is filled with may come now: to a voter in any case, as long as the disk takes anything. */
+  /**
+   * True if the disk has enough headroom for a transfer to this replica. Always true for a voter, which
+   * accepts data until the disk is full.
+   */
   get hasTransferHeadroom(): boolean {
     return !this.isLearner || !this.host.diskHeadroom.isExhausted;
   }
 
-  /** Counts what has come by the log, if it is being filled. */
+  /** Adds received log bytes to the transfer statistics if this replica is a learner. */
   countReceivedLogBytes(bytes: number): void {
     if (bytes === 0 || !this.isLearner) return;
     this.#logBytes += bytes;
@@ -252,13 +282,18 @@ export class Replica {
 
   // ---------------------------------------------------------------- damage
 
-  /** Ends what must not go on after a failed read: EIO says that bytes are bad; anything else ends the process. */
+  /**
+   * Handles a failed disk read. EIO means corrupt data and marks the replica as damaged. Any other error is
+   * rethrown and terminates the process.
+   */
   onReadError(subject: string, error: DiskError): void {
     if (error.code !== 'EIO') throw error;
     this.markDamaged(`${subject} cannot be read: ${error.message}`);
   }
 
-  /** Stops counting: answers and confirms nothing until it has been replaced. */
+  /**
+   * Marks the replica as damaged. It then answers nothing and counts towards no quorum until it is replaced.
+   */
   markDamaged(reason: string): void {
     if (!this.usable || this.retired) return;
     this.#events.onDamaged(reason);
@@ -268,12 +303,12 @@ export class Replica {
 
   // ---------------------------------------------------------------- effects
 
-  /** Asks for a flush before the effects are taken. */
+  /** Schedules a flush of this replica before the next effects are taken. */
   markDirty(): void {
     this.host.markDirty(this.partition);
   }
 
-  /** Sends to another replica: of this partition, unless one is named. */
+  /** Sends a message to another replica. `partition` defaults to this replica's partition. */
   send(to: ReplicaName, epoch: number, body: PeerBody, partition = this.partition): void {
     this.host.send(partition, epoch, this.meta.replica, to, body);
   }
@@ -282,7 +317,7 @@ export class Replica {
     this.host.event({ level, event, partition: this.partition, ...fields });
   }
 
-  /** Ends a request with an error that names this partition. */
+  /** Fails a request with an error whose details include this partition. */
   fail(
     handle: RequestHandle,
     code: ErrorCode,
@@ -296,17 +331,20 @@ export class Replica {
     );
   }
 
-  /** Ends a request that has had no effect. */
+  /** Fails a request with the outcome `not_applied`. */
   refuse(handle: RequestHandle, code: ErrorCode, message: string, retryAfterMs = 0): void {
     this.fail(handle, code, message, 'not_applied', { retryAfterMs });
   }
 
-  /** The same, and says who leads. */
+  /** Fails a request with the outcome `not_applied`, and names the leader's node in the error details. */
   redirect(handle: RequestHandle, code: ErrorCode, message: string, details?: ErrorDetails): void {
     this.fail(handle, code, message, 'not_applied', { leader: this.record?.leader?.node, ...details });
   }
 
-  /** Reads one page of the decided state. Neither an error nor a page: no view could be opened. */
+  /**
+   * Reads one page of rows from the decided state. If no view can be opened, `done` receives neither an error
+   * nor a page.
+   */
   readPage(range: PageRange, done: (error: DiskError | null, page?: Page) => void): void {
     this.machine.openView('page', (failure, _mark, view) => {
       if (failure !== null || view === undefined) return done(null);

@@ -1,15 +1,20 @@
 /**
- * Chooses how many log entries a round of expiry fills while it works through a backlog. Only one round is in flight, so rounds of a
- * fixed size would remove a fixed number of keys per round trip, whereas pipelined writes can have added many more.
+ * Chooses how many log entries a round of expiry fills while it works through a backlog. Only one round is in
+ * flight, so rounds of a fixed size would remove a fixed number of keys per round trip, whereas pipelined
+ * writes can have added many more.
  *
- * The shortest round of the backlog stands for the round trip. The size doubles while rounds take little longer than that, and halves
- * when they take much longer, so that a write waits behind a round for a few round trips at most.
+ * The shortest round of the backlog approximates the round-trip time. The size doubles while rounds take
+ * little longer than that, and halves when they take much longer, so that a write waits behind a round for a
+ * few round trips at most.
  */
 
 import { EXPIRY_BYTES_MAX, EXPIRY_ROUND_BYTES_MAX } from '../../../common/limits.ts';
 
 const ENTRIES_MAX = EXPIRY_ROUND_BYTES_MAX / EXPIRY_BYTES_MAX;
-/** Durations of a round, as multiples of the shortest one, up to which the size doubles and from which it halves. */
+/**
+ * The round size doubles if a round takes at most this multiple of the shortest round's duration. It halves
+ * if a round takes at least `SHRINK_RATIO_MIN` times that duration.
+ */
 const GROW_RATIO_MAX = 1.5;
 const SHRINK_RATIO_MIN = 3;
 
@@ -19,7 +24,10 @@ export class RoundSize {
   #startedAt = 0;
   #shortestMs = Number.POSITIVE_INFINITY;
 
-  /** Returns the number of entries for the round that starts at `now` (ms). `hasBacklog`: the previous round left due rows behind. */
+  /**
+   * Returns the number of entries for the round that starts at `now` (ms). `hasBacklog` is true if the
+   * previous round did not process all due rows.
+   */
   next(now: number, hasBacklog: boolean): number {
     const elapsedMs = now - this.#startedAt;
     this.#startedAt = now;

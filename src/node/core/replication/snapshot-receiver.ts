@@ -1,8 +1,9 @@
 /**
- * Installs a snapshot beside the present state of a replica, under a generation of its own, and asks the replica to
- * switch once everything is in the store and synced. Pulls chunk after chunk; a lost pull is repeated; a snapshot
- * that is gone is given up, and its rows are removed.
- * INVARIANT: until the switch the old state is untouched and goes on answering; a damaged chunk is never installed.
+ * Installs a snapshot under a new generation, next to the replica's current state, and asks the replica to
+ * switch once all rows are written and synced. The receiver pulls one chunk at a time and retries lost pulls.
+ * If the sender no longer has the snapshot, the receiver aborts and deletes the rows that it has written.
+ * INVARIANT: until the switch, the old state is unchanged and keeps serving requests; a damaged chunk is
+ * never installed.
  */
 import { bytesEqual, NO_BYTES } from '../../../common/bytes.ts';
 import type { SnapshotChunk, SnapshotOffer } from '../../../wire/protocol/index.ts';
@@ -34,12 +35,12 @@ import { chunkChecksum, rowBytes } from './snapshot-sender.ts';
 const PULL_RETRY_MS = 1_000;
 const STALL_TIMEOUT_MS = 15_000;
 
-/** What a receiver asks of its follower. */
+/** The callbacks that a snapshot receiver needs from its `Follower`. */
 export interface ReceiverHooks {
-  /** Sends to the leader that has made the offer. */
+  /** Sends a message to the leader that offered the snapshot. */
   send(body: PeerBody): void;
   abort(reason: string): void;
-  /** A complete copy is ready to be switched to. */
+  /** Called when the snapshot is complete and synced, so that the replica can switch to it. */
   onInstalled(generation: number, state: MachineState): void;
 }
 
@@ -50,11 +51,13 @@ export class SnapshotReceiver {
   readonly #generation: number;
   readonly #replica: Replica;
   readonly #host: Host;
+  /** The relative key at which the next chunk starts. Empty for the first chunk. */
   #cursor: Uint8Array = NO_BYTES;
-  /** The node takes no more of moves for now. */
+  /** True while the next pull is delayed because the node's receive budget for moves is exhausted. */
   #waitsForBudget = false;
-  /** What was taken of the node's budget for the chunk that is asked for; also when it is asked for again. */
+  /** The bytes of the receive budget that are reserved for the requested chunk. A retry reuses them. */
   #reservedBytes = 0;
+  /** True while the store is writing a chunk or syncing the completed snapshot. */
   #busy = false;
   #closed = false;
   #pulledAt = 0;
@@ -86,7 +89,7 @@ export class SnapshotReceiver {
     this.#hooks.send({ body: 'snapshotPull', snapshotPull: { snapshot, cursor: this.#cursor } });
   }
 
-  /** Whether the node may take as much as comes by a pull now. */
+  /** Returns true if the node's receive budget allows pulling a chunk now. Reserves the budget for a move. */
   #mayPull(): boolean {
     const host = this.#host;
     const replica = this.#replica;
@@ -99,27 +102,29 @@ export class SnapshotReceiver {
     return true;
   }
 
-  /** The chunk has come, with so many bytes. */
+  /** Settles the budget reservation against the `bytes` that were actually received. */
   #releaseReservation(bytes: number): void {
     if (this.#reservedBytes > 0) this.#host.transfers.refundReceive(this.#reservedBytes - bytes);
     this.#reservedBytes = 0;
   }
 
-  /** What has come so far is removed, before the node has to refuse its clients. */
+  /**
+   * Aborts the install and deletes its rows, before low disk space forces the node to reject client writes.
+   */
   #abortForDiskSpace(): void {
     this.#host.diskHeadroom.onTransferAborted(this.#replica.snapshotBytes!);
     this.#hooks.abort('not enough disk space to receive a snapshot');
   }
 
-  /** The sender is there, and says so while it has to wait with the next chunk. */
+  /** Resets the stall timeout. The sender repeats its offer as a keepalive while it delays the next chunk. */
   onRepeatedOffer(): void {
     this.#progressAt = this.#host.now;
   }
 
-  /** Takes a chunk; anything that is not the one asked for is ignored. */
+  /** Verifies a chunk and writes it to the store. Any chunk other than the requested one is ignored. */
   onChunk(onChunk: SnapshotChunk): void {
     if (this.#closed || this.#busy || onChunk.snapshot !== this.offer.snapshot) return;
-    // Pulled again later, or given up: the store must never meet a full disk.
+    // The store must never run out of disk space. Ignore the chunk; the pull is retried or times out.
     if (this.#host.diskFull && !onChunk.gone) return;
     if (!onChunk.gone && !this.#replica.hasTransferHeadroom) return this.#abortForDiskSpace();
     if (onChunk.gone) return this.#hooks.abort('the sender has dropped the snapshot');
@@ -159,7 +164,9 @@ export class SnapshotReceiver {
     });
   }
 
-  /** Picks the applied mark, the deduplication table and the starts of epochs out of the rows that pass. */
+  /**
+   * Extracts the applied mark, the salt sets, the dedup table and the epoch starts from the received rows.
+   */
   #inspectRow(relative: Uint8Array, value: Uint8Array): void {
     const table = relative[0];
     if (table === TABLE_VALUES) return;
@@ -194,7 +201,7 @@ export class SnapshotReceiver {
         if (this.#closed) return;
         this.#closed = true;
         if (error !== null) return this.#hooks.abort(`store: ${error.message}`);
-        // What led to the snapshot is not known here.
+        // A snapshot contains no outcomes, so none are available for the entries up to its index.
         const outcomes = new Outcomes(mark.index, null);
         const state = { mark, dedup, epochs, salts, outcomes, checkpointIndex: mark.index };
         this.#hooks.onInstalled(this.#generation, state);
@@ -202,7 +209,7 @@ export class SnapshotReceiver {
     });
   }
 
-  /** Repeats a lost pull; gives up when nothing has come for long. */
+  /** Retries a lost or delayed pull. Aborts the install if the sender has stalled or disk space is low. */
   tick(): void {
     if (this.#closed || this.#busy) return;
     if (!this.#replica.hasTransferHeadroom) return this.#abortForDiskSpace();
@@ -211,7 +218,7 @@ export class SnapshotReceiver {
     if (this.#waitsForBudget || this.#host.now - this.#pulledAt > PULL_RETRY_MS) this.#pull();
   }
 
-  /** Gives up and removes what was written. */
+  /** Stops the install and deletes the rows that it has written. */
   close(): void {
     this.#closed = true;
     this.#releaseReservation(0);

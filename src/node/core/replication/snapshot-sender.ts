@@ -1,6 +1,7 @@
 /**
- * A snapshot on offer to one replica: a read view of exactly the decided state, deduplication included, pulled by the
- * receiver in checksummed chunks under the node's byte budget. The view is dropped when nobody pulls for a while.
+ * Sends a snapshot to one replica. The snapshot is a store view of exactly the decided state, including the
+ * dedup table. The receiver pulls it in checksummed chunks, subject to the node's transfer budget. The view
+ * is closed if the receiver stops pulling.
  */
 
 import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
@@ -22,24 +23,33 @@ import { isMove } from '../transfers/index.ts';
 import type { Replica } from './replica.ts';
 
 const OFFER_RETRY_MS = 300;
-/** An offer that is not taken up: the receiver may have restarted, and not know of this epoch any more. */
+/**
+ * An offer is abandoned if no pull arrives within this time. The receiver may have restarted and may no
+ * longer know this epoch.
+ */
 const OFFER_TIMEOUT_MS = 2_000;
-/** One that pulls no more, in the middle: it may be slow, and then ignores the offer, or have given up. */
+/**
+ * The offer is repeated if the receiver stops pulling for this long. A receiver that is merely slow ignores
+ * the offer, and one that has aborted starts again.
+ */
 const PULL_SILENCE_MS = 2_000;
-/** The offer is repeated so often while a pull waits for the node's budget. */
+/** The interval at which the offer is repeated as a keepalive while a pull waits for the transfer budget. */
 const KEEPALIVE_INTERVAL_MS = 1_000;
 const IDLE_TIMEOUT_MS = 30_000;
 
-/** Returns the bytes of a chunk's rows. */
+/** Returns the total size of a chunk's keys and values in bytes. */
 export function rowBytes(keys: readonly Uint8Array[], values: readonly Uint8Array[]): number {
   let bytes = 0;
   for (const [at, key] of keys.entries()) bytes += key.byteLength + values[at]!.byteLength;
   return bytes;
 }
 
-/** CRC32C over the lengths and bytes of a chunk's rows: guards the way from store to store. */
+/**
+ * Computes a CRC32C over the lengths and bytes of a chunk's rows, which detects corruption between the
+ * sender's store and the receiver's store.
+ */
 export function chunkChecksum(keys: readonly Uint8Array[], values: readonly Uint8Array[]): number {
-  // One call of the library for all of them: three for each row take several times as long.
+  // Copy all rows into one buffer: a single CRC call is several times faster than three calls per row.
   const bytes = Buffer.allocUnsafe(rowBytes(keys, values) + 8 * keys.length);
   let at = 0;
   for (const [i, key] of keys.entries()) {
@@ -80,20 +90,21 @@ export class SnapshotSender {
     this.#lastPullAt = this.#host.now;
   }
 
-  /** The last entry that the snapshot holds; undefined before it is open. */
+  /** The index of the last entry that the snapshot includes. Undefined until the store view is open. */
   get index(): number | undefined {
     return this.#mark?.index;
   }
 
-  /** The same once the last chunk has been sent. */
+  /** The snapshot's index once its last chunk has been sent, and undefined until then. */
   get sentIndex(): number | undefined {
     return this.#sentAll ? this.index : undefined;
   }
 
-  /** Opens the view and offers it. */
+  /** Opens a store view and offers it to the receiver as a snapshot. */
   start(): void {
     const { machine, meta } = this.#replica;
-    // The receiver would call lost keys absent. It is tried again, and goes once they are given up.
+    // Send no snapshot while keys are lost, because the receiver would report them as absent. The leader
+    // retries, and succeeds once the loss has been accepted.
     if (meta.lost !== undefined) return;
     this.#generation = machine.generation;
     machine.openView('snapshot', (error, mark, view) => {
@@ -123,7 +134,7 @@ export class SnapshotSender {
     });
   }
 
-  /** Serves a pull now or when the budget allows. */
+  /** Serves a pull immediately, or as soon as the transfer budget allows. */
   pull(pull: SnapshotPull): void {
     this.#lastPullAt = this.#host.now;
     this.#hasBeenPulled = true;
@@ -138,14 +149,16 @@ export class SnapshotSender {
     const isForMove = record !== undefined && isMove(record, this.#to);
     const chunkBytes = this.#host.transfers.chunkBytes(isForMove);
     if (!this.#host.transfers.reserveSend(chunkBytes, isForMove, this)) {
-      // Waiting for its turn is no silence: the receiver, which hears of the snapshot, has patience.
+      // Repeat the offer as a keepalive, so that the receiver does not time out while the pull waits for
+      // budget.
       if (this.#host.now - this.#lastOfferAt >= KEEPALIVE_INTERVAL_MS) this.#offer();
       return;
     }
     this.#pendingPull = null;
     this.#reading = true;
     const { from: start } = storeRange(this.#replica.partition, this.#generation);
-    // Outcomes go with the log, of which the receiver has nothing before the snapshot.
+    // Exclude the outcomes table. It is useful only with the log, and the receiver has no log before the
+    // snapshot.
     const { from: to } = storeRange(this.#replica.partition, this.#generation, TABLE_OUTCOMES);
     const from =
       pull.cursor.byteLength === 0
@@ -178,7 +191,10 @@ export class SnapshotSender {
     this.close();
   }
 
-  /** Nothing else would find a rotten row before it has replaced the good ones of the others. */
+  /**
+   * Verifies the rows' checksums, and marks the replica as damaged if one fails. No other check would detect
+   * a corrupt row before it replaces the intact rows of other replicas.
+   */
   #verify(rows: readonly StoreRow[]): boolean {
     try {
       for (const { key, value } of rows) verifyRow(relativeKey(key), value);
@@ -190,7 +206,7 @@ export class SnapshotSender {
     }
   }
 
-  /** Returns the bytes of its rows. */
+  /** Sends the rows as one chunk and returns their size in bytes. */
   #sendChunk(pull: SnapshotPull, rows: readonly StoreRow[], more: boolean): number {
     const keys = rows.map((row) => relativeKey(row.key));
     const values = rows.map((row) => row.value);
@@ -210,7 +226,10 @@ export class SnapshotSender {
     return bytes;
   }
 
-  /** The link came up anew: a receiver that is still at it pulls on, one that has restarted must be told again. */
+  /**
+   * Repeats the offer after a reconnect. A receiver that is still installing continues to pull, but one that
+   * has restarted needs the offer again.
+   */
   offerAgain(): void {
     if (this.#closed || this.#view === null) return;
     this.#hasBeenPulled = false;
@@ -218,12 +237,15 @@ export class SnapshotSender {
     this.#offer();
   }
 
-  /** The receiver has answered that it does not hold it. It may be installing, and then ignores the offer, or have given up. */
+  /**
+   * Repeats the offer if the receiver reports that it lacks a snapshot that was sent completely. A receiver
+   * that is still installing ignores the offer, and one that has aborted starts again.
+   */
   onMismatch(): void {
     if (this.#sentAll && this.#host.now - this.#lastOfferAt >= OFFER_RETRY_MS) this.#offer();
   }
 
-  /** Repeats the offer until it is taken. Returns true when the snapshot has been given up. */
+  /** Repeats the offer until it is accepted. Returns true if the transfer is closed or has timed out. */
   tick(): boolean {
     const { now } = this.#host;
     if (this.#closed) return true;
@@ -233,7 +255,10 @@ export class SnapshotSender {
     return now - this.#lastPullAt > (this.#hasBeenPulled ? IDLE_TIMEOUT_MS : OFFER_TIMEOUT_MS);
   }
 
-  /** Not taken up yet, or nothing has been asked for since the last chunk. What all was sent of, probes ask about. */
+  /**
+   * Returns true if the offer may be repeated: the receiver has not pulled yet, or has stopped pulling. After
+   * the last chunk is sent, the leader's heartbeats check for the snapshot instead.
+   */
   #mayOffer(now: number): boolean {
     if (this.#view === null || this.#sentAll || this.#pendingPull !== null || this.#reading) return false;
     return !this.#hasBeenPulled || now - this.#lastPullAt >= PULL_SILENCE_MS;
@@ -246,7 +271,7 @@ export class SnapshotSender {
   }
 }
 
-/** An answer to a pull that has no rows. */
+/** Builds a reply to a pull that contains no rows. */
 export function emptyChunk(pull: SnapshotPull): SnapshotChunk {
   return {
     snapshot: pull.snapshot,

@@ -1,28 +1,31 @@
 /**
- * The one place where hot keys have a say in writes. A leader has a gate only while keys of its partition are salted (../hot-keys/salting.ts).
+ * Defines the only hook through which hot-key salting affects writes. A leader has a write gate only while
+ * its partition has salted keys (../hot-keys/salting.ts).
  */
 
 import type { Salts } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { Ack, Command, RequestId } from '../state/index.ts';
 
-/** A write as it came. */
+/** A client write that has been received but not appended to the log yet. */
 export interface Proposal {
   readonly handle: RequestHandle;
   readonly id: RequestId;
   readonly ack: Ack;
   readonly command: Command;
-  /** Of an increment whose receipt need not tell the counter, its user key; else null. */
+  /** The user key, if the write is an increment whose receipt omits the counter's value. Otherwise null. */
   readonly unread: Uint8Array | null;
 }
 
-/** Is asked before a key is written. */
+/** A hook that the leader consults before it writes a key. */
 export interface WriteGate {
-  /** Takes a write that has to wait, or refuses it; false: it is one like any other. */
+  /**
+   * Returns true if the gate has deferred or rejected the write, and false if the write proceeds normally.
+   */
   intercept(proposal: Proposal): boolean;
-  /** Whether the value of a key may be ended now; if not, it is asked again later. */
+  /** Returns true if the key's expired value may be removed now. Otherwise the caller asks again later. */
   mayExpire(key: Uint8Array): boolean;
   onAppended(command: Command, index: number): void;
-  /** Where increments of a key may go as well; null: nowhere. */
+  /** Returns the sub-counters that also accept increments of a key, or null if the key has none. */
   subCountersOf(key: Uint8Array): Salts | null;
 }

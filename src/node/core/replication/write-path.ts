@@ -1,10 +1,12 @@
 /**
- * Where a write is taken and acknowledged: from a client's request to an entry in the leader's log (`propose`), and from its
- * decision back to the reply (`decided`), or to what its client is told when the leader is deposed (`end`). The level
- * decides when the reply leaves: `quorum` in `decided`; `leader`, which a failover may lose, and `all` in `acknowledgeFsynced`
- * (docs/internals/protocol.md, "Writes"). commands.ts translates the request into the entry's command.
- * INVARIANT: a request id has at most one undecided entry in this leader's log; a `leader` acknowledgement leaves only
- * for a blind write that is durable here, while a quorum has been heard from within the lease.
+ * Accepts and acknowledges client writes on the leader. `propose` turns a request into a log entry,
+ * `onDecided` replies once the entry is decided, and `end` fails the pending writes when the leader steps
+ * down.
+ * The acknowledgement level determines when the reply is sent: `quorum` in `onDecided`; `all` and `leader` in
+ * `acknowledgeFsynced`. A failover may lose a write acknowledged at `leader` (docs/internals/protocol.md,
+ * "Writes"). commands.ts translates the request into the entry's command.
+ * INVARIANT: a request id has at most one undecided entry in this leader's log; a `leader` acknowledgement is
+ * sent only for a blind write that is locally durable, and only if a quorum has responded within the lease.
  */
 
 import type { ErrorCode, ErrorDetails, Outcome } from '../../../common/errors.ts';
@@ -40,13 +42,13 @@ interface Waiter {
   readonly handle: RequestHandle;
   readonly ack: Ack;
   readonly id: RequestId;
-  /** May be answered as soon as it is durable here. */
+  /** True if the write may be acknowledged as soon as it is durable on the leader, before it commits. */
   readonly acksEarly: boolean;
-  /** As of its proposal. */
+  /** The user key, if the write is an increment whose receipt omits the counter's value. Otherwise null. */
   readonly unread: Uint8Array | null;
 }
 
-/** A decided write that waits for every voter. */
+/** A decided write at level `all` that waits until it is durable on every voter. */
 interface AckAllWaiter extends Waiter {
   readonly result: Extract<WriteResult, { kind: 'applied' }>;
   readonly duplicate: boolean;
@@ -60,24 +62,27 @@ function toReceiptItem({ failed, version, counter }: ItemResult): ReceiptItem {
   return { conditionFailed: failed, version, counter: counter === null ? 0 : narrowBigInt(counter) };
 }
 
-/** Takes, tracks and answers the writes of one leadership. */
+/** Accepts, tracks and acknowledges the client writes of one leadership. */
 export class WritePath {
   readonly #host: Host;
   readonly #replica: Replica;
   readonly #leader: Leader;
-  /** Clients that wait for the decision of the entry at an index. */
+  /** The requests that wait for an entry to be decided, keyed by the entry's index. */
   readonly #waiters = new Map<number, Waiter[]>();
-  /** Undecided request ids → index. */
+  /** Maps the request id of each undecided entry to its log index. */
   readonly #pending = new Map<string, number>();
-  /** Indexes with early waiters, ascending. */
+  /** The indexes of entries that await a `leader` acknowledgement, in ascending order. */
   #earlyAckIndexes: number[] = [];
   #ackAllWaiters: AckAllWaiter[] = [];
-  /** Requests that need a session time, until a recent entry is committed. */
+  /** Requests that need a session time and wait for a recent entry to commit, which provides it. */
   #sessionTimeWaiters: RequestHandle[] = [];
-  /** Set while writers are slowed down for a learner (catch-up.ts). */
+  /**
+   * The throttle that slows writes down so that a learner can catch up (catch-up.ts). Null if there is none.
+   */
   throttle: WriteThrottle | null = null;
-  /** Held back while a learner has to catch up, in order; bounded like all open requests. */
+  /** Writes that the throttle has delayed, in arrival order. The limit on open requests bounds this queue. */
   #throttled: Proposal[] = [];
+  /** True while a `tick` entry that was appended to advance the log time is undecided. */
   #tickPending = false;
 
   constructor(replica: Replica, leader: Leader) {
@@ -88,7 +93,10 @@ export class WritePath {
       if (requestId !== null) this.#pending.set(idKey(requestId), index);
   }
 
-  /** Takes a checked write: appends it, holds it back for a while, or answers at once. `client`: its 16 bytes as a latin1 string. */
+  /**
+   * Handles a validated write by appending it, queueing it behind the throttle, or replying immediately.
+   * `client` is the 16-byte client id as a latin1 string.
+   */
   propose(handle: RequestHandle, request: Request, client: string): void {
     const { sequence, lowWater, sessionTime } = request;
     const id: RequestId = { client, sequence, lowWater, sessionTime };
@@ -103,7 +111,10 @@ export class WritePath {
     return this.throttle?.tryAcquire(this.#host.now) ?? true;
   }
 
-  /** Takes writes that were held back, as the throttle allows. */
+  /**
+   * Submits as many delayed writes as the throttle allows. Fails delayed writes if they time out or the
+   * leader is paused.
+   */
   #releaseThrottled(): void {
     while (this.#throttled.length > 0 && !this.#leader.isPaused && this.#passesThrottle()) {
       const proposal = this.#throttled.shift()!;
@@ -121,7 +132,7 @@ export class WritePath {
     });
   }
 
-  /** Appends a write, unless it has been before or cannot be. */
+  /** Appends a write to the log, unless it is a duplicate or must be rejected. */
   submit(proposal: Proposal): void {
     const { handle, id, ack, command, unread } = proposal;
     if (ack === 'leader' && !isBlind(command)) {
@@ -183,7 +194,10 @@ export class WritePath {
     if (acksEarly) this.#earlyAckIndexes.push(index);
   }
 
-  /** A client without a session may find none left when its write is decided: too late for a `leader` acknowledgement. */
+  /**
+   * Returns true if the dedup table could be full by the time that this client's write is decided. The write
+   * must be rejected now, because a `leader` acknowledgement is sent before the decision.
+   */
   #isDedupNearlyFull(client: string): boolean {
     const { dedup } = this.#replica.machine;
     if (dedup.requests + this.#pending.size >= REQUESTS_REMEMBERED_MAX) return true;
@@ -207,7 +221,10 @@ export class WritePath {
     this.#replica.fail(handle, code, text, outcome, { epoch: this.#leader.epoch, ...details });
   }
 
-  /** The write is in effect; who has it only the next leader can tell. */
+  /**
+   * Fails a write at level `all` after this leader has stepped down. The write is applied, but only the next
+   * leader can determine which voters have it.
+   */
   #failDeposed(handle: RequestHandle, { index, epoch }: { index: number; epoch: number }): void {
     const text = 'the leader changed before every voter had acknowledged the write';
     this.#fail(handle, 'ACK_NOT_REACHED', 'applied', text, { epoch, version: index });
@@ -219,7 +236,10 @@ export class WritePath {
 
   // ---------------------------------------------------------------- session times
 
-  /** Tells the timestamp of a committed entry; when that is old, appends one that only advances the log time first. */
+  /**
+   * Replies with the timestamp of a committed entry, which the client uses as its session time. If the latest
+   * timestamp is too old, first appends a `tick` entry to advance the log time.
+   */
   #provideSessionTime(handle: RequestHandle): void {
     const recent =
       this.#host.wallMs - this.#replica.machine.mark.logTime <= this.#host.options.sessionWindowMs / 4;
@@ -235,7 +255,10 @@ export class WritePath {
     }
   }
 
-  /** A leader that has started again decides old entries first: a session of their time would be over at once. */
+  /**
+   * Returns true if the entry's timestamp is recent enough to use as a session time. A restarted leader
+   * decides old entries first, and a session with their timestamp would expire immediately.
+   */
   #opensSessions({ epoch, timestamp }: Entry): boolean {
     return epoch === this.#leader.epoch || this.#leader.clock - timestamp <= SESSION_WINDOW_MS / 2;
   }
@@ -247,7 +270,7 @@ export class WritePath {
 
   // ---------------------------------------------------------------- acknowledgements
 
-  /** An entry was decided: answers those who wait for it. */
+  /** Replies to the requests that wait for an entry that has just been decided. */
   onDecided(entry: Entry, result: WriteResult | null): void {
     if (entry.command.kind === 'tick') this.#tickPending = false;
     if (this.#leader.serving && this.#sessionTimeWaiters.length > 0 && this.#opensSessions(entry)) {
@@ -287,9 +310,9 @@ export class WritePath {
     }
     if (result.kind === 'duplicate') return;
     const isOnAllVoters = ack === 'all' && this.#leader.minVoterMatch() >= result.index;
-    // A condition that did not hold has written nothing that voters could have.
+    // A write whose condition failed has changed nothing, so it need not wait for all voters.
     if (ack === 'all' && !isOnAllVoters && result.kind === 'applied') {
-      // A stored result may come back after the end.
+      // The asynchronous read of a stored result can complete after the leadership has ended.
       if (!this.#leader.isCurrent) return this.#failDeposed(handle, result);
       this.#ackAllWaiters.push({ ...waiter, result, duplicate });
       return;
@@ -314,20 +337,23 @@ export class WritePath {
       counter: returnsCounter ? narrowBigInt(result.counter!) : 0,
       conditionFailed: result.kind === 'condition',
       index: result.index,
-      // Those of a sub-counter are its leader's affair.
+      // The item results of a sub-counter increment are internal and are not returned to the client.
       items: unread === null ? (result.items ?? []).map(toReceiptItem) : [],
       repeated: result.repeated === true,
       salts: unread === null ? null : (this.#leader.gate?.subCountersOf(unread) ?? null),
     });
   }
 
-  /** More is durable, here or at another replica: answers the writes at `leader` and at `all` that have waited for it. */
+  /**
+   * Acknowledges the writes at levels `leader` and `all` that are now sufficiently durable. Called after a
+   * local fsync or a follower's acknowledgement.
+   */
   acknowledgeFsynced(): void {
     if (this.#earlyAckIndexes.length > 0) this.#acknowledgeEarly();
     if (this.#ackAllWaiters.length > 0) this.#acknowledgeAll();
   }
 
-  /** Answers `leader` writes up to the durable index, if a quorum has been heard of within the lease. */
+  /** Acknowledges `leader` writes up to the durable index, if a quorum has responded within the lease. */
   #acknowledgeEarly(): void {
     if (this.#host.now - this.#leader.quorumContactAt() > LEADER_ACK_LEASE_MS) return;
     const { log } = this.#replica;
@@ -344,7 +370,7 @@ export class WritePath {
     this.#earlyAckIndexes.splice(0, done);
   }
 
-  /** Removes some of those who wait for an entry, and returns them. */
+  /** Removes and returns the waiters of the entry at `index` that satisfy `matches`. */
   #takeWaiters(index: number, matches: (waiter: Waiter) => boolean): Waiter[] {
     const waiters = this.#waiters.get(index) ?? [];
     const remaining = waiters.filter((waiter) => !matches(waiter));
@@ -353,7 +379,7 @@ export class WritePath {
     return waiters.filter(matches);
   }
 
-  /** Answers `all` writes that every voter has now. */
+  /** Acknowledges the writes at level `all` that are now durable on every voter. */
   #acknowledgeAll(): void {
     const match = this.#leader.minVoterMatch();
     const remaining: AckAllWaiter[] = [];
@@ -364,9 +390,9 @@ export class WritePath {
     this.#ackAllWaiters = remaining;
   }
 
-  // ---------------------------------------------------------------- deadlines and the end
+  // ---------------------------------------------------------------- deadlines and shutdown
 
-  /** Nobody waits but for an entry of the log. */
+  /** True if no throttle is active and no request waits for anything other than the decision of its entry. */
   get isIdle(): boolean {
     return (
       this.#throttled.length + this.#ackAllWaiters.length + this.#sessionTimeWaiters.length === 0 &&
@@ -374,7 +400,7 @@ export class WritePath {
     );
   }
 
-  /** Ends what is past its deadline. */
+  /** Releases throttled writes and fails the requests that are past their deadline. */
   tick(): void {
     const { now } = this.#host;
     this.#releaseThrottled();
@@ -401,7 +427,10 @@ export class WritePath {
     });
   }
 
-  /** The leadership ends: what was appended is unknown, what was decided is applied. */
+  /**
+   * Fails all pending requests when the leadership ends. The outcome is `unknown` for a write that is
+   * appended but undecided, `applied` for a decided write, and `not_applied` otherwise.
+   */
   end(): void {
     for (const waiters of this.#waiters.values()) {
       for (const waiter of waiters) {

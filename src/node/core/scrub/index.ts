@@ -1,4 +1,4 @@
-/** Compares the rows of the replicas of a partition, to find what has rotted or diverged. */
+/** This module compares the rows of a partition's replicas to detect corrupted data and diverged replicas. */
 export { ScrubRound } from './round.ts';
 export { ScrubScheduler } from './scheduler.ts';
 export { ReplicaScrubs } from './scrubber.ts';

@@ -1,9 +1,10 @@
 /**
- * The leader's part of the scrub: proposes one now and then and when it is asked to, collects what the voters tell, and
- * judges. It never waits for ever: who is not heard of any more is left out, and the verdict says so.
- * INVARIANT: a replica is called damaged by its peers only against equal hashes of a quorum of voters; without one, the
- * disagreement is reported and nothing else happens.
- * INVARIANT: one round at a time; who asks meanwhile is told of that one.
+ * Implements the leader's part of a scrub: it starts a round periodically or on request, collects the voters'
+ * hashes and compares them. A round never waits indefinitely. Unresponsive voters are left out, and the
+ * result names them.
+ * INVARIANT: a replica is declared damaged by comparison only if a quorum of voters agrees on a different
+ * hash. Without such a quorum, the disagreement is reported and no action is taken.
+ * INVARIANT: only one round runs at a time. A request made during a round receives that round's status.
  */
 
 import { SCRUB_PROGRESS_TIMEOUT_MS, SCRUB_PROTOCOL } from '../../../common/limits.ts';
@@ -19,19 +20,25 @@ import type { Leader, Replica } from '../replication/index.ts';
 import type { Machine } from '../state/index.ts';
 import type { ScrubScheduler } from './scheduler.ts';
 
-/** A voter that sends nothing at all for so long does not scrub either. */
+/** A voter that has sent no message of any kind for this long is assumed not to be scrubbing. */
 const VOTER_TIMEOUT_MS = 3_000;
-/** A verdict is told again this often, in case it was lost. */
+/** How often the damage notice is resent to a diverged replica, in case it was lost. */
 const DAMAGE_NOTICE_RETRY_MS = 1_000;
-/** Whoever is still heard of so long after a verdict has not taken it: it was restarted, and knows of no scrub any more. */
+/**
+ * A diverged replica that is still active this long after its damage notice has ignored the notice, because
+ * it restarted and no longer knows about the scrub.
+ */
 const DAMAGE_NOTICE_TIMEOUT_MS = 5_000;
-/** A voter that speaks an earlier version says nothing before its end: it gets so many times what the first to end has taken. */
+/**
+ * A voter with an older protocol version sends no progress reports, so its timeout is extended by this
+ * multiple of the fastest voter's scrub time.
+ */
 const LEGACY_TIMEOUT_FACTOR = 4;
 
-/** What a voter has told of the present round. */
+/** What one voter has reported in the current scrub round. */
 interface VoterResult {
   readonly voter: ReplicaName;
-  /** Empty until it is known. */
+  /** The hash of the voter's rows. Empty until the voter has reported it. */
   hash: string;
   damaged: boolean;
   lastUpdateAt: number;
@@ -41,7 +48,7 @@ function nodesOf(replicas: readonly ReplicaName[]): string {
   return replicas.map(({ node }) => node).join(', ');
 }
 
-/** The rounds of one leadership, one after the other. */
+/** Runs the scrub rounds of one leadership, one at a time. */
 export class ScrubRound {
   readonly #host: Host;
   readonly #machine: Machine;
@@ -51,17 +58,17 @@ export class ScrubRound {
   #nextAt: number;
   #running = false;
   #beganAt = 0;
-  /** What the first voter to end has taken, ms; Infinity: none has. */
+  /** Time that the fastest voter took to finish this round, in ms. Infinity if none has finished. */
   #fastestMs = Number.POSITIVE_INFINITY;
   #index = 0;
   #results = new Map<string, VoterResult>();
-  /** Of the present round, or of the last one. */
+  /** Status of the current round, or of the last one if none is running. Null before the first round. */
   #status: PartitionScrub | null = null;
-  /** Asked for and not begun. */
+  /** Status of a requested round that has not started yet. Null if there is none. */
   #requested: PartitionScrub | null = null;
-  /** Since when what was asked for cannot begin; Infinity: it can. */
+  /** Time since which the requested round has been unable to start. Infinity if it is not blocked. */
   #blockedAt = Number.POSITIVE_INFINITY;
-  /** Voters of the last round that differ, and the hash that they should have. */
+  /** Voters whose hash differed from the quorum's in the last round. They are sent damage notices. */
   #diverged: readonly ReplicaName[] = [];
   #noticeRetryAt = 0;
   #noticeDeadline = 0;
@@ -73,14 +80,17 @@ export class ScrubRound {
     this.#leader = leader;
     this.#scheduler = scheduler;
     const { now, options } = this.#host;
-    // Spread from the start, so that the partitions of a node never scrub in step.
+    // Delay the first round randomly, so that the partitions of a node do not scrub at the same time.
     this.#nextAt = now + options.random() * options.scrubIntervalMs;
   }
 
-  /** Asks for a scrub now. Returns what will be known of it, here and later on: it changes as the round goes on. */
+  /**
+   * Requests an immediate scrub. Returns a status object that is updated in place as the round progresses.
+   */
   request(): PartitionScrub {
     const status = this.#status;
-    // Those that it has found are being replaced, which ends this leadership: nothing new can be learned before.
+    // If the last round found bad replicas, return its status. They are being replaced, which ends this
+    // leadership, and another round would find nothing new before then.
     const found = status !== null && status.damaged.length + status.differing.length > 0;
     if (status !== null && (this.#running || found)) return status;
     this.#requested ??= blankScrub(this.#replica.partition);
@@ -139,7 +149,7 @@ export class ScrubRound {
     Object.assign(this.#status, { index: this.#index, voters: voters.length, reason: '' });
   }
 
-  /** Takes what a replica tells of the present round. */
+  /** Records a replica's progress report or final result for the current round. */
   onReport(from: string, scrub: Scrub): void {
     const voterResult = this.#results.get(from);
     const index = scrub.index === 0 ? scrub.underWay : scrub.index;
@@ -160,20 +170,20 @@ export class ScrubRound {
     return [...this.#results.values()].filter(({ hash, damaged }) => hash === '' && !damaged);
   }
 
-  /** Ends a round in which nothing more is to be expected. */
+  /** Concludes the round if every voter that has not finished is unreachable or has timed out. */
   #checkTimeouts(): void {
     const { now } = this.#host;
     for (const voterResult of this.#pendingVoters()) {
       const { isReachable, hasStarted } = this.#voterState(voterResult.voter);
       const timeoutMs = this.#timeoutFor(voterResult.voter);
-      // It has the entry still before it.
+      // The voter has not applied the scrub entry yet, so its progress timeout does not start.
       if (isReachable && !hasStarted) voterResult.lastUpdateAt = now;
       if (isReachable && now - voterResult.lastUpdateAt < timeoutMs) return;
     }
     this.#conclude();
   }
 
-  /** So long a voter that has begun may say nothing. */
+  /** Returns how long a voter that has started scrubbing may go without reporting progress, in ms. */
   #timeoutFor({ node }: ReplicaName): number {
     const extraMs =
       this.#host.protocols.versionOf(node) < SCRUB_PROTOCOL ? LEGACY_TIMEOUT_FACTOR * this.#fastestMs : 0;
@@ -192,7 +202,7 @@ export class ScrubRound {
     };
   }
 
-  /** Judges by what has come; who has not answered is left out. */
+  /** Ends the round by comparing the hashes received so far. Voters that have not answered are left out. */
   #conclude(): void {
     const status = this.#status;
     if (status === null) return;
@@ -219,7 +229,10 @@ export class ScrubRound {
     this.#sendDamageNotices();
   }
 
-  /** Repeats the verdict; where it does not arrive, the next round begins at once. */
+  /**
+   * Resends the damage notices. If a diverged replica is still active after the notice deadline, schedules a
+   * new round immediately instead.
+   */
   #retryDamageNotice(): void {
     const lastSeenTimes = this.#diverged.map(({ id }) => this.#leader.progress.get(id)?.lastSeenAt ?? 0);
     if (Math.max(...lastSeenTimes) > this.#noticeDeadline) {
@@ -243,7 +256,10 @@ export class ScrubRound {
     this.#host.event({ level, event, partition, index, result, rows, bytes, replicas: found, reason });
   }
 
-  /** Tells those that differ, and ends the own replica if it is one of them. */
+  /**
+   * Sends a damage notice to each diverged voter, and marks the leader's own replica as damaged if it is one
+   * of them.
+   */
   #sendDamageNotices(): void {
     const status = this.#status;
     if (status === null) return;
@@ -257,7 +273,10 @@ export class ScrubRound {
       this.#replica.markDamaged(`its rows at ${index} differ from those of a quorum`);
   }
 
-  /** The leadership has ended. What its own replica has met by then stands; the rest is not decided. */
+  /**
+   * Ends any round when the leadership ends. If damage has already been reported, the round is concluded with
+   * that result; otherwise it ends as `SCRUB_UNDECIDED`.
+   */
   end(): void {
     const requested = this.#requested;
     const status = this.#status;

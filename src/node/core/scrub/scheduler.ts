@@ -1,8 +1,9 @@
 /**
- * The scrubs of one node: how fast they read together, how many rounds it leads at a time, and what is known of those
- * that somebody has asked for, also after the partition has another leader.
- * INVARIANT: over any time, what all scrubs of the node read is at most the rate times that, a tenth of a second's worth,
- * and the last page, which may hold one long row.
+ * Coordinates the scrubs of one node. It limits their combined read rate and the number of rounds that the
+ * node leads at a time. It also keeps the status of manually requested scrubs, even after a partition's
+ * leader has changed.
+ * INVARIANT: in any period, all scrubs of the node together read at most the rate times the period's length,
+ * plus a burst of a tenth of a second, plus the last page, which may contain one large row.
  */
 
 import {
@@ -14,38 +15,44 @@ import {
 } from '../../../common/limits.ts';
 import { blankScrub, type PartitionScrub } from '../../../wire/protocol/index.ts';
 
-/** Part of a second whose bytes may be read at once after a pause. */
+/** Burst allowance after a pause, as seconds' worth of the scrub read rate. */
 const BURST_S = 0.1;
-/** Runs of one process start, so that no two of a node have one number. */
+/** Size of the range of scrub ids reserved for each process start, so that a node never reuses an id. */
 const SCRUB_IDS_PER_BOOT = 1_000_000;
 
-/** A scrub of one replica, as far as the rate is concerned. */
+/** One replica's scrub, as seen by the rate limiter. */
 export interface ScrubReader {
-  /** It waits for nothing but leave to read on. */
+  /** True if the scrub is waiting only for permission to read its next chunk. */
   readonly ready: boolean;
-  /** Gives leave to read about so many bytes. */
+  /** Allows the scrub to read approximately this many bytes. */
   grant(bytes: number): void;
 }
 
-/** Who is asked for a scrub, by the partitions that are led here. */
+/** The partitions that this node leads, each with the object from which a scrub is requested. */
 type LedPartitions = ReadonlyMap<number, { request(): PartitionScrub }>;
 
 function notLeaderStatus(partition: number): PartitionScrub {
   return { ...blankScrub(partition), state: 'SCRUB_UNAVAILABLE', reason: 'this node does not lead it' };
 }
 
-/** What the scrubs of a node share. */
+/** Limits the read rate and the concurrent rounds of a node's scrubs, and tracks manual scrubs. */
 export class ScrubScheduler {
-  /** Bytes of rows that scrubs have read here since this process began. */
+  /** Total bytes of rows that scrubs have read since this process started. */
   bytesRead = 0;
   readonly #bytesPerSecond: number;
   readonly #chunkBytes: number;
   #tokens: number;
   #refilledAt = 0;
-  /** In the order of their starts, in which they may read: the oldest one holds its view open the longest. */
+  /**
+   * The running scrubs in start order. Older scrubs read first, because they have held their store views open
+   * the longest.
+   */
   readonly #active = new Set<ScrubReader>();
   #rounds = 0;
-  /** What was asked for, by run; the statuses change as the rounds go on. */
+  /**
+   * Partition statuses of the manually requested scrubs, by scrub id. They are updated in place as the rounds
+   * progress.
+   */
   readonly #statusesById = new Map<number, readonly PartitionScrub[]>();
   readonly #ledPartitions: () => LedPartitions;
   #nextId: number;
@@ -62,25 +69,29 @@ export class ScrubScheduler {
     this.#nextId = options.boot * SCRUB_IDS_PER_BOOT + 1;
   }
 
-  // ---------------------------------------------------------------- the rate
+  // ---------------------------------------------------------------- read rate
 
   register(scrubber: ScrubReader): void {
     this.#active.add(scrubber);
   }
 
-  /** Its end; `granted` is what it may still have read. */
+  /**
+   * Removes a scrub that has ended, and refunds `granted`, the bytes that it was granted but did not read.
+   */
   unregister(scrubber: ScrubReader, granted: number): void {
     this.#active.delete(scrubber);
     this.#tokens += granted;
   }
 
-  /** A page has come. */
+  /** Records that a scrub has read a page of `bytes` bytes, and settles the difference from its grant. */
   recordRead(granted: number, bytes: number): void {
     this.#tokens += granted - bytes;
     this.bytesRead += bytes;
   }
 
-  /** Gives leave for as many chunks as the rate allows; before the replicas tick. */
+  /**
+   * Grants as many chunks to the ready scrubs as the rate allows. Must be called before the replicas tick.
+   */
   tick(now: number): void {
     const tokensMax = Math.max(this.#bytesPerSecond * BURST_S, this.#chunkBytes);
     this.#tokens = Math.min(
@@ -96,9 +107,12 @@ export class ScrubScheduler {
     }
   }
 
-  // ---------------------------------------------------------------- rounds led here
+  // ---------------------------------------------------------------- rounds that this node leads
 
-  /** Whether one more may begin; it must end its turn. */
+  /**
+   * Takes a slot for one more scrub round, or returns false if none is free. After success, the caller must
+   * call `endRound`.
+   */
   tryBeginRound(): boolean {
     if (this.#rounds >= SCRUB_ROUNDS_MAX) return false;
     this.#rounds += 1;
@@ -109,9 +123,12 @@ export class ScrubScheduler {
     this.#rounds -= 1;
   }
 
-  // ---------------------------------------------------------------- on demand
+  // ---------------------------------------------------------------- manual scrubs
 
-  /** Asks for a scrub of partitions, none: of all that are led here. Returns the number to ask with how it stands. */
+  /**
+   * Requests a scrub of the given partitions, or of all that this node leads if the list is empty. Returns
+   * the scrub id to pass to `statusOf`.
+   */
   begin(partitions: readonly number[]): number {
     const ledPartitions = this.#ledPartitions();
     const requested = partitions.length > 0 ? new Set(partitions) : ledPartitions.keys();
@@ -127,7 +144,7 @@ export class ScrubScheduler {
     return scrubId;
   }
 
-  /** How the scrubs of a run stand; null if it is not known. */
+  /** Returns the partition statuses of a manual scrub, or null if the id is unknown. */
   statusOf(scrubId: number): readonly PartitionScrub[] | null {
     return this.#statusesById.get(scrubId) ?? null;
   }

@@ -1,9 +1,10 @@
 /**
- * The replica's part of the scrub (docs/internals/protocol.md, "Scrub"): a log entry names an index; every replica that decides it hashes
- * its rows as of exactly that index, verifying every checksum on the way, and tells the leader; the leader compares
- * (round.ts). It finds what nobody reads: cold values that have rotted, and replicas that have diverged. How fast
- * it reads is for the node to say (scheduler.ts).
- * INVARIANT: a replica that meets a damaged row is damaged, whatever the others say; its leader is told before.
+ * Implements the replica's part of a scrub (docs/internals/protocol.md, "Scrub"). Every replica that decides
+ * a scrub entry hashes its rows as of exactly that log index, verifies every checksum on the way, and reports
+ * the hash to the leader, which compares the hashes (round.ts). This detects corruption in values that are
+ * rarely read, and replicas that have diverged. The node limits the read rate (scheduler.ts).
+ * INVARIANT: a replica that finds a damaged row is marked as damaged, whatever the other replicas report. It
+ * notifies its leader first.
  */
 import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
 import { SCRUB_PROGRESS_MS } from '../../../common/limits.ts';
@@ -24,7 +25,9 @@ import {
 import type { ScrubRound } from './round.ts';
 import type { ScrubReader, ScrubScheduler } from './scheduler.ts';
 
-/** Hashes the values, results, expiries and starts of epochs of one replica at one index, a chunk at a time. */
+/**
+ * Hashes the values, results, expiries and epoch starts of one replica at one log index, a chunk at a time.
+ */
 class Scrubber implements ScrubReader {
   readonly index: number;
   rows = 0;
@@ -32,16 +35,19 @@ class Scrubber implements ScrubReader {
   readonly #replica: Replica;
   readonly #scheduler: ScrubScheduler;
   readonly #done: (hash: string) => void;
-  /** What is left to read; the first one at present. */
+  /** The store key ranges that remain to be read. The first one is in progress. */
   #ranges: { readonly from: Uint8Array; readonly to: Uint8Array }[];
   #view: StoreView | null = null;
   #reading = false;
   #closed = false;
   #hash: Uint8Array = NO_BYTES;
-  /** What it may read next; 0: nothing yet. */
+  /** Bytes that the scheduler has granted for the next read, or 0 if there is no grant yet. */
   #granted = 0;
 
-  /** Call while the entry at `index` is the last decided one: the view is opened behind it. */
+  /**
+   * Starts a scrub. Must be called while `index` is the last decided entry, so that the store view shows the
+   * state as of exactly that entry.
+   */
   constructor(replica: Replica, scheduler: ScrubScheduler, index: number, done: (hash: string) => void) {
     this.#replica = replica;
     this.index = index;
@@ -74,7 +80,7 @@ class Scrubber implements ScrubReader {
     this.#granted = bytes;
   }
 
-  /** Goes on with the next chunk. */
+  /** Reads and hashes the next chunk, if the scheduler has granted one. */
   tick(): void {
     const view = this.#view;
     const granted = this.#granted;
@@ -104,7 +110,10 @@ class Scrubber implements ScrubReader {
     this.close();
   }
 
-  /** What was granted is an estimate: a page may be shorter, and one of a single long row is longer. */
+  /**
+   * Records the rows and bytes actually read. The grant is only an estimate: a page may be smaller, or larger
+   * if it holds a single large row.
+   */
   #account(granted: number, rows: readonly StoreRow[]): void {
     let bytes = 0;
     for (const { key, value } of rows) bytes += key.byteLength + value.byteLength;
@@ -132,7 +141,10 @@ class Scrubber implements ScrubReader {
     this.#done(Buffer.from(this.#hash).toString('hex'));
   }
 
-  /** Chained row by row: the pages that a store makes differ between replicas. */
+  /**
+   * Verifies a row and adds it to the hash. The hash is chained per row, not per page, because page
+   * boundaries differ between replicas.
+   */
   #hashRow(relative: Uint8Array, value: Uint8Array): void {
     verifyRow(relative, value);
     const next = Buffer.alloc(8);
@@ -140,7 +152,7 @@ class Scrubber implements ScrubReader {
     this.#hash = next;
   }
 
-  /** Stops and frees the view. Idempotent. */
+  /** Stops the scrub and closes its store view. Idempotent. */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -151,7 +163,7 @@ class Scrubber implements ScrubReader {
   }
 }
 
-/** The scrubs of one replica: at most one at a time, the newest. */
+/** Runs the scrubs of one replica, one at a time. A new scrub replaces a running one. */
 export class ReplicaScrubs {
   readonly #replica: Replica;
   readonly #scheduler: ScrubScheduler;
@@ -159,14 +171,17 @@ export class ReplicaScrubs {
   #scrubber: Scrubber | null = null;
   #nextReportAt = 0;
 
-  /** `round`: that of this replica's own leadership; null while it follows. */
+  /**
+   * Creates the component. `round` returns the `ScrubRound` of this replica's leadership, or null while the
+   * replica is a follower.
+   */
   constructor(replica: Replica, scheduler: ScrubScheduler, round: () => ScrubRound | null) {
     this.#replica = replica;
     this.#scheduler = scheduler;
     this.#round = round;
   }
 
-  /** The entry at `index` was just decided. */
+  /** Starts the scrub for the scrub entry at `index`, which has just been decided. */
   start(index: number): void {
     const { host } = this.#replica;
     this.close();
@@ -191,7 +206,10 @@ export class ReplicaScrubs {
     scrubber.tick();
   }
 
-  /** The replica is about to stop counting, whoever has found the damage: the scrub need not wait for its hash. */
+  /**
+   * Reports to the leader that this replica is damaged, whatever detected the damage, so that the round does
+   * not wait for its hash.
+   */
   onDamaged(): void {
     if (this.#scrubber?.isRunning === true) this.#report({ index: this.#scrubber.index, damaged: true });
     this.close();
@@ -208,7 +226,10 @@ export class ReplicaScrubs {
     replica.send(currentLeader, meta.promiseEpoch, { body: 'scrub', scrub });
   }
 
-  /** Takes a follower's news as leader, and the leader's verdict as follower. */
+  /**
+   * Handles a scrub message: a follower's report if this replica leads, or the leader's damage notice if it
+   * follows.
+   */
   onMessage(from: string, epoch: number, scrub: Scrub): void {
     const { meta, currentLeader } = this.#replica;
     if (epoch !== meta.promiseEpoch) return;

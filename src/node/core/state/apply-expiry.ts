@@ -1,14 +1,15 @@
 /**
- * What expiry does to values and to the table of expiry times: the leader's `expireKeys` entries, and writes that check expiry.
- * Pure functions of the entry and the current values. The only clock is the entry's timestamp, so every replica decides the same.
+ * Applies expiry to values and to the expiry table, for the leader's `expireKeys` entries and for writes that
+ * check expiry. These are pure functions of the entry and the current values. The only clock is the entry's
+ * timestamp, so every replica reaches the same result.
  *
- * A write that checks expiry (`Entry.checksExpiry`) reads the keys that it names, and:
- *   - treats a value whose time has come as absent;
- *   - removes such a value, even if the write itself has no effect;
- *   - removes the expiry row of a value that it replaces, so that renewals leave no rows behind.
- * A blind write without a time to live reads nothing, because that is the hot path. The expiry row of a value that it replaces
- * stays until it is due.
- * INVARIANT: every value that expires has its row in the table of expiry times.
+ * A write that checks expiry (`Entry.checksExpiry`) reads its keys, and:
+ *   - treats an expired value as absent;
+ *   - removes an expired value, even if the write itself has no effect;
+ *   - removes the expiry row of a value that it replaces, so that renewals leave no obsolete rows.
+ * A blind write without a time to live reads nothing, because that is the hot path. The expiry row of a value
+ * that it replaces stays until it is due.
+ * INVARIANT: every value with an expiry time has a row in the expiry table.
  * INVARIANT: an entry that does not check expiry is decided as it was before protocol 6.
  */
 
@@ -25,14 +26,14 @@ import { type Command, type Entry, type KeyCommand, keyCommands } from './entry.
 import type { DueKey } from './layout.ts';
 import type { WriteResult } from './result.ts';
 
-/** The values, and their rows in the table of expiry times. `write` adds the row of a value that expires. */
+/** Gives access to values and their expiry rows. `write` also adds the expiry row of a value that expires. */
 export interface ExpiringValues extends Values {
   removeExpiry(row: DueKey): void;
 }
 
 type Write = Pick<Entry, 'command' | 'checksExpiry'>;
 
-/** Tells whether the expiry time `expiresAt` (0: never) has come at the log time `time`, both in ms. */
+/** Returns true if `expiresAt` has been reached at the log time `time`. Both are in ms; 0 never expires. */
 export function isExpired(expiresAt: number, time: number): boolean {
   return expiresAt > 0 && expiresAt <= time;
 }
@@ -41,33 +42,35 @@ function putsExpiring(command: KeyCommand): boolean {
   return command.kind === 'put' && command.expiresAt > 0;
 }
 
-/** Tells whether a command is a client's write that checks expiry where the protocol gate allows it. */
+/** Returns true if a command is a client write that should check expiry once the protocol gate allows it. */
 export function involvesExpiry(command: Command): boolean {
   if ('key' in command) return putsExpiring(command) || !isBlind(command);
   return command.kind === 'once' || (command.kind === 'batch' && command.items.some(involvesExpiry));
 }
 
-/** Returns the current values that the decision of an entry needs. */
+/** Returns the keys whose current values are needed to decide an entry. */
 export function entryDependencies({ command, checksExpiry }: Write): readonly Dependency[] {
   if (checksExpiry !== true) return commandDependencies(command);
   const commands = keyCommands(command);
-  // A write that can fail must remove the expired keys that it would have overwritten, too.
+  // A write that can fail reads all its keys, because it must remove the expired ones even if it fails.
   const read = isBlind(command) ? commands.filter(putsExpiring) : commands;
   const needs = read.map(({ key, kind }) => ({ key, needsBytes: kind === 'touch' }));
   return command.kind === 'once' ? [{ key: command.record, needsBytes: true }, ...needs] : needs;
 }
 
-/** Returns the user keys that a command only checks. */
+/** Returns the user keys of a command's `check` operations, which are read but not written. */
 export function checkedKeys(command: Command): Uint8Array[] {
   return keyCommands(command).flatMap(({ kind, key }) => (kind === 'check' ? [key] : []));
 }
 
-/** Returns the user keys whose values an entry may change: those that it writes, and those that it may find expired. */
+/**
+ * Returns the user keys whose values an entry may change, either by writing them or by finding them expired.
+ */
 export function changeableKeys({ command, checksExpiry }: Write): readonly Uint8Array[] {
   return checksExpiry === true ? keyCommands(command).map(({ key }) => key) : touchedKeys(command);
 }
 
-/** Applies the entry of a client's request that checks expiry and has not been applied before. */
+/** Applies a client's write that checks expiry. The request must not have been applied before. */
 export function applyCheckingExpiry(entry: Entry, values: ExpiringValues): WriteResult {
   const expiring: DueKey[] = [];
   for (const { key } of entryDependencies(entry)) {
@@ -95,7 +98,10 @@ function hideExpired(values: Values, time: number): Values {
   };
 }
 
-/** Removes the values that still expire at the named times, and the rows of these times. A key that was written since has another time. */
+/**
+ * Removes the listed expiry rows, and each value that still has the listed expiry time. A value that was
+ * rewritten with another expiry time is kept.
+ */
 export function applyExpireKeys(due: readonly DueKey[], entry: Entry, values: ExpiringValues): void {
   for (const row of due) {
     assert(isExpired(row.expiresAt, entry.timestamp), 'nothing expires before its time');

@@ -1,7 +1,9 @@
 /**
- * What entries about salted keys do: to rows of sub-counters, and to a counter at its home when it is salted and unsalted. Pure functions of the
- * entry, its place in the log and the present values, so that every replica decides the same.
- * INVARIANT: a set of sub-counters is folded into its home at most once: with that, the home has no such set any more.
+ * Applies the log entries for salted keys. They change sub-counter rows, and the counter in its home
+ * partition when it is salted or unsalted. These are pure functions of the entry, its log position and the
+ * current values, so every replica reaches the same result.
+ * INVARIANT: a set of sub-counters is folded into its home counter at most once, because the fold removes the
+ * set from the home partition.
  */
 
 import { SUB_COUNTER_RETENTION_MS } from '../../../common/limits.ts';
@@ -12,14 +14,16 @@ import type { StoredValue } from './layout.ts';
 import type { SaltSet, SaltSets } from './salt-sets.ts';
 import { closedSubCounterKey, openSubCounterKey } from './sub-counter-rows.ts';
 
-/** Whether a key that holds this can be a salted counter. */
+/**
+ * Returns true if a key can become a salted counter: it is absent, or is a counter without an expiry time.
+ */
 export function canBeSalted(stored: StoredValue | null): boolean {
   return stored === null || (stored.kind === 'counter' && stored.expiresAt === 0);
 }
 
 const UNSALTED: SaltSet = { partitions: [], automatic: false, counter: null };
 
-/** Applies such a command, which is that of `entry`. */
+/** Applies a salt, sub-counter or fold command. `entry` is the log entry that contains the command. */
 export function applySalt(command: SaltCommand, entry: Entry, values: Values, salts: SaltSets): void {
   if (command.kind === 'sub') return applySubCounter(command, entry, values);
   const { salted } = command;
@@ -27,7 +31,8 @@ export function applySalt(command: SaltCommand, entry: Entry, values: Values, sa
     if (command.set.counter !== null) {
       const stored = values.current(salted);
       if (!canBeSalted(stored)) return;
-      // Written anew, so that it is there, and so that a quorum that has not decided this finds out by its version: it knows of no sub-counters.
+      // Rewrite the counter so that it exists and has a new version. In a quorum read, a replica that has not
+      // decided this entry knows of no sub-counters, and the version reveals that it is behind.
       values.write(salted, counterAt(readCounter(stored), entry));
     }
     return salts.set(salted, command.set);

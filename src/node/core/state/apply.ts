@@ -1,7 +1,9 @@
 /**
- * What a client's write does to the values of its keys: conditions, counters, batches, idempotency keys. A function of the command,
- * its place in the log and the current values, so that every replica decides the same. A new condition is evaluated in `holds`;
- * `needsOf` fetches what it looks at, entry.ts encodes it (a new data format), and idempotency.ts takes it into the fingerprint.
+ * Applies client writes to values, including conditions, counters, batches and idempotency keys. The result
+ * depends only on the command, its log position and the current values, so it is the same on every replica.
+ * To add a condition, evaluate it in `conditionHolds`, declare the values that it needs in
+ * `commandDependencies`, encode it in entry.ts (a new data format), and include it in the fingerprint in
+ * idempotency.ts.
  */
 
 import { assert, type ErrorCode } from '../../../common/errors.ts';
@@ -12,9 +14,11 @@ import type { StoredValue } from './layout.ts';
 import type { ItemResult, WriteResult } from './result.ts';
 import { saltKeys } from './sub-counter-rows.ts';
 
-/** What a command comes to. */
+/** The result of evaluating a single-key command. */
 export type Decision =
-  /** The key holds `stored` from now on; null: nothing. `counter`: what an increment has made. */
+  /**
+   * The key is set to `stored`, or deleted if that is null. `counter` is the new value after an increment.
+   */
   | { readonly kind: 'write'; readonly stored: StoredValue | null; readonly counter: bigint | null }
   /** Nothing changes; `version` is the current one, 0 when absent. */
   | { readonly kind: 'keep'; readonly version: number }
@@ -22,21 +26,21 @@ export type Decision =
   | { readonly kind: 'condition'; readonly version: number }
   | { readonly kind: 'refused'; readonly code: ErrorCode };
 
-/** The values that a write is applied to. */
+/** Gives access to the values that a write reads and changes. */
 export interface Values {
-  /** What a key holds that `needsOf` has named; null: nothing. */
+  /** Returns a key's current value, or null if it is absent. The key must be a dependency of the entry. */
   current(key: Uint8Array): StoredValue | null;
   write(key: Uint8Array, stored: StoredValue | null): void;
 }
 
-/** Applies the entry of a client's request that has not been applied before. */
+/** Applies the log entry of a client request. The request must not have been applied before. */
 export function applyRequest({ command, index, epoch }: Entry, values: Values): WriteResult {
   if (command.kind !== 'once') return applyWrite(command, index, epoch, values);
   const { record, fingerprint, keptUntil } = command;
   const existing = values.current(record);
   if (existing !== null) return replayRecord(existing.value, fingerprint);
   const result = applyWrite(command.write, index, epoch, values);
-  // What was refused has no effect, and may be tried again.
+  // A rejected write has no effect and leaves no idempotency record, so the client can retry it.
   if (result.kind === 'refused') return result;
   const value = encodeRecord(fingerprint, result);
   values.write(record, { kind: 'value', codec: 0, value, version: index, epoch, expiresAt: keptUntil });
@@ -51,10 +55,10 @@ function applyWrite(command: Command, index: number, epoch: number, values: Valu
   return resultOf(decision, index, epoch);
 }
 
-/** Carries out all commands of a batch or none. */
+/** Applies a batch atomically: either all of its commands take effect or none does. */
 function applyBatch(items: readonly KeyCommand[], index: number, epoch: number, values: Values): WriteResult {
   if (!items.some(dependsOnValue)) {
-    // Runs are such batches, and most of all writes.
+    // Fast path for blind batches, which include coalesced requests and make up most writes.
     for (const item of items) {
       const decision = decide(item, index, epoch, null);
       if (decision.kind === 'write') values.write(item.key, decision.stored);
@@ -74,8 +78,9 @@ function currentFor(command: KeyCommand, values: Values): StoredValue | null {
 }
 
 /**
- * Decides a command at its place in the log. `current` is what its key holds, null when absent; it is looked at only for commands
- * that `depends` on it, and its bytes only for those that `needsOf` wants whole.
+ * Evaluates a single-key command at a log position. `current` is the key's value, or null if it is absent. It
+ * is used only if `dependsOnValue` is true for the command, and its bytes only if `commandDependencies` sets
+ * `needsBytes`.
  */
 export function decide(
   command: KeyCommand,
@@ -106,7 +111,7 @@ export function decide(
       const sum = readCounter(current) + command.delta;
       if (!isInt64(sum)) return { kind: 'refused', code: 'COUNTER_OVERFLOW' };
       const expiresAt = current === null ? command.expiresAt : current.expiresAt;
-      // One plain literal: a spread costs microseconds.
+      // Use a plain object literal, because a spread costs microseconds on this hot path.
       const { kind, codec, value } = encodeCounter(sum);
       return {
         kind: 'write',
@@ -126,7 +131,7 @@ function conditionHolds(
   current: StoredValue | null,
 ): boolean {
   const { condition } = command;
-  // Only what is there can be given another time.
+  // A touch requires the key to exist, whatever its condition is.
   if (command.kind === 'touch' && current === null) return false;
   switch (condition.kind) {
     case 'none':
@@ -140,35 +145,39 @@ function conditionHolds(
   }
 }
 
-/** What a counter has come to; null: it is not there. */
+/** Returns the value of a stored counter, or 0 if `stored` is null. */
 export function readCounter(stored: StoredValue | null): bigint {
   return stored === null ? 0n : Buffer.from(stored.value).readBigInt64LE(0);
 }
 
 type Content = Pick<StoredValue, 'kind' | 'codec' | 'value'>;
 
-/** What a counter stores. `sum`: of 64 bits. */
+/** Encodes a counter for storage. `sum` must fit into a signed 64-bit integer. */
 export function encodeCounter(sum: bigint): Content {
   const value = Buffer.allocUnsafe(8);
   value.writeBigInt64LE(sum);
   return { kind: 'counter', codec: 0, value };
 }
 
-/** What a put of a counter stores; its digits were checked before they came into the log. */
+/**
+ * Encodes the decimal digits of a counter put for storage. They were validated before the entry was appended.
+ */
 function encodeCounterDigits(digits: Uint8Array): Content {
   const sum = parseCounter(digits);
   assert(sum !== null, 'a counter that is put has digits');
   return encodeCounter(sum);
 }
 
-/** The result of a write of one key. */
+/** Converts the decision for a single-key command into a write result. */
 function resultOf(decision: Decision, index: number, epoch: number): WriteResult {
   if (decision.kind === 'refused') return decision;
   if (decision.kind === 'condition') return { kind: 'condition', index, version: decision.version };
   return { kind: 'applied', index, epoch, counter: decision.kind === 'write' ? decision.counter : null };
 }
 
-/** The result of a batch: applied only if no condition fails and nothing is refused. */
+/**
+ * Combines the decisions of a batch. The batch is applied only if no condition fails and no item is rejected.
+ */
 function resultOfBatch(decisions: readonly Decision[], index: number, epoch: number): WriteResult {
   if (decisions.some(({ kind }) => kind === 'condition')) {
     const results = decisions.map((decision): ItemResult => {
@@ -196,7 +205,9 @@ function itemOf(decision: Decision, index: number): ItemResult {
   return { failed: false, version: decision.stored === null ? 0 : index, counter: decision.counter };
 }
 
-/** A value that has to be known for a decision; `whole`: with its bytes. */
+/**
+ * A key whose current value is needed to decide an entry. `needsBytes` is false if its metadata is enough.
+ */
 export interface Dependency {
   readonly key: Uint8Array;
   readonly needsBytes: boolean;
@@ -204,12 +215,12 @@ export interface Dependency {
 
 const NO_DEPENDENCIES: readonly Dependency[] = [];
 
-/** Whether what a command on one key does depends on the value that is there. */
+/** Returns true if the effect of a single-key command depends on the key's current value. */
 function dependsOnValue(command: KeyCommand): boolean {
   return command.kind === 'increment' || command.kind === 'touch' || command.condition.kind !== 'none';
 }
 
-/** The current values that a command's decision depends on; none for a blind write. */
+/** Returns the keys whose current values are needed to decide a command. A blind write needs none. */
 export function commandDependencies(command: Command): readonly Dependency[] {
   if (command.kind === 'expireKeys') return command.due.map(({ key }) => ({ key, needsBytes: false }));
   if (isSaltCommand(command)) return saltKeys(command).map((key) => ({ key, needsBytes: false }));
@@ -218,17 +229,19 @@ export function commandDependencies(command: Command): readonly Dependency[] {
   if (command.kind === 'batch')
     return command.items.some(dependsOnValue) ? command.items.flatMap(commandDependencies) : NO_DEPENDENCIES;
   if (!('key' in command) || !dependsOnValue(command)) return NO_DEPENDENCIES;
-  // What is given another time to live is written anew, whole.
+  // A touch rewrites the whole value with a new expiry time, so it needs the value's bytes.
   return [{ key: command.key, needsBytes: command.kind === 'touch' }];
 }
 
-/** Whether a command's result is known when it is appended. */
+/**
+ * Returns true if a write is blind: its result does not depend on stored values and is known at append time.
+ */
 export function isBlind(command: Command): boolean {
   if ('key' in command) return !dependsOnValue(command);
   return command.kind !== 'once' && !keyCommands(command).some(dependsOnValue);
 }
 
-/** The user keys whose values a command may change. */
+/** Returns the user keys whose values a command may change. */
 export function touchedKeys(command: Command): readonly Uint8Array[] {
   if ('key' in command) return [command.key];
   if (command.kind === 'expireKeys') return command.due.map(({ key }) => key);
@@ -245,7 +258,7 @@ const NO_OP_COMMANDS: ReadonlySet<Command['kind']> = new Set([
   'expireSessions',
 ]);
 
-/** Whether an entry says by itself what it does, unless it is refused. */
+/** Returns true if an entry's effects follow from its command alone, provided that it is not rejected. */
 export function hasImplicitOutcome({ command, requestId }: Entry): boolean {
   return requestId === null ? NO_OP_COMMANDS.has(command.kind) : isBlind(command);
 }

@@ -1,13 +1,15 @@
 /**
- * Deduplication (docs/internals/protocol.md): which request ids have taken effect. Part of the replicated state: every change
- * is a function of the log alone, so all replicas agree; it lives in memory, is written to the store at checkpoints and
- * in snapshots, and is rebuilt by replay from there.
- * A session keeps the sequences seen at or above the client's low water. It expires by a log entry, never by a clock.
- * INVARIANT: a request takes effect only if its session time is at most one window before the session's first entry
- * (its own, when it opens the session). A told session time is the timestamp of a committed entry, so it is at or below
- * the timestamp of every attempt; a session expires only more than one window after its last use, and a later session
- * of the same client begins after that; hence a retry whose session has expired is refused, also when another request
- * of the client has opened a new one meanwhile, and nothing takes effect twice (G4).
+ * The dedup table records which request ids have taken effect (docs/internals/protocol.md). It is part of the
+ * replicated state: every change depends only on the log, so all replicas agree. The table lives in memory,
+ * is written to the store at checkpoints and in snapshots, and is rebuilt from there by replaying the log.
+ * A session holds the sequence numbers seen at or above the client's low-water mark. A session expires
+ * through a log entry, never through a local clock.
+ * INVARIANT: a request takes effect only if its session time is at most one window before the session's first
+ * entry (the request's own entry, if it opens the session). The session time given to a client is the
+ * timestamp of a committed entry, so it is at or below the timestamp of every attempt. A session expires only
+ * more than one window after its last use, and a later session of the same client begins after that. A retry
+ * whose session has expired is therefore rejected, even if another request of the client has opened a new
+ * session, and no request takes effect twice (guarantee G4).
  */
 
 import { Packr } from 'msgpackr';
@@ -16,40 +18,48 @@ import type { Entry, RequestId } from './entry.ts';
 
 const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false });
 
-/** What the table says of a request id. */
+/** The result of looking up a request id in the dedup table. */
 export type Lookup =
   | { readonly kind: 'new' }
-  /** Took effect (or was decided) at `index`; `stored`: the result is a row in the store. */
+  /** The request was already decided at `index`. `stored` is true if its result is a row in the store. */
   | { readonly kind: 'seen'; readonly index: number; readonly stored: boolean }
-  /** Below the low water, or the session is gone and its time is too old: cannot be told. */
+  /**
+   * The table cannot determine whether the request took effect: its sequence is outside the session's range,
+   * or its session time is too old.
+   */
   | { readonly kind: 'expired' }
-  /** No session, and the request carries no session time. */
+  /** The request is not in the table and carries no session time. */
   | { readonly kind: 'unknown' }
-  /** No room for a further session. */
+  /** The request needs a new session, but the session limit has been reached. */
   | { readonly kind: 'full' };
 
 interface Session {
+  /** The client's low-water mark. Sequences below it are forgotten, and retries of them are rejected. */
   lowWater: number;
+  /** The log time of the session's most recent decided request. */
   lastUse: number;
-  /** Timestamp of the entry that opened it. */
+  /** The timestamp of the entry that opened the session. */
   readonly openedAt: number;
-  /** sequence → index * 2 + (stored ? 1 : 0) */
+  /**
+   * Maps each sequence number to `index * 2 + (stored ? 1 : 0)`: its log index and whether its result is
+   * stored.
+   */
   readonly seen: Map<number, number>;
 }
 
-/** Bounds; a change of them changes decisions, so all replicas of a cluster must share them. */
+/** The limits of a dedup table. They affect decisions, so they must be equal on all replicas of a cluster. */
 export interface DedupLimits {
   readonly windowMs: number;
   readonly sequencesMax: number;
   readonly sessionsMax: number;
 }
 
-/** The bounds of all replicas of a node. */
+/** Returns the dedup limits that all replicas of a node use. */
 export function dedupLimits({ sessionWindowMs }: { readonly sessionWindowMs: number }): DedupLimits {
   return { windowMs: sessionWindowMs, sequencesMax: SESSION_SEQUENCES_MAX, sessionsMax: SESSIONS_MAX };
 }
 
-/** What a session and a remembered request weigh in memory, bytes. */
+/** The estimated memory use of one session. `REQUEST_BYTES` is that of one remembered request. */
 const SESSION_BYTES = 400;
 const REQUEST_BYTES = 40;
 
@@ -67,22 +77,22 @@ export class DedupTable {
     return this.#sessions.size;
   }
 
-  /** What the table weighs in memory, bytes. */
+  /** The estimated memory use of the table in bytes. */
   get memoryBytes(): number {
     return this.#sessions.size * SESSION_BYTES + this.#requestCount * REQUEST_BYTES;
   }
 
-  /** Remembered requests of all sessions. */
+  /** The number of remembered requests across all sessions. */
   get requests(): number {
     return this.#requestCount;
   }
 
-  /** Whether the client has a session. */
+  /** Returns true if the client has a session. */
   has(client: string): boolean {
     return this.#sessions.has(client);
   }
 
-  /** Whether this very entry has taken effect here and is still remembered. */
+  /** Returns true if the table remembers this entry's request as decided at this entry's index. */
   containsEntry(entry: Entry): boolean {
     const { requestId, index } = entry;
     if (requestId === null) return false;
@@ -90,11 +100,12 @@ export class DedupTable {
     return seen !== undefined && Math.floor(seen / 2) === index;
   }
 
-  /** Tells what would happen to a request at log time `now`; changes nothing. */
+  /** Classifies a request id at the log time `now`, without changing the table. */
   lookup(id: RequestId, now: number): Lookup {
     const session = this.#sessions.get(id.client);
     if (session === undefined) {
-      // A request without a time is never let in, with a session or without: a retry of it could not be refused later.
+      // A request without a session time is never admitted, even if a session exists, because a retry of it
+      // could not be rejected after the session expires.
       if (id.sessionTime === 0) return { kind: 'unknown' };
       if (now - id.sessionTime > this.#limits.windowMs) return { kind: 'expired' };
       if (this.#sessions.size >= this.#limits.sessionsMax) return { kind: 'full' };
@@ -111,8 +122,9 @@ export class DedupTable {
   }
 
   /**
-   * Records that a request was decided at `index` and drops what its low water releases. Call only after `lookup` said
-   * new. Returns the released sequences whose results are rows in the store.
+   * Records that a request was decided at `index`, and forgets the sequences below its low-water mark. Call
+   * it only after `lookup` has returned `new`. Returns the forgotten sequences whose results are rows in the
+   * store.
    */
   record(id: RequestId, index: number, stored: boolean, now: number): number[] {
     let session = this.#sessions.get(id.client);
@@ -139,7 +151,8 @@ export class DedupTable {
     const from = session.lowWater;
     if (lowWater <= from) return released;
     session.lowWater = lowWater;
-    // It mostly moves by little: then only the sequences passed are looked at, and not the whole window for each write.
+    // The low-water mark usually advances only a little. Then visit just the passed sequences, not the whole
+    // map.
     if (lowWater - from <= seen.size) {
       for (let sequence = from; sequence < lowWater; sequence++) release(sequence);
     } else {
@@ -148,7 +161,10 @@ export class DedupTable {
     return released;
   }
 
-  /** Drops sessions last used before `before`. Returns what they had stored as rows. */
+  /**
+   * Removes the sessions last used before `before`. Returns their requests that have result rows in the
+   * store.
+   */
   expire(before: number): { client: string; sequence: number }[] {
     const released: { client: string; sequence: number }[] = [];
     for (const [client, session] of this.#sessions) {
@@ -160,7 +176,7 @@ export class DedupTable {
     return released;
   }
 
-  /** Tells whether a session was last used before `before`. */
+  /** Returns true if any session was last used before the log time `before`. */
   hasIdle(before: number): boolean {
     for (const session of this.#sessions.values()) if (session.lastUse < before) return true;
     return false;
@@ -176,12 +192,12 @@ export class DedupTable {
     return Buffer.from(packr.pack([1, index, rows]));
   }
 
-  /** The index that an encoded table is of. */
+  /** Returns the log index as of which a table was encoded. */
   static indexOf(bytes: Uint8Array): number {
     return (packr.unpack(bytes) as [number, number])[1];
   }
 
-  /** Decodes what `encode` made. */
+  /** Decodes the output of `encode`. */
   static decode(bytes: Uint8Array, limits: DedupLimits): { dedup: DedupTable; index: number } {
     const [format, index, rows] = packr.unpack(bytes) as [
       number,

@@ -1,34 +1,39 @@
 /**
- * The log entry: what a leader appends, the WAL stores, followers receive and every replica applies: one encoding for
- * all four, packed once. An unknown format or command is an error that stops the replica; it is never skipped.
- * Integrity is the WAL's and the transport's affair, not this codec's.
+ * Defines log entries and their encoding. An entry is encoded once, and the same bytes are appended by the
+ * leader, stored in the WAL, sent to followers and applied by every replica. An unknown format or command is
+ * an error that stops the replica; it is never skipped. This codec has no checksum, because the WAL and the
+ * transport ensure integrity.
  *
  *   offset  bytes
  *   0       1      format (1)
- *   1       1      command: 1 establish, 2 tick, 3 put, 4 delete, 5 increment, 6 expire sessions, 7 scrub, 8 expire keys,
- *                  9 touch, 10 batch, 11 once, since protocol 3: 13 salt, 14 sub, 15 fold; 12 check, in a batch only
+ *   1       1      command: 1 establish, 2 tick, 3 put, 4 delete, 5 increment, 6 expire sessions, 7 scrub,
+ *                  8 expire keys, 9 touch, 10 batch, 11 once, 12 check (only in a batch);
+ *                  since protocol 3: 13 salt, 14 sub, 15 fold
  *   2       1      acknowledgement level: 0 leader, 1 quorum, 2 all
- *   3       1      flags: bit 0 a request id follows, bits 1-2 condition (0 none, 1 absent, 2 exists, 3 version),
- *                  since protocol 6: bit 3, the write checks expiry (apply-expiry.ts)
+ *   3       1      flags: bit 0 a request id follows, bits 1-2 condition (0 none, 1 absent, 2 exists,
+ *                  3 version); since protocol 6: bit 3 the write checks expiry (apply-expiry.ts)
  *   4       8      epoch
  *   12      8      index
  *   20      8      leader timestamp, ms; never decreases within a log
  *   28     40      request id if flagged: client id (16), sequence (8), low water (8), session time (8)
- *   ..      8      version, if the condition is on one
- *   ..             body: put        u32 key length, key, u8 codec, u64 expires at (0 never), value
- *                        delete     u32 key length, key
- *                        increment  u32 key length, key, i64 delta, u64 expires at if it makes the counter (0 never)
- *                        touch      u32 key length, key, u64 expires at (0 never)
- *                        expire sessions  u64 those last used before this log time are dropped
- *                        expire keys      per key: u64 expires at, u32 key length, key
- *                        check      u32 key length, key
- *                        salt       u32 key length, key, the set (salt-sets.ts)
- *                        sub        u32 key length, key, u8 action (1 open, 2 close, 3 forget), u64 id of the set
- *                        fold       u32 key length, key, u64 id of the set, i64 sum
- *                        batch      per command: as a nested one
- *                        once       u32 record key length, record key, fingerprint (8), u64 kept until, the nested command
- *                        nested     u32 length of what follows, u8 command, u8 condition, u64 its version, body
- *   A key is the store's user key: u8 keyspace length, keyspace, key (layout.ts).
+ *   ..      8      expected version, only for a version condition
+ *   ..             body, by command:
+ *
+ *   put              u32 key length, key, u8 codec, u64 expiry time (0 = never), value
+ *   delete           u32 key length, key
+ *   increment        u32 key length, key, i64 delta, u64 expiry time of a new counter (0 = never)
+ *   touch            u32 key length, key, u64 expiry time (0 = never)
+ *   expire sessions  u64 log time; sessions last used before it are removed
+ *   expire keys      per key: u64 expiry time, u32 key length, key
+ *   check            u32 key length, key
+ *   salt             u32 key length, key, salt set (salt-sets.ts)
+ *   sub              u32 key length, key, u8 action (1 open, 2 close, 3 forget), u64 set id, i64 delta
+ *   fold             u32 key length, key, u64 set id, i64 sum
+ *   batch            one nested command per item
+ *   once             u32 record key length, record key, fingerprint (8), u64 kept until, nested command
+ *
+ * A nested command is: u32 length of the remainder, u8 command, u8 condition, u64 expected version, body.
+ * Every key is a user key of the store: u8 keyspace length, keyspace, key (layout.ts).
  */
 
 import { asBuffer, readU64, writeU64 } from '../../../common/bytes.ts';
@@ -65,7 +70,9 @@ const ACTIONS = ['', 'open', 'close', 'forget'] as const;
 const ACKS = ['leader', 'quorum', 'all'] as const;
 const CONDITIONS = ['none', 'absent', 'exists', 'version'] as const;
 
-/** When the leader replies. The commit point is the same for all three. */
+/**
+ * The acknowledgement level, which determines when the leader replies. All levels commit at the same point.
+ */
 export type Ack = (typeof ACKS)[number];
 
 /** Identifies a write of a client across retries. `client` is 16 bytes as a latin1 string. */
@@ -83,10 +90,10 @@ export type Condition =
   | { readonly kind: 'exists' }
   | { readonly kind: 'version'; readonly version: number };
 
-/** No condition: a blind write. */
+/** The condition of an unconditional write. */
 export const NO_CONDITION: Condition = { kind: 'none' };
 
-/** A write of one key, or a question about it. `key` is a user key of layout.ts. */
+/** A write or a check of a single key. `key` is a user key as defined in layout.ts. */
 export type KeyCommand =
   | {
       readonly kind: 'put';
@@ -101,59 +108,64 @@ export type KeyCommand =
       readonly kind: 'increment';
       readonly key: Uint8Array;
       readonly delta: bigint;
-      /** Of the counter, if this makes it; log time in ms, 0 for never. */
+      /** The counter's expiry time if this increment creates it, as log time in ms. 0 means never. */
       readonly expiresAt: number;
     }
   | {
-      /** Gives what the key holds another time to expire. */
+      /** Changes the expiry time of the key's existing value. */
       readonly kind: 'touch';
       readonly key: Uint8Array;
       readonly expiresAt: number;
       readonly condition: Condition;
     }
-  /** Writes nothing: what a batch depends on. */
+  /** Writes nothing, but makes its batch depend on a condition on this key. */
   | { readonly kind: 'check'; readonly key: Uint8Array; readonly condition: Condition };
 
-/** What clients may ask for. */
+/** The write commands that clients can request. */
 export type WriteCommand =
   | KeyCommand
-  /** All of them or none; no key twice. */
+  /** Applies all items or none of them. Each key occurs at most once. */
   | { readonly kind: 'batch'; readonly items: readonly KeyCommand[] };
 
-/** What an entry does. */
+/** The operation that a log entry performs. */
 export type Command =
   | { readonly kind: 'establish' }
   | { readonly kind: 'tick' }
   | { readonly kind: 'scrub' }
   | WriteCommand
   | {
-      /** A write that takes effect unless `record` says that it has before (idempotency.ts). */
+      /**
+       * A write that takes effect only if the idempotency record at key `record` is absent (idempotency.ts).
+       */
       readonly kind: 'once';
       readonly record: Uint8Array;
-      /** Of the request, 8 bytes: another one under the same record is refused. */
+      /** An 8-byte hash of the request. A different request with the same idempotency key is rejected. */
       readonly fingerprint: Uint8Array;
-      /** Log time in ms. */
+      /** The log time in ms at which the idempotency record expires. */
       readonly keptUntil: number;
       readonly write: WriteCommand;
     }
   | {
-      /** Where a key has copies, or sub-counters, from now on. */
+      /** Sets the partitions that hold a key's copies or sub-counters from now on. */
       readonly kind: 'salt';
-      /** User key. */
+      /** The user key that is salted or unsalted. */
       readonly salted: Uint8Array;
       readonly set: SaltSet;
     }
   | {
-      /** A sub-counter of a counter whose home is another partition (sub-counter-rows.ts). */
+      /** Changes a sub-counter of a counter whose home is another partition (sub-counter-rows.ts). */
       readonly kind: 'sub';
       readonly action: 'open' | 'close' | 'forget';
-      /** User key of the counter. */
+      /** The user key of the salted counter. */
       readonly salted: Uint8Array;
-      /** The set of sub-counters. */
+      /** The set that the sub-counter belongs to. */
       readonly counter: CounterSet;
     }
   | {
-      /** Adds what all sub-counters of a set have come to, if the counter still has that set; then it has none. */
+      /**
+       * Adds the total of a set's sub-counters to the home counter and unsalts the counter. It has no effect
+       * unless the counter still uses the set `id`.
+       */
       readonly kind: 'fold';
       readonly salted: Uint8Array;
       readonly id: number;
@@ -171,28 +183,28 @@ export interface Entry {
   readonly requestId: RequestId | null;
   readonly command: Command;
   /**
-   * The write treats a key that has expired by `timestamp` as absent (apply-expiry.ts). Only an entry with a request id can have it.
-   * Builds before protocol 6 refuse such an entry.
+   * True if the write treats a key that has expired by `timestamp` as absent (apply-expiry.ts). Only an entry
+   * with a request id can set this flag. Builds before protocol 6 reject such an entry.
    */
   readonly checksExpiry?: boolean;
 }
 
-/** What is appended about salted keys, and about sub-counters. */
+/** The commands that manage salted keys and sub-counters. */
 export type SaltCommand = Extract<Command, { kind: 'salt' | 'fold' | 'sub' }>;
 
-/** Whether a command is of those. */
+/** Returns true if a command manages salted keys or sub-counters. */
 export function isSaltCommand(command: Command): command is SaltCommand {
   return command.kind === 'salt' || command.kind === 'fold' || command.kind === 'sub';
 }
 
-/** The commands on single keys that a command consists of. */
+/** Returns the single-key commands that a command consists of. */
 export function keyCommands(command: Command): readonly KeyCommand[] {
   if (command.kind === 'once') return keyCommands(command.write);
   if (command.kind === 'batch') return command.items;
   return 'key' in command ? [command] : [];
 }
 
-/** Thrown for bytes that this version does not understand: the replica must stop, not skip. */
+/** Thrown for an entry that this build cannot decode. The replica must stop rather than skip the entry. */
 export class UnknownEntryError extends Error {}
 
 function conditionOf(command: Command): Condition {
@@ -233,7 +245,7 @@ function nestedBytes(command: WriteCommand): number {
   return NESTED_HEADER_BYTES + bodyBytes(command);
 }
 
-/** Encodes an entry; the result is a fresh buffer that nobody changes afterwards. */
+/** Encodes an entry into a new buffer, which must not be modified afterwards. */
 export function encodeEntry(entry: Entry): Buffer {
   const { command, requestId } = entry;
   const condition = conditionOf(command);
@@ -309,7 +321,7 @@ function encodeBody(buffer: Buffer, start: number, command: Command): void {
   }
 }
 
-/** Writes a command within another one; returns the offset behind it. */
+/** Encodes a command that is nested in another command. Returns the offset just past it. */
 function putNested(buffer: Buffer, offset: number, command: WriteCommand): number {
   const condition = conditionOf(command);
   const end = offset + nestedBytes(command);
@@ -321,7 +333,7 @@ function putNested(buffer: Buffer, offset: number, command: WriteCommand): numbe
   return end;
 }
 
-/** Reads what `putNested` wrote, one after the other, up to the end of the bytes. */
+/** Decodes consecutive nested commands, as written by `putNested`, until the end of `bytes`. */
 function readNested(bytes: Buffer): WriteCommand[] {
   const commands: WriteCommand[] = [];
   for (let offset = 0; offset < bytes.length; ) {
@@ -334,7 +346,7 @@ function readNested(bytes: Buffer): WriteCommand[] {
     }
     const nestedCondition = readCondition(bytes, offset + 6, condition);
     const body = offset + NESTED_HEADER_BYTES;
-    // The puts of runs are most of all commands: they get no view of their own.
+    // Puts of coalesced requests are the most common commands, so decode them without allocating a subarray.
     if (kind === 'put') commands.push(readPut(bytes, body, end, nestedCondition));
     else
       commands.push(
@@ -350,7 +362,7 @@ function readNested(bytes: Buffer): WriteCommand[] {
   return commands;
 }
 
-/** `offset`: of the version, if the condition is on one. */
+/** Decodes a condition. `offset` is the position of the expected version, if the condition has one. */
 function readCondition(bytes: Buffer, offset: number, kind: Condition['kind']): Condition {
   if (kind === 'none') return NO_CONDITION;
   return kind === 'version' ? { kind, version: readU64(bytes, offset) } : { kind };
@@ -413,7 +425,7 @@ function readFold(bytes: Buffer): Command {
   return { kind: 'fold', salted, id: readU64(bytes, offset), sum: bytes.readBigInt64LE(offset + 8) };
 }
 
-/** Writes a key and its length; returns the offset behind it. */
+/** Writes a key with its length prefix. Returns the offset just past the key. */
 function putKey(buffer: Buffer, offset: number, key: Uint8Array): number {
   buffer.writeUInt32LE(key.length, offset);
   buffer.set(key, offset + 4);
@@ -436,7 +448,7 @@ function readDue(buffer: Buffer, start: number): DueKey[] {
   return due;
 }
 
-/** Reads epoch and index without decoding the rest. Throws `UnknownEntryError` on bytes that are no entry. */
+/** Reads an entry's epoch and index without decoding the rest. Throws `UnknownEntryError` on a bad header. */
 export function peekEntry(bytes: Uint8Array): { epoch: number; index: number } {
   const buffer = asBuffer(bytes);
   if (buffer.length < HEADER_BYTES || buffer[0] !== FORMAT) {
@@ -450,12 +462,18 @@ export function peekEntry(bytes: Uint8Array): { epoch: number; index: number } {
 
 const EXPIRE_KEYS = COMMANDS.indexOf('expireKeys');
 
-/** Whether an entry can wait: a client's write, or the end of values, and not one that a failover needs; without decoding it. */
+/**
+ * Returns true if an encoded entry is a client write or a key expiry, without decoding it. A follower may
+ * defer such entries, because no failover depends on them.
+ */
 export function isDeferrable(bytes: Uint8Array): boolean {
   return ((bytes[3] ?? 0) & 1) !== 0 || bytes[1] === EXPIRE_KEYS;
 }
 
-/** Tells, without decoding it, whether an entry is one that leaders append only behind the protocol gate. */
+/**
+ * Returns true if leaders may append this encoded entry only when the protocol gate allows it. Does not
+ * decode the entry.
+ */
 export function requiresProtocolGate(bytes: Uint8Array): boolean {
   return ((bytes[3] ?? 0) & CHECKS_EXPIRY) !== 0;
 }

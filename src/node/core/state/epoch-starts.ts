@@ -1,7 +1,8 @@
 /**
- * Where the epochs begin in what a replica has decided: part of the replicated state, so that a replica can tell of which epoch an
- * entry was whose log it has not, or has no more.
- * INVARIANT: a function of the decided log alone; the same on every replica that has decided as far.
+ * Records the log index at which each recent epoch begins. The list is part of the replicated state, so that
+ * a replica can look up the epoch of a decided entry that is not, or no longer, in its log.
+ * INVARIANT: the list depends only on the decided log, so it is identical on all replicas at the same decided
+ * index.
  */
 
 import { asBuffer, readU64, writeU64 } from '../../../common/bytes.ts';
@@ -9,7 +10,7 @@ import { assert } from '../../../common/errors.ts';
 import { EPOCH_STARTS_MAX } from '../../../common/limits.ts';
 import { DamagedRowError } from './layout.ts';
 
-/** The last epochs of one copy of a partition. */
+/** Holds the first log index of each of a partition's most recent epochs. */
 export class EpochStarts {
   readonly #starts: { readonly index: number; readonly epoch: number }[];
 
@@ -17,7 +18,7 @@ export class EpochStarts {
     this.#starts = [...starts];
   }
 
-  /** The entry at `index`, the first one of a higher epoch, is decided. */
+  /** Records that the decided entry at `index` is the first entry of a higher epoch. */
   add(index: number, epoch: number): void {
     const last = this.#starts[this.#starts.length - 1];
     assert(last === undefined || (last.index < index && last.epoch < epoch), 'epochs begin in order');
@@ -25,17 +26,17 @@ export class EpochStarts {
     if (this.#starts.length > EPOCH_STARTS_MAX) this.#starts.shift();
   }
 
-  /** The epoch of a decided entry; undefined when it is from before all epochs that are known. */
+  /** Returns the epoch of a decided entry, or undefined if the entry predates all recorded epochs. */
   epochAt(index: number): number | undefined {
     return this.#starts.findLast((start) => start.index <= index)?.epoch;
   }
 
-  /** The epoch of the last decided entry; 0: none is decided. */
+  /** The epoch of the last decided entry, or 0 if no entry is decided. */
   get lastEpoch(): number {
     return this.#starts.at(-1)?.epoch ?? 0;
   }
 
-  /** Encodes it: per epoch u64 first index, u64 epoch. */
+  /** Encodes the list as a u64 first index and a u64 epoch for each epoch. */
   encode(): Buffer {
     const buffer = Buffer.allocUnsafe(16 * this.#starts.length);
     for (const [i, { index, epoch }] of this.#starts.entries()) {
@@ -45,7 +46,7 @@ export class EpochStarts {
     return buffer;
   }
 
-  /** Decodes what `encode` made. Throws `DamagedRowError`. */
+  /** Decodes the output of `encode`. Throws `DamagedRowError`. */
   static decode(bytes: Uint8Array): EpochStarts {
     const buffer = asBuffer(bytes);
     if (buffer.byteLength % 16 !== 0)

@@ -1,8 +1,9 @@
 /**
- * Writes with an application's own idempotency key: the first one that is decided leaves a record of what it came to, and a later
- * one with the same key is told that instead of taking effect, for as long as the record is kept. Records are values under keys
- * that no client can name, so they are stored, expired and sent along like all others.
- * INVARIANT: a record and the effects that it tells of are of one entry.
+ * Implements application-supplied idempotency keys. The first write that is decided with a key stores a
+ * record of its result. While the record is retained, a later write with the same key receives that result
+ * and has no effect. Records are ordinary values under internal keys that clients cannot access, so they are
+ * stored, expired and transferred like all other values.
+ * INVARIANT: a record is written by the same log entry as the effects that it describes.
  */
 
 import { asBuffer } from '../../../common/bytes.ts';
@@ -14,16 +15,19 @@ import { INTERNAL_KEY_PREFIX, userKey } from './layout.ts';
 import { decodeResult, encodeResult, type WriteResult } from './result.ts';
 
 /**
- * User key of the record: an idempotency key belongs to the hash tag of the keys that are written (of a key without one, to the
- * key) in their keyspace. u8 0xff, u8 idempotency key length, idempotency key, u8 keyspace length, keyspace, hash tag.
- * `key`: any of those that the request writes.
+ * Returns the user key of an idempotency record. An idempotency key is scoped to the keyspace and the hash
+ * tag of the written keys, or to the whole key if it has no tag. `key` is any key that the request writes.
+ * Layout: u8 0xff, u8 idempotency key length, idempotency key, u8 keyspace length, keyspace, hash tag.
  */
 export function recordKey(idempotencyKey: Uint8Array, keyspace: string, key: Uint8Array): Buffer {
   const head = Buffer.of(INTERNAL_KEY_PREFIX, idempotencyKey.byteLength);
   return Buffer.concat([head, idempotencyKey, userKey(keyspace, hashTag(key))]);
 }
 
-/** What tells one request from another: a hash of everything that was asked for but when, and how it is acknowledged. */
+/**
+ * Computes the hash that distinguishes requests with the same idempotency key. It covers the requested
+ * operations, but not the request's timing or acknowledgement level.
+ */
 export function fingerprintOf({ operation, keyspace, batch, ...request }: Request): Buffer {
   const parts: Buffer[] = [];
   const add = (...values: (Uint8Array | string | number | bigint | null | undefined)[]): void => {
@@ -39,10 +43,10 @@ export function fingerprintOf({ operation, keyspace, batch, ...request }: Reques
     add(name, item.key, item.condition?.kind, item.condition?.version);
     add(item.put?.value, item.put?.codec, item.put?.ttlMs);
     add(item.increment?.delta, item.increment?.ttlMs, item.touch?.ttlMs);
-    // Whoever wants the counter must not be told the result of one that did not.
+    // An increment that needs the counter's value must not match an earlier one that did not request it.
     if (item.increment?.unread) add('unread');
   };
-  // A batch of one operation is told another kind of result than the operation alone.
+  // Include the operation, because a batch of one item has another kind of result than that item on its own.
   add(operation, keyspace);
   if (batch) for (const item of batch.items) addOperation(item.operation, item);
   else addOperation(operation, request);
@@ -51,12 +55,15 @@ export function fingerprintOf({ operation, keyspace, batch, ...request }: Reques
   return fingerprint;
 }
 
-/** Encodes what a write with this fingerprint came to. */
+/** Encodes an idempotency record from the request's fingerprint and its result. */
 export function encodeRecord(fingerprint: Uint8Array, result: WriteResult): Buffer {
   return Buffer.concat([fingerprint, encodeResult(result)]);
 }
 
-/** What a write is told that finds a record. */
+/**
+ * Returns the result for a write whose idempotency record already exists: the recorded result, or
+ * `IDEMPOTENCY_CONFLICT` if the fingerprints differ.
+ */
 export function replayRecord(record: Uint8Array, fingerprint: Uint8Array): WriteResult {
   const bytes = asBuffer(record);
   if (!bytes.subarray(0, FINGERPRINT_BYTES).equals(fingerprint)) {

@@ -1,4 +1,7 @@
-/** The replicated state of a partition: log entries, the state machine that applies them, and how its rows lie in the store. */
+/**
+ * Defines the replicated state of a partition: log entries, the state machine that applies them, and the
+ * layout of its rows in the store.
+ */
 
 export { commandDependencies, encodeCounter, isBlind, readCounter, touchedKeys } from './apply.ts';
 export { changeableKeys, checkedKeys, involvesExpiry, isExpired } from './apply-expiry.ts';

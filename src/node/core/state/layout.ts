@@ -1,23 +1,30 @@
 /**
- * How a node's replicas lie in the one ordered store: keys and values as bytes, with our own CRC on every value, which
- * goes with it through memory and snapshots. Pure: the store itself is `store/contract.ts`.
+ * Defines how the replicas of a node are laid out in its single ordered store. Every value has an
+ * application-level CRC, which accompanies it through memory and snapshots. This file does no I/O; the
+ * store's interface is in `store/contract.ts`.
  *
  *   key     u32 BE partition | u32 BE generation | u8 table | row key
- *   tables  1 values    row key = user key: u8 keyspace length, keyspace, key; behind all of these, from 0xff on, records of
- *                       idempotency keys (idempotency.ts) and sub-counters (sub-counter-rows.ts)
- *           2 results   row key = client id (16), u64 BE sequence: outcome of a write that was not blind
- *           3 meta      row key empty: applied index, its epoch, log time; where keys are salted, these (salt-sets.ts)
- *           4 dedup     row key empty: the deduplication table as of an index
- *           5 expiries  row key = u64 BE expires at, user key; no bytes. One for every value that expires, and for some that
- *                       were overwritten by a write that did not read them (apply-expiry.ts): these go when their time has come
- *           6 epochs    row key empty: where each of the last epochs begins (epoch-starts.ts)
- *           7 outcomes  row key = u64 BE index: what an entry has done, where it does not say so by itself (outcomes.ts). Behind all that
- *                       snapshots carry
- *   A generation is one copy of a partition; a snapshot is installed under the next one and switched to atomically.
+ *   tables  1 values    row key = user key: u8 keyspace length, keyspace, key. Internal keys start with
+ *                       0xff and sort last: idempotency records (idempotency.ts) and sub-counters
+ *                       (sub-counter-rows.ts)
+ *           2 results   row key = client id (16), u64 BE sequence: the result of a non-blind write
+ *           3 meta      row key empty: applied index, its epoch, log time, and any salt sets (salt-sets.ts)
+ *           4 dedup     row key empty: the dedup table as of an index
+ *           5 expiries  row key = u64 BE expiry time, user key; no payload. Every expiring value has a row.
+ *                       A write that does not read the old value leaves that value's row until it is due
+ *                       (apply-expiry.ts)
+ *           6 epochs    row key empty: the first index of each recent epoch (epoch-starts.ts)
+ *           7 outcomes  row key = u64 BE index: the effects of an entry, if its command does not imply them
+ *                       (outcomes.ts). Snapshots contain only the tables before this one
+ *
+ * A generation is one complete set of a partition's rows. A snapshot is installed under a new generation, to
+ * which the replica then switches atomically.
  *
  *   value   u8 format (1) | u8 kind (1 value, 2 counter) | u8 codec | u8 0 | u32 CRC32C
  *           | u64 version | u64 epoch | u64 expires at | bytes (a counter: i64)
- *   The CRC covers everything else and the row key, so that a value under a wrong key is found too.
+ *
+ * The CRC covers all other fields and the row key, so that it also detects a value stored under the wrong
+ * key.
  */
 
 import { asBuffer, NO_BYTES, readU64, writeU64 } from '../../../common/bytes.ts';
@@ -30,7 +37,7 @@ export const TABLE_DEDUP = 4;
 export const TABLE_EXPIRIES = 5;
 export const TABLE_EPOCHS = 6;
 export const TABLE_OUTCOMES = 7;
-/** First byte of the keys of records: longer than the name of any keyspace. */
+/** The first byte of internal keys. It cannot start a client's key, because no keyspace name is this long. */
 export const INTERNAL_KEY_PREFIX = 0xff;
 const PREFIX_BYTES = 9;
 const VALUE_HEADER_BYTES = 32;
@@ -47,10 +54,10 @@ export interface StoredValue {
   readonly value: Uint8Array;
 }
 
-/** Bytes that fail their checksum or format. */
+/** Thrown when a stored row fails its checksum or has an invalid format. */
 export class DamagedRowError extends Error {}
 
-/** The keyspace that was encoded last: mostly the next one, too. */
+/** Caches the last encoded keyspace prefix, because consecutive keys usually share a keyspace. */
 let lastKeyspace = { keyspace: '', prefix: Uint8Array.of(0) };
 
 /** Builds a user key from keyspace and key. */
@@ -66,7 +73,7 @@ export function userKey(keyspace: string, key: Uint8Array): Uint8Array {
   return buffer;
 }
 
-/** Splits a user key. */
+/** Splits a user key into its keyspace and key. */
 export function splitUserKey(bytes: Uint8Array): { keyspace: string; key: Uint8Array } {
   const buffer = asBuffer(bytes);
   const end = 1 + (buffer[0] ?? 0);
@@ -83,22 +90,22 @@ export function storeKey(partition: number, generation: number, table: number, r
   return buffer;
 }
 
-/** The part of a store key behind partition and generation: table and row key. What a snapshot carries. */
+/** Returns a store key without its partition and generation, which is the form that snapshots contain. */
 export function relativeKey(key: Uint8Array): Uint8Array {
   return key.subarray(8);
 }
 
-/** The copy of its partition that a store key belongs to. */
+/** Returns the generation that a store key belongs to. */
 export function generationOf(key: Uint8Array): number {
   return asBuffer(key).readUInt32BE(4);
 }
 
-/** The part of a store key behind its table. */
+/** Returns the row key of a store key, which is the part after the table number. */
 export function rowKey(key: Uint8Array): Uint8Array {
   return key.subarray(PREFIX_BYTES);
 }
 
-/** Puts a relative key under another partition copy. */
+/** Builds a store key by prefixing a relative key with a partition and a generation. */
 export function absoluteKey(partition: number, generation: number, relative: Uint8Array): Buffer {
   const buffer = Buffer.allocUnsafe(8 + relative.length);
   buffer.writeUInt32BE(partition, 0);
@@ -107,7 +114,7 @@ export function absoluteKey(partition: number, generation: number, relative: Uin
   return buffer;
 }
 
-/** The range `[from, to)` of one copy of a partition, or of one of its tables. */
+/** Returns the store key range `[from, to)` of one generation of a partition, or of one table in it. */
 export function storeRange(
   partition: number,
   generation: number,
@@ -124,7 +131,7 @@ export function storeRange(
   };
 }
 
-/** Row key of a write's stored result. */
+/** Returns the row key of a write's stored result. */
 export function resultRow(client: string, sequence: number): Buffer {
   const buffer = Buffer.allocUnsafe(24);
   buffer.write(client, 0, 16, 'latin1');
@@ -132,13 +139,13 @@ export function resultRow(client: string, sequence: number): Buffer {
   return buffer;
 }
 
-/** A key whose value is to go if it still expires at that time. */
+/** Identifies a value that is to be removed if its expiry time is still `expiresAt`. */
 export interface DueKey {
   readonly key: Uint8Array;
   readonly expiresAt: number;
 }
 
-/** Row key of a value's time to expire: in the order of these times. */
+/** Returns the key of a value's row in the expiry table. These keys sort by expiry time. */
 export function expiryRow(expiresAt: number, key: Uint8Array): Buffer {
   const buffer = Buffer.allocUnsafe(8 + key.length);
   buffer.writeBigUInt64BE(BigInt(expiresAt), 0);
@@ -146,7 +153,7 @@ export function expiryRow(expiresAt: number, key: Uint8Array): Buffer {
   return buffer;
 }
 
-/** Splits what `expiryRow` made. */
+/** Splits the key of an expiry row into the expiry time and the user key. */
 export function splitExpiryRow(row: Uint8Array): DueKey {
   const buffer = asBuffer(row);
   if (buffer.length < 9) throw new DamagedRowError('an expiry row has no key');
@@ -189,20 +196,22 @@ export function decodeValue(row: Uint8Array, bytes: Uint8Array): StoredValue {
   };
 }
 
-/** The version of an encoded value, not verified. */
+/** Returns the version of an encoded value without verifying its checksum. */
 export function versionOf(bytes: Uint8Array): number {
   return bytes.length < VALUE_HEADER_BYTES ? 0 : readU64(asBuffer(bytes), 8);
 }
 
 const NO_CHECKSUM = Buffer.alloc(4);
 
-/** With zeroes in the place of the checksum. */
+/** Computes the CRC of a row key and its encoded value, treating the value's checksum field as zero. */
 function crcOfValue(row: Uint8Array, value: Buffer): number {
   const head = crc32c(NO_CHECKSUM, crc32cBetween(value, 0, 4, crc32c(row)));
   return crc32cBetween(value, 8, value.length, head);
 }
 
-/** Puts a checksum before opaque bytes (rows of all tables but that of values): u32 CRC32C over row key and bytes. */
+/**
+ * Prefixes `bytes` with a u32 CRC32C of the row key and the bytes. All tables except values use this format.
+ */
 export function addRowChecksum(row: Uint8Array, bytes: Uint8Array): Buffer {
   const buffer = Buffer.allocUnsafe(4 + bytes.length);
   buffer.set(bytes, 4);
@@ -210,7 +219,7 @@ export function addRowChecksum(row: Uint8Array, bytes: Uint8Array): Buffer {
   return buffer;
 }
 
-/** Verifies and strips the checksum of `sealRow`; throws `DamagedRowError`. */
+/** Verifies and removes the checksum added by `addRowChecksum`. Throws `DamagedRowError`. */
 export function stripRowChecksum(row: Uint8Array, checksummed: Uint8Array): Buffer {
   const buffer = asBuffer(checksummed);
   const bytes = buffer.subarray(4);
@@ -229,15 +238,15 @@ export function verifyRow(relative: Uint8Array, bytes: Uint8Array): void {
 
 const MARK_BYTES = 24;
 
-/** What the store has applied of a partition. */
+/** Identifies the last log entry of a partition that the store has applied. */
 export interface AppliedMark {
   readonly index: number;
   readonly epoch: number;
-  /** Timestamp of that entry: the partition's log time. */
+  /** The timestamp of the marked entry, which is the partition's log time. */
   readonly logTime: number;
 }
 
-/** Encodes an applied mark as three u64, and what stands behind it: the salted keys, if there are any (salt-sets.ts). */
+/** Encodes an applied mark as three u64 values, followed by the encoded salt sets, if any (salt-sets.ts). */
 export function encodeApplied(mark: AppliedMark, salts: Uint8Array = NO_BYTES): Buffer {
   const buffer = Buffer.allocUnsafe(MARK_BYTES + salts.length);
   buffer.set(salts, MARK_BYTES);
@@ -247,7 +256,7 @@ export function encodeApplied(mark: AppliedMark, salts: Uint8Array = NO_BYTES): 
   return buffer;
 }
 
-/** What stands behind an applied mark. */
+/** Returns the bytes that follow an encoded applied mark, which hold the salt sets. */
 export function appliedMarkTrailer(bytes: Uint8Array): Uint8Array {
   return bytes.subarray(MARK_BYTES);
 }

@@ -1,25 +1,25 @@
 /**
- * A replica's view of its log: indexes, epochs and durability, and the entries that are still in memory (the suffix
- * that is not applied yet, and before it what some follower lacks). The bytes live in the WAL; appends and truncations are
- * emitted as WAL records by the caller's `emit`.
- * INVARIANT: entries in memory are contiguous up to lastIndex; lsns rise with the index; durableIndex covers exactly
- * the entries whose lsn is fsynced; nothing at or below commitIndex is ever truncated.
+ * Tracks a replica's log: its indexes, epochs and durability, and the entries that are still in memory. These
+ * are the unapplied entries, and earlier ones that a follower still lacks. The WAL holds the persistent log;
+ * appends and truncations are passed to the `emit` callback as WAL records.
+ * INVARIANT: entries in memory are contiguous up to lastIndex; LSNs increase with the index; durableIndex
+ * covers exactly the entries whose LSN is fsynced; nothing at or below commitIndex is ever truncated.
  */
 import { assert } from '../../../common/errors.ts';
 import type { WalAppend } from '../../wal/index.ts';
 import { decodeEntry, type Entry, keyCommands } from './entry.ts';
 
-/** An entry in memory; `entry` is decoded at most once. */
+/** A log entry in memory. `entry` caches its decoded form, and is null while that is not cached. */
 export interface LogItem {
   readonly index: number;
   readonly epoch: number;
   readonly bytes: Uint8Array;
-  /** WAL record that holds it; 0 for one that was recovered and is durable. */
+  /** The LSN of the entry's WAL record. 0 for an entry recovered at startup, which is already durable. */
   readonly lsn: number;
-  /** Weight of this entry and of all before it since the log was opened, bytes. */
+  /** The estimated memory use of this entry and all earlier ones since the log was opened, in bytes. */
   readonly cumulativeBytes: number;
   entry: Entry | null;
-  /** This process, as leader, has acknowledged it before it was committed. */
+  /** True if this process, as the leader, acknowledged the entry before it was committed. */
   isAckedEarly: boolean;
 }
 
@@ -32,7 +32,7 @@ export function entryOf(item: LogItem): Entry {
 /** Evict at least this many bytes at a time, unless that is everything. */
 const EVICT_BYTES_MIN = 64 * 1024;
 
-/** What an entry in memory weighs besides its bytes, for each key: the item, the buffer's head, its place in arrays. */
+/** The estimated memory overhead of an entry per key, for the item object, buffer header and array slots. */
 const ITEM_BYTES = 256;
 
 function memoryBytesOf(bytes: Uint8Array, { command }: Entry): number {
@@ -40,10 +40,10 @@ function memoryBytesOf(bytes: Uint8Array, { command }: Entry): number {
   return bytes.length + ITEM_BYTES * keys;
 }
 
-/** Hands a record to the WAL and returns its lsn. */
+/** Appends a record to the WAL and returns its LSN. */
 export type Emit = (record: WalAppend) => number;
 
-/** The log of one replica; see the head of this file. */
+/** Holds the indexes, the epoch boundaries and the in-memory entries of one replica's log. */
 export class ReplicaLog {
   readonly partition: number;
   readonly #emit: Emit;
@@ -51,17 +51,19 @@ export class ReplicaLog {
   /** Epoch changes: from `index` on, entries have `epoch`. The first one is the lowest index whose epoch is known. */
   #epochs: { index: number; epoch: number }[];
   lastIndex: number;
+  /** All entries up to this index are fsynced on this node. */
   durableIndex: number;
+  /** All entries up to this index are known to be committed. */
   commitIndex: number;
-  /** How often entries were removed from its end. */
+  /** The number of times that entries were removed from the end of the log. */
   truncations = 0;
   /** Log time of the last entry. */
   lastTimestamp: number;
-  /** Log time just below the entries in memory. */
+  /** The timestamp of the entry just before the first entry in memory. */
   #floorTimestamp: number;
-  /** `weightUpTo` just below the entries in memory. */
+  /** The `cumulativeBytes` of the entry just before the first entry in memory. */
   #floorBytes = 0;
-  /** Of the entries that came since the log was opened. */
+  /** The number of entries loaded or appended since the log was opened. `#bytes` is their total size. */
   #count = 0;
   #bytes = 0;
 
@@ -81,7 +83,8 @@ export class ReplicaLog {
   ) {
     this.partition = partition;
     this.#emit = emit;
-    // Where the WAL's head is gone, nothing is known between the base and what the store or the first change tells.
+    // If the start of the WAL was truncated, the epochs after the base index are unknown up to the store's
+    // applied index or the first recovered epoch change.
     const { baseIndex, baseEpoch, commitIndex, commitEpoch = 0 } = start;
     const first = epochs[0];
     this.#epochs = [{ index: baseIndex, epoch: baseEpoch }];
@@ -103,7 +106,7 @@ export class ReplicaLog {
     this.#bytes += entry.length;
   }
 
-  /** How long its entries are in the mean, by those that came since it was opened; 0: none has. */
+  /** The mean encoded size of the entries added since the log was opened, or 0 if there are none. */
   get meanBytes(): number {
     return this.#count === 0 ? 0 : this.#bytes / this.#count;
   }
@@ -117,7 +120,7 @@ export class ReplicaLog {
     return this.#items[at]?.cumulativeBytes ?? this.#floorBytes;
   }
 
-  /** What the entries in memory with `from < index <= to` weigh, bytes. */
+  /** Returns the estimated memory use in bytes of the in-memory entries with `from < index <= to`. */
   memoryBytesBetween(from: number, to: number): number {
     return Math.max(0, this.#cumulativeBytesAt(to) - this.#cumulativeBytesAt(from));
   }
@@ -133,7 +136,10 @@ export class ReplicaLog {
     if (epoch > last.epoch) this.#epochs.push({ index, epoch });
   }
 
-  /** The epoch of an entry, or of the base; undefined above the end or below what is known. */
+  /**
+   * Returns the epoch of the entry or log base at `index`. Returns undefined if the index is past the end of
+   * the log or before the first known epoch.
+   */
   epochAt(index: number): number | undefined {
     if (index > this.lastIndex) return undefined;
     for (let i = this.#epochs.length - 1; i >= 0; i--) {
@@ -142,7 +148,7 @@ export class ReplicaLog {
     return undefined;
   }
 
-  /** The first known index of the epoch that the entry at `index` belongs to. */
+  /** Returns the first known index of the epoch that the entry at `index` belongs to. */
   epochStart(index: number): number {
     return (this.#epochs.findLast((change) => change.index <= index) ?? this.#epochs[0]!).index;
   }
@@ -153,7 +159,7 @@ export class ReplicaLog {
     assert(last === undefined || last.index === this.lastIndex, 'recovered entries end at lastIndex');
     let cumulativeBytes = 0;
     for (const { index, epoch, payload } of items) {
-      // Understood before anybody relies on it; kept in its encoded form, which is the smaller one.
+      // Decode now to detect an unknown entry before it is relied on, but keep only the smaller encoded form.
       const decoded = decodeEntry(payload);
       this.lastTimestamp = decoded.timestamp;
       cumulativeBytes += memoryBytesOf(payload, decoded);
@@ -204,7 +210,7 @@ export class ReplicaLog {
     return removed;
   }
 
-  /** Takes note that the WAL is fsynced up to `lsn`. Returns whether durableIndex moved. */
+  /** Records that the WAL is fsynced up to `lsn`. Returns true if `durableIndex` advanced. */
   advanceDurable(lsn: number): boolean {
     let index = Math.max(this.durableIndex + 1, this.firstInMemory);
     while (index <= this.lastIndex && this.#items[index - this.firstInMemory]!.lsn <= lsn) index++;
@@ -213,17 +219,20 @@ export class ReplicaLog {
     return true;
   }
 
-  /** The item at `index` when it is in memory. */
+  /** Returns the item at `index`, or undefined if it is not in memory. */
   at(index: number): LogItem | undefined {
     return this.#items[index - this.firstInMemory];
   }
 
-  /** The entries above `index`, which must all be in memory. */
+  /** Yields the decoded entries after `index`, which must all be in memory. */
   *entriesAbove(index: number): Iterable<Entry> {
     for (let at = index + 1; at <= this.lastIndex; at++) yield entryOf(this.at(at)!);
   }
 
-  /** Items from `from` on, up to about `bytesMax` bytes and `countMax` items, at least one; all must be in memory. */
+  /**
+   * Returns encoded entries starting at `from`, which must be in memory. The result is limited by `countMax`
+   * and `bytesMax`, but always includes the first entry.
+   */
   slice(from: number, countMax: number, bytesMax: number): Uint8Array[] {
     const result: Uint8Array[] = [];
     let bytes = 0;
@@ -236,7 +245,7 @@ export class ReplicaLog {
     return result;
   }
 
-  /** Forgets entries at or below `index` until at most `keepBytes` of weight remain in memory. */
+  /** Evicts entries at or below `index` from memory, until the remaining ones use about `keepBytes`. */
   evict(index: number, keepBytes: number): void {
     const limit = Math.min(index, this.durableIndex);
     const excess = this.memoryBytesBetween(0, this.lastIndex) - keepBytes;
@@ -247,7 +256,7 @@ export class ReplicaLog {
       count++;
     }
     const last = this.#items[count - 1];
-    // In few, larger steps: every one moves the rest of the array.
+    // Evict in few large steps, because each eviction shifts the rest of the array.
     const isTooSmall = last === undefined || last.cumulativeBytes - this.#floorBytes < EVICT_BYTES_MIN;
     if (last === undefined || (isTooSmall && count < this.#items.length)) return;
     this.#floorTimestamp = entryOf(last).timestamp;
@@ -255,7 +264,10 @@ export class ReplicaLog {
     this.#items.splice(0, count);
   }
 
-  /** Restarts the log behind an installed snapshot; keeps the suffix when the log holds the snapshot's last entry. */
+  /**
+   * Moves the log's base to the last entry of an installed snapshot. Later entries are kept if the log
+   * contains that entry, and discarded otherwise.
+   */
   rebase(index: number, epoch: number, logTime: number): void {
     this.#floorTimestamp = logTime;
     if (this.epochAt(index) === epoch && index >= this.firstInMemory - 1) {

@@ -1,8 +1,10 @@
 /**
- * Keys of which a partition's only replica does not know what they hold, after damage (`ReplicaMeta.lost`; ../damage/salvage.ts finds
- * them). The store may lack them, or have an earlier value.
- * INVARIANT: until they are given up, none of them is called absent, and none is shown unless it was written since.
- * INVARIANT: a write that depends on one is refused before it is appended: decisions still depend on log and store alone.
+ * Handles lost keys, whose values are unknown after damage to a partition's only replica (`ReplicaMeta.lost`;
+ * ../../damage/salvage.ts finds them). The store may lack such a key or hold an outdated value for it.
+ * INVARIANT: until the loss is accepted, a lost key is never reported as absent, and its value is returned
+ * only if it was written after the damage.
+ * INVARIANT: a write that depends on a lost key is rejected before it is appended, so decisions still depend
+ * only on the log and the store.
  */
 import { asBuffer } from '../../../common/bytes.ts';
 import type { KeyPosition, LostRange } from '../../../common/damage.ts';
@@ -15,42 +17,45 @@ import type { Command } from './entry.ts';
 import { rowKey, splitUserKey, versionOf } from './layout.ts';
 import type { StoreRead } from './store-queue.ts';
 
-/** Every key: `g` lies behind all hexadecimal digits. */
+/** The range that covers all hex-encoded keys, because `g` sorts after every hexadecimal digit. */
 export const ALL_KEYS: LostKeys = ['', 'g'];
-/** Where the keys begin that no client can name. */
+/** The hex prefix at which the internal keys begin, which clients cannot access. */
 const INTERNAL_KEYS_HEX = 'ff';
 
-/** What the read of such a key ends with. */
+/** The error with which a read of a lost key fails. */
 export class LostKeyError extends DiskError {
   constructor() {
     super('EOTHER', 'the key was lost');
   }
 }
 
-/** Returns a user key as ranges have it. */
+/** Returns a user key in hexadecimal, the encoding used in lost key ranges. */
 export function keyToHex(key: Uint8Array): string {
   return asBuffer(key).toString('hex');
 }
 
-/** Tells whether a user key lies in one of the ranges. */
+/** Returns true if a user key lies in one of the lost ranges. */
 export function isLost(lost: readonly LostKeys[], key: Uint8Array): boolean {
   const hex = keyToHex(key);
   return lost.some(([from, to]) => from <= hex && hex < to);
 }
 
-/** Tells whether a range of user keys has lost ones. */
+/** Returns true if a range of user keys overlaps a lost range. */
 export function hasLostKeys({ lost }: ReplicaMeta, range: RowRange): boolean {
   if (lost === undefined) return false;
   const [first, end] = [keyToHex(range.from), keyToHex(range.to)];
   return first < end && lost.some(([from, to]) => from < end && first < to);
 }
 
-/** Tells whether what a command does depends on a lost key. */
+/** Returns true if deciding a command requires the value of a lost key. */
 export function dependsOnLostKey(lost: readonly LostKeys[], command: Command): boolean {
   return commandDependencies(command).some(({ key }) => isLost(lost, key));
 }
 
-/** Returns the read of a value such that it ends with `LostKeyError` where the store's answer says nothing. */
+/**
+ * Wraps the store read of a lost key so that it fails with `LostKeyError`, unless the key was rewritten after
+ * the damage. Reads of other keys are returned unchanged.
+ */
 export function guardLostKey({ lost, baseIndex }: ReplicaMeta, read: StoreRead): StoreRead {
   if (lost === undefined || !isLost(lost, rowKey(read.key))) return read;
   return {
@@ -62,7 +67,7 @@ export function guardLostKey({ lost, baseIndex }: ReplicaMeta, read: StoreRead):
   };
 }
 
-/** Returns what clients are told. `voters: 1` says that asking again is of no use. */
+/** Builds the client's error for a lost key. `voters: 1` signals that a retry cannot succeed. */
 export function lostKeyError(partition: number): RingkeepError {
   const text =
     `the only replica of partition ${partition} has lost keys that this request needs; ` +
@@ -70,7 +75,7 @@ export function lostKeyError(partition: number): RingkeepError {
   return new RingkeepError('DAMAGED', text, 'not_applied', { partition, voters: 1, reached: 0 });
 }
 
-/** Returns what operators are told. */
+/** Converts a replica's lost key ranges into the form that is shown to operators. */
 export function describeLostRanges(partition: number, { lost = [] }: ReplicaMeta): LostRange[] {
   const toKeyBound = (hex: string): KeyPosition | null => {
     if (hex === '' || hex >= INTERNAL_KEYS_HEX) return null;

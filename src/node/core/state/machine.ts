@@ -1,12 +1,13 @@
 /**
- * The replicated state machine of one copy of a partition: decides entries in log order (conditions, counters,
- * deduplication) and writes the effects to the store behind the decision. Decisions depend on the log and the store
- * alone, so every replica takes the same ones.
- * INVARIANT: only entries that are committed and durable here are decided; decidedIndex >= appliedIndex.
- * INVARIANT: `overlay` holds exactly the decided writes that the store has not finished, so a value is looked for there first.
- * INVARIANT: a fetched value is the current one: it is replaced or forgotten when a write of its key has reached the store, and what was
- * being read when its key was written is not kept.
- * It knows nothing of leaders and clients: results go to the `decided` hook.
+ * The replicated state machine of one generation of a replica. It decides entries in log order (conditions,
+ * counters, deduplication) and writes their effects to the store asynchronously. Decisions depend only on the
+ * log and the store, so every replica makes the same ones. The machine knows nothing about leaders or
+ * clients; it passes results to the `onDecided` hook.
+ * INVARIANT: only entries that are committed and locally durable are decided; decidedIndex >= appliedIndex.
+ * INVARIANT: `#overlay` holds exactly the decided writes that the store has not completed, so lookups check
+ * it first.
+ * INVARIANT: a fetched value is current: it is replaced or discarded when a write of its key reaches the
+ * store, and the result of a read that overlapped a write of its key is not cached.
  */
 import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
 import { DiskError } from '../../../common/disk/disk.ts';
@@ -53,42 +54,47 @@ import { decodeResultRow, encodeResult, type WriteResult } from './result.ts';
 import type { SaltSets } from './salt-sets.ts';
 import type { StoreEffect, StoreRead } from './store-queue.ts';
 
-/** What the machine asks of its replica. */
+/** The callbacks that the state machine needs from its replica. */
 export interface MachineHooks {
   store(effect: StoreEffect): void;
-  /** Reads a value in its turn, if it is still `wanted` then; without `wanted`, before those (store-queue.ts). */
+  /**
+   * Queues a store read, which is dropped if `isWanted` returns false when its turn comes. A read without
+   * `isWanted` is urgent and runs before the others (store-queue.ts).
+   */
   read(read: StoreRead, isWanted?: () => boolean): void;
-  /** An entry was decided; `result` is null for entries without a request id. */
+  /** Called after an entry is decided. `result` is null for entries without a request id. */
   onDecided(entry: Entry, result: WriteResult | null): void;
-  /** The store finished everything up to `index`. */
+  /** Called when the store has written the effects of all entries up to `index`. */
   onApplied(index: number): void;
-  /** A committed write of a client's changed a value: the bytes of its key (keyspace included) and value. */
+  /**
+   * Called when a committed write changes a value, with the size of its key (including keyspace) and value.
+   */
   countClientBytes(bytes: number): void;
-  /** More entries can be decided now (a value that a condition needed has arrived). */
+  /** Called when deciding can continue, because a value that an entry depends on has been fetched. */
   resume(): void;
   onDamaged(reason: string): void;
 }
 
-/** What the machine of one copy begins with: all of it as of `mark`, which the store has applied. */
+/** The initial state of a state machine, as of `mark`, the last entry that the store has applied. */
 export interface MachineState {
   readonly mark: AppliedMark;
   readonly dedup: DedupTable;
   readonly epochs: EpochStarts;
   readonly salts: SaltSets;
   readonly outcomes: Outcomes;
-  /** The deduplication table in the store is as of this index. */
+  /** The log index as of which the dedup table was last written to the store. */
   readonly checkpointIndex: number;
 }
 
-/** What is to become of the row of a result. */
+/** A pending write or deletion of a row in the results table. */
 interface ResultRow {
-  /** Null: it is released. */
+  /** The result to store, or null if the row is to be deleted. */
   readonly result: WriteResult | null;
-  /** The store may have the row from before. */
+  /** True if the store may already contain this row from an earlier batch. */
   readonly isStored: boolean;
 }
 
-/** The rows of one batch. */
+/** The contents of one write batch that was submitted to the store. */
 interface Batch {
   readonly index: number;
   readonly values: ReadonlyMap<string, KeyEffect>;
@@ -97,21 +103,26 @@ interface Batch {
 }
 
 interface Fetch {
-  /** Its key was written meanwhile. */
+  /** True if the key was written during the fetch, in which case the fetched value is discarded. */
   stale: boolean;
-  /** The bytes of the value are wanted, too. */
+  /** True if the value's bytes are needed in addition to its metadata. */
   needsBytes: boolean;
 }
 
-/** A batch costs a turn of the store's thread and a mark of its own: fewer rows and bytes wait for the tick. */
+/**
+ * A store batch is written before the next tick only if it reaches this many rows or `BATCH_BYTES_MIN`. Each
+ * batch costs a round trip to the store's thread and an applied mark.
+ */
 const BATCH_ROWS_MIN = 1_024;
 const BATCH_BYTES_MIN = 256 * 1024;
 
 const FETCH_AHEAD_ENTRIES = 64;
 
 /**
- * A start reads the log behind the stored deduplication table. So between checkpoints too the table goes with a batch, once the values
- * since the last time have so many bytes for each of its entries, and for so many more: that adds about a hundredth to them.
+ * Startup must replay the log from the index of the stored dedup table. To shorten that replay, a batch
+ * between checkpoints also includes the table once the values written since its last write reach this many
+ * bytes per table entry, counting `DEDUP_ENTRIES_BASE` extra entries. This adds about 1% to the bytes
+ * written.
  */
 const BYTES_PER_DEDUP_ENTRY = 1_024;
 const DEDUP_ENTRIES_BASE = 16;
@@ -120,12 +131,14 @@ function resultName(client: string, sequence: number): string {
   return `${client}${sequence}`;
 }
 
-/** All of a value that conditions and increments look at. */
+/**
+ * Drops a value's bytes, unless it is a counter. The remainder is all that conditions and increments need.
+ */
 function stripValueBytes(stored: StoredValue | null): StoredValue | null {
   return stored === null || stored.kind === 'counter' ? stored : { ...stored, value: NO_BYTES };
 }
 
-/** Decides and applies the entries of one copy of a partition. */
+/** Decides and applies the log entries of one generation of a replica. */
 export class Machine {
   readonly partition: number;
   readonly generation: number;
@@ -133,13 +146,21 @@ export class Machine {
   readonly epochs: EpochStarts;
   readonly salts: SaltSets;
   readonly outcomes: Outcomes;
-  /** What the entry that is being decided has written, if it does not say so by itself. */
+  /**
+   * Collects the writes of the entry being decided. Null if the entry's command already implies its effects.
+   */
   #effects: KeyEffect[] | null = null;
   readonly #hooks: MachineHooks;
   readonly #overlay = new Overlay<KeyEffect>();
-  /** Values fetched for undecided writes; without their bytes, unless these were wanted. Null: absent. */
+  /**
+   * The values fetched for undecided entries, by key. Their bytes are omitted unless an entry needs them.
+   * Null means that the key is absent.
+   */
   readonly #fetched = new Map<string, StoredValue | null>();
-  /** Undecided entries that need a value, by its key. A hint: a wrong count costs a fetch, never a wrong value. */
+  /**
+   * The number of undecided entries that depend on each key. It is only a hint: a wrong count can cause an
+   * extra fetch, but never a wrong value.
+   */
   readonly #dependentCounts = new Map<string, number>();
   readonly #fetching = new Map<string, Fetch>();
   readonly #pendingReads = new PendingReads();
@@ -149,23 +170,25 @@ export class Machine {
     removeExpiry: ({ key, expiresAt }) =>
       this.#dirtyRows.push({ key: this.keyOf(TABLE_EXPIRIES, expiryRow(expiresAt, key)), value: null }),
   };
-  /** By client and sequence. */
+  /** The write results that the store has not completed yet, keyed by client id and sequence number. */
   readonly #results = new Overlay<ResultRow>();
-  /** Rows of other tables since the last batch was handed to the store. */
+  /** The rows for the next batch that belong to tables other than the values and results tables. */
   #dirtyRows: StoreWrite[] = [];
-  /** Bytes of the values since then, also of those that were overwritten since. */
+  /** The bytes of values written since the last batch, including values that were overwritten again. */
   #dirtyBytes = 0;
-  /** The same since the deduplication table was handed to it. */
+  /** The bytes of values submitted to the store since the dedup table was last submitted. */
   #bytesSinceDedup = 0;
-  /** The expiry rows that were written since the leader last took note of them. */
+  /** A summary of the expiry rows that were written since the leader last started an expiry round. */
   readonly newExpiries = new NewExpiries();
+  /** The index of the last entry whose effects have been submitted to the store. */
   #submittedIndex: number;
   #waitsForFetch = false;
   #closed = false;
-  /** Last decided entry. */
+  /** The index, epoch and log time of the last decided entry. */
   mark: AppliedMark;
+  /** The index of the last entry whose effects the store has written. */
   appliedIndex: number;
-  /** The deduplication table in the store is as of this index. */
+  /** The log index as of which the dedup table was last written to the store. */
   checkpointIndex: number;
 
   constructor(partition: number, generation: number, state: MachineState, hooks: MachineHooks) {
@@ -186,17 +209,17 @@ export class Machine {
     return this.mark.index;
   }
 
-  /** The store key of a row of this copy. */
+  /** Returns the store key of a row in this machine's partition and generation. */
   keyOf(table: number, row: Uint8Array): Buffer {
     return storeKey(this.partition, this.generation, table, row);
   }
 
-  /** Stops reacting to the store; a later answer for this copy is ignored. */
+  /** Closes the machine. The results of its pending store operations are ignored from now on. */
   close(): void {
     this.#closed = true;
   }
 
-  /** Starts fetching what a freshly appended entry will need, so that its decision need not wait. */
+  /** Starts fetching the values that a newly appended entry depends on, so that deciding it need not wait. */
   prefetch(entry: Pick<Entry, 'command' | 'checksExpiry'>): void {
     for (const { key, needsBytes } of entryDependencies(entry)) {
       const name = toLatin1(key);
@@ -205,7 +228,7 @@ export class Machine {
     }
   }
 
-  /** Forgets what was fetched for entries that were truncated; what is still needed is fetched again. */
+  /** Clears the fetched values after a log truncation. Values that are still needed are fetched again. */
   clearFetched(): void {
     this.#fetched.clear();
     this.#dependentCounts.clear();
@@ -228,14 +251,18 @@ export class Machine {
       const result = this.#decideAndRecord(entry);
       for (const { key } of dependencies) this.#release(toLatin1(key));
       this.#hooks.onDecided(entry, result);
-      // Its bytes may stay for followers; what was decoded from them weighs more than a small entry itself.
+      // Release the decoded entry, which for a small entry uses more memory than its encoding. The encoded
+      // bytes may stay in memory for followers.
       item.entry = null;
     }
   }
 
   // ---------------------------------------------------------------- values that decisions depend on
 
-  /** The log waits for a value anyway: asks for what the next entries lack, too. Recovered ones were never prefetched. */
+  /**
+   * Prefetches the dependencies of the following entries while the machine waits for a value. This matters
+   * for entries recovered at startup, which were never prefetched.
+   */
   #fetchAhead(log: ReplicaLog, limit: number): void {
     for (let index = this.mark.index + 2; index <= limit; index++)
       this.#ensureAllFetched(
@@ -243,7 +270,9 @@ export class Machine {
       );
   }
 
-  /** An entry that needed a value is decided. */
+  /**
+   * Releases a decided entry's dependency on a key, and evicts the fetched value if no other entry needs it.
+   */
   #release(name: string): void {
     const left = (this.#dependentCounts.get(name) ?? 1) - 1;
     if (left > 0) this.#dependentCounts.set(name, left);
@@ -253,7 +282,7 @@ export class Machine {
     }
   }
 
-  /** Whether all that is needed is at hand; what is not is being fetched then. */
+  /** Returns true if the values of all dependencies are in memory. Starts fetching those that are not. */
   #ensureAllFetched(dependencies: readonly Dependency[]): boolean {
     let rowIndex = true;
     for (const { key, needsBytes } of dependencies)
@@ -291,7 +320,10 @@ export class Machine {
     this.#hooks.read({ kind: 'get', key: this.keyOf(TABLE_VALUES, key), done });
   }
 
-  /** The present value of a key that is known; its bytes only if they were asked for. */
+  /**
+   * Returns the current value of a key, which must be in the overlay or already fetched. A fetched value
+   * includes its bytes only if they were requested.
+   */
   #current(key: Uint8Array): StoredValue | null {
     const name = toLatin1(key);
     const written = this.#overlay.get(name);
@@ -328,11 +360,14 @@ export class Machine {
     this.#pushRow(TABLE_EPOCHS, NO_BYTES, this.epochs.encode());
   }
 
-  /** Decides an entry, and keeps what it has done for those who watch, where it does not say so by itself. */
+  /**
+   * Decides an entry and, if its command does not imply its effects, records them as an outcome row for
+   * watches.
+   */
   #decideAndRecord(entry: Entry): WriteResult | null {
     this.#effects = hasImplicitOutcome(entry) ? null : [];
     const result = this.#decide(entry);
-    // An empty row says that an evident entry had no effect.
+    // An empty outcome row means that an entry whose command implies its effects had no effect.
     let row: Buffer | null = null;
     if (this.#effects !== null) row = encodeOutcome(entry, this.#effects);
     else if (result !== null && result.kind !== 'applied') row = Buffer.alloc(0);
@@ -403,7 +438,10 @@ export class Machine {
     this.newExpiries.add(key, stored.expiresAt);
   }
 
-  /** Stores the result of a write that was not blind, or releases it. Most are released before their batch, and never reach the store. */
+  /**
+   * Stores the result of a non-blind write, or deletes it if `result` is null. Most results are deleted
+   * before their batch is written, so they never reach the store.
+   */
   #writeResult(client: string, sequence: number, result: WriteResult | null): void {
     const name = resultName(client, sequence);
     const { waiting } = this.#results;
@@ -414,7 +452,10 @@ export class Machine {
 
   // ---------------------------------------------------------------- writes to the store
 
-  /** Hands what was decided to the store, unless a batch is in flight already: then it goes with the next one. Returns whether it did. */
+  /**
+   * Submits the decided writes to the store, unless a batch is already in flight, in which case they join the
+   * next batch. Returns true if it submitted a batch.
+   */
   flush(): boolean {
     const isDue = this.#overlay.batches === 0 && this.#submittedIndex < this.mark.index;
     if (isDue) this.#writeBatch(false);
@@ -422,8 +463,8 @@ export class Machine {
   }
 
   /**
-   * The same, if it is worth a batch. Nobody waits for the store: reads look into the overlay first, and a crash finds what
-   * is missing in the WAL. So what little there is waits for more, until a tick.
+   * Calls `flush` if enough writes have accumulated; smaller amounts wait for a tick. The delay is harmless,
+   * because reads check the overlay first and crash recovery replays missing writes from the WAL.
    */
   flushIfLarge(): void {
     const rows = this.#overlay.waiting.size + this.#results.waiting.size + this.#dirtyRows.length;
@@ -431,8 +472,8 @@ export class Machine {
   }
 
   /**
-   * Writes the deduplication table, as of the last decided entry, with everything decided so far. `first`: the first entry that the WAL
-   * still has.
+   * Writes all decided changes together with the dedup table as of the last decided entry. Also deletes the
+   * outcome rows before `first`, the index of the first entry that is still in the WAL.
    */
   checkpoint(first: number): void {
     const isTrimmed = this.outcomes.trim(first);
@@ -501,7 +542,10 @@ export class Machine {
     this.flushIfLarge();
   }
 
-  /** Values have left the overlay: what was fetched of their keys is outdated, and undecided entries may count on them. */
+  /**
+   * Updates the fetched values when a batch leaves the overlay. Earlier fetches of its keys are outdated, and
+   * undecided entries may depend on the new values.
+   */
   #refreshFetched(values: Batch['values']): void {
     for (const [name, { stored }] of values) {
       if (this.#dependentCounts.has(name)) this.#fetched.set(name, stripValueBytes(stored));
@@ -512,8 +556,9 @@ export class Machine {
   // ---------------------------------------------------------------- reads
 
   /**
-   * Reads a key as of the last decided entry or later. On success, `value` is the key's state after exactly the entry at `index`, which
-   * can be older than `decidedIndex` by then. If `wanted` returns false while the read is queued, it is dropped and `done` is never called.
+   * Reads a key as of the last decided entry or later. On success, `value` is the key's state after exactly
+   * the entry at `index`, which can be older than `decidedIndex` by then. If `isWanted` returns false while
+   * the read is queued, the read is dropped and `done` is never called.
    */
   read(
     key: Uint8Array,
@@ -529,7 +574,8 @@ export class Machine {
       key: this.keyOf(TABLE_VALUES, key),
       done: (error, bytes) => {
         this.#pendingReads.end(pending);
-        // The rows of a copy that was replaced are being cleared: their absence means nothing.
+        // The rows of a replaced generation are being deleted, so a missing row does not mean that the key is
+        // absent.
         if (this.#closed)
           return done(new DiskError('EOTHER', 'the data of this replica is no longer in use'), null, 0);
         if (error !== null && error.code === 'EIO') this.#hooks.onDamaged(error.message);
@@ -546,7 +592,9 @@ export class Machine {
     });
   }
 
-  /** Reads the stored result of a write that was decided before; null when it is released, or cannot be read. */
+  /**
+   * Reads the stored result of a decided write. `done` receives null if the result is deleted or unreadable.
+   */
   readResult(id: RequestId, done: (result: WriteResult | null) => void): void {
     const row = resultRow(id.client, id.sequence);
     const written = this.#results.get(resultName(id.client, id.sequence));

@@ -1,23 +1,26 @@
-/** A summary of the expiry rows that a state machine has written: it tells the leader when to look for due keys, and for how many. */
+/**
+ * Summarizes the expiry rows that a state machine has written. The leader uses the summary to choose the time
+ * and the size of its next expiry round.
+ */
 
-/** Bytes that the store counts for an expiry row beside its user key: the prefix of the store key, the time and the checksum. */
+/** The store's size overhead of an expiry row beyond its user key: key prefix, expiry time and checksum. */
 export const EXPIRY_ROW_BYTES = 21;
 
-/** Some rows of the table of expiry times. */
+/** A summary of a set of rows in the expiry table. */
 export interface ExpirySummary {
-  /** The earliest of their times, in log time; Infinity if there are none. */
+  /** The earliest expiry time of the rows, in log time. Infinity if there are no rows. */
   readonly earliest: number;
   readonly rows: number;
   readonly bytes: number;
 }
 
-/** The rows that were written since the last `take`. */
+/** Summarizes the expiry rows that were written since the last `take`. */
 export class NewExpiries implements ExpirySummary {
   earliest = Number.POSITIVE_INFINITY;
   rows = 0;
   bytes = 0;
 
-  /** Counts the row of a user key. */
+  /** Adds the expiry row of a user key to the summary. */
   add(key: Uint8Array, expiresAt: number): void {
     this.earliest = Math.min(this.earliest, expiresAt);
     this.rows += 1;

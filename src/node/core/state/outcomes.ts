@@ -1,17 +1,21 @@
 /**
- * What entries have done, as far as the entries themselves do not say it, kept for those who watch: whether a condition held, what a counter came
- * to, what expired. Log and outcomes together are the history of a partition (changes.ts). The rows are a table of the store, written in the
- * same batch as the effects, in no snapshot and no scrub, since replicas differ in how far back theirs go.
- * This file has the row codec and `Outcomes`, which tracks the range of entries that a replica has outcomes
- * for and keeps the recent rows in memory.
+ * An outcome records the effects of a log entry that its command does not imply, such as whether a condition
+ * held, the new value of a counter, or which keys expired. Watches combine the log and the outcomes into a
+ * partition's change history (changes.ts).
+ * Outcomes are a table in the store, written in the same batch as the effects. Snapshots and scrubs exclude
+ * that table, because replicas differ in how far back their outcomes reach. This file has the row codec and
+ * `Outcomes`, which tracks the range of entries that a replica has outcomes for and keeps the recent rows in
+ * memory.
  *
- *   row key  u64 BE index         row  per effect: u16 place of the command that says it | u16 0xffff, u32 key length, key,
- *                                      u32 length of what follows (0: the key is deleted), value row (layout.ts)
- *   row key  empty                row  u64 since, u64 through: of all entries with since < index <= through the rows are there
+ *   row key       row
+ *   u64 BE index  per effect, either: u16 position of the command that implies the effect
+ *                 or: u16 0xffff, u32 key length, key, u32 value length (0 = deleted), value row (layout.ts)
+ *   empty         u64 since, u64 through: the table is complete for entries with since < index <= through
  *
- * INVARIANT: an entry without a row has done what its blind writes say, and nothing if it is none. So a row is written where a blind write had
- * no effect, and where anything else had one.
- * INVARIANT: where another build has applied entries meanwhile, `through` is not the applied index, and nothing before that is told any more.
+ * INVARIANT: an entry without a row has the effects of its command if it is a blind write, and no effect
+ * otherwise. A row is therefore written when a blind write has no effect, and when any other entry has one.
+ * INVARIANT: if a build that does not record outcomes has applied entries, `through` differs from the applied
+ * index, and no history up to that index is served any more.
  */
 
 import { asBuffer, NO_BYTES, readU64, writeU64 } from '../../../common/bytes.ts';
@@ -25,18 +29,18 @@ import {
   type StoredValue,
 } from './layout.ts';
 
-/** What an entry has made of a key; `stored` null: nothing. */
+/** The effect of a log entry on one key. `stored` is the new value, or null if the key was deleted. */
 export interface KeyEffect {
-  /** User key. */
+  /** The user key that was changed. */
   readonly key: Uint8Array;
   readonly stored: StoredValue | null;
-  /** It has the value that it had, which `stored` is without, and another time to expire. */
+  /** True if only the expiry time changed. The key keeps its value, whose bytes are omitted from `stored`. */
   readonly touched?: boolean;
 }
 
 const EXPLICIT = 0xffff;
 
-/** Row key of an entry's outcome. */
+/** Returns the row key of the outcome of the entry at `index`. */
 export function outcomeRow(index: number): Buffer {
   const row = Buffer.allocUnsafe(8);
   row.writeUInt32BE(Math.floor(index / 2 ** 32), 0);
@@ -44,7 +48,10 @@ export function outcomeRow(index: number): Buffer {
   return row;
 }
 
-/** Returns the row of an entry that is not evident; null: it needs none. `effects`: what it wrote, in order. */
+/**
+ * Encodes the outcome row of an entry whose command does not imply its effects, or returns null if no row is
+ * needed. `effects` lists the entry's writes in order.
+ */
 export function encodeOutcome(entry: Entry, effects: readonly KeyEffect[]): Buffer | null {
   const visible = effects.filter(({ key }) => key[0] !== INTERNAL_KEY_PREFIX);
   if (visible.length === 0) return null;
@@ -52,7 +59,7 @@ export function encodeOutcome(entry: Entry, effects: readonly KeyEffect[]): Buff
   const parts: Buffer[] = [];
   let at = 0;
   for (const { key, stored } of visible) {
-    // Effects come in the order of the commands, under the very keys of these.
+    // Effects are in command order and share the commands' key objects, so keys are compared by identity.
     const position = commands.findIndex((command, index) => index >= at && command.key === key);
     if (position >= 0) at = position + 1;
     const kind = commands[position]?.kind;
@@ -81,7 +88,10 @@ function encodeExplicitEffect(key: Uint8Array, stored: StoredValue | null): Buff
   return part;
 }
 
-/** Returns what an entry has done, in its order. `row`: what `outcomeOf` made of it, without a checksum. Throws `DamagedRowError`. */
+/**
+ * Returns an entry's effects in order. `row` is the output of `encodeOutcome` without a checksum, or null if
+ * the entry has no row. Throws `DamagedRowError`.
+ */
 export function decodeEffects(entry: Entry, row: Uint8Array | null): readonly KeyEffect[] {
   const commands = keyCommands(entry.command);
   if (row === null)
@@ -107,7 +117,7 @@ export function decodeEffects(entry: Entry, row: Uint8Array | null): readonly Ke
   return effects;
 }
 
-/** What a put, a delete or a touch does that takes effect. */
+/** Returns the effect of a successful put, delete or touch. */
 function effectOfCommand(command: KeyCommand, { index, epoch }: Entry): KeyEffect {
   const { key } = command;
   if (command.kind === 'touch') {
@@ -120,23 +130,26 @@ function effectOfCommand(command: KeyCommand, { index, epoch }: Entry): KeyEffec
   return { key, stored: decision.kind === 'write' ? decision.stored : null };
 }
 
-/** Which outcomes a copy of a partition has, and those that its store has not finished. */
+/** Tracks the range of entries for which a replica has outcomes, and keeps the recent rows in memory. */
 export class Outcomes {
-  /** Nothing is known of entries up to this index. */
+  /** No outcomes are available for entries up to this index. */
   since: number;
-  /** Rows of entries behind `forgotten`; an entry without one needs none. */
+  /** The outcome rows of the entries after `evictedIndex`, by index. An entry without a row needs none. */
   readonly #rows = new Map<number, Buffer>();
-  /** What was decided up to here is in the store alone. */
+  /** The outcome rows of entries up to this index are only in the store, not in memory. */
   evictedIndex: number;
 
-  /** `index`: of the last entry that the store has applied; `covered`: what `coverage` had said in the store, null if nothing. */
+  /**
+   * Restores the tracked range. `index` is the last entry that the store has applied. `covered` is the stored
+   * output of `encodeCoverage`, or null if the store has none.
+   */
   constructor(index: number, covered: Uint8Array | null) {
     const isComplete = covered !== null && readU64(asBuffer(covered), 8) === index;
     this.since = isComplete ? readU64(asBuffer(covered), 0) : index;
     this.evictedIndex = index;
   }
 
-  /** What is told of the table with every batch, `through` the last entry in it. */
+  /** Encodes the coverage row that is written with every batch. `through` is the batch's last entry index. */
   encodeCoverage(through: number): Buffer {
     const bytes = Buffer.allocUnsafe(16);
     writeU64(bytes, 0, this.since);
@@ -144,17 +157,20 @@ export class Outcomes {
     return bytes;
   }
 
-  /** Keeps the row of an entry that was decided. */
+  /** Keeps the outcome row of a newly decided entry in memory. */
   set(index: number, row: Buffer): void {
     this.#rows.set(index, row);
   }
 
-  /** Of an entry behind `forgotten`; null: it needs none. */
+  /** Returns the outcome row of an entry after `evictedIndex`, or null if the entry needs none. */
   get(index: number): Buffer | null {
     return this.#rows.get(index) ?? null;
   }
 
-  /** The store has finished what was decided up to `index`, and nobody is read the entries from memory any more. */
+  /**
+   * Evicts the rows up to `index` from memory. Call it once the store has written them and their entries are
+   * no longer served from memory.
+   */
   evict(index: number): void {
     if (index <= this.evictedIndex) return;
     this.evictedIndex = index;
@@ -164,7 +180,10 @@ export class Outcomes {
     }
   }
 
-  /** The WAL begins with this entry now. Returns whether there may be rows of earlier ones: nobody needs these any more. */
+  /**
+   * Records that the WAL now begins at the entry `first`. Returns true if the store may hold outcome rows of
+   * earlier entries, which can be deleted.
+   */
   trim(first: number): boolean {
     if (first - 1 <= this.since) return false;
     this.since = first - 1;

@@ -1,15 +1,16 @@
 /**
- * The decided rows of one table that the store has not finished, by name: those that wait for a batch, and those of each batch in flight.
- * A batch is forgotten as a whole, so a write costs one entry of one map.
+ * Holds the decided rows of one table that the store has not written yet: rows that wait for a batch, and the
+ * rows of each batch in flight. A completed batch is discarded as a whole, so each write costs only one map
+ * entry.
  * INVARIANT: batches finish in the order in which they were taken.
  */
 import { assert } from '../../../common/errors.ts';
 
-/** See the head of this file. */
+/** Makes the decided rows of one table readable until the store has written them. */
 export class Overlay<Row> {
   /** The newest write of each row since the last batch. */
   waiting = new Map<string, Row>();
-  /** The newest first. */
+  /** The batches that the store is writing, newest first. */
   readonly #inFlight: ReadonlyMap<string, Row>[] = [];
 
   get batches(): number {
@@ -23,7 +24,7 @@ export class Overlay<Row> {
     return row;
   }
 
-  /** Makes a batch of what waits. */
+  /** Moves the waiting rows into a new in-flight batch and returns that batch. */
   take(): ReadonlyMap<string, Row> {
     const batch = this.waiting;
     this.waiting = new Map();
@@ -31,7 +32,7 @@ export class Overlay<Row> {
     return batch;
   }
 
-  /** The store has a batch. */
+  /** Discards the oldest in-flight batch after the store has written it. */
   finish(batch: ReadonlyMap<string, Row>): void {
     assert(this.#inFlight.pop() === batch, 'batches finish in order');
   }

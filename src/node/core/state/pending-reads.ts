@@ -28,20 +28,23 @@ export interface PendingRead {
   readonly name: string;
   /** The last decided entry when the read began. */
   readonly startIndex: number;
-  /** Its position in the list of untracked reads, while `tracked` is null. */
+  /** The read's position in the list of untracked reads. It is valid only while `tracked` is null. */
   position: number;
-  /** Null until some key is deleted during the read. */
+  /** The deletion state of the read's key. Null until any key is deleted during the read. */
   tracked: TrackedKey | null;
 }
 
 /** The pending store reads of one replica. */
 export class PendingReads {
-  /** Reads that began after the last deletion. Most reads end here, which saves them the cost of a map entry. */
+  /**
+   * Reads that began after the last deletion. Most reads finish while in this list, and never need a map
+   * entry.
+   */
   readonly #untracked: PendingRead[] = [];
-  /** The keys of all other reads. */
+  /** The deletion state of each key with a pending read that overlaps a deletion. */
   readonly #keys = new Map<string, TrackedKey>();
 
-  /** Whether nothing is held for any read. */
+  /** True if no read is pending and no key is tracked. */
   get isEmpty(): boolean {
     return this.#untracked.length === 0 && this.#keys.size === 0;
   }

@@ -1,4 +1,4 @@
-/** What readers are told of stored values, and of reads that fail. */
+/** Builds the replies that clients receive for successful and failed reads. */
 
 import { NO_BYTES } from '../../../common/bytes.ts';
 import type { DiskError } from '../../../common/disk/disk.ts';
@@ -9,7 +9,7 @@ import { readCounter } from './apply.ts';
 import type { StoredValue } from './layout.ts';
 import { LostKeyError, lostKeyError } from './lost-keys.ts';
 
-/** The bytes and codec that a reader is shown. */
+/** Returns the bytes and the codec that a client receives for a stored value. A counter is sent as digits. */
 export function toClientValue(stored: StoredValue): { value: Uint8Array; codec: number } {
   if (stored.kind === 'value') return { value: stored.value, codec: stored.codec };
   return { value: Buffer.from(String(readCounter(stored))), codec: CODEC_COUNTER };
@@ -33,12 +33,15 @@ export function buildGetReply(stored: StoredValue | null, partition: number, see
   return { found: true, value, codec, version, epoch, partition, expiresAt, seenIndex, stalenessMs: 0 };
 }
 
-/** Stored bytes that a client asked for are bad. */
+/** Builds the `DAMAGED` error for a read that found corrupt data. */
 export function damagedReadError(partition: number): RingkeepError {
   return new RingkeepError('DAMAGED', 'a stored value failed its checksum', 'not_applied', { partition });
 }
 
-/** Only EIO says that bytes are bad; anything else is this node's trouble of the moment. */
+/**
+ * Converts a failed store read into a client error. EIO and lost keys mean damage. Any other failure is
+ * treated as transient and becomes `UNAVAILABLE`.
+ */
 export function readError(partition: number, error: DiskError | null): RingkeepError {
   if (error instanceof LostKeyError) return lostKeyError(partition);
   if (error?.code === 'EIO') return damagedReadError(partition);

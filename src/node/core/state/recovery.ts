@@ -1,5 +1,6 @@
 /**
- * What a state machine begins with: nothing, or what the store has applied, with the deduplication table brought up to it from the log.
+ * Builds the initial state of a state machine: either an empty state, or the state that the store has
+ * applied, with the dedup table brought up to date by replaying the log.
  */
 
 import { NO_BYTES } from '../../../common/bytes.ts';
@@ -34,7 +35,10 @@ export function initialState(limits: DedupLimits): MachineState {
   return { mark: INITIAL_MARK, dedup: new DedupTable(limits), ...tables, checkpointIndex: 0 };
 }
 
-/** Reads what the store has applied of a copy; `get` returns the only row of a table. Throws `DamagedRowError`, and what `get` throws. */
+/**
+ * Reads a replica's applied state from the store. `get` returns the row of a table that has the empty row
+ * key. Throws `DamagedRowError`, and any error that `get` throws.
+ */
 export function readState(get: (table: number) => Uint8Array | undefined, limits: DedupLimits): MachineState {
   const rowOf = (table: number): Buffer | null => {
     const bytes = get(table);
@@ -53,7 +57,10 @@ export function readState(get: (table: number) => Uint8Array | undefined, limits
   return { mark, salts, epochs, outcomes, dedup, checkpointIndex: index };
 }
 
-/** Returns the index above which a start reads a replica's log: that of its stored deduplication table; 0 where that cannot be read. */
+/**
+ * Returns the index of a replica's stored dedup table, after which startup must read the log. Returns 0 if
+ * the table is missing or unreadable.
+ */
 export function readCheckpointIndex(
   store: Pick<Store, 'getSync'>,
   partition: number,
@@ -68,7 +75,9 @@ export function readCheckpointIndex(
   }
 }
 
-/** Repeats the deduplication effects of entries that the store has applied since the table was written. */
+/**
+ * Updates the dedup table by replaying the entries that the store has applied since the table was written.
+ */
 export function replayDedup(
   dedup: DedupTable,
   entries: Iterable<{ index: number; payload: Uint8Array }>,
@@ -84,7 +93,10 @@ export function replayDedup(
   }
 }
 
-/** Why what was recovered cannot be a state this replica was in; null when it is consistent. */
+/**
+ * Checks that the recovered WAL and store state are consistent. Returns the problem, or null if there is
+ * none.
+ */
 export function checkRecoveredState(
   recovered: RecoveredReplica,
   applied: AppliedMark,

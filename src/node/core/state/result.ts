@@ -1,6 +1,7 @@
 /**
- * The result of a decided write and its stored form. Results of blind writes follow from the index alone; the others
- * are rows in the store, so that a retry gets the first answer (layout.ts, table 2).
+ * Defines the result of a decided write and its stored encoding. The result of a blind write follows from its
+ * log index. Other results are stored as rows, so that a retry receives the original result (layout.ts, table
+ * 2).
  */
 
 import { Packr } from 'msgpackr';
@@ -9,31 +10,36 @@ import { DamagedRowError, stripRowChecksum } from './layout.ts';
 
 const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false });
 
-/** What became of one command of a batch. */
+/** The result of one item of a batch. */
 export interface ItemResult {
-  /** Its condition did not hold: the batch has written nothing. */
+  /** True if the item's condition did not hold, in which case the whole batch wrote nothing. */
   readonly failed: boolean;
-  /** Of what the key holds now; if `failed`, of what it held. 0: nothing, or another condition has failed. */
+  /**
+   * The key's version after the batch, or the version that was found if `failed` is true. 0 if the key is
+   * absent or another item's condition failed.
+   */
   readonly version: number;
   readonly counter: bigint | null;
 }
 
 interface DecidedResult {
   readonly index: number;
-  /** Of a batch that depends on what is there, in its order. */
+  /** The result of each item in order. Present only for a batch that depends on current values. */
   readonly items?: readonly ItemResult[];
-  /** It is that of an earlier request with the same idempotency key. */
+  /** Set if this is the recorded result of an earlier request with the same idempotency key. */
   readonly repeated?: true;
 }
 
 /** What the state machine decided for a write. */
 export type WriteResult =
   | (DecidedResult & { readonly kind: 'applied'; readonly epoch: number; readonly counter: bigint | null })
-  /** A condition did not hold; `version` is the current one, 0 when absent and of a batch. */
+  /** A condition did not hold. `version` is the key's current version, or 0 for an absent key or a batch. */
   | (DecidedResult & { readonly kind: 'condition'; readonly version: number })
-  /** No effect, for the reason in `code`. */
+  /** The write was rejected with the error `code` and had no effect. */
   | { readonly kind: 'refused'; readonly code: ErrorCode }
-  /** The same request was decided at `index`; `stored`: its result is a row. */
+  /**
+   * The same request was already decided at `index`. `stored` is true if its result is a row in the store.
+   */
   | { readonly kind: 'duplicate'; readonly index: number; readonly stored: boolean };
 
 type PackedItem = [failed: boolean, version: number, counter: string | null];
@@ -91,7 +97,7 @@ function unpackOptionalFields(items: PackedItem[] | null, repeated: boolean): Om
   return { ...(list === undefined ? {} : { items: list }), ...(repeated ? { repeated } : {}) };
 }
 
-/** Decodes what `encodeResult` made. Throws `DamagedRowError`. */
+/** Decodes the output of `encodeResult`. Throws `DamagedRowError`. */
 export function decodeResult(bytes: Uint8Array): WriteResult {
   const result = packr.unpack(bytes) as Packed;
   switch (result[0]) {

@@ -1,30 +1,32 @@
 /**
- * Which keys of a partition are salted, and where: replicated state, in memory and in the row of the applied mark. A build that does not know
- * salts takes such a row for a damaged one, so that it never leads a partition whose copies it would forget.
- * INVARIANT: a function of the decided log alone; the same on every replica that has decided as far.
+ * Records which keys of a partition are salted, and across which partitions. This is replicated state, kept
+ * in memory and in the row of the applied mark. A build without salting support treats such a row as damaged,
+ * so it never leads a partition whose key copies it would ignore.
+ * INVARIANT: the salt sets depend only on the decided log, so they are identical on all replicas at the same
+ * decided index.
  */
 
 import { asBuffer, NO_BYTES, readU64, toLatin1, writeU64 } from '../../../common/bytes.ts';
 import { DamagedRowError } from './layout.ts';
 
-/** A counter that consists of several. */
+/** Identifies the set of sub-counters that a salted counter is split into. */
 export interface CounterSet {
-  /** Of this set of sub-counters, and never of another one. */
+  /** The unique id of this set of sub-counters. It is never reused for another set. */
   readonly id: number;
-  /** What each increment adds; 0: anything. */
+  /** The delta that every increment must have, or 0 if any delta is allowed. */
   readonly delta: bigint;
 }
 
-/** Where a key has copies or, if it is a salted counter, sub-counters. */
+/** Describes where a salted key has its copies or, for a salted counter, its sub-counters. */
 export interface SaltSet {
-  /** Their leaders may hold one; none: the key is not salted. */
+  /** The partitions whose leaders may hold a copy or a sub-counter. Empty if the key is not salted. */
   readonly partitions: readonly number[];
-  /** Salted since it was hot, and no longer than that. */
+  /** True if the key was salted automatically because it was hot. It is unsalted when it is no longer hot. */
   readonly automatic: boolean;
   readonly counter: CounterSet | null;
 }
 
-/** A set of sub-counters. */
+/** The salt set of a counter that is split into sub-counters. */
 export type SubCounterSet = SaltSet & { readonly counter: CounterSet };
 
 const AUTOMATIC = 1;
@@ -34,12 +36,15 @@ function headBytes({ counter }: SaltSet): number {
   return counter === null ? 1 : 17;
 }
 
-/** Bytes of an encoded set. */
+/** Returns the size of an encoded salt set in bytes. */
 export function encodedSetBytes(set: SaltSet): number {
   return headBytes(set) + 4 * set.partitions.length;
 }
 
-/** Encodes a set: u8 flags (bit 0 automatic, bit 1 sub-counters), of sub-counters u64 id and i64 delta, u32 per partition. */
+/**
+ * Encodes a salt set: u8 flags (bit 0 automatic, bit 1 sub-counters), then a u64 id and an i64 delta if it
+ * has sub-counters, then a u32 for each partition.
+ */
 export function encodeSet(set: SaltSet): Buffer {
   const { partitions, automatic, counter } = set;
   const buffer = Buffer.alloc(encodedSetBytes(set));
@@ -53,7 +58,7 @@ export function encodeSet(set: SaltSet): Buffer {
   return buffer;
 }
 
-/** Decodes what `encodeSet` made. Throws `RangeError` on bytes that are cut short. */
+/** Decodes the output of `encodeSet`. Throws `RangeError` if the bytes are truncated. */
 export function decodeSet(buffer: Buffer): SaltSet {
   const flags = buffer.readUInt8(0);
   const isCounter = (flags & COUNTER) !== 0;
@@ -64,25 +69,25 @@ export function decodeSet(buffer: Buffer): SaltSet {
   return { partitions, automatic: (flags & AUTOMATIC) !== 0, counter };
 }
 
-/** Whether a set is one of sub-counters. */
+/** Returns true if a salt set describes sub-counters rather than key copies. */
 export function isSubCounterSet(set: SaltSet | undefined): set is SubCounterSet {
   return set !== undefined && set.counter !== null;
 }
 
-/** The salted keys of one copy of a partition. */
+/** Holds the salt sets of all salted keys of one replica. */
 export class SaltSets {
-  /** By user key (latin1). */
+  /** The salt set of each salted key, indexed by the user key as a latin1 string. */
   readonly #sets = new Map<string, SaltSet>();
-  /** Sets of sub-counters that have come or gone. */
+  /** A change counter that increases whenever a set of sub-counters is added or removed. */
   revision = 0;
-  /** All sets, as they go behind every applied mark. */
+  /** The encoding of all salt sets, which is appended to every applied mark. */
   encoded: Uint8Array = NO_BYTES;
 
   get size(): number {
     return this.#sets.size;
   }
 
-  /** The key has this set from now on. */
+  /** Replaces a key's salt set. A set without partitions unsalts the key. */
   set(key: Uint8Array, set: SaltSet): void {
     const name = toLatin1(key);
     if (set.counter !== null || isSubCounterSet(this.#sets.get(name))) this.revision++;
@@ -95,18 +100,18 @@ export class SaltSets {
     return this.#sets.has(toLatin1(key));
   }
 
-  /** The sub-counters of a key; null: it has none. */
+  /** Returns a key's set of sub-counters, or null if it has none. */
   subCounterSetOf(key: Uint8Array): SubCounterSet | null {
     const set = this.#sets.size === 0 ? undefined : this.#sets.get(toLatin1(key));
     return isSubCounterSet(set) ? set : null;
   }
 
-  /** User keys (latin1) and their sets. */
+  /** Returns each salted user key, as a latin1 string, with its salt set. */
   all(): IterableIterator<[string, SaltSet]> {
     return this.#sets.entries();
   }
 
-  /** Encodes all, per key: u32 length of the key, u32 of the set, key, set. Nothing where no key is salted. */
+  /** Encodes each salted key as: u32 key length, u32 set length, key, set. Empty if no key is salted. */
   #encode(): Buffer {
     const parts = [...this.#sets].flatMap(([name, set]) => {
       const key = Buffer.from(name, 'latin1');
@@ -119,7 +124,7 @@ export class SaltSets {
     return Buffer.concat(parts);
   }
 
-  /** Decodes what `encoded` was. Throws `DamagedRowError`. */
+  /** Decodes salt sets from the format of `encoded`. Throws `DamagedRowError`. */
   static decode(bytes: Uint8Array): SaltSets {
     const buffer = asBuffer(bytes);
     const sets = new SaltSets();

@@ -1,17 +1,17 @@
 /**
- * What the core asks of the store, and how many values it reads at a time.
- * A value may have megabytes, and its length is known only once
- * it is in memory: so it is the number of reads that bounds what they hold (G9), and what nobody waits for any more is
- * not read at all. Pure: it starts reads as store effects.
- * INVARIANT: at most `most` reads are with the store; the others start in the order in which they came,
- * urgent ones first.
+ * Defines the core's store effects, and a queue that limits concurrent value reads. A value can be megabytes
+ * long and its size is unknown until it is read, so limiting the number of reads is what bounds their memory
+ * (guarantee G9). A queued read is skipped if no request waits for it any more. The queue does no I/O; it
+ * starts reads by emitting store effects.
+ * INVARIANT: at most `concurrencyMax` reads are in progress; the others start in arrival order, urgent ones
+ * first.
  */
 
 import type { DiskError } from '../../../common/disk/disk.ts';
 import { assert } from '../../../common/errors.ts';
 import type { Page, PageRange, StoreView, StoreWrite, ViewScope } from '../../store/index.ts';
 
-/** One step of the ordered store queue. */
+/** One operation in the ordered store queue. */
 export type StoreEffect =
   | {
       readonly kind: 'write';
@@ -37,10 +37,10 @@ export type StoreEffect =
   | { readonly kind: 'sync'; readonly done: (error: DiskError | null) => void }
   | { readonly kind: 'clear'; readonly from: Uint8Array; readonly to: Uint8Array };
 
-/** One value to be read. */
+/** A request to read one value from the store. */
 export type StoreRead = Extract<StoreEffect, { kind: 'get' }>;
 
-/** Places of started reads before they are freed. */
+/** A queue compacts its array once this many consumed slots have accumulated at the front. */
 const COMPACT_THRESHOLD = 4_096;
 
 interface QueuedRead {
@@ -48,7 +48,7 @@ interface QueuedRead {
   readonly isWanted: () => boolean;
 }
 
-/** First in, first out, without moving everything at each step. */
+/** A FIFO queue that avoids shifting the whole array on every removal. */
 class Queue {
   #items: QueuedRead[] = [];
   #head = 0;
@@ -69,7 +69,7 @@ class Queue {
   }
 }
 
-/** Queue of reads in front of the store. */
+/** Queues store reads in order to limit how many run concurrently. */
 export class StoreReadQueue {
   readonly #concurrencyMax: number;
   readonly #start: (read: StoreRead) => void;
@@ -77,7 +77,7 @@ export class StoreReadQueue {
   readonly #urgent = new Queue();
   readonly #normal = new Queue();
 
-  /** `start` hands a read to the store. */
+  /** Creates the queue. `start` submits a read to the store. */
   constructor(concurrencyMax: number, start: (read: StoreRead) => void) {
     assert(concurrencyMax >= 1, 'something is read');
     this.#concurrencyMax = concurrencyMax;
@@ -85,15 +85,16 @@ export class StoreReadQueue {
   }
 
   /**
-   * Reads a value for a client, now or later: as of the call or of a later state. If `wanted` says no when its turn has
-   * come, it is dropped and its `done` is never called.
+   * Starts or queues a read for a client. The read sees the state at the time of the call or a later state.
+   * If it is queued and `isWanted` returns false when its turn comes, it is dropped and its `done` is never
+   * called.
    */
   add(read: StoreRead, isWanted: () => boolean): void {
     if (this.#running < this.#concurrencyMax) this.#begin(read);
     else this.#normal.push({ read, isWanted });
   }
 
-  /** Reads what the log cannot go on without, before everything that clients wait for. */
+  /** Starts or queues a read that the state machine needs. Such reads run before all queued client reads. */
   addUrgent(read: StoreRead): void {
     if (this.#running < this.#concurrencyMax) this.#begin(read);
     else this.#urgent.push({ read, isWanted: () => true });

@@ -1,6 +1,7 @@
 /**
- * Sub-counters of a salted counter, as rows of other partitions: values that no client can name. The open row of one counts; its closed row has
- * what it came to, and keeps it from being opened again by an order that comes late (apply-salts.ts).
+ * Defines the rows that store a salted counter's sub-counters in other partitions, under internal keys that
+ * clients cannot access. A sub-counter's open row accumulates increments. Its closed row holds the final sum
+ * and prevents a delayed request from reopening the sub-counter (apply-salts.ts).
  */
 
 import { asBuffer, readU64, writeU64 } from '../../../common/bytes.ts';
@@ -14,7 +15,10 @@ const STATE_OFFSET = 18;
 const HEAD_BYTES = 19;
 const ID_DIGITS = 12;
 
-/** Makes the id of a new set of `unique`, hexadecimal digits: odd if all of its increments add the same, so that whoever has the id knows. */
+/**
+ * Derives the id of a new sub-counter set from the random hexadecimal string `unique`. The id is odd if all
+ * increments must have the same delta, so that this property is evident from the id alone.
+ */
 export function makeSetId(unique: string, delta: bigint): number {
   return 2 * (1 + Number.parseInt(unique.slice(0, ID_DIGITS), 16)) + (delta === 0n ? 0 : 1);
 }
@@ -25,7 +29,7 @@ function acceptsAnyDelta(id: number): boolean {
 
 function buildRowKey(state: number, { id, delta }: CounterSet, key: Uint8Array): Buffer {
   const buffer = Buffer.alloc(HEAD_BYTES + key.byteLength);
-  // Records of idempotency keys have their length there.
+  // A second 0xff distinguishes these keys from idempotency records, which have a key length in that byte.
   buffer[0] = INTERNAL_KEY_PREFIX;
   buffer[1] = INTERNAL_KEY_PREFIX;
   writeU64(buffer, 2, id);
@@ -36,37 +40,43 @@ function buildRowKey(state: number, { id, delta }: CounterSet, key: Uint8Array):
 }
 
 /**
- * User key of a sub-counter while it is open: u8 0xff, u8 0xff, u64 id of its set, i64 what each of its increments adds, 0 for anything, u8 0, user
- * key of the counter.
+ * Returns the user key of an open sub-counter: u8 0xff, u8 0xff, u64 set id, i64 required delta (0 allows
+ * any), u8 state (0), and the counter's user key.
  */
 export function openSubCounterKey(counter: CounterSet, key: Uint8Array): Buffer {
   return buildRowKey(OPEN, counter, key);
 }
 
-/** The same of one that is closed: with u8 1. */
+/**
+ * Returns the user key of a closed sub-counter. It is the open sub-counter's key with the state byte set to
+ * 1.
+ */
 export function closedSubCounterKey(counter: CounterSet, key: Uint8Array): Buffer {
   return buildRowKey(CLOSED, counter, key);
 }
 
-/** The beginning of both. */
+/** The common prefix of the keys of open and closed sub-counters. */
 export const SUB_COUNTER_PREFIX: Uint8Array = Buffer.of(INTERNAL_KEY_PREFIX, INTERNAL_KEY_PREFIX);
 
-/** What such a row is of. */
+/** The parsed key of a sub-counter row. */
 export interface SubCounterKey {
   readonly counter: CounterSet;
   readonly isOpen: boolean;
-  /** User key of the counter. */
+  /** The user key of the salted counter that the sub-counter belongs to. */
   readonly key: Uint8Array;
 }
 
-/** Reads the user key of a sub-counter. */
+/** Parses the user key of a sub-counter row. */
 export function parseSubCounterKey(row: Uint8Array): SubCounterKey {
   const buffer = asBuffer(row);
   const counter = { id: readU64(buffer, 2), delta: buffer.readBigInt64LE(10) };
   return { counter, isOpen: buffer[STATE_OFFSET] === OPEN, key: buffer.subarray(HEAD_BYTES) };
 }
 
-/** An increment of a sub-counter: one that is not open takes none, and none takes another delta than that of its set. */
+/**
+ * Builds the command that increments a sub-counter. Its condition fails if the sub-counter is not open, or if
+ * the set requires a different delta.
+ */
 export function buildSubCounterIncrement(id: number, key: Uint8Array, delta: bigint): WriteCommand {
   const row = openSubCounterKey({ id, delta: acceptsAnyDelta(id) ? 0n : delta }, key);
   const items: KeyCommand[] = [
@@ -76,7 +86,7 @@ export function buildSubCounterIncrement(id: number, key: Uint8Array, delta: big
   return { kind: 'batch', items };
 }
 
-/** The user keys whose values such a command may change, or depends on. */
+/** Returns the user keys whose values a salt, sub-counter or fold command reads or may change. */
 export function saltKeys(command: SaltCommand): readonly Uint8Array[] {
   const { kind, salted } = command;
   if (kind === 'sub')
@@ -84,7 +94,7 @@ export function saltKeys(command: SaltCommand): readonly Uint8Array[] {
   return kind === 'salt' && command.set.counter === null ? [] : [salted];
 }
 
-/** The increment that a write is, by itself or under an idempotency key; null: it is none. */
+/** Returns the increment in a command, with or without an idempotency key, or null if it is no increment. */
 export function incrementOf(command: Command): Extract<KeyCommand, { kind: 'increment' }> | null {
   const write = command.kind === 'once' ? command.write : command;
   return write.kind === 'increment' ? write : null;

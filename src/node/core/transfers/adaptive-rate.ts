@@ -1,31 +1,46 @@
 /**
- * How much of the rate of moves a node uses: transfers give way to clients who wait, and to nobody else. Their rows cost a processor more
- * than bytes tell, so a bound in bytes alone does not keep clients from waiting. A client's time is that of its request here, and how late
- * timers run, for so long a request lies unread. While these times are well above what they are without transfers, transfers get slower, at
- * once and by a part; else faster, by steps, while they use what they have. Among clients a transfer begins slowly, without any at the rate.
- * INVARIANT: the limit is between the least (or the rate, where that is less) and the rate: transfers get slower, but never stand still.
+ * Adapts how much of the configured move rate a node uses, so that transfers slow down when clients are
+ * delayed, and only then. Transferred rows cost more CPU time than their size suggests, so a fixed byte rate
+ * alone does not protect clients. Client latency is measured as the request time on this node plus the
+ * lateness of timers, since a request stays unread for that long. While latency is well above its level
+ * without transfers, the limit is cut at once by a factor. Otherwise it grows in steps, as long as transfers
+ * use it. A transfer starts slowly if clients are active, and at the full rate if not.
+ * INVARIANT: the limit stays between the minimum rate (or the configured rate, if that is lower) and the
+ * configured rate. Transfers slow down but never stop.
  */
 
-/** What is looked at at a time, ms. */
+/** Length of one measurement window. The limit is adjusted once per window. */
 const WINDOW_MS = 250;
-/** Clients wait whose mean time in a window is more than so many times the usual one, and so many ms. */
+/**
+ * Clients count as delayed if their mean latency in a window exceeds the baseline times SLOWDOWN_FACTOR plus
+ * SLOWDOWN_MARGIN_MS.
+ */
 const SLOWDOWN_FACTOR = 1.5;
 const SLOWDOWN_MARGIN_MS = 2;
-/** The part that one window has in the usual time. */
+/** Weight of one window in the moving average of the baseline latency. */
 const BASELINE_WEIGHT = 1 / 4;
-/** By a window: of what was used, where clients wait; of what there was, where they do not. */
+/**
+ * Adjustments per window. If clients are delayed, the limit becomes the used rate times DECREASE_FACTOR;
+ * otherwise the limit is multiplied by INCREASE_FACTOR.
+ */
 const DECREASE_FACTOR = 0.7;
 const INCREASE_FACTOR = 1.25;
-/** Where transfers begin among clients, in times the least. */
+/** Initial transfer rate while clients are active, as a multiple of the minimum rate. */
 const INITIAL_RATE_FACTOR = 4;
-/** Transfers below so many times the least are as good as none. */
+/**
+ * Transfers up to this multiple of the minimum rate are negligible, so such windows count toward the baseline
+ * latency.
+ */
 const NEGLIGIBLE_RATE_FACTOR = 1.5;
-/** A limit that is used less than that holds nobody up. */
+/**
+ * The limit is raised only if transfers use at least this fraction of it; below that, it is not the
+ * bottleneck.
+ */
 const UTILIZATION_MIN = 0.5;
-/** Without a request for so long, ms, there are no clients. */
+/** After this long without a client request, the node is considered to have no clients. */
 export const NO_CLIENTS_MS = 1_000;
 
-/** The limit of one node. Times in ms, rates in bytes per second. */
+/** Computes the current move rate limit of one node. Times are in ms, rates in bytes per second. */
 export class AdaptiveRate {
   readonly #rateMin: number;
   readonly #oldestRequestMs: () => number | null;
@@ -38,10 +53,13 @@ export class AdaptiveRate {
   #latencySumMs = 0;
   #replyCount = 0;
   #lastRequestAt = 0;
-  /** The mean time of clients without transfers; null: not seen yet. */
+  /** Mean client latency while no significant transfer is running. Null until it has been measured. */
   #baselineMs: number | null = null;
 
-  /** `openMs` tells how long the oldest request has been open; null: none is. */
+  /**
+   * Creates the limiter. `oldestRequestMs` returns the age of the oldest open client request, or null if none
+   * is open.
+   */
   constructor(rateMin: number, oldestRequestMs: () => number | null = () => null) {
     this.#rateMin = rateMin;
     this.#oldestRequestMs = oldestRequestMs;
@@ -53,13 +71,16 @@ export class AdaptiveRate {
     return Math.min(this.#rateMax, Math.max(this.#allowed, this.#rateMin));
   }
 
-  /** A client's request was answered after so long. */
+  /** Records the latency of an answered client request. */
   recordLatency(latencyMs: number): void {
     this.#latencySumMs += latencyMs;
     this.#replyCount += 1;
   }
 
-  /** A timer has run, so much later than it was to; `moved`: bytes that were copied so far, of the direction with more of them. */
+  /**
+   * Records a timer tick that ran `lateMs` late, and adjusts the limit at the end of each window. `rate` is
+   * the configured move rate. `movedBytes` is the total transferred so far in the busier direction.
+   */
   tick(now: number, lateMs: number, rate: number, movedBytes: number): void {
     this.#rateMax = rate;
     this.#lateSumMs += lateMs;
@@ -67,7 +88,8 @@ export class AdaptiveRate {
     const elapsed = now - this.#windowStart;
     if (elapsed < WINDOW_MS) return;
     const usedRate = ((movedBytes - this.#movedBytesAtStart) * 1_000) / elapsed;
-    // Where nobody is answered, clients may wait longest.
+    // A window without replies may be the one in which clients wait longest, so use the age of the oldest
+    // open request.
     const latencyMs = this.#replyCount > 0 ? this.#latencySumMs / this.#replyCount : this.#oldestRequestMs();
     if (latencyMs !== null) {
       this.#lastRequestAt = now;

@@ -1,9 +1,11 @@
 /**
- * How many bytes a node sends and takes to fill replicas: buckets that fill with time, and a queue before each. A transfer that makes up for
- * a replica that was lost is urgent, and has the node's own rate, or that of moves where this is larger; one that only moves a replica has the
- * cluster's, in each direction, less what gives way to clients (`AdaptiveRate`).
- * INVARIANT: a bucket never holds more than a quarter of a second's worth, or one chunk where that is more.
- * INVARIANT: transfers that wait are served in the order in which they began to: each gets its chunk before any gets its next one.
+ * Limits the bytes that a node sends and receives to fill replicas, using token buckets with a queue each. A
+ * transfer that replaces a lost replica is urgent: it uses the node's own rate, or the move rate if that is
+ * higher. A transfer that only moves a replica uses the cluster's move rate in each direction, reduced while
+ * clients are delayed (`AdaptiveRate`).
+ * INVARIANT: a bucket never holds more than a quarter of a second's worth of bytes, or one chunk if that is
+ * more.
+ * INVARIANT: waiting transfers are served in first-come order: each gets one chunk before any gets its next.
  */
 
 import {
@@ -13,30 +15,42 @@ import {
 } from '../../../common/topology.ts';
 import { AdaptiveRate } from './adaptive-rate.ts';
 
-/** Who has not asked again for so long, ms, does not wait any more; everybody asks at every tick. */
+/**
+ * A transfer that has not repeated its request for this long is removed from the queue. Active transfers
+ * repeat it at every tick.
+ */
 const WAITER_TIMEOUT_MS = 1_000;
 
-/** What more was needed than was taken is waited for, but for no longer than that, s: nobody is given up for it. */
+/**
+ * Maximum debt of a bucket, in seconds' worth of its rate. Transfers wait for bytes used beyond a reservation
+ * to be repaid, but never so long that they time out.
+ */
 const DEBT_S_MAX = 5;
 
-/** What was not used is kept for so long, s. */
+/** Burst allowance: unused bytes accumulate for at most this many seconds. */
 const BURST_S = 0.25;
 
-/** The node does nothing else while it reads, checks and packs a chunk: of a small rate chunks are smaller, this part of a second's worth. */
+/**
+ * Size of a move's chunk, in seconds' worth of the current rate. Reading, verifying and packing a chunk
+ * blocks the node, so lower rates use smaller chunks.
+ */
 const CHUNK_S = 1 / 32;
-/** But no smaller than this part of a whole one. */
+/** Minimum size of a move's chunk, as a fraction of the full chunk size. */
 const CHUNK_FRACTION_MIN = 1 / 16;
-/** So many whole chunks per second may be moved however long clients wait. */
+/** Minimum move rate, in full chunks per second, however much clients are delayed. */
 const CHUNKS_PER_SECOND_MIN = 2;
 
-/** Whoever takes part in a transfer: the identity of its object is its place in the queue. */
+/** The sender or receiver of a transfer. Its object identity determines its position in a bucket's queue. */
 type Claimant = object;
 
 class TokenBucket {
   #tokens: number;
   #rate: number;
   readonly #chunk: number;
-  /** What is wanted by those who wait, the first one first, and when they last asked. */
+  /**
+   * The waiting claimants in arrival order, with the bytes that each has requested and the time of its latest
+   * request.
+   */
   readonly #waiting = new Map<Claimant, { readonly bytes: number; readonly at: number }>();
   #now = 0;
 
@@ -59,7 +73,10 @@ class TokenBucket {
       if (now - at > WAITER_TIMEOUT_MS) this.#waiting.delete(claimant);
   }
 
-  /** Gives back what was taken and not needed; negative: so much more was needed, which the next ones wait for. */
+  /**
+   * Adds tokens to the bucket, for example to refund unused bytes. A negative amount charges for extra bytes,
+   * which delays later claimants.
+   */
   add(bytes: number): void {
     const tokens = Math.min(this.#capacity, this.#tokens + bytes);
     this.#tokens = Math.max(tokens, -this.#rate * DEBT_S_MAX);
@@ -81,12 +98,18 @@ class TokenBucket {
   }
 }
 
-/** Budgets of one node. Rates in bytes per second. */
+/** Holds the transfer bandwidth budgets of one node. Rates are in bytes per second. */
 export class TransferBudget {
-  /** Bytes of rows in snapshots that were really sent and taken, since the start. */
+  /**
+   * Total bytes of snapshot rows actually sent (`sentBytes`) and received (`receivedBytes`) since the node
+   * started.
+   */
   sentBytes = 0;
   receivedBytes = 0;
-  /** Bytes of entries that were sent to learners, and that learners here have taken. */
+  /**
+   * Total bytes of log entries sent to learners (`sentLogBytes`) and received by this node's learners
+   * (`receivedLogBytes`).
+   */
   sentLogBytes = 0;
   receivedLogBytes = 0;
   readonly #urgentRate: number;
@@ -96,7 +119,10 @@ export class TransferBudget {
   readonly #outbound: TokenBucket;
   readonly #inbound: TokenBucket;
 
-  /** `chunk`: what is taken at a time, at most. `openMs`: how long the oldest request of a client has been open; null: none is. */
+  /**
+   * Creates the budgets. `chunk` is the maximum chunk size in bytes. `oldestRequestMs` returns the age of the
+   * oldest open client request, or null if none is open.
+   */
   constructor(urgentRate: number, chunk: number, oldestRequestMs?: () => number | null) {
     this.#urgentRate = urgentRate;
     this.#chunk = chunk;
@@ -106,17 +132,21 @@ export class TransferBudget {
     this.#inbound = new TokenBucket(CHUNKS_PER_SECOND_MIN * chunk, chunk);
   }
 
-  /** A client's request was answered after so many ms. */
+  /** Records the latency of an answered client request. */
   recordLatency(latencyMs: number): void {
     this.#adaptive.recordLatency(latencyMs);
   }
 
-  /** Time has passed, at a timer that ran so much late; `moveRate` is that of the cluster for moves. */
+  /**
+   * Refills the buckets at a timer tick that ran `lateMs` late. `moveRate` is the cluster's configured rate
+   * for moves.
+   */
   refill(now: number, moveRate: number, lateMs = 0): void {
     const sent = this.sentBytes + this.sentLogBytes;
     const received = this.receivedBytes + this.receivedLogBytes;
     this.#adaptive.tick(now, lateMs, moveRate, Math.max(sent, received));
-    // The default is no rate that anybody has chosen for repairs.
+    // Only a move rate that an operator has set applies in full to urgent repairs; the default was not chosen
+    // with repairs in mind.
     const isCustomRate = moveRate !== MOVE_SETTINGS.bytesPerSecond;
     this.#urgent.refill(now, Math.max(this.#urgentRate, isCustomRate ? moveRate : this.moveLimit));
     this.#outbound.refill(now, this.moveLimit);
@@ -128,34 +158,49 @@ export class TransferBudget {
     return this.#adaptive.limit;
   }
 
-  /** How many bytes of rows the next chunk should have. */
+  /** Returns the target size of the next snapshot chunk, in bytes of rows. */
   chunkBytes(isForMove: boolean): number {
     const fitting = Math.max(this.moveLimit * CHUNK_S, this.#chunk * CHUNK_FRACTION_MIN);
     return isForMove ? Math.min(this.#chunk, Math.ceil(fitting)) : this.#chunk;
   }
 
-  /** Takes the room to send so much; false: it is not `who`'s turn yet, and it has to ask again at the next tick. */
+  /**
+   * Reserves budget to send `bytes` bytes. Returns false if the claimant must wait and ask again at the next
+   * tick.
+   */
   reserveSend(bytes: number, isForMove: boolean, claimant: Claimant): boolean {
     return (isForMove ? this.#outbound : this.#urgent).take(bytes, claimant);
   }
 
-  /** Gives room back that was taken to send and not needed, or owes what more was sent (negative). */
+  /**
+   * Refunds send budget that was reserved but not used. A negative amount charges for bytes sent beyond the
+   * reservation.
+   */
   refundSend(bytes: number, isForMove: boolean): void {
     (isForMove ? this.#outbound : this.#urgent).add(bytes);
   }
 
-  /** Takes the room to receive so much of a move; false: it is not `who`'s turn yet, and it has to ask again at the next tick. */
+  /**
+   * Reserves budget to receive `bytes` bytes of a move. Returns false if the claimant must wait and ask again
+   * at the next tick.
+   */
   reserveReceive(bytes: number, claimant: Claimant): boolean {
     return this.#inbound.take(bytes, claimant);
   }
 
-  /** The same as `sentLess`, of what was received. */
+  /**
+   * Refunds receive budget that was reserved but not used. A negative amount charges for bytes received
+   * beyond the reservation.
+   */
   refundReceive(bytes: number): void {
     this.#inbound.add(bytes);
   }
 }
 
-/** Whether a replica is being made to move one, rather than to make up for one that its node has lost. */
+/**
+ * Returns whether a replica is being created for a move, rather than to replace a replica that its node has
+ * lost.
+ */
 export function isMove(
   { voters, learners }: Pick<PartitionRecord, 'voters' | 'learners'>,
   { id, node }: ReplicaName,

@@ -1,12 +1,12 @@
 /**
- * Whether a node has room for transfers of replicas that are made on it. They need more free space than writes of clients do, so that a transfer
- * which does not fit ends before those are refused.
- * INVARIANT: a transfer that was given up for want of room, which its removal gives back, is not begun again before there is more room than
- * it has had.
+ * Decides whether a node has enough disk space to receive replica transfers. Transfers require more free
+ * space than client writes do, so a transfer that does not fit is aborted before writes are refused.
+ * INVARIANT: a transfer that was aborted for lack of space is not restarted until more space is free than it
+ * had available. The space freed by deleting its partial data is not enough.
  */
 export class DiskHeadroom {
   readonly #reserveBytes: number;
-  /** Free bytes below which none is taken. */
+  /** Minimum free disk space, in bytes, at which transfers are accepted. */
   #requiredBytes: number;
   #freeBytes = Number.POSITIVE_INFINITY;
 
@@ -20,17 +20,19 @@ export class DiskHeadroom {
     if (freeBytes >= this.#requiredBytes) this.#requiredBytes = this.#reserveBytes;
   }
 
-  /** No transfers are taken now. */
+  /** True if there is too little free disk space to accept transfers. */
   get isExhausted(): boolean {
     return this.#freeBytes < this.#requiredBytes;
   }
 
-  /** The disk has nothing to spare: nothing is kept on it that could be done without. */
+  /** True if free disk space is below the reserve, so that no optional data should be retained. */
   get isBelowReserve(): boolean {
     return this.#freeBytes < this.#reserveBytes;
   }
 
-  /** A transfer was given up; `bytes` of it had come. */
+  /**
+   * Raises the required free space after a transfer was aborted. `bytes` is how much of it had been received.
+   */
   onTransferAborted(bytes: number): void {
     this.#requiredBytes = Math.max(this.#requiredBytes, this.#freeBytes + this.#reserveBytes) + bytes;
   }

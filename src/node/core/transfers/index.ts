@@ -1,4 +1,7 @@
-/** Flow control for replicas that are being filled: bytes per second, disk space, WAL that is kept, writers that are slowed down. */
+/**
+ * This module provides flow control for transfers that fill new replicas: it limits bandwidth, disk usage and
+ * WAL retention, and throttles writes.
+ */
 export { isMove, TransferBudget } from './budget.ts';
 export { DiskHeadroom } from './disk-headroom.ts';
 export { type WalHold, WalHolds } from './wal-holds.ts';

@@ -1,20 +1,22 @@
 /**
- * What of the WAL is kept for replicas that are sent a snapshot from here: all that has been written since the snapshot was opened, until
- * they follow. Without it, what comes after a snapshot is gone when that is installed, and under a steady load the next one
- * goes the same way, for ever.
- * INVARIANT: no more than `bytesMax` is kept for it. What goes beyond, and all while the disk has no room to spare, is given up.
+ * Tracks how much WAL this node retains for replicas to which it sends a snapshot: everything written since
+ * the snapshot was opened, until the replica follows the log. Without this hold, the entries after the
+ * snapshot could be deleted before it is installed, and under steady load every further snapshot would fail
+ * in the same way.
+ * INVARIANT: at most `bytesMax` bytes are retained for this purpose. A hold that exceeds the limit is
+ * abandoned, and so are all holds while the disk is low on space.
  */
 
-/** What is held for one replica: bytes written since it began, of how many at most. */
+/** The WAL retained for one replica: the bytes written since the hold began, and the limit on them. */
 export interface WalHold {
   readonly heldBytes: number;
   readonly bytesMax: number;
 }
 
-/** The holds of one node, by replica id. */
+/** Tracks the WAL holds of one node, by replica id. */
 export class WalHolds {
   readonly #bytesMax: number;
-  /** What had been written when a hold began. */
+  /** Total bytes written to the WAL when each hold began, by replica id. */
   readonly #writtenAtStart = new Map<string, number>();
   #writtenBytes = 0;
 
@@ -22,12 +24,12 @@ export class WalHolds {
     this.#bytesMax = bytesMax;
   }
 
-  /** Takes note of the bytes that were written to the WAL since the process began. */
+  /** Records the total bytes written to the WAL since the process started. */
   setWrittenBytes(writtenBytes: number): void {
     this.#writtenBytes = writtenBytes;
   }
 
-  /** Keeps what is written from now on. What was held for this replica before is not needed any more. */
+  /** Starts retaining the WAL written from now on for a replica, replacing any earlier hold for it. */
   begin(replica: string): void {
     this.#writtenAtStart.set(replica, this.#writtenBytes);
   }
@@ -40,7 +42,7 @@ export class WalHolds {
     return this.#writtenAtStart.has(replica);
   }
 
-  /** What is held for a replica; null: nothing, or it was more than may be. */
+  /** Returns a replica's WAL hold, or null if it has none or the hold has exceeded its limit. */
   get(replica: string): WalHold | null {
     const writtenAtStart = this.#writtenAtStart.get(replica);
     if (writtenAtStart === undefined) return null;
@@ -48,7 +50,7 @@ export class WalHolds {
     return heldBytes > this.#bytesMax ? null : { heldBytes, bytesMax: this.#bytesMax };
   }
 
-  /** Bytes at the end of the WAL that are held, for all of them. */
+  /** Number of bytes at the end of the WAL that must be retained to satisfy all holds. */
   get bytes(): number {
     let largest = 0;
     for (const replica of this.#writtenAtStart.keys())

@@ -1,34 +1,42 @@
 /**
- * How many writes a leader takes while a learner cannot catch up with them: less than the learner takes itself, so that a move comes
- * to its end under any load. While a learner copies a snapshot nobody is slowed down for it, unless what the WAL keeps for it meanwhile
- * comes near its bound: beyond that, it would have to begin anew.
- * INVARIANT: who is not heard of, has a full disk, or has taken nothing for `STALLED_MS`, slows nobody down.
+ * Limits a leader's write rate while a learner cannot catch up. The limit is below the learner's replication
+ * rate, so that a move finishes under any load. While a learner receives a snapshot, writes are throttled
+ * only if the WAL retained for it approaches its limit, beyond which the transfer would have to restart.
+ * INVARIANT: a learner that is unresponsive, has a full disk, or has made no progress for `STALLED_MS` does
+ * not throttle writes.
  */
 
 import type { WalHold } from './wal-holds.ts';
 
-/** A learner this close to the end of the log holds nobody up. */
+/**
+ * A learner within this many entries of the end of the log counts as caught up and does not throttle writes.
+ */
 export const NEAR_ENTRIES = 256;
-/** It has to be near within so long at the rates as they are, ms; else writers are slowed down. */
+/** Writes are throttled unless, at the current rates, the learner will catch up within this time. */
 const HORIZON_MS = 10_000;
-/** Rates are taken over at least so long, ms. */
+/** Minimum period over which write and replication rates are measured. */
 const WINDOW_MS = 500;
-/** Of what the learner takes, so much is left to writers. */
+/** The throttled write rate, as a fraction of the learner's replication rate. */
 const WRITER_SHARE = 0.8;
-/** Writers are never slowed down below that, per second. */
+/** Writes are never throttled below this rate. */
 const WRITES_PER_SECOND_MIN = 20;
-/** What was not used is kept for so long, ms. */
+/** Burst allowance: unused write capacity accumulates for at most this long. */
 const BURST_MS = 50;
-/** A learner that has taken nothing for so long, ms, slows nobody down before it takes something again. */
+/**
+ * A learner that has made no progress for this long stops throttling writes until it makes progress again.
+ */
 export const STALLED_MS = 10_000;
-/** The part of what may be held from which on writers are slowed down, and how long the rest has to last at any time, s. */
+/**
+ * Writes may be throttled once a WAL hold reaches HOLD_THROTTLE_FRACTION of its limit. The write rate is then
+ * chosen so that the remaining capacity would last HOLD_HORIZON_S seconds.
+ */
 const HOLD_THROTTLE_FRACTION = 0.5;
 const HOLD_HORIZON_S = 60;
 
-/** A learner that takes entries, as its leader sees it. */
+/** The replication progress of a learner that is receiving log entries, as its leader sees it. */
 export interface LearnerMatch {
   readonly id: string;
-  /** Last entry that it has durable. */
+  /** Index of the last entry that is durable on the learner. */
   readonly match: number;
 }
 
@@ -43,18 +51,18 @@ interface Stall {
   readonly since: number;
 }
 
-/** The pace of one leadership. Times are monotonic ms. */
+/** Throttles the writes of one leadership. Times are monotonic ms. */
 export class WriteThrottle {
   readonly #samples = new Map<string, Sample>();
   readonly #stalls = new Map<string, Stall>();
-  /** By learner: writes per second. */
+  /** The write rate limit that each lagging learner imposes, in writes per second, by replica id. */
   readonly #limits = new Map<string, number>();
   #holdSample: { readonly at: number; readonly heldBytes: number; readonly last: number } | null = null;
   #holdLimit = Number.POSITIVE_INFINITY;
   #tokens = 0;
   #refilledAt = 0;
 
-  /** Writes per second that are taken; infinite: nobody is slowed down. */
+  /** The current limit in writes per second. Infinity if writes are not throttled. */
   get limit(): number {
     return this.#limits.size === 0 ? this.#holdLimit : Math.min(this.#holdLimit, ...this.#limits.values());
   }
@@ -63,7 +71,10 @@ export class WriteThrottle {
     return this.limit !== Number.POSITIVE_INFINITY;
   }
 
-  /** Looks at the learners that take entries now, and at the end of the log. */
+  /**
+   * Updates the limits from the progress of the learners that are receiving entries. `last` is the leader's
+   * last log index.
+   */
   updateLearners(now: number, last: number, learners: readonly LearnerMatch[]): void {
     for (const id of this.#stalls.keys())
       if (!learners.some((learner) => learner.id === id)) {
@@ -98,14 +109,16 @@ export class WriteThrottle {
     const replicated = match - before.match;
     const gained = replicated - (last - before.last);
     const isNearInTime = gained * (HORIZON_MS / elapsed) >= last - match;
-    // Once slowed down, writers stay so until it is near: else the two would take turns.
+    // Once throttling has started, it continues until the learner has caught up. Otherwise it would keep
+    // switching on and off.
     if (isNearInTime && !this.#limits.has(id)) return;
     this.#limits.set(id, Math.max(WRITES_PER_SECOND_MIN, (replicated * WRITER_SHARE * 1_000) / elapsed));
   }
 
   /**
-   * Looks at what the WAL keeps for a transfer of this partition that is under way; null: nothing. The WAL is that of all partitions of the
-   * node: of its growth these writers give up the same part as all would have to.
+   * Updates the write limit from the WAL hold of this partition's running transfer; `hold` is null if there
+   * is none. All partitions of the node share the WAL, so this partition's write rate is cut by the same
+   * fraction by which the WAL's total growth must fall.
    */
   updateHold(now: number, last: number, hold: WalHold | null): void {
     if (hold === null || hold.heldBytes < hold.bytesMax * HOLD_THROTTLE_FRACTION) {
@@ -126,7 +139,7 @@ export class WriteThrottle {
     this.#holdLimit = Math.max(WRITES_PER_SECOND_MIN, (entries * allowed) / Math.max(1, growth));
   }
 
-  /** Takes the room for a write; false: none is taken now. */
+  /** Takes the token for one write. Returns false if the throttle does not admit a write now. */
   tryAcquire(now: number): boolean {
     const { limit } = this;
     if (limit === Number.POSITIVE_INFINITY) return true;

@@ -1,10 +1,14 @@
 /**
- * The cluster as a whole: forms a new one from fresh nodes, or, when the store is empty but the nodes are not, brings the
- * old one back. Partitions are then rebuilt one by one (`rebuild.ts`) or led for the first time (`failover.ts`).
- * INVARIANT: a new cluster is formed only from nodes that carry no cluster's data, and were not started to join one: where the store was
- * lost and all others are cut off, such a node must not make them forgotten; the cluster record is written last,
- * after every partition's, so a partition record that is missing beside it was lost, not forgotten.
- * INVARIANT: an old cluster is brought back into an empty store only, never beside the records of a begun new one.
+ * Forms a new cluster from empty nodes, or recovers the existing cluster when the store is empty but the
+ * nodes have data. Afterwards each partition is rebuilt (`rebuild.ts`) or gets its first leader
+ * (`failover.ts`).
+ * INVARIANT: a new cluster is formed only from nodes that have no cluster's data and were not started to join
+ * a cluster. If the store was lost and all other nodes are cut off, a joining node must not replace their
+ * cluster with a new one.
+ * INVARIANT: the cluster record is written after all partition records, so if it exists, a missing partition
+ * record was lost rather than never written.
+ * INVARIANT: an existing cluster is recovered only into an empty store, never into one with the records of a
+ * partly formed new cluster.
  */
 import { UNGATED_PROTOCOL } from '../../../common/limits.ts';
 import { ACK_DEFAULTS, laterAccess, type StoredAccess } from '../../../common/topology.ts';
@@ -19,7 +23,10 @@ import {
   supportedProtocol,
 } from '../state/index.ts';
 
-/** Where the formation stands: `waitingFor` is for operators, and empty when nothing is waited for. */
+/**
+ * The progress of cluster formation. `waitingFor` describes for operators what is still needed, and is empty
+ * if nothing is.
+ */
 export interface Formation {
   readonly mode: 'starting' | 'waiting' | 'forming' | 'active' | 'fatal';
   readonly waitingFor: string;
@@ -33,7 +40,7 @@ function clusterOf(node: NodeState): string {
   return node.clusterId !== '' ? node.clusterId : (node.knownTopology?.clusterId ?? '');
 }
 
-/** One step while the store has no cluster record. */
+/** Performs one step of forming or recovering the cluster. Called while the store has no cluster record. */
 export function stepFormation(context: Context, newClusterId: string): Formation {
   const attached = context.nodes.attached().filter((node) => context.nodes.live(node.id) !== null);
   const withData = attached.filter(hasData);
@@ -49,13 +56,14 @@ export function stepFormation(context: Context, newClusterId: string): Formation
   return formCluster(context, founders, newClusterId);
 }
 
-/** Restores the cluster record from what the nodes were last pushed. */
+/** Restores the cluster record from the topologies that the nodes have cached. */
 function restoreCluster(context: Context, nodes: readonly NodeState[]): Formation {
   const clusters = [...new Set(nodes.map(clusterOf).filter((id) => id !== ''))];
   if (clusters.length > 1) {
     return { mode: 'fatal', waitingFor: `nodes of different clusters: ${clusters.sort().join(', ')}` };
   }
-  // Begun before these nodes attached. Under the old cluster's id, those records would hide its data.
+  // The formation of a new cluster began before these nodes attached. Under the old cluster's id, the new
+  // partition records would hide the old cluster's data.
   if (hasPartitions(context)) {
     const text = `the store holds a partly formed new cluster, but ${nodes[0]!.id} carries data`;
     return { mode: 'fatal', waitingFor: `${text} of cluster ${clusters[0] ?? 'unknown'}: empty the store` };
@@ -85,7 +93,7 @@ function restoreCluster(context: Context, nodes: readonly NodeState[]): Formatio
   return { mode: 'forming', waitingFor: 'the cluster record' };
 }
 
-/** Whether there is a partition's record, or one may be on its way. */
+/** Returns whether any partition record exists in the store or may be being written. */
 function hasPartitions(context: Context): boolean {
   const { partitions } = context.options.bootstrap;
   if (context.store.partitions().length > 0) return true;
@@ -94,7 +102,10 @@ function hasPartitions(context: Context): boolean {
   );
 }
 
-/** Creates what is missing: partition records in chunks, then the cluster record. */
+/**
+ * Writes the next missing records of a new cluster: the partition records in chunks, and then the cluster
+ * record.
+ */
 function formCluster(context: Context, nodes: readonly NodeState[], clusterId: string): Formation {
   const { bootstrap, bootstrapChunk } = context.options;
   const { partitions } = bootstrap;
@@ -122,7 +133,7 @@ function formCluster(context: Context, nodes: readonly NodeState[], clusterId: s
   });
   const entries = missing.slice(0, bootstrapChunk).map((partition): StoreEntry => {
     const first = placement.leaders[partition]!;
-    // The voter that should lead first stands first.
+    // List the intended first leader first, because the first election prefers that voter.
     const order = [first, ...placement.voters[partition]!.filter((node) => node !== first)];
     const voters = order.map((node) => context.nodes.allocateReplica(node, context.random));
     const record = bootstrapRecord(partition, voters);

@@ -1,4 +1,6 @@
-/** How records come to be: those of a new cluster, and those that the topology store has lost or forgotten. */
+/**
+ * Creates the records of a new cluster, and rebuilds records that the topology store has lost or rolled back.
+ */
 export { type Formation, stepFormation } from './formation.ts';
 export { stepRebuild } from './rebuild.ts';
 export { checkLoadedRecord, contradicts, isContradicted, isContradictedByReplicas } from './stale-records.ts';

@@ -1,8 +1,10 @@
 /**
- * Rebuilds a partition's record from what the replicas have sworn to, when the store has lost it or gone back in time.
- * Fenced: nothing is written before a quorum of every set that the highest evidence names has been heard; then the epoch
- * is reserved above everything known. The argument why that is enough is in docs/internals/controller.md ("Rebuild").
- * INVARIANT: the rebuilt record's voters count as led, so neither set of its pair can be given up unheard.
+ * Rebuilds a partition's record from the replicas' promises after the store has lost the record or was rolled
+ * back. The partition is fenced: nothing is written until a quorum of every voter set in the highest-epoch
+ * evidence has reported. Then an epoch above all known epochs is reserved. The safety argument is in
+ * docs/internals/controller.md ("Rebuild").
+ * INVARIANT: the rebuilt record has `led` set, so neither its voters nor its previous voters can be dropped
+ * without being sealed.
  */
 import { type PartitionRecord, quorumSize, type Replica } from '../../../common/topology.ts';
 import type { ReplicaReport } from '../../../wire/protocol/index.ts';
@@ -17,18 +19,26 @@ import {
   sameSet,
 } from '../state/index.ts';
 
-/** Nodes that run have all been heard by then: what is still missing needs a person. */
+/**
+ * How long a partition stays fenced, in ms, before an error is logged. All running nodes have reported by
+ * then, so an operator has to act.
+ */
 const LOG_AFTER_MS = 5_000;
 
-/** A promise or a record that once was in a store: at `epoch` these sets were reserved. */
+/**
+ * Evidence, from a replica's promise or a formerly stored record, that `epoch` was reserved with these voter
+ * sets.
+ */
 interface Evidence {
   readonly epoch: number;
   readonly configuration: number;
   readonly voters: readonly Replica[];
   readonly previousVoters: readonly Replica[];
-  /** A quorum of `voters` holds an entry of `epoch`: the previous voters are no longer needed. */
+  /**
+   * True if a quorum of `voters` holds an entry of `epoch`, so that the previous voters are no longer needed.
+   */
   readonly established: boolean;
-  /** A leader of `epoch` is known to have appended, or to have been recorded. */
+  /** True if a leader of `epoch` is known to have been recorded or to have appended an entry. */
   readonly led: boolean;
 }
 
@@ -44,7 +54,7 @@ function evidenceFromRecord(record: PartitionRecord): Evidence {
   return { epoch, configuration, voters, previousVoters, established, led: leader !== null };
 }
 
-/** Reports of live nodes on replicas that answer. */
+/** Returns the reports of the partition's healthy replicas on attached nodes, keyed by replica id. */
 function reportsOf(context: Context, partition: number): Map<string, ReplicaReport> {
   const found = new Map<string, ReplicaReport>();
   for (const node of context.nodes.attached()) {
@@ -56,20 +66,23 @@ function reportsOf(context: Context, partition: number): Map<string, ReplicaRepo
   return found;
 }
 
-/** What the highest evidence says, or what is missing to know it. */
+/** The voter sets and configuration number of a rebuilt record, taken from the highest-epoch evidence. */
 type RebuiltSets = Pick<Evidence, 'voters' | 'previousVoters' | 'configuration'>;
 
 function silentReplicas(set: readonly Replica[], reports: ReadonlyMap<string, ReplicaReport>): Replica[] {
   return set.filter((replica) => !reports.has(replica.id));
 }
 
-/** Evidence with the same configuration and voters belongs together. */
+/** Returns a key that is equal for evidence with the same configuration number and voters. */
 function groupKey({ configuration, voters }: Evidence): string {
   const ids = voters.map((replica) => replica.id).sort();
   return `${configuration}:${ids.join(',')}`;
 }
 
-/** Whether every set that `others` name is one of the two of `one`: sealing its pair then covers them all. */
+/**
+ * Returns whether every voter set in `others` equals the voters or previous voters of `one`. If so, sealing
+ * the two sets of `one` covers them all.
+ */
 function covers(one: Evidence, others: readonly Evidence[]): boolean {
   const sets = others
     .flatMap((other) => [other.voters, other.previousVoters])
@@ -78,8 +91,10 @@ function covers(one: Evidence, others: readonly Evidence[]): boolean {
 }
 
 /**
- * Returns, of the evidence at the highest epoch, the part that holds: a store that went back may have reserved one epoch
- * twice, for different sets. That of a leader's entry wins; else sets that cover all; else everybody has to be heard.
+ * Selects the valid part of the evidence at the highest epoch. A rolled-back store may have reserved that
+ * epoch twice with different voter sets. Evidence of a leader takes priority, then sets that cover all
+ * others. Failing that, all replicas that are not lost must report, and until then the result is a message
+ * that lists their nodes.
  */
 function resolveEvidence(
   highest: readonly Evidence[],
@@ -119,7 +134,8 @@ function findVoterSets(
   const established =
     resolved.some((one) => one.established) ||
     isHeldByQuorum({ epoch, configuration, voters }, ({ id }) => reports.get(id));
-  // A promise that was raised by an append knows no previous voters; one that was sealed does.
+  // A promise that was raised by an Append does not include the previous voters, but one made for a Seal
+  // does.
   const paired = resolved.find((one) => one.previousVoters.length > 0);
   const previousVoters = established ? [] : (paired?.previousVoters ?? []);
   for (const [name, set] of quorumSets(voters, previousVoters)) {
@@ -137,7 +153,10 @@ function findVoterSets(
   return { voters, previousVoters, configuration };
 }
 
-/** One step of a fenced partition: writes the rebuilt record once enough has been heard, else says what is missing. */
+/**
+ * Performs one rebuild step for a fenced partition: writes the rebuilt record once enough replicas have
+ * reported, and otherwise records what is missing.
+ */
 export function stepRebuild(context: Context, state: PartitionState, now: number): void {
   const { partition } = state;
   const reports = reportsOf(context, partition);

@@ -1,12 +1,14 @@
 /**
- * Whether a stored record may be gone on from, or nodes know of a later one: then it is rebuilt (`rebuild.ts`).
- * Above all one that was found at the start. The store may have been put back, and the
- * record name sets that were left since; the promises of its replicas tell. Every epoch that is reserved without having heard
- * them is a step towards one above those promises, where nothing contradicts it any more and the old sets seal it.
- * INVARIANT: nothing is written over a found record before of each of its sets so many have been heard and compared that every
- * quorum of it has one of them. Replicas that are lost for good cannot be heard; a set that has lost so many that this cannot
- * be reached can never elect again, so it is enough to hear those that are left.
- * The argument is in docs/internals/controller.md ("Rebuild").
+ * Decides whether a stored partition record is current, or whether nodes know a later one, in which case it
+ * is rebuilt (`rebuild.ts`). This matters most for records loaded at startup: the store may have been
+ * restored from a backup, and the record may list voter sets that have since been replaced. The replicas'
+ * promises reveal that. Each epoch reserved without checking them brings the record closer to an epoch above
+ * those promises, at which nothing contradicts it and the obsolete voters would seal it.
+ * INVARIANT: a loaded record is not overwritten until, for each of its voter sets, enough replicas have
+ * reported and been compared to intersect every quorum of the set. Permanently lost replicas cannot report. A
+ * set that has lost too many to reach that number can never elect a leader again, so reports from its
+ * remaining replicas are enough.
+ * The safety argument is in docs/internals/controller.md ("Rebuild").
  */
 import { type PartitionRecord, quorumSize, type Replica } from '../../../common/topology.ts';
 import type { ReplicaReport } from '../../../wire/protocol/index.ts';
@@ -20,7 +22,10 @@ import {
   sameRecord,
 } from '../state/index.ts';
 
-/** Returns who has still to be heard before a found record is gone on from, or the empty text. */
+/**
+ * Checks whether enough replicas have reported to trust a record loaded at startup. Returns a message that
+ * lists the nodes still awaited, or an empty string.
+ */
 export function checkLoadedRecord(context: Context, state: PartitionState): string {
   const record = state.record!;
   if (!state.needsQuorumCheck) return '';
@@ -31,13 +36,14 @@ export function checkLoadedRecord(context: Context, state: PartitionState): stri
 
 function missingReports(context: Context, record: PartitionRecord): string {
   const health = (replica: Replica) => context.nodes.health(record.partition, replica);
-  // Replicas that were never made, because all processes ended in the middle of the formation, are not waited for.
+  // Do not wait for replicas that were never created because all processes stopped during cluster formation.
   if (neverLed(record) && record.voters.every((voter) => ['healthy', 'lost'].includes(health(voter))))
     return '';
   for (const [name, set] of quorumSets(record.voters, record.previousVoters)) {
     const have = set.filter((replica) => health(replica) === 'healthy').length;
     const remaining = set.filter((replica) => health(replica) !== 'lost');
-    // One more than a quorum can do without.
+    // This many replicas intersect every quorum of the set. The number is capped at the replicas that are not
+    // lost.
     const needed = Math.min(set.length - quorumSize(set.length) + 1, remaining.length);
     if (have >= needed) continue;
     const silent = remaining.filter((replica) => health(replica) !== 'healthy');
@@ -47,7 +53,10 @@ function missingReports(context: Context, record: PartitionRecord): string {
   return '';
 }
 
-/** Returns whether a replica of a found record has sworn to, or holds, what the record would have to tell of. */
+/**
+ * Returns whether a replica's promise or log shows that a record loaded at startup is missing a reservation
+ * or a leader.
+ */
 export function isContradictedByReplicas(context: Context, state: PartitionState): boolean {
   const record = state.record!;
   if (!state.needsQuorumCheck) return false;
@@ -62,17 +71,24 @@ function reportContradicts(report: ReplicaReport, record: PartitionRecord): bool
   return report.lastEpoch === record.epoch || report.reservationId !== record.reservationId;
 }
 
-/** Returns whether `other`, a record that some store once held, says more than `record`. */
+/**
+ * Returns whether `other`, a record that the store held at some time, is newer than `record` or conflicts
+ * with it.
+ */
 export function contradicts(other: PartitionRecord, record: PartitionRecord): boolean {
   if (other.epoch !== record.epoch) return other.epoch > record.epoch;
   if (other.reservationId !== record.reservationId) return true;
   if (other.leader !== null && !sameLeader(other.leader, record.leader)) return true;
-  // Whoever knows it takes nothing of the same epoch that is not newer: learners that it never hears of would be waited for.
+  // A node that has `other` ignores records of the same epoch unless their revision is higher. It would never
+  // learn of new learners, and the controller would wait for them forever.
   if (other.revision !== record.revision) return other.revision > record.revision;
   return !sameRecord(other, record);
 }
 
-/** Returns whether something heard contradicts the record: our copy is old, or the store has forgotten. */
+/**
+ * Returns whether a known promise, Seal refusal or unverified record contradicts the partition's record. If
+ * so, either the controller's copy is stale or the store has lost updates.
+ */
 export function isContradicted(state: PartitionState): boolean {
   const record = state.record!;
   if (state.highestPromise > record.epoch) return true;

@@ -1,9 +1,10 @@
 /**
- * Spreads leaderships: which partitions to hand over so that the numbers of leaders per node differ by at most one, and, as far as
- * that leaves a choice, so that the nodes take about as many requests.
- * Pure graph work, used for the first leaders of a cluster and by `balance-steps.ts`; it begins none itself.
- * A single hand-over from the fullest to the emptiest node is not always possible (they may share no partition), so
- * handovers are found as shortest paths over "leads a partition that the other votes on" (augmenting paths, as in flow).
+ * Chooses the handovers that balance leaders: the numbers of leaders per node should differ by at most one
+ * and, within that constraint, the nodes should serve similar request rates. These are pure graph algorithms,
+ * used for the initial leaders of a cluster and by `balance-steps.ts`, which starts the handovers.
+ * A direct handover from the node with the most leaders to the node with the fewest is not always possible,
+ * because they may share no partition. Handovers are therefore found as shortest paths in the graph whose
+ * edges mean "leads a partition of which the other node is a voter", like augmenting paths in a flow network.
  */
 
 /** A partition that may be handed over: its leader's node and the nodes that could lead it instead. */
@@ -13,12 +14,12 @@ export interface Leadership {
   readonly candidates: readonly string[];
 }
 
-/** One whose leader takes so many requests per second. */
+/** A leadership with its load in requests per second. */
 export interface LoadedLeadership extends Leadership {
   readonly load: number;
 }
 
-/** Hand `partition` over from one node to another. */
+/** A transfer of the leadership of `partition` from one node to another. */
 export interface Handover {
   readonly partition: number;
   readonly from: string;
@@ -39,9 +40,10 @@ export function countLeaders(
 }
 
 /**
- * Returns the handovers of one improvement: together they take one leader from a node that has at least two more than the
- * node that gets one. Empty when the spread is at most one, or when no chain of hand-overs can improve it.
- * `counts` holds the nodes that may lead; it may count leaderships that are not listed (and so cannot be handed over).
+ * Returns a chain of handovers whose net effect is to move one leadership to a node that has at least two
+ * fewer than the source. Returns an empty list if the counts differ by at most one or no chain improves them.
+ * `counts` has the number of leaders of each eligible node, and may include leaderships that are not listed
+ * and so cannot be handed over.
  */
 export function balanceByCount(
   counts: ReadonlyMap<string, number>,
@@ -66,7 +68,10 @@ export function balanceByCount(
   return [];
 }
 
-/** Breadth-first from `source` to the node with the fewest leaders at the least distance, at most `targetCountMax`. */
+/**
+ * Searches breadth-first from `source` for the nearest node with at most `targetCountMax` leaders, preferring
+ * the one with the fewest. Returns the handovers on that path, or an empty list.
+ */
 function shortestPath(
   source: string,
   targetCountMax: number,
@@ -103,8 +108,9 @@ function tracePath(end: string, arrivedBy: ReadonlyMap<string, Handover | null>)
 }
 
 /**
- * Returns one hand-over that brings a leader to the nodes that are preferred, to the one with the fewest that can take it; empty when
- * none can come. `preferred` has their numbers of leaders.
+ * Returns one handover that moves a leader into the preferred zone, to the eligible node with the fewest
+ * leaders. Returns an empty list if there is none. `preferred` maps the zone's nodes to their numbers of
+ * leaders.
  */
 export function balanceByZone(
   preferred: ReadonlyMap<string, number>,
@@ -120,14 +126,18 @@ export function balanceByZone(
   return [];
 }
 
-/** A node may take so much more than the mean before leaders are handed over for it, and a hand-over has to gain so much of the mean. */
+/**
+ * The fraction by which a node's load may exceed the mean before leaders are moved off it. LOAD_GAIN_MIN is
+ * the fraction of the mean load that a handover must gain.
+ */
 const LOAD_EXCESS_MAX = 0.2;
 const LOAD_GAIN_MIN = 0.1;
 
 /**
- * Returns one hand-over, or two that swap leaders between two nodes, that take most of a node that takes more than its share of requests,
- * without giving any node more than that; empty when none takes too much, or nothing helps (one partition that takes it all).
- * The numbers of leaders still differ by at most one. `least`: requests per second that a hand-over is worth.
+ * Returns one handover, or two that swap leaders between two nodes, to reduce the load of an overloaded node
+ * as much as possible without making another node busier than it was. The numbers of leaders still differ by
+ * at most one. Returns an empty list if no node is overloaded or nothing helps, for example when one
+ * partition has all the load. `gainMin` is the minimum gain in requests per second that justifies a handover.
  */
 export function balanceByLoad(
   counts: ReadonlyMap<string, number>,
@@ -162,7 +172,10 @@ interface LoadView {
   readonly led: ReadonlyMap<string, readonly LoadedLeadership[]>;
 }
 
-/** What lowers the larger of two nodes' loads most, one of them `from`, by at least `gain`. */
+/**
+ * Returns the handover or swap between `from` and another node that minimizes the larger of their two loads.
+ * That load must be at least `gain` below the current load of `from`.
+ */
 function bestLoadHandovers(from: string, { counts, loads, led }: LoadView, gain: number): Handover[] {
   let best: Handover[] = [];
   let lowest = loads.get(from)! - gain;
@@ -187,7 +200,10 @@ function bestLoadHandovers(from: string, { counts, loads, led }: LoadView, gain:
   return best;
 }
 
-/** Chooses one leader per partition among its voters, evenly. */
+/**
+ * Chooses one leader for each partition among its voters, so that the leaders are spread evenly over the
+ * nodes.
+ */
 export function spreadLeaders(voters: readonly (readonly string[])[], nodes: readonly string[]): string[] {
   const counts = countLeaders(nodes, []);
   const leaders = voters.map((candidates) => {

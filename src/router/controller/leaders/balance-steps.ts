@@ -1,7 +1,9 @@
 /**
- * Begins hand-overs of leaders: away from nodes that drain, and, when all has been quiet for a while, into the leader zone and to balance
- * the nodes, by number first, then by the requests that they take. Which ones do that, `balance-rule.ts` says.
- * INVARIANT: the nodes in the leader zone and the others are balanced each among themselves, so no balance takes a leader out of it.
+ * Starts leadership handovers. Leaders are moved off draining nodes at once. After the cluster has been
+ * stable for a while, they are moved into the leader zone and balanced, first by count and then by request
+ * load. `balance-rule.ts` chooses the handovers.
+ * INVARIANT: the nodes inside and outside the leader zone are balanced as separate groups, so balancing never
+ * moves a leader out of the zone.
  */
 import type { Context, PartitionState } from '../state/index.ts';
 import {
@@ -14,10 +16,12 @@ import {
 import { isInLeaderZone } from './leader-zone.ts';
 import { bestTarget, canLead, countChanges, startChange } from './planned-change.ts';
 
-/** How often it is looked at what leaders take: their nodes tell it every few seconds. */
+/**
+ * The interval in ms between checks of the leaders' request load. Nodes report their load every few seconds.
+ */
 const LOAD_CHECK_MS = 1_000;
 
-/** One step: hands at most two leaderships over. */
+/** Performs one step of leader balancing, which starts at most two handovers. */
 export function balanceLeaders(context: Context, now: number): void {
   const { options, nodes, store } = context;
   if (now - context.stableSince < options.balanceAfterMs) return;
@@ -30,7 +34,8 @@ export function balanceLeaders(context: Context, now: number): void {
   for (const state of context.partitions.values()) {
     const { record, partition } = state;
     if (record === null || record.leader === null) return;
-    // A hand-over under way counts where it leads to, and cannot be handed over again meanwhile.
+    // A partition with a handover in progress counts for its future leader and cannot be handed over again
+    // meanwhile.
     const nextLeader = record.voters.find((replica) => replica.id === state.change?.preferred);
     const leader = nextLeader?.node ?? record.leader.node;
     if (counts.has(leader)) counts.set(leader, counts.get(leader)! + 1);
@@ -46,13 +51,15 @@ export function balanceLeaders(context: Context, now: number): void {
   const [intoZone] = inside.size === 0 ? [] : balanceByZone(inside, leaderships);
   if (intoZone !== undefined) return handOver(context, intoZone, now);
   const groups = [inside, outside].filter(({ size }) => size > 1);
-  // Another leader would begin a learner's transfer anew, which balance is not worth.
+  // Skip partitions that have a live learner. A new leader would restart the learner's transfer, which
+  // balancing does not justify.
   const eligible = leaderships.map((one) =>
     transferring.has(one.partition) ? { ...one, candidates: [] } : one,
   );
   const [byCount] = groups.flatMap((group) => balanceByCount(group, eligible));
   if (byCount !== undefined) return handOver(context, byCount, now);
-  // What leaders take is known some time after they have begun: a hand-over is judged before the next one.
+  // A new leader's load is known only after some time, so wait for the effect of one handover before starting
+  // the next.
   if (now - newestLeaderAt < options.loadSteadyMs || now - context.loadCheckedAt < LOAD_CHECK_MS) return;
   if (countChanges(context, () => true) > 0) return;
   context.loadCheckedAt = now;
@@ -66,7 +73,10 @@ function handOver(context: Context, { partition, to }: Handover, now: number): v
   startChange(context, state, now, 'balance', target.id, null);
 }
 
-/** Hands every leadership of draining nodes over, several at once. Without another level voter it stays. */
+/**
+ * Starts handovers for the partitions led by draining nodes, up to `drainMax` at a time. A partition keeps
+ * its leader if no other voter is eligible.
+ */
 export function drainLeaders(context: Context, now: number): void {
   let active = countChanges(context, (change) => change.reason === 'drain');
   for (const state of context.partitions.values()) {
@@ -80,7 +90,10 @@ export function drainLeaders(context: Context, now: number): void {
   }
 }
 
-/** Whether a partition may be handed over. */
+/**
+ * Returns whether a partition is established, has no planned change in progress and is not backing off from a
+ * failed one.
+ */
 function canHandOver(state: PartitionState, now: number): boolean {
   return state.record?.established === true && state.change === null && now >= state.changeNotBefore;
 }

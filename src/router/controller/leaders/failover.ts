@@ -1,11 +1,14 @@
 /**
- * What happens when a leader dies: reserve a new epoch, seal the replicas, choose the one with the highest log, confirm it.
- * Committed writes survive it; those acknowledged at `leader` may not. Unanswered ones are sent again by src/client/engine/runner.ts.
- * What to do next follows from the confirmed record; only the Seal answers and the clocks are remembered here, so a controller
- * can stop and another take over at any point. A planned change ends here too: a failover that needs the old leader's answer.
- * INVARIANT: Seals are sent only for a reservation that the store has confirmed; a leader is recorded only after a quorum
- * of each set has sealed it, and it is the one with the highest last (epoch, index) of all the answers that count.
- * Of two voters of which one is lost, the other stands for that quorum (`two-voters.ts`).
+ * Replaces a failed leader: reserves a new epoch, seals the replicas, chooses the one with the most recent
+ * log, and confirms it. Committed writes survive a failover, but writes acknowledged at the level `leader`
+ * may be lost. The client resends unanswered writes (src/client/engine/runner.ts).
+ * The next step is derived from the confirmed record. Only Seal replies and timestamps are kept in memory, so
+ * another controller can take over at any point. A planned change also ends here, as a failover that waits
+ * for the old leader's Seal reply.
+ * INVARIANT: Seals are sent only for a reservation that the store has confirmed.
+ * INVARIANT: a leader is recorded only after a quorum of each voter set has sealed the epoch, and it is the
+ * replica with the highest last (epoch, index) among the counted replies. If one of two voters is lost, the
+ * other alone counts as that quorum (`two-voters.ts`).
  * Source: docs/internals/protocol.md, "Failover"; the state diagram is in docs/internals/controller.md.
  */
 import { type PartitionRecord, quorumSize, type Replica } from '../../../common/topology.ts';
@@ -33,10 +36,13 @@ import {
 import { isInLeaderZone } from './leader-zone.ts';
 import { hasLostOneOfTwo, leadsAlone } from './two-voters.ts';
 
-/** Answers to Seals, by replica id. */
+/** Seal replies, keyed by replica id. */
 type Replies = ReadonlyMap<string, SealReply>;
 
-/** Reserves the next epoch, above the record's and every promise heard of. `voters` default to the present ones. */
+/**
+ * Reserves a new epoch that is higher than the record's epoch and every known promise. `voters` defaults to
+ * the current voters.
+ */
 export function reserveEpoch(
   context: Context,
   state: PartitionState,
@@ -55,7 +61,7 @@ export function reserveEpoch(
   writeRecord(context, state, next);
 }
 
-/** Returns why the recorded leader cannot go on in its epoch, or the empty text. */
+/** Returns the reason why the recorded leader must be failed over, or an empty string if it can continue. */
 export function leaderProblem(context: Context, state: PartitionState, now: number): string {
   const record = state.record!;
   const leader = record.leader!;
@@ -73,7 +79,7 @@ export function leaderProblem(context: Context, state: PartitionState, now: numb
     return now - state.recordSince < timeoutMs ? '' : `${leader.node} does not lead after ${timeoutMs} ms`;
   }
   if (report.established) return '';
-  // Another epoch would only begin the copy to its learner anew.
+  // The survivor of two voters cannot commit yet. A failover would only restart the transfer to its learner.
   if (leadsAlone(context, record)) return '';
   const { establishMs, establishMsMax } = context.options;
   const timeoutMs = backoff(establishMs, establishMsMax, state.failures);
@@ -82,12 +88,15 @@ export function leaderProblem(context: Context, state: PartitionState, now: numb
     : `${leader.node} has committed nothing after ${timeoutMs} ms`;
 }
 
-/** Fails an established or recorded leader over. A pair of sets that could not be established in time is reverted. */
+/**
+ * Starts a failover from the recorded leader, whether or not it is established. A change of voters that was
+ * not established in time is reverted.
+ */
 export function failOver(context: Context, state: PartitionState, now: number, reason: string): void {
   const record = state.record!;
   emit(context, 'warn', 'failover_started', { partition: state.partition, epoch: record.epoch, reason });
   context.stableSince = now;
-  // Nobody was asked to pause yet: nothing obliges the change to go on.
+  // No Prepare has been sent and no epoch reserved, so the planned change can simply be dropped.
   if (state.change !== null && state.change.lastPrepare === undefined && state.change.reservationId === '')
     state.change = null;
   const isOverdue = now - state.configurationSince >= context.options.reconfigureMs;
@@ -103,7 +112,10 @@ function revertReconfiguration(context: Context, state: PartitionState): void {
   reserveEpoch(context, state, 'reconfiguration not established in time', previousVoters);
 }
 
-/** Records that the leader has committed an entry of its epoch, once it says so. Returns whether it did. */
+/**
+ * Marks the record as established once the leader reports that it has committed an entry of its epoch.
+ * Returns whether the record was written.
+ */
 export function confirmWhenEstablished(context: Context, state: PartitionState): boolean {
   const record = state.record!;
   const report = context.nodes.reportOf(state.partition, record.leader!);
@@ -113,8 +125,9 @@ export function confirmWhenEstablished(context: Context, state: PartitionState):
 }
 
 /**
- * Whether a quorum of the voters of an epoch holds an entry of it, fsynced. With it they hold everything that its leader took
- * over, from the previous voters too, and none of them has heard of a later epoch. `reportOf`: what a healthy replica reports.
+ * Returns whether a quorum of an epoch's voters has fsynced an entry of that epoch and promised no later
+ * epoch. Those voters then hold everything that the leader inherited, including entries from the previous
+ * voters. `reportOf` returns the report of a healthy replica.
  */
 export function isHeldByQuorum(
   { epoch, configuration, voters }: Pick<PartitionRecord, 'epoch' | 'configuration' | 'voters'>,
@@ -133,8 +146,10 @@ export function isHeldByQuorum(
 }
 
 /**
- * Takes leave of the previous voters before a failover, where those that follow hold an entry of the epoch though no leader
- * has told so. The previous voters may have dropped their replicas by a record that a restored store has forgotten.
+ * Marks the record as established before a failover, dropping the previous voters, if a quorum of the current
+ * voters holds an entry of the epoch even though no leader has reported it. The previous voters may already
+ * have deleted their replicas because of a record that a restored store has lost. Returns whether the record
+ * was written.
  */
 export function confirmIfQuorumHolds(context: Context, state: PartitionState): boolean {
   const record = state.record!;
@@ -148,7 +163,10 @@ export function confirmIfQuorumHolds(context: Context, state: PartitionState): b
   return held;
 }
 
-/** One step of an epoch that has no leader yet: seal, wait for quorums and grace, choose the leader. */
+/**
+ * Performs one step for an epoch without a leader: sends Seals, waits for the quorums and the grace period,
+ * and chooses the leader.
+ */
 export function stepSealing(context: Context, state: PartitionState, now: number): void {
   const record = state.record!;
   if (record.epoch === 0 || (neverLed(record) && replaceLostInitialVoters(context, record) !== null)) {
@@ -156,8 +174,9 @@ export function stepSealing(context: Context, state: PartitionState, now: number
     return reserveEpoch(context, state, reason, replaceLostInitialVoters(context, record) ?? record.voters);
   }
   if (state.loadedLeaderless) {
-    // Joining is for duelling controllers. Found at the start, the reservation may be all that a restored store
-    // remembers of an epoch that had a leader, and equal epochs are answered again by replicas without its entries.
+    // Continuing another controller's reservation is meant for concurrent controllers. A reservation loaded
+    // at startup may be all that a restored store remembers of an epoch that had a leader. Replicas that lack
+    // that epoch's entries would answer its Seal again, so reserve a new epoch.
     reserveEpoch(context, state, 'reservation found at the start');
     return;
   }
@@ -175,7 +194,10 @@ export function stepSealing(context: Context, state: PartitionState, now: number
   chooseLeader(context, state, replies);
 }
 
-/** While nothing was ever led, lost voters are simply made anew on the same nodes; null when none is lost. */
+/**
+ * Returns the voters with each lost one replaced by a new replica on the same node, or null if none is lost.
+ * This is safe only while the partition has never had a leader.
+ */
 function replaceLostInitialVoters(context: Context, record: PartitionRecord): Replica[] | null {
   let lost = false;
   const voters = record.voters.map((replica) => {
@@ -191,10 +213,11 @@ function sendSeals(context: Context, state: PartitionState, now: number): void {
   for (const replica of replicasToSeal(state.record!)) {
     const node = context.nodes.get(replica.node);
     if (node === undefined || !node.attached) continue;
-    // It would not answer.
+    // A node does not answer Seals until its process start is admitted.
     if (!isAdmitted(context.store.node(node.id), node)) continue;
     const reply = state.sealReplies.get(replica.id);
-    // A promise of an earlier process run holds, but its boot id could not lead: ask again.
+    // A promise from an earlier boot of the node still holds, but a leader is recorded with its current boot,
+    // so seal the replica again after a restart.
     if (reply !== undefined && reply.boot === node.boot) continue;
     const sent = state.sealsSent.get(replica.id);
     if (!isResendDue(sent, now, node.stream)) continue;
@@ -212,7 +235,10 @@ function sendSeals(context: Context, state: PartitionState, now: number): void {
   }
 }
 
-/** The answers that count: of replicas whose node is not known dead and runs as it did when it answered. */
+/**
+ * Returns the Seal replies that count toward a quorum: those of replicas that are not lost and whose node is
+ * alive and has not restarted since it replied.
+ */
 function countedReplies(context: Context, state: PartitionState): Map<string, SealReply> {
   const counted = new Map<string, SealReply>();
   for (const replica of replicasToSeal(state.record!)) {
@@ -226,12 +252,15 @@ function countedReplies(context: Context, state: PartitionState): Map<string, Se
   return counted;
 }
 
-/** Returns which quorum is missing, or the empty text. */
+/**
+ * Returns a description of the quorum of Seal replies that is still missing, or an empty string if none is.
+ */
 function missingQuorum(context: Context, record: PartitionRecord, replies: Replies): string {
   for (const [name, set] of quorumSets(record.voters, record.previousVoters)) {
     const have = set.filter((replica) => replies.has(replica.id)).length;
     if (have >= quorumSize(set.length)) continue;
-    // Voters that were never led are given up instead: with a leader they would have to be kept.
+    // A lone survivor does not count as a quorum for new voters that never had a leader. That set is reverted
+    // instead, because it would have to be kept once it had a leader.
     const mustBeKept = record.led || name !== 'voters';
     if (have === 1 && mustBeKept && hasLostOneOfTwo(context, record.partition, set)) continue;
     const silent = set.filter((replica) => !replies.has(replica.id)).map((replica) => replica.node);
@@ -240,7 +269,10 @@ function missingQuorum(context: Context, record: PartitionRecord, replies: Repli
   return '';
 }
 
-/** Whether new voters that never led are to be given up because they do not answer in time. */
+/**
+ * Returns whether to revert to the previous voters because the new voters never had a leader and no quorum of
+ * them has sealed in time.
+ */
 function shouldRevertVoters(context: Context, state: PartitionState, now: number, replies: Replies): boolean {
   const { led, previousVoters, voters } = state.record!;
   if (led || previousVoters.length === 0) return false;
@@ -248,7 +280,10 @@ function shouldRevertVoters(context: Context, state: PartitionState, now: number
   return voters.filter((replica) => replies.has(replica.id)).length < quorumSize(voters.length);
 }
 
-/** The grace of G3: replicas that may still answer are waited for, briefly. */
+/**
+ * Returns whether to keep waiting for Seal replies from live replicas after a quorum was reached. The wait
+ * lasts at most `sealGraceMs` (the grace period of guarantee G3).
+ */
 function awaitsOthers(context: Context, state: PartitionState, now: number, replies: Replies): boolean {
   if (now - state.quorumAt! >= context.options.sealGraceMs) return false;
   return replicasToSeal(state.record!).some(
@@ -259,7 +294,10 @@ function awaitsOthers(context: Context, state: PartitionState, now: number, repl
   );
 }
 
-/** A planned change needs the old leader's answer; without it, it goes on as an unplanned failover that says so. */
+/**
+ * Returns whether a planned change should keep waiting for the old leader's Seal reply. If that leader dies
+ * or times out, the change is logged and continues as an unplanned failover.
+ */
 function awaitsOldLeader(context: Context, state: PartitionState, now: number, replies: Replies): boolean {
   const change = state.change;
   if (change === null || change.unplanned || replies.has(change.leader.replica)) return false;
@@ -276,7 +314,10 @@ function awaitsOldLeader(context: Context, state: PartitionState, now: number, r
   return false;
 }
 
-/** The highest last (epoch, index) wins; ties go to the leader zone, and to whoever makes for the better balance. */
+/**
+ * Records as leader the sealed replica with the highest last (epoch, index). `rank` breaks ties, by criteria
+ * such as the leader zone and leader balance.
+ */
 function chooseLeader(context: Context, state: PartitionState, replies: Replies): void {
   const record = state.record!;
   let best: { replica: Replica; reply: SealReply } | null = null;
@@ -289,7 +330,8 @@ function chooseLeader(context: Context, state: PartitionState, replies: Replies)
   }
   const { replica, reply } = best!;
   if (context.nodes.live(replica.node) === null) {
-    // It has just gone: it comes back, or the detector's verdict takes its answer out of the count.
+    // The winner's node has just disconnected. Wait until it reconnects, or is declared dead so that its
+    // reply no longer counts.
     state.unavailableReason = `winner's node ${replica.node} is not connected`;
     return;
   }
@@ -310,7 +352,7 @@ function compareLogs(a: SealReply, b: SealReply): number {
   return a.lastEpoch - b.lastEpoch || a.lastIndex - b.lastIndex;
 }
 
-/** Whether `a` is the better leader than `b` when their logs are level. */
+/** Returns whether `a` is a better leader than `b`, given that their logs end at the same position. */
 function winsTie(context: Context, state: PartitionState, a: Replica, b: Replica): boolean {
   const rankA = rank(context, state, a);
   const rankB = rank(context, state, b);
@@ -320,7 +362,10 @@ function winsTie(context: Context, state: PartitionState, a: Replica, b: Replica
   return a.id < b.id;
 }
 
-/** Smaller is better, first difference decides. */
+/**
+ * Returns a replica's tie-breaking scores as a leader candidate. They are compared in order, and lower is
+ * better.
+ */
 function rank(context: Context, state: PartitionState, replica: Replica): number[] {
   const record = state.record!;
   const penaltyUnless = (condition: boolean): number => (condition ? 0 : 1);
@@ -337,7 +382,10 @@ function rank(context: Context, state: PartitionState, replica: Replica): number
   ];
 }
 
-/** Takes an answer to a Seal. A refusal is remembered; `partition-steps.ts` then asks the store what is true. */
+/**
+ * Handles a replica's reply to a Seal. A refusal is recorded, which makes `partition-steps.ts` read the
+ * record from the store again.
+ */
 export function onSealReply(context: Context, state: PartitionState, node: string, reply: SealReply): void {
   const record = state.record;
   if (!reply.accepted) recordPromise(state, reply.promiseEpoch);

@@ -1,6 +1,7 @@
 /**
- * Who leads a partition. When a leader dies: `failover.ts`. When one that lives is to give way: `planned-change.ts`.
- * To spread leaders over the nodes is to "balance": `balance-rule.ts` chooses hand-overs, `balance-steps.ts` begins them.
+ * Decides which replica leads each partition. `failover.ts` replaces a dead leader, and `planned-change.ts`
+ * replaces a live one. Balancing spreads the leaders over the nodes: `balance-rule.ts` chooses the handovers,
+ * and `balance-steps.ts` starts them.
  */
 export { spreadLeaders } from './balance-rule.ts';
 export { balanceLeaders, drainLeaders } from './balance-steps.ts';

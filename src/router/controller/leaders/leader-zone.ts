@@ -1,7 +1,10 @@
-/** The zone that leaders are preferred in (`MoveSettings.leaderZone`): what failovers, hand-overs and the balance ask of it. */
+/**
+ * Checks nodes against the preferred zone for leaders (`MoveSettings.leaderZone`), for failovers, handovers
+ * and balancing.
+ */
 import type { Context } from '../state/index.ts';
 
-/** Whether a zone is preferred, and the node is in it. */
+/** Returns whether a leader zone is configured and the node is in it. */
 export function isInLeaderZone({ store }: Context, node: string): boolean {
   const { leaderZone = '' } = store.moveSettings();
   return leaderZone !== '' && store.node(node)?.zone === leaderZone;

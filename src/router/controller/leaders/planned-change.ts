@@ -1,7 +1,9 @@
 /**
- * A new epoch while the leader lives: a hand-over (drain, balance, a leader outside the voters) or other voters (repair, move).
- * Prepare, wait until the target is level, reserve; the rest is `failover.ts`.
- * INVARIANT: once a Prepare was sent, a new epoch follows, whatever happens: the old leader does not resume before it.
+ * Starts a new epoch while the leader is alive, either to hand over the leadership (drain, balancing, or a
+ * leader that is not a voter) or to change the voters (repair or move). It sends Prepare, waits for the
+ * target replica to catch up, and reserves the epoch. `failover.ts` does the rest.
+ * INVARIANT: once a Prepare has been sent, a new epoch always follows, because the old leader stays paused
+ * until then.
  */
 import type { Replica } from '../../../common/topology.ts';
 import {
@@ -18,10 +20,13 @@ import {
 import { reserveEpoch } from './failover.ts';
 import { isInLeaderZone } from './leader-zone.ts';
 
-/** Entries by which a follower may trail and still count as a good target: a Prepare closes such a gap in a moment. */
+/**
+ * The maximum number of log entries by which a follower may lag and still be a preferred handover target. A
+ * Prepare closes such a gap quickly.
+ */
 const TARGET_LAG_MAX = 1_000;
 
-/** Begins a planned change of an established partition that has none. */
+/** Starts a planned change for an established partition that has no change in progress. */
 export function startChange(
   context: Context,
   state: PartitionState,
@@ -48,7 +53,10 @@ export function startChange(
   emit(context, 'info', 'planned_change_started', { partition: state.partition, epoch, reason, target });
 }
 
-/** Sends Prepare until the leader says that the target is level, or time is up; then reserves. */
+/**
+ * Resends Prepare until the leader reports that the target has caught up or `prepareMs` has passed, and then
+ * reserves the new epoch.
+ */
 export function stepPrepare(
   context: Context,
   state: PartitionState,
@@ -67,8 +75,8 @@ export function stepPrepare(
     const { epoch, target } = change;
     if (!isCaughtUp)
       emit(context, 'warn', 'planned_change_not_level', { partition: state.partition, epoch, target });
-    // A target that did not become level must not be needed for the quorum of new voters, and another controller may
-    // have dropped it from the learners meanwhile.
+    // Keep the current voters if the target did not catch up, because the new quorum must not depend on it,
+    // or if another controller has meanwhile removed it from the learners.
     const possible =
       isCaughtUp &&
       change.voters?.every(({ id }) => hasReplica(record.voters, id) || hasReplica(record.learners, id));
@@ -83,7 +91,10 @@ export function stepPrepare(
   context.outbox.prepares.push({ node: change.leader.node, prepare: message });
 }
 
-/** Closes a change when its new epoch has a leader, or when somebody else's epoch came first. */
+/**
+ * Ends a planned change, either because its new epoch has a leader or because a different reservation came
+ * first. A change that missed its goal delays the next one.
+ */
 export function finishChange(context: Context, state: PartitionState, now: number): void {
   const change = state.change;
   if (change === null) return;
@@ -107,7 +118,10 @@ export function finishChange(context: Context, state: PartitionState, now: numbe
   });
 }
 
-/** The voter that should lead next: live, healthy, not draining, not far behind, in the leader zone, with few leaderships. */
+/**
+ * Returns the voter that should lead next, or null if none is eligible (see `canLead`). Prefers voters that
+ * are not far behind, then those in the leader zone, then those whose node leads the fewest partitions.
+ */
 export function bestTarget(context: Context, state: PartitionState): Replica | null {
   const record = state.record!;
   const candidates = record.voters.filter((replica) => canLead(context, state, replica));
@@ -125,7 +139,10 @@ export function bestTarget(context: Context, state: PartitionState): Replica | n
   return candidates[0]!;
 }
 
-/** Whether a voter other than the leader may be handed the leadership. */
+/**
+ * Returns whether a voter can take over the leadership: it is healthy and not the leader, and its node is
+ * live and neither draining nor leaving.
+ */
 export function canLead(context: Context, state: PartitionState, replica: Replica): boolean {
   return (
     replica.id !== state.record!.leader!.replica &&
@@ -136,7 +153,7 @@ export function canLead(context: Context, state: PartitionState, replica: Replic
   );
 }
 
-/** Returns how many planned changes of some kind are under way. */
+/** Returns the number of planned changes in progress that satisfy `matches`. */
 export function countChanges(context: Context, matches: (change: PlannedChange) => boolean): number {
   let active = 0;
   for (const { change } of context.partitions.values()) if (change !== null && matches(change)) active += 1;

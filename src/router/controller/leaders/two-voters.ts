@@ -1,20 +1,22 @@
 /**
- * A set of two voters of which one is lost. It commits nothing any more, but the survivor holds all that it has committed, so
- * that one may be elected alone, to fill a learner. Owns only the questions; `failover.ts` and `reconfiguration.ts` act on them.
- * INVARIANT: no quorum of commits or reads gets smaller, and a voter that is only silent is waited for.
- * The argument is in docs/internals/controller.md ("Two voters").
+ * Handles a set of two voters of which one is lost. Such a set can no longer commit, but the survivor holds
+ * every committed entry, so it may be elected alone to bring a learner up to date. This file has only the
+ * predicates; `failover.ts` and `reconfiguration.ts` act on them.
+ * INVARIANT: the quorums for commits and reads are never reduced, and a voter that is merely silent is not
+ * treated as lost.
+ * The safety argument is in docs/internals/controller.md ("Two voters").
  */
 import type { PartitionRecord, Replica } from '../../../common/topology.ts';
 import { type Context, hasReplica, hasTwoVotersOnly } from '../state/index.ts';
 
-/** Whether a set has two replicas, and one of them is lost by its node's own word. */
+/** Returns whether a set has exactly two replicas and one of them is lost according to its own node. */
 export function hasLostOneOfTwo(context: Context, partition: number, set: readonly Replica[]): boolean {
   return set.length === 2 && set.some((replica) => context.nodes.health(partition, replica) === 'lost');
 }
 
 /**
- * Returns the healthy replica that keeps `node` from making a learner, or null: one that the record names no more. Only an
- * established record would make the node drop it.
+ * Returns a healthy replica on `node` that the record no longer lists, or null. Such a replica prevents the
+ * node from creating a learner, and the node drops it only when it receives an established record.
  */
 export function findStrayReplica({ nodes }: Context, record: PartitionRecord, node: string): Replica | null {
   if (record.established) return null;
@@ -25,7 +27,10 @@ export function findStrayReplica({ nodes }: Context, record: PartitionRecord, no
   return { id: held[0]!, node };
 }
 
-/** Whether a record's leader cannot commit before the other voter is replaced, and no other leader could. */
+/**
+ * Returns whether the partition has two voters and one is lost, so that no leader can commit until the lost
+ * voter is replaced.
+ */
 export function leadsAlone(context: Context, record: PartitionRecord): boolean {
   return hasTwoVotersOnly(record) && hasLostOneOfTwo(context, record.partition, record.voters);
 }

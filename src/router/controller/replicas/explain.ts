@@ -1,6 +1,6 @@
 /**
- * Why the replicas of one partition are where they are: the choice of voters (`placement-rule.ts`), and beside it what is under way by the
- * plan of moves or a repair.
+ * Explains to operators why a partition's replicas are on their nodes: the choice of voters by
+ * `placement-rule.ts`, and any move or repair in progress.
  */
 import type { NodeChoice } from '../../../wire/protocol/index.ts';
 import { type Context, isGone, isMember } from '../state/index.ts';
@@ -8,7 +8,7 @@ import { currentGoal, knownVoters } from './move-plan.ts';
 import { type MoveStatus, planStatus } from './move-status.ts';
 import { type PlacementInput, ReplicaLayout } from './replica-layout.ts';
 
-/** Whether a node votes on a partition, and for people why. */
+/** Whether a node holds a voter of a partition, with a human-readable reason. */
 type VoterChoice = Omit<NodeChoice, 'learns'>;
 
 function formatMoveState({ state, reason }: MoveStatus): string {
@@ -21,7 +21,10 @@ function formatLearnerReason(move: MoveStatus | undefined): string {
   return `catches up, ${purpose} (${formatMoveState(move)})`;
 }
 
-/** Returns the choices of a partition, with its learners and the open moves of its plan; empty while a record is not known. */
+/**
+ * Returns, for each relevant node, why it does or does not hold a replica of the partition, including
+ * learners and unfinished moves. The result is empty if no node is eligible for replicas.
+ */
 export function explainReplicas(context: Context, now: number, partition: number): NodeChoice[] {
   const learners = context.partitions.get(partition)?.record?.learners.map(({ node }) => node) ?? [];
   const moves = planStatus(context, now).moves.filter(
@@ -47,7 +50,10 @@ export function explainReplicas(context: Context, now: number, partition: number
   });
 }
 
-/** Returns why the voters of a partition are where they are, as of now, as far as they are known. */
+/**
+ * Returns, for each relevant node, why it currently is or is not a voter of the partition, based on the known
+ * records.
+ */
 function explainVoters(context: Context, now: number, partition: number): VoterChoice[] {
   const current = knownVoters(context);
   const goal = currentGoal(context, now);
@@ -65,9 +71,9 @@ function explainVoters(context: Context, now: number, partition: number): VoterC
 }
 
 /**
- * Returns the nodes in the order in which the ring offers them to a partition, down to the last of its voters, and how each of
- * them stands to it as of now; then the voters on nodes that are not listed in `input`. Why a voter came to a node that the ring
- * does not offer first, nobody has written down: it is said what that can be.
+ * Explains a partition's voters. Lists the nodes in ring order up to the last voter, each with the reason why
+ * it is or is not a voter, followed by the voters on nodes that are not in `input`. The history of placement
+ * is not recorded, so for a voter that is not the ring's first choice the reason lists the possible causes.
  */
 export function explainPartition(
   partition: number,
@@ -95,7 +101,7 @@ export function explainPartition(
   return choices;
 }
 
-/** The voters that the ring and the zones alone would choose, on nodes without a bound. */
+/** Returns the voters that ring order and zones alone would select, ignoring load bounds. */
 function ringChoice(layout: ReplicaLayout, partition: number, count: number): number[] {
   const chosen: number[] = [];
   while (chosen.length < count) {

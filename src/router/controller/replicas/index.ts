@@ -1,6 +1,7 @@
 /**
- * Where the replicas of a partition are. To change that is to "move" (operators say `rebalance`): `placement-rule.ts` decides
- * where to, `move-plan.ts` when, `move-steps.ts` which is next; `reconfiguration.ts` changes the voters of one partition.
+ * Decides which nodes hold each partition's replicas, and moves replicas between nodes (the `rebalance`
+ * command). `placement-rule.ts` chooses the destinations, `move-plan.ts` decides when to move, and
+ * `move-steps.ts` schedules the moves. `reconfiguration.ts` changes the voters of one partition.
  */
 export { MoveCommands, type PendingReply, stepConfiguration } from './move-commands.ts';
 export { adoptMovePlan, stepMovePlan } from './move-plan.ts';

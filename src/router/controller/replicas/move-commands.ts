@@ -1,7 +1,9 @@
 /**
- * What operators order of moves: to run or abort a plan, other settings, a node that leaves or is forgotten. Checks each order,
- * keeps it pending until the topology store has it, and answers with how the moves stand then.
- * INVARIANT: a node that a record names, as voter, previous voter or learner, or that is attached, is not forgotten.
+ * Handles operator commands about replica moves: running or aborting a plan, changing settings, and draining
+ * or forgetting a node. Each command is validated, stays pending until the topology store has it, and is then
+ * answered with the status of the moves.
+ * INVARIANT: a node cannot be forgotten while it is attached or while any record lists it as a voter,
+ * previous voter or learner.
  */
 import { RingkeepError } from '../../../common/errors.ts';
 import {
@@ -21,15 +23,24 @@ import { findOverfullNodes, type MoveStatus, type PlanStatus, planStatus } from 
 import type { PlacementPlan } from './placement-rule.ts';
 import { RateMeter, TransferProgress, type TransferSizes } from './transfer-progress.ts';
 
-/** An order that was taken. */
+/** An accepted command whose reply may have to wait until its change is stored. */
 export interface PendingReply<Reply> {
-  /** Absent: it only asks, and is answered at once. */
+  /**
+   * Returns whether the command's change is in the store. Absent for read-only commands, which are answered
+   * at once.
+   */
   isStored?(): boolean;
-  /** @throws RingkeepError if it has come to nothing */
+  /**
+   * Builds the reply to the command.
+   * @throws RingkeepError if the command turned out to have no effect
+   */
   reply(): Reply;
 }
 
-/** Part of one controller run. Only once the cluster is formed; what cannot be done throws RingkeepError INVALID_ARGUMENT. */
+/**
+ * The move commands of one controller instance. They require a formed cluster. An invalid command throws
+ * RingkeepError INVALID_ARGUMENT.
+ */
 export class MoveCommands {
   readonly #context: Context;
   readonly #meter = new RateMeter();
@@ -39,7 +50,7 @@ export class MoveCommands {
     this.#context = context;
   }
 
-  /** Takes an order as it comes over the wire. */
+  /** Handles a move command received as a wire request. */
   handle(now: number, request: MovesRequest, sizes: TransferSizes): PendingReply<MovesReply> {
     const { order: command, node, partition } = request;
     const reply = (): MovesReply => this.#reply(now, sizes);
@@ -76,17 +87,23 @@ export class MoveCommands {
     }
   }
 
-  /** Asks for a plan to be made and begun now, also after one was aborted; `status` tells what comes of it. */
+  /** Requests that a plan be made and started now, even after an abort. `status` reports the result. */
   run(): void {
     this.#context.pending.planRequested = true;
   }
 
-  /** Asks for the plan that runs to be ended: what has been begun is taken back, or ended where it cannot be. */
+  /**
+   * Requests that the running plan be aborted. Started moves are rolled back, or completed if that is no
+   * longer possible.
+   */
   abort(): void {
     this.#context.pending.abortRequested = true;
   }
 
-  /** Tells of the plan that is begun or ended only: of an earlier one nobody has asked. */
+  /**
+   * Handles a run or abort command. The reply describes only the plan that the command affects, never an
+   * earlier finished plan.
+   */
   #runOrAbort(isRun: boolean, reply: () => MovesReply): PendingReply<MovesReply> {
     const { store, pending } = this.#context;
     const before = store.movePlan();
@@ -100,7 +117,7 @@ export class MoveCommands {
     };
   }
 
-  /** Asks for other settings, or another replication factor. */
+  /** Validates and requests a change of the move settings or the replication factor. */
   configure(change: MoveConfiguration): void {
     const { store, pending } = this.#context;
     const { bytesPerSecond, perNode, lostAfterSeconds, replicationFactor } = change;
@@ -117,20 +134,25 @@ export class MoveCommands {
     stepConfiguration(this.#context);
   }
 
-  /** Asks for a node to give its replicas away, or to be a member again. */
+  /**
+   * Requests that a node give up its replicas (NODE_LEAVING) or become a regular member again (NODE_MEMBER).
+   */
   setMembership(now: number, id: string, membership: Membership): void {
     const record = this.#context.store.node(id);
     if (membership === 'NODE_GONE' && !isGone(record))
       refuse('a node cannot be forgotten by setting its membership');
     if (record === null || isGone(record)) refuse(`there is no node ${id}`);
-    // Protobuf passes an enum value that this build does not know on as a number.
+    // Protobuf delivers an enum value that this build does not know as a plain number.
     if (membership !== 'NODE_MEMBER' && membership !== 'NODE_LEAVING')
       refuse(`unknown membership ${membership}`);
     this.#context.pending.membership.set(id, membership);
     writeNodes(this.#context, now);
   }
 
-  /** @throws RingkeepError NOT_READY while a partition's record is not known */
+  /**
+   * Marks a stopped node that holds no replicas as NODE_GONE.
+   * @throws RingkeepError NOT_READY while any partition's record is unknown
+   */
   #forget(now: number, id: string): void {
     const { store, nodes, partitions, pending } = this.#context;
     const record = store.node(id);
@@ -149,23 +171,23 @@ export class MoveCommands {
     writeNodes(this.#context, now);
   }
 
-  /** Whether all that was asked for of nodes and settings is stored. */
+  /** True if all requested changes of membership and settings are in the store. */
   get isConfigurationStored(): boolean {
     const { membership, configuration } = this.#context.pending;
     return membership.size === 0 && Object.keys(configuration).length === 0;
   }
 
-  /** Returns how the moves stand. */
+  /** Returns the status of the latest move plan. */
   status(now: number): PlanStatus {
     return planStatus(this.#context, now);
   }
 
-  /** Returns what would be moved if that began now. */
+  /** Returns the moves that a plan would contain if it were made now. */
   preview(now: number): PlacementPlan {
     return previewMoves(this.#context, now);
   }
 
-  /** Samples how far the transfers are. To be called at least once a second. */
+  /** Samples the progress of the replica transfers. Call it at least once a second. */
   sampleTransfers(now: number, sizes: TransferSizes): void {
     const plan = this.#context.store.movePlan()?.id ?? '';
     this.#meter.sample(now, plan, () => {
@@ -201,16 +223,18 @@ export class MoveCommands {
   #toWireMove({ partition, from, to, state, reason }: MoveStatus, sizes: TransferSizes): Move {
     const { leader, voters = [] } = this.#context.partitions.get(partition)?.record ?? {};
     const sender = leader?.node ?? '';
-    // Not the leader's alone: there is none during a hand-over, and a new voter has yet to look at its copy.
+    // Use the largest size reported by any voter. There is no leader during a handover, and a new voter has
+    // not measured its replica yet.
     const bytes = to === null ? 0 : Math.max(0, ...voters.map(({ node }) => sizes.bytesOf(partition, node)));
-    // Rows are larger than the tables that they come from, which are compressed.
+    // Cap the copied bytes at the replica's size, because the rows are larger than the compressed tables that
+    // they come from.
     const copied =
       state === 'done' ? bytes : Math.min(bytes, this.#transfers.copiedBytes({ partition, from, to }));
     return { partition, from: from ?? '', to: to ?? '', state, reason, bytes, copied, sender };
   }
 }
 
-/** Writes what is ordered of the cluster's configuration, if its record is free. */
+/** Writes the pending move settings and replication factor, unless the cluster record is busy. */
 export function stepConfiguration(context: Context): void {
   const { store, pending } = context;
   const cluster = store.cluster();
@@ -226,7 +250,10 @@ export function stepConfiguration(context: Context): void {
   store.writeCluster(next);
 }
 
-/** Only what is named: the rest stays, whoever else changes it at the same time. */
+/**
+ * Extracts only the settings that the request specifies, so that concurrent changes to other settings are not
+ * overwritten.
+ */
 function configurationFrom({ settings, replicationFactor }: MovesRequest): MoveConfiguration {
   const change: { -readonly [Name in keyof MoveSettings]?: MoveSettings[Name] } = {};
   const { bytesPerSecond, perNode, lostAfterSeconds, automatic, leaderZone }: MoveChange = settings ?? {};
@@ -243,7 +270,7 @@ function checkRange(label: string, value: number | undefined, min: number, max: 
   refuse(`${label} must be a whole number from ${min} to ${max}`);
 }
 
-/** A misspelt zone would be no preference at all, silently. */
+/** Rejects a leader zone that has no member node, because a misspelled zone would silently have no effect. */
 function checkZone(zone: string | undefined, members: readonly NodeRecord[]): void {
   const zones = [...new Set(members.map((node) => node.zone))].filter(Boolean).sort();
   if (!zone || zones.includes(zone)) return;

@@ -1,8 +1,10 @@
 /**
- * When replicas move: finds the nodes that are to have them, asks `placement-rule.ts` for the moves, and keeps those in the
- * topology store as one plan, which `move-steps.ts` carries out. How far a plan is, is read off the partitions' records: a
- * controller that takes over goes on where the last one stopped.
- * INVARIANT: a plan that runs fits its goal: when nodes come, leave or are lost, it is made anew, and keeps what is under way.
+ * Decides when replicas move. It determines which nodes should hold replicas (the goal), gets the moves from
+ * `placement-rule.ts`, and saves them in the topology store as one plan, which `move-steps.ts` executes.
+ * Progress is derived from the partition records, so a new controller continues where the previous one
+ * stopped.
+ * INVARIANT: a running plan matches the current goal. When nodes join, leave or are lost, the plan is
+ * recomputed and keeps the moves in progress.
  */
 import type { NodeRecord, PartitionRecord } from '../../../common/topology.ts';
 import { type Context, emit, type Goal, isMember, type MovePlan, type VoterMove } from '../state/index.ts';
@@ -17,18 +19,22 @@ import {
 import { composeMoves, type PlacementPlan, planMoves } from './placement-rule.ts';
 import { isMovePossible } from './reconfiguration.ts';
 
-// ---------------------------------------------------------------- what is wanted
+// ---------------------------------------------------------------- the placement goal
 
-/** Whether a node was not heard of for longer than others wait for it. */
+/**
+ * Returns whether a node has been dead for at least `lostAfterSeconds`, so that its replicas should be moved.
+ * Always false if that setting is 0.
+ */
 export function isLost(context: Context, now: number, id: string): boolean {
   const { lostAfterSeconds } = context.store.moveSettings();
   return lostAfterSeconds > 0 && context.nodes.deadForMs(now, id) >= lostAfterSeconds * 1_000;
 }
 
 /**
- * The nodes that are to have voters. Of those that do not answer, the ones that were to have some before, until they are lost: a controller
- * that takes over has not heard of anybody yet, and does not know how long a node has been away. What the last plan left out, as lost, stays
- * out until it is heard of again.
+ * Returns the placement goal: the member nodes that should hold voters. An unreachable node stays in the goal
+ * until it counts as lost, but only if it was in the previous goal. A new controller has seen no node yet and
+ * does not know how long each has been down, so a node that the last plan excluded as lost stays excluded
+ * until it reconnects.
  */
 export function currentGoal(context: Context, now: number): Goal {
   const before = new Set((context.store.movePlan()?.goal ?? inferGoal(context)).nodes.map(({ id }) => id));
@@ -46,7 +52,7 @@ function sameGoal(a: Goal, b: Goal): boolean {
   return JSON.stringify(a) === JSON.stringify(b);
 }
 
-/** The goal that the voters look as if they had been placed for: before the first plan. */
+/** Infers a placement goal from the nodes that currently hold voters. Used before the first plan exists. */
 function inferGoal({ partitions, store }: Context): Goal {
   const voting = new Set<string>();
   for (const { record } of partitions.values()) for (const { node } of record?.voters ?? []) voting.add(node);
@@ -54,7 +60,7 @@ function inferGoal({ partitions, store }: Context): Goal {
   return { replicationFactor: store.cluster()!.replicationFactor, nodes };
 }
 
-/** What has changed between two goals, for people. */
+/** Returns a human-readable description of the difference between two placement goals. */
 function describeGoalChange(before: Goal, after: Goal): string {
   const zones = new Map(before.nodes.map(({ id, zone }) => [id, zone]));
   const ids = new Set(after.nodes.map(({ id }) => id));
@@ -70,9 +76,9 @@ function describeGoalChange(before: Goal, after: Goal): string {
   return [...added, ...removed, ...moved, ...factor].join(', ') || 'the load of the nodes';
 }
 
-// ---------------------------------------------------------------- the plan
+// ---------------------------------------------------------------- computing and storing the plan
 
-/** Partitions whose record is lost, and is being rebuilt. */
+/** Returns the partitions whose record is missing or being rebuilt. */
 function unconfirmedPartitions({ partitions }: Context): Set<number> {
   const unconfirmed = new Set<number>();
   for (const { partition, record, rebuilding } of partitions.values())
@@ -80,12 +86,14 @@ function unconfirmedPartitions({ partitions }: Context): Set<number> {
   return unconfirmed;
 }
 
-/** Returns a text that changes whenever planning for a goal may come to something else. */
+/** Returns a cache key that changes whenever planning for `goal` could give a different result. */
 export function planningKey(context: Context, goal: Goal): string {
   return `${context.moves.configurationChanges} ${unconfirmedPartitions(context).size} ${JSON.stringify(goal)}`;
 }
 
-/** Returns the voters by partition, as far as they are known, once `moves` are done. */
+/**
+ * Returns the node ids of each partition's voters, as far as they are known, as they will be after `moves`.
+ */
 export function knownVoters({ partitions }: Context, moves: readonly VoterMove[] = []): string[][] {
   const voters: string[][] = [];
   for (const { record, unverifiedRecords } of partitions.values()) {
@@ -105,8 +113,9 @@ export function knownVoters({ partitions }: Context, moves: readonly VoterMove[]
 }
 
 /**
- * Returns what would have to be done now for a goal. While some records are not known, only what the others need whatever those say:
- * nothing is levelled by half of the picture.
+ * Returns the moves needed to reach `goal`, starting with the `kept` moves. While some partition records are
+ * unknown, it plans only the moves that the other partitions need regardless, and does not balance load on
+ * incomplete data.
  */
 function planFor(context: Context, goal: Goal, kept: readonly VoterMove[] = []): PlacementPlan {
   if (goal.nodes.length === 0) return { moves: [], stuck: [] };
@@ -123,14 +132,15 @@ function planFor(context: Context, goal: Goal, kept: readonly VoterMove[] = []):
   };
 }
 
-/** Of a plan, what is under way and leads to a goal. */
+/** Returns the moves of a plan that are in progress and are still useful for the new `goal`. */
 function movesToKeep(context: Context, plan: MovePlan, goal: Goal): VoterMove[] {
   const ids = new Set(goal.nodes.map(({ id }) => id));
   return pendingMoves(context, plan).filter((move) => {
     const state = context.partitions.get(move.partition)!;
     if (state.record === null || state.rebuilding) return false;
     if (!isInProgress(state, move) || !isMovePossible(state.record, move)) return false;
-    // Not yet heard of is not dead: a controller that takes over throws nothing away.
+    // A target that has not connected yet still counts as alive, so a new controller does not discard its
+    // transfer.
     return move.to === null || (ids.has(move.to) && context.nodes.isAlive(move.to));
   });
 }
@@ -142,7 +152,7 @@ function writePlan(context: Context, value: MovePlan): void {
   store.writeCluster({ ...store.cluster()!, rebalance: value });
 }
 
-/** Looks whether anything is to be moved, and makes a plan of it. */
+/** Checks whether any replica needs to move and, if so, stores a new plan. */
 function planIfNeeded(context: Context, now: number, last: MovePlan | null): void {
   const { pending, moves: planner, options } = context;
   const goal = currentGoal(context, now);
@@ -154,7 +164,7 @@ function planIfNeeded(context: Context, now: number, last: MovePlan | null): voi
   const isRequested = pending.planRequested;
   if (!isRequested) {
     if (!context.store.moveSettings().automatic || now - planner.goalSince < options.settleMs) return;
-    // What was ended by hand begins again by hand, or when the nodes are others.
+    // After an abort, plan again only on an operator's request or when the goal changes.
     if (last?.state === 'aborted' && sameGoal(last.goal, goal)) return;
     const key = planningKey(context, goal);
     if (key === planner.checkedKey || now - planner.checkedAt < options.planEveryMs) return;
@@ -174,11 +184,12 @@ function planIfNeeded(context: Context, now: number, last: MovePlan | null): voi
   writePlan(context, { id: context.random.id(), state: 'running', reason, goal, moves });
 }
 
-/** The nodes are others than those that a plan was made for: it is made anew, around what is under way. */
+/** Recomputes a running plan after its goal or the voters have changed, keeping the moves in progress. */
 function replan(context: Context, now: number, last: MovePlan, goal: Goal): void {
   if (now - context.moves.checkedAt < context.options.planEveryMs) return;
   context.moves.checkedAt = now;
-  // What was looked at before is another plan: the same nodes may come back, and need one again.
+  // Invalidate the cached check, which predates this plan. The same set of nodes may return and need a plan
+  // again.
   context.moves.checkedKey = '';
   const found = planFor(context, goal, movesToKeep(context, last, goal));
   const moves = found.moves.slice(0, context.options.planMovesMax);
@@ -187,8 +198,8 @@ function replan(context: Context, now: number, last: MovePlan, goal: Goal): void
 }
 
 /**
- * A stored plan is known, ours or another controller's: what is under way by it goes on, and is not taken for a learner that
- * nobody needs.
+ * Restores each partition's in-progress move from the stored plan, whichever controller wrote it. This keeps
+ * the move going and prevents its learner from being dropped as unneeded.
  */
 export function adoptMovePlan(context: Context): void {
   const record = context.store.movePlan();
@@ -201,9 +212,9 @@ export function adoptMovePlan(context: Context): void {
   }
 }
 
-// ---------------------------------------------------------------- what is due
+// ---------------------------------------------------------------- stepping the plan
 
-/** Everything about moves that may be due. */
+/** Advances the move plan: creates, recomputes, executes, completes or aborts it as needed. */
 export function stepMovePlan(context: Context, now: number): void {
   const { store, pending } = context;
   if (store.isBusy('cluster') || store.cluster() === null) return;
@@ -230,7 +241,7 @@ export function stepMovePlan(context: Context, now: number): void {
   stepMoves(context, last, now);
 }
 
-/** Returns what would be moved if that began now. */
+/** Returns the moves that a plan would contain if it were made now. */
 export function previewMoves(context: Context, now: number): PlacementPlan {
   const goal = currentGoal(context, now);
   const last = context.store.movePlan();

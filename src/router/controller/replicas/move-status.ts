@@ -8,23 +8,23 @@ import { currentGoal, isLost, knownVoters, planningKey, previewMoves } from './m
 import { isDone } from './move-steps.ts';
 import { overfullNodes, type PlacementPlan } from './placement-rule.ts';
 
-/** How one move of the plan stands. */
+/** The status of one move in the plan. */
 export interface MoveStatus extends VoterMove {
   readonly state: 'done' | 'active' | 'waiting';
-  /** What it waits for. */
+  /** What the move is waiting for. Empty unless `state` is `waiting`. */
   readonly reason: string;
 }
 
-/** How the moves stand, for operators. */
+/** The status of the move plan, as shown to operators. */
 export interface PlanStatus {
   readonly state: MovePlan['state'] | 'none';
   readonly reason: string;
   readonly moves: readonly MoveStatus[];
-  /** Voters that should not stay where they are and have nowhere to go. */
+  /** Voters that should be moved but have no possible destination. */
   readonly stuck: PlacementPlan['stuck'];
 }
 
-/** Returns how the moves stand. */
+/** Returns the status of the latest move plan and of each of its moves. */
 export function planStatus(context: Context, now: number): PlanStatus {
   const record = context.store.movePlan();
   const { waiting } = context.moves;
@@ -32,7 +32,8 @@ export function planStatus(context: Context, now: number): PlanStatus {
   if (record === null) return { state: 'none', reason: '', moves: [], stuck };
   const moves = record.moves.map((move): MoveStatus => {
     const partitionRecord = context.partitions.get(move.partition)?.record;
-    // A later change of the leader alone undoes no move.
+    // Treat the record as established if it has no previous voters, so that a later leader change does not
+    // make a finished move look unfinished.
     const established = partitionRecord?.previousVoters.length === 0;
     if (record.state === 'done' || (partitionRecord && isDone({ ...partitionRecord, established }, move)))
       return { ...move, state: 'done', reason: '' };
@@ -42,7 +43,10 @@ export function planStatus(context: Context, now: number): PlanStatus {
   return { state: record.state, reason: record.reason, moves, stuck };
 }
 
-/** Voters that have nowhere to go, as of now: also where nothing is planned, since moves wait, or have to be asked for. */
+/**
+ * Returns the voters that currently should move but have no destination. They are computed even without a
+ * plan, because planning may be delayed or manual.
+ */
 function stuckVoters(context: Context, now: number): PlacementPlan['stuck'] {
   const { moves: planner, store } = context;
   if (store.cluster() === null) return [];
@@ -54,7 +58,10 @@ function stuckVoters(context: Context, now: number): PlacementPlan['stuck'] {
   return planner.stuck;
 }
 
-/** Returns the nodes that have more voters than their share allows once these moves are done; none while a record is not known. */
+/**
+ * Returns the nodes that will exceed their load bound once `moves` are done. The result is empty while any
+ * partition record is unknown.
+ */
 export function findOverfullNodes(
   context: Context,
   now: number,

@@ -1,8 +1,10 @@
 /**
- * Carries a stored plan of moves out, partition by partition: what begins now, what waits and why, what an abort takes back. How far a move
- * is, is read off its partition's record.
- * INVARIANT: a move that does not go on has a reason that is told (`waiting`), and holds none of another partition up.
- * INVARIANT: nothing is begun for a move while there is an obstacle, also when it was chosen before there was one.
+ * Executes the stored move plan partition by partition: decides which moves start now, which wait and why,
+ * and what an abort rolls back. The progress of a move is derived from its partition's record.
+ * INVARIANT: every stalled move has a reason recorded in `waiting`, and does not block the moves of other
+ * partitions.
+ * INVARIANT: no step of a move is started while it has an obstacle, even if the move was selected before the
+ * obstacle arose.
  */
 import type { PartitionRecord } from '../../../common/topology.ts';
 import {
@@ -15,16 +17,21 @@ import {
 } from '../state/index.ts';
 import { isMovePossible, lostVoter, unhealthyVoter } from './reconfiguration.ts';
 
-/** A partition that has had no leader for longer than this is not about to get one. */
+/**
+ * How long, in ms, a move keeps its concurrency slot while its partition has no established leader. After
+ * that, a leader is not expected soon.
+ */
 const SLOT_KEPT_MS = 2_000;
 
-/** Of a move that has been begun there is a learner, or a change of voters is on its way. */
+/**
+ * Returns whether a move has started: its target node has a learner, or its change of voters is in progress.
+ */
 export function isInProgress({ record, change, move }: PartitionState, { from, to }: VoterMove): boolean {
   if (change?.reason === 'move') return move?.from === from && move.to === to;
   return to !== null && record?.learners.some(({ node }) => node === to) === true;
 }
 
-/** Whether the voters of a partition are as a move makes them. */
+/** Returns whether a move is complete: the record is established and its voters reflect the move. */
 export function isDone({ voters, established }: PartitionRecord, { from, to }: VoterMove): boolean {
   if (!established) return false;
   const votes = (id: string | null): boolean => voters.some(({ node }) => node === id);
@@ -39,7 +46,7 @@ export function pendingMoves({ partitions }: Context, { moves }: MovePlan): Vote
   });
 }
 
-/** Returns moves by their partitions, in their order. */
+/** Groups moves by partition, preserving their order. */
 export function groupByPartition(moves: readonly VoterMove[]): Map<number, VoterMove[]> {
   const found = new Map<number, VoterMove[]>();
   for (const move of moves) {
@@ -50,7 +57,10 @@ export function groupByPartition(moves: readonly VoterMove[]): Map<number, Voter
   return found;
 }
 
-/** Whether voters are others than a plan goes by: of some partition no move is possible any more. */
+/**
+ * Returns whether the voters have changed since the plan was made, so that none of some partition's pending
+ * moves is possible any more.
+ */
 export function isOutdated(context: Context, plan: MovePlan): boolean {
   return [...groupByPartition(pendingMoves(context, plan))].some(([partition, moves]) => {
     const { record, change } = context.partitions.get(partition)!;
@@ -59,7 +69,7 @@ export function isOutdated(context: Context, plan: MovePlan): boolean {
   });
 }
 
-/** Why a move cannot begin or go on now; empty: it can. */
+/** Returns the reason why a move cannot start or continue now, or an empty string if it can. */
 function obstacleOf(context: Context, state: PartitionState, move: VoterMove, now: number): string {
   const { record } = state;
   if (record === null || state.rebuilding) return 'the partition’s record is being rebuilt';
@@ -90,7 +100,10 @@ function isDiskFull({ nodes }: Context, node: string | null): boolean {
   return node !== null && nodes.live(node)?.heartbeat?.diskFull === true;
 }
 
-/** A target that got full while it was copied to is given its room back, and tried again later and later. */
+/**
+ * Backs off exponentially from a target node whose disk filled up during a transfer. The move is rolled back
+ * to free the space, and retried later.
+ */
 function backOffFullDisk(
   context: Context,
   state: PartitionState,
@@ -101,19 +114,25 @@ function backOffFullDisk(
   const { full } = context.moves;
   const { planBackoffMs, fullBackoffMsMax } = context.options;
   const { until, times } = full.get(to) ?? { until: now, times: 0 };
-  // Several copies to it may end at once.
+  // Several transfers to the node may be rolled back at once, so extend the backoff only if it has expired.
   if (now >= until)
     full.set(to, { until: now + backoff(planBackoffMs, fullBackoffMsMax, times), times: times + 1 });
   emit(context, 'warn', 'move_rolled_back', { partition, target: to, reason: `the disk of ${to} is full` });
 }
 
-/** Nodes that bytes go from and to: the leader sends them, whoever gives its voter up. */
+/**
+ * Returns the nodes that transfer data for a move: the target and the partition's leader, which is the sender
+ * regardless of which voter is replaced.
+ */
 function nodesOf({ record }: PartitionState, { to }: VoterMove): string[] {
   const sender = record?.leader?.node ?? null;
   return to === null ? [] : [sender, to].filter((id) => id !== null);
 }
 
-/** What a partition's moves come to: one of them may begin, or goes on, and the others wait. */
+/**
+ * Selects the one move of a partition that may start or continue, and records why the others wait. Returns
+ * null if none can proceed.
+ */
 function nextMove(
   context: Context,
   state: PartitionState,
@@ -127,14 +146,15 @@ function nextMove(
     return null;
   }
   const obstacles = new Map(moves.map((move) => [move, obstacleOf(context, state, move, now)]));
-  // What has been copied so far is not given up for another move: a target that is away comes back.
+  // Prefer a move that has already started, so that its copied data is kept. A disconnected target is
+  // expected to return.
   const begun = moves.find((move) => isInProgress(state, move));
   const next = begun ?? moves.find((move) => obstacles.get(move) === '');
   for (const move of moves)
     if (move !== next) waiting.set(move, obstacles.get(move) || 'another move of its partition comes first');
   const isKept = begun !== undefined && (state.change !== null || !isDiskFull(context, begun.to));
   if (begun !== undefined && !isKept) backOffFullDisk(context, state, begun, now);
-  // Chosen before there was an obstacle, maybe.
+  // Clear a move that was selected earlier but has not started, because it may have an obstacle by now.
   if (state.change === null) state.move = isKept ? begun : null;
   if (next === undefined) return null;
   const obstacle = obstacles.get(next)!;
@@ -143,7 +163,10 @@ function nextMove(
   return null;
 }
 
-/** A move keeps its place while its partition changes leaders: it goes on in a moment, and would run beside whichever had taken that. */
+/**
+ * Returns the started move of a partition that is briefly changing leaders. The move keeps its concurrency
+ * slot, because it will resume shortly and would otherwise run alongside the move that took the slot.
+ */
 function interruptedMove(
   state: PartitionState,
   moves: readonly VoterMove[],
@@ -155,7 +178,7 @@ function interruptedMove(
   return changesLeaders ? moves.find((move) => isInProgress(state, move)) : undefined;
 }
 
-/** Begins and goes on with as many moves as the nodes may take part in; replicas of nodes that are away first. */
+/** Starts and continues as many moves as the per-node limit allows. Moves off unreachable nodes go first. */
 export function stepMoves(context: Context, plan: MovePlan, now: number): void {
   const { perNode } = context.store.moveSettings();
   const { nodes, partitions } = context;
@@ -187,8 +210,9 @@ export function stepMoves(context: Context, plan: MovePlan, now: number): void {
 }
 
 /**
- * Takes back what can be of a plan: learners; a change of voters that has begun is ended. Returns whether nothing is left that can be: a
- * partition that has no leader keeps nobody waiting, its learner is dropped when it has one.
+ * Rolls back an aborted plan: its learners are dropped, and voter changes that have started run to
+ * completion. Returns true when nothing is left to wait for. A partition without a leader does not delay the
+ * abort; its learner is dropped once it has a leader.
  */
 export function stepAbort(context: Context, plan: MovePlan, now: number): boolean {
   let hasPendingWork = false;
@@ -199,7 +223,7 @@ export function stepAbort(context: Context, plan: MovePlan, now: number): boolea
     if (change?.reason === 'move' && now - change.startedAt < context.options.reconfigureMs)
       hasPendingWork = true;
     if (record?.established !== true || state.rebuilding) continue;
-    // One that replaces a lost voter stays, and is nothing of the plan's.
+    // A learner that replaces a lost voter belongs to a repair, not to the plan, so the abort keeps it.
     const isNeeded = record.voters.some((voter) => context.nodes.health(partition, voter) === 'lost');
     const learns = record.learners.some(({ node }) => context.nodes.live(node) !== null);
     if (learns && !isNeeded) hasPendingWork = true;

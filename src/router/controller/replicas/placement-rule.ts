@@ -1,9 +1,11 @@
 /**
- * Decides where the replicas of a partition are, and where they move: to the next distinct nodes clockwise on the ring, spread
- * over zones, none with more than its bounded share. Owns the choice only; `move-plan.ts` stores it and has it carried out.
- * `replica-layout.ts` tracks the voters and loads while a plan is computed.
- * INVARIANT: deterministic in its arguments. A node carries at most ceil(loadBound * fair share) voters, and no two
- * voters of a partition share a zone while a zone without one exists; where both cannot hold, zones come first.
+ * Decides which nodes hold a partition's replicas and which replicas must move. Replicas go to the next
+ * distinct nodes clockwise on the ring, spread over zones, with a bound on each node's share. `move-plan.ts`
+ * stores the resulting moves and has them carried out. `replica-layout.ts` tracks the voters and loads while
+ * a plan is computed.
+ * INVARIANT: the result depends only on the arguments.
+ * INVARIANT: a node holds at most ceil(loadBound * fair share) voters, and no two voters of a partition share
+ * a zone while another zone has none. If both cannot hold, the zone rule takes priority.
  * Source: Mirrokni, Thorup, Zadimoghaddam, Consistent Hashing with Bounded Loads, 2016.
  */
 import { assert } from '../../../common/errors.ts';
@@ -12,19 +14,25 @@ import { spreadLeaders } from '../leaders/index.ts';
 import type { VoterMove } from '../state/index.ts';
 import { type PlacementInput, ReplicaLayout } from './replica-layout.ts';
 
-/** Node ids by partition: the voters in ring order, and who should lead first (one of them). */
+/**
+ * The placement of a new cluster, as node ids indexed by partition: the voters in ring order, and the voter
+ * that should lead first.
+ */
 export interface Placement {
   readonly voters: readonly (readonly string[])[];
   readonly leaders: readonly string[];
 }
 
-/** What is to be done, in this order, so that voters suit their nodes, and what cannot be. */
+/**
+ * The ordered moves that bring the voters in line with the placement rule, and the voters that should move
+ * but have no destination.
+ */
 export interface PlacementPlan {
   readonly moves: readonly VoterMove[];
   readonly stuck: readonly StuckVoter[];
 }
 
-/** Gives a partition voters until it has enough; returns the new ones. */
+/** Adds voters to a partition until it has enough. Returns the indexes of the added nodes. */
 function addMissingVoters(layout: ReplicaLayout, partition: number): number[] {
   const voters = layout.voters[partition]!;
   const added: number[] = [];
@@ -36,7 +44,10 @@ function addMissingVoters(layout: ReplicaLayout, partition: number): number[] {
   return added;
 }
 
-/** Moves one voter from `from` to `to` where the ring likes `to` best and no zone spread is lost; null if nowhere. */
+/**
+ * Moves one voter from node `from` to node `to`, choosing the partition that ranks `to` highest on the ring
+ * without losing a zone. Returns that partition, or null if none qualifies.
+ */
 function moveOne(layout: ReplicaLayout, from: number, to: number): number | null {
   let best: number | null = null;
   let bestRank = Number.POSITIVE_INFINITY;
@@ -55,7 +66,10 @@ function moveOne(layout: ReplicaLayout, from: number, to: number): number | null
 
 type OnMove = (partition: number, from: number, to: number) => void;
 
-/** Relieves nodes above their capacity, and fills nodes below their least share, from the fullest to the emptiest. */
+/**
+ * Moves voters off nodes above their capacity and onto nodes below their minimum share, from the fullest node
+ * to the emptiest.
+ */
 function balanceLoad(layout: ReplicaLayout, onMove: OnMove): void {
   const { load, loadMin, capacity } = layout;
   const isOver = (node: number): boolean => load[node]! > capacity[node]!;
@@ -83,12 +97,14 @@ function balanceLoad(layout: ReplicaLayout, onMove: OnMove): void {
     }
     return false;
   };
-  // Every step lowers the sum of squared loads, so this ends.
+  // Every step lowers the sum of the squared node loads, so the loop terminates.
   while (step());
 }
 
-/** Places every partition of a new cluster. The numbers of first leaders per node differ by at most one where the
- *  voters allow it. */
+/**
+ * Places every partition of a new cluster. The numbers of initial leaders per node differ by at most one,
+ * where the voter placement allows it.
+ */
 export function placePartitions(input: PlacementInput): Placement {
   const empty = Array.from({ length: input.partitions }, () => []);
   const layout = new ReplicaLayout(input, empty);
@@ -99,7 +115,7 @@ export function placePartitions(input: PlacementInput): Placement {
   return { voters, leaders: spreadLeaders(voters, ids) };
 }
 
-/** Mends a partition with voters whose nodes are gone, too few voters, or too many. */
+/** Plans the moves for a partition that has voters on removed nodes (`gone`), too few voters or too many. */
 function resize(
   layout: ReplicaLayout,
   partition: number,
@@ -107,7 +123,8 @@ function resize(
   wanted: number,
 ): PlacementPlan {
   const added = addMissingVoters(layout, partition);
-  // Of those that should go, as many as can be spared; where there are too few nodes, the others stay: nobody is there to take over.
+  // Remove only as many voters on departed nodes as the partition can spare. If there are too few nodes to
+  // take over, the rest stay and are reported as stuck.
   const removableCount = Math.max(0, layout.voters[partition]!.length + gone.length - wanted);
   const open = gone.slice(0, removableCount);
   const moves = added.map(
@@ -122,7 +139,7 @@ function resize(
   return { moves, stuck: gone.slice(removableCount).map((node) => ({ partition, node })) };
 }
 
-/** Moves voters that share a zone although another has none. */
+/** Moves voters that share a zone to zones in which the partition has no voter. */
 function spreadOverZones(layout: ReplicaLayout, partition: number, onMove: OnMove): void {
   for (;;) {
     const voters = layout.voters[partition]!;
@@ -138,9 +155,10 @@ function spreadOverZones(layout: ReplicaLayout, partition: number, onMove: OnMov
 }
 
 /**
- * Returns what to do so that `current` (node ids by partition) suits `input`: voters on nodes that are not listed are replaced,
- * partitions with too few or too many voters get what is wanted, voters that share a zone without need are moved apart, nodes
- * above their bound are relieved, and nodes far below their share filled. Nothing else moves.
+ * Returns the moves that adapt `current` (node ids by partition) to `input`. Voters on unlisted nodes are
+ * replaced, partitions get the desired number of voters, voters that needlessly share a zone are separated,
+ * nodes above their load bound give up voters, and nodes far below their share receive some. No other voter
+ * moves.
  */
 export function planMoves(current: readonly (readonly string[])[], input: PlacementInput): PlacementPlan {
   assert(current.length === input.partitions, 'one entry per partition');
@@ -162,8 +180,8 @@ export function planMoves(current: readonly (readonly string[])[], input: Placem
 }
 
 /**
- * Makes one move of those that follow each other: what goes to a node and on from there goes straight on, and what comes back to where it was
- * does not move at all. Carried out one by one, a way and its way back would take turns for ever.
+ * Merges chained moves of a partition: A to B followed by B to C becomes A to C, and a chain that returns to
+ * its start is dropped. Otherwise a move and its reverse would alternate forever.
  */
 export function composeMoves(moves: readonly VoterMove[]): VoterMove[] {
   const composed: VoterMove[] = [];
@@ -183,7 +201,10 @@ export function composeMoves(moves: readonly VoterMove[]): VoterMove[] {
   return composed.filter(({ from, to }) => from !== to);
 }
 
-/** Returns the nodes with more voters than the load bound allows: they alone have the zones that partitions need. */
+/**
+ * Returns the nodes with more voters than the load bound allows. This happens when they are the only nodes in
+ * zones that the partitions need.
+ */
 export function overfullNodes(
   current: readonly (readonly string[])[],
   input: PlacementInput,

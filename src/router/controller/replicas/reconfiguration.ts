@@ -1,7 +1,8 @@
 /**
- * Changes the voters of one partition, to repair a lost replica or for a move: names a learner, waits until it has caught up,
- * and begins the planned change that makes it a voter.
- * INVARIANT: a replacement adds a learner first and reserves only after the leader has called it level.
+ * Changes the voters of one partition, to repair a lost replica or to carry out a move. It adds a learner,
+ * waits until the learner has caught up, and starts the planned change that promotes it to a voter.
+ * INVARIANT: a replacement voter is first added as a learner, and its epoch is reserved only after the leader
+ * reports that the learner has caught up.
  */
 import type { PartitionRecord, Replica } from '../../../common/topology.ts';
 import { bestTarget, countChanges, findStrayReplica, startChange } from '../leaders/index.ts';
@@ -17,14 +18,18 @@ import {
   writeRecord,
 } from '../state/index.ts';
 
-/** Brings a fresh learner up where a voter is to be replaced, drops learners nobody needs, and starts the change. */
+/**
+ * Performs the next step of a voter change: drops unneeded learners, adds a learner for the new voter, or
+ * starts the planned change once that learner has caught up.
+ */
 export function stepReconfiguration(context: Context, state: PartitionState, now: number): void {
   const record = state.record!;
   const wanted = nextVoterChange(context, state, now);
   const useful = record.learners.filter((learner) => {
     if (context.nodes.health(state.partition, learner) === 'lost') return false;
     if (wanted !== null) return learner.node === wanted.node;
-    // Nobody can say whether it is needed while its node is away. What it has copied so far would be lost.
+    // Keep a learner while its node is unreachable. It may still be needed, and dropping it would discard the
+    // data copied so far.
     return context.nodes.live(learner.node) === null;
   });
   if (useful.length !== record.learners.length)
@@ -57,11 +62,14 @@ export function stepReconfiguration(context: Context, state: PartitionState, now
   startChange(context, state, now, wanted.reason, learner.id, voters);
 }
 
-/** Goes on without a voter: what its leader holds is level with itself, or another one has to be. */
+/**
+ * Starts a planned change that removes a voter without a replacement. If the leader stays, it is its own
+ * catch-up target. Otherwise another voter must catch up and take over.
+ */
 function removeVoter(context: Context, state: PartitionState, now: number, outgoing: Replica): void {
   const record = state.record!;
   const voters = record.voters.filter((replica) => replica.id !== outgoing.id);
-  // Chosen a while ago, maybe.
+  // Check the other voters' health again, because the move may have been selected a while ago.
   if (unhealthyVoter(context, state, outgoing.node) !== null) return;
   if (!mayReconfigure(record, voters) || isAtChangeLimit(context, now)) return;
   const leaderStays = hasReplica(voters, record.leader!.replica);
@@ -69,14 +77,20 @@ function removeVoter(context: Context, state: PartitionState, now: number, outgo
   if (target !== undefined) startChange(context, state, now, 'move', target, voters);
 }
 
-/** What is to change about the voters: who goes, and which node gets a new one; not both null. */
+/**
+ * A desired change of voters: the replica to remove and the node that gets a new voter. At most one of them
+ * is null.
+ */
 interface VoterChange {
   readonly outgoing: Replica | null;
   readonly node: string | null;
   readonly reason: 'repair' | 'move';
 }
 
-/** A voter that was lost comes back on its own node first: nothing else may take a quorum's place before. */
+/**
+ * Returns the next voter change for a partition, or null. Recreating a lost voter on its own node takes
+ * priority over moves, because no other voter may be replaced while the quorum is weakened.
+ */
 function nextVoterChange(context: Context, state: PartitionState, now: number): VoterChange | null {
   const record = state.record!;
   const { move } = state;
@@ -91,14 +105,17 @@ function nextVoterChange(context: Context, state: PartitionState, now: number): 
   return { outgoing, node: move.to, reason: 'move' };
 }
 
-/** Whether a move still makes sense: its voter is there, and its target has none. */
+/**
+ * Returns whether a move is still applicable: its source node has a voter, its target node has none, and it
+ * does not remove the last voter.
+ */
 export function isMovePossible({ voters }: PartitionRecord, { from, to }: VoterMove): boolean {
   if (from !== null && !voters.some(({ node }) => node === from)) return false;
   if (to !== null) return !voters.some(({ node }) => node === to);
   return voters.length > 1;
 }
 
-/** Returns a voter that is lost, other than the one that a move takes away; null: there is none. */
+/** Returns a lost voter other than the one that `move` removes, or null if there is none. */
 export function lostVoter(
   context: Context,
   state: PartitionState,
@@ -110,7 +127,10 @@ export function lostVoter(
   return state.record!.voters.find(isLost) ?? null;
 }
 
-/** Returns a voter that is not well, other than the one that is given up: with one voter less, each of the others counts more. */
+/**
+ * Returns an unhealthy voter other than the one on the node `outgoing`, or null. Removing a voter makes the
+ * quorum depend more on each remaining one.
+ */
 export function unhealthyVoter(
   { nodes }: Context,
   state: PartitionState,
@@ -121,7 +141,10 @@ export function unhealthyVoter(
   return state.record!.voters.find((replica) => replica.node !== outgoing && isUnhealthy(replica)) ?? null;
 }
 
-/** A node creates a voter only before the first leader: one that is still missing later was not created in time. */
+/**
+ * Returns whether a voter on a live node is lost. A node creates a voter only before the partition's first
+ * leader, so one that is still pending after `leadTimeoutMs` also counts as lost.
+ */
 function isLostVoter(context: Context, state: PartitionState, replica: Replica, now: number): boolean {
   if (context.nodes.live(replica.node) === null) return false;
   const health = context.nodes.health(state.partition, replica);
@@ -130,7 +153,10 @@ function isLostVoter(context: Context, state: PartitionState, replica: Replica, 
   );
 }
 
-/** Whether enough partitions are being changed. One that has lost its quorum amid its change may stay so: it keeps nobody waiting. */
+/**
+ * Returns whether the limit on concurrent planned changes is reached. Changes older than `reconfigureMs` do
+ * not count, so that a partition that lost its quorum during a change does not block the others.
+ */
 function isAtChangeLimit(context: Context, now: number): boolean {
   const { plannedMax, reconfigureMs } = context.options;
   const isCounted = ({ reason, startedAt }: PlannedChange): boolean =>
@@ -138,7 +164,10 @@ function isAtChangeLimit(context: Context, now: number): boolean {
   return countChanges(context, isCounted) >= plannedMax;
 }
 
-/** Returns whether `voters` could be the next voters; asked before anything is promised. */
+/**
+ * Returns whether the reconfiguration rules allow `voters` as the next voter set. Checked before a change
+ * starts.
+ */
 function mayReconfigure(record: PartitionRecord, voters: readonly Replica[]): boolean {
   return typeof nextVoterSets(record, voters) !== 'string';
 }

@@ -5,10 +5,13 @@
 import { assert } from '../../../common/errors.ts';
 import { partitionToken, Ring, type RingNode } from './ring.ts';
 
-/** Most voters on a node, relative to its fair share. */
+/** The default maximum number of voters on a node, as a multiple of its fair share. */
 export const LOAD_BOUND_DEFAULT = 1.25;
 
-/** What to place where. `loadBound` is above 1; `replicationFactor` is capped by the number of nodes. */
+/**
+ * The input of replica placement. `loadBound` must be above 1. `replicationFactor` is capped at the number of
+ * nodes.
+ */
 export interface PlacementInput {
   readonly partitions: number;
   readonly replicationFactor: number;
@@ -17,23 +20,29 @@ export interface PlacementInput {
   readonly vnodes?: number;
 }
 
-/** The working state: loads change as voters are placed. Nodes are their places in the list of the input. */
+/**
+ * A mutable assignment of voters to nodes, with each node's load (its number of voters). Nodes are identified
+ * by their index in the input's node list.
+ */
 export class ReplicaLayout {
   readonly nodes: readonly RingNode[];
   readonly voters: number[][];
-  /** Voters that each partition can have. */
+  /** The number of voters per partition: the replication factor, capped at the number of nodes. */
   readonly votersPerPartition: number;
   readonly load: Uint32Array;
   readonly capacity: readonly number[];
-  /** Below this a node is short of voters. */
+  /** For each node, the number of voters below which it is underloaded. */
   readonly loadMin: readonly number[];
-  /** The partitions that a node votes on. */
+  /** For each node, the partitions of which it holds a voter. */
   readonly #held: readonly Set<number>[];
   readonly #ring: Ring;
   readonly #orders: (Uint16Array | undefined)[];
   readonly #ranks: (Uint16Array | undefined)[];
 
-  /** `current`: node ids by partition. Voters on nodes that are not listed are left out. */
+  /**
+   * Builds the layout from `current`, the voters' node ids by partition. Voters on nodes that are not in
+   * `input` are omitted.
+   */
   constructor(input: PlacementInput, current: readonly (readonly string[])[]) {
     const { nodes, partitions, replicationFactor, loadBound = LOAD_BOUND_DEFAULT } = input;
     assert(loadBound > 1, 'the load bound is above 1');
@@ -56,13 +65,15 @@ export class ReplicaLayout {
       for (const node of set) this.#addLoad(partition, node);
   }
 
-  /** All nodes in the order in which the ring offers them to a partition. */
+  /**
+   * Returns all nodes in a partition's order of preference, which is clockwise from its token on the ring.
+   */
   order(partition: number): Uint16Array {
     this.#orders[partition] ??= this.#ring.walk(partitionToken(partition));
     return this.#orders[partition];
   }
 
-  /** The place of a node in the order of a partition. */
+  /** Returns a node's position in a partition's ring order. 0 is the most preferred. */
   rank(partition: number, node: number): number {
     let ranks = this.#ranks[partition];
     if (ranks === undefined) {
@@ -73,7 +84,9 @@ export class ReplicaLayout {
     return ranks[node]!;
   }
 
-  /** Whether the voters would be in fewer zones with `to` in the place of `from`. */
+  /**
+   * Returns whether replacing the voter on `from` with one on `to` would leave the partition in fewer zones.
+   */
   losesZone(partition: number, from: number, to: number): boolean {
     let hasFromZone = false;
     let hasToZone = false;
@@ -137,13 +150,16 @@ export class ReplicaLayout {
     this.#held[node]!.delete(partition);
   }
 
-  /** The next voter for a partition that has `chosen`: least used zone first, then room, then ring order. -1: no node is left. */
+  /**
+   * Returns the best node for a partition's next voter, given the `chosen` ones, or -1 if no node is left.
+   * Prefers the least used zone, then nodes with spare capacity, then ring order.
+   */
   nextVoter(partition: number, chosen: readonly number[]): number {
     const use = new Map<string, number>();
     for (const node of chosen) use.set(this.zone(node), (use.get(this.zone(node)) ?? 0) + 1);
     let best = -1;
     let bestUse = Number.POSITIVE_INFINITY;
-    // In ring order, so that of equals the first stays.
+    // Iterate in ring order, so that ties go to the earlier node.
     for (const node of this.order(partition)) {
       if (chosen.includes(node)) continue;
       const used = use.get(this.zone(node)) ?? 0;
@@ -154,13 +170,19 @@ export class ReplicaLayout {
     return best;
   }
 
-  /** Of two in zones that are used alike, `other` first in the ring's order: one with room, else the emptiest. */
+  /**
+   * Returns whether `node` is a better choice than `other`, which comes earlier on the ring and is in an
+   * equally used zone. The first node with spare capacity wins, and otherwise the less utilized one.
+   */
   #isBetter(node: number, other: number): boolean {
     if (this.hasCapacity(other)) return false;
     return this.hasCapacity(node) || this.utilization(node) < this.utilization(other);
   }
 
-  /** The voter that a partition misses least: of a zone that has others, of a full node, late in the ring's order. */
+  /**
+   * Returns the voter that is best to remove from a partition: preferably one whose zone has another voter,
+   * then one on a fuller node, then the last in ring order.
+   */
   leastNeeded(partition: number): number {
     const voters = this.voters[partition]!;
     const order = this.order(partition);

@@ -1,21 +1,28 @@
 /**
- * The placement ring: every node owns vnodes at pseudo-random tokens; a partition sits at the hash of its number and
- * belongs to the nodes met clockwise from there. Owns the geometry only: load bounds and zones are `placement-rule.ts`.
- * INVARIANT: a pure function of the node ids, weights and vnode count, the same on every machine; adding a node changes
- * only the order in which others are met after its own tokens.
+ * The consistent-hashing ring used for placement. Every node owns virtual nodes (vnodes) at pseudo-random
+ * tokens. A partition's token is the hash of its number, and its candidate nodes are those found clockwise
+ * from there. `placement-rule.ts` adds load bounds and zones.
+ * INVARIANT: the ring is a pure function of the node ids, weights and vnode count, so it is the same on every
+ * machine. Adding a node only inserts it into each partition's order; the other nodes keep their relative
+ * order.
  * Source: Karger et al., Consistent Hashing and Random Trees, STOC 1997.
  */
 import { assert } from '../../../common/errors.ts';
 import { hashBytes } from '../../../common/native-hash.ts';
 
-/** A node on the ring. `weight` (default 1) multiplies its vnodes and its fair share. */
+/**
+ * A node on the ring. `weight` (default 1) multiplies its number of vnodes and its fair share of replicas.
+ */
 export interface RingNode {
   readonly id: string;
   readonly zone: string;
   readonly weight?: number;
 }
 
-/** Vnodes of a node of weight 1: arcs then differ by about 9% (1/sqrt of it) from their mean. */
+/**
+ * The number of vnodes of a node with weight 1. With 128, a node's share of the ring deviates from the mean
+ * by about 9% (1/sqrt(128)).
+ */
 export const VNODES_DEFAULT = 128;
 
 const encoder = new TextEncoder();
@@ -29,13 +36,13 @@ export function partitionToken(partition: number): bigint {
   return hashText(`partition/${partition}`);
 }
 
-/** The sorted vnodes of all nodes. */
+/** The hash ring: the vnodes of all nodes, sorted by token. */
 export class Ring {
   readonly #tokens: BigUint64Array;
-  /** Of each token, the place of its node in the list. */
+  /** For each token, the index of its node in the constructor's node list. */
   readonly #owners: Uint16Array;
   readonly #nodeCount: number;
-  /** Scratch of a walk. */
+  /** A reusable buffer that marks the nodes that `walk` has already visited. */
   readonly #visited: Uint8Array;
 
   constructor(nodes: readonly RingNode[], vnodes: number = VNODES_DEFAULT) {
@@ -59,8 +66,8 @@ export class Ring {
   }
 
   /**
-   * Returns all nodes in the order in which they are met clockwise from `token` (inclusive), each once, as their places in
-   * the list that the ring was made of.
+   * Returns all nodes, each once, in clockwise order starting at `token` (inclusive). Nodes are given as
+   * indexes into the constructor's node list.
    */
   walk(token: bigint): Uint16Array {
     const owners = this.#owners;

@@ -2,20 +2,24 @@
 import type { VoterMove } from '../state/index.ts';
 
 /**
- * How large a replica is, in tables on disk, and how many bytes of its rows a node has copied so far, 0 again once the copy is
- * installed; 0: not known.
+ * Provides replica sizes in bytes. `bytesOf` returns the size of a replica's tables on disk. `copiedOf`
+ * returns the row bytes that a node has copied so far, and resets to 0 once the copy is installed. Both
+ * return 0 if the size is unknown.
  */
 export interface TransferSizes {
   bytesOf(partition: number, node: string): number;
   copiedOf(partition: number, node: string): number;
 }
 
-/** What has been copied for the moves of one plan: of each the most that was ever told, since after it a learner only catches up. */
+/**
+ * Tracks the bytes copied for each move of a plan. It keeps the highest value reported, because the node's
+ * counter resets once the copy is installed and the learner is only catching up.
+ */
 export class TransferProgress {
   #plan = '';
   #copiedMax = new Map<string, number>();
 
-  /** Takes what is told now of the moves of a plan; forgets those of others. */
+  /** Records the bytes currently reported for the moves of a plan, and discards the values of other plans. */
   sample(plan: string, moves: readonly VoterMove[], copiedOf: TransferSizes['copiedOf']): void {
     const before = plan === this.#plan ? this.#copiedMax : new Map<string, number>();
     this.#plan = plan;
@@ -27,12 +31,12 @@ export class TransferProgress {
     }
   }
 
-  /** Bytes of rows. */
+  /** Returns the row bytes copied so far for a move. */
   copiedBytes(move: VoterMove): number {
     return this.#copiedMax.get(keyOf(move)) ?? 0;
   }
 
-  /** Bytes of rows, of all moves: it only grows while the plan is the same. */
+  /** The row bytes copied for all moves. It never decreases while the plan stays the same. */
   get totalBytes(): number {
     return [...this.#copiedMax.values()].reduce((sum, bytes) => sum + bytes, 0);
   }
@@ -42,28 +46,29 @@ function keyOf({ partition, to }: VoterMove): string {
   return `${partition} ${to}`;
 }
 
-/** The rate is that of about so long. */
+/** The length in ms of the sliding window over which the transfer rate is measured. */
 const RATE_WINDOW_MS = 10_000;
 const SAMPLE_INTERVAL_MS = 1_000;
 
-/** How fast a number grows, over the last seconds. */
+/** Measures how fast a counter has grown over the last RATE_WINDOW_MS. */
 export class RateMeter {
   #samples: { readonly at: number; readonly value: number }[] = [];
   #plan = '';
 
-  /** Takes a sample of a plan, unless the last one is from just now. `read` is called then only. */
+  /** Samples the counter for a plan by calling `read`, at most once per SAMPLE_INTERVAL_MS. */
   sample(now: number, plan: string, read: () => number): void {
     const last = this.#samples.at(-1);
     if (last !== undefined && now - last.at < SAMPLE_INTERVAL_MS) return;
     const value = read();
-    // What belongs to another plan, or moves that are not part of it any more, is nothing that was copied or lost just now.
+    // Restart the window if the plan changed or moves were removed from it, because the resulting jump in the
+    // counter is not transfer activity.
     if (plan !== this.#plan || (last !== undefined && value < last.value)) this.#samples = [];
     this.#plan = plan;
     this.#samples.push({ at: now, value });
     while (now - this.#samples[0]!.at > RATE_WINDOW_MS) this.#samples.shift();
   }
 
-  /** Per second; 0: it does not grow, or is not known yet. */
+  /** The counter's growth per second. 0 if it is not growing or there are too few samples. */
   get rate(): number {
     const [first, last] = [this.#samples[0], this.#samples.at(-1)];
     if (first === undefined || last === undefined || last.at === first.at) return 0;

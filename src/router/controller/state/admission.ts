@@ -1,6 +1,6 @@
 /**
- * Writes the records of nodes: which run is admitted, whether it lives, whether it is a member. Refuses the runs that may not
- * take part, by the rules of `node-starts.ts`.
+ * Writes the node records, which say which process start of a node is admitted, whether the node is alive and
+ * whether it is a member. Rejects process starts that may not participate, by the rules in `node-starts.ts`.
  */
 import { LOG_END_LOST } from '../../../common/damage.ts';
 import type { Membership, NodeRecord } from '../../../common/topology.ts';
@@ -10,8 +10,8 @@ import type { NodeState } from './nodes.ts';
 import { replicasToSeal } from './record-rules.ts';
 
 /**
- * Keeps the stored node records true, and refuses runs on old copies of directories. Death is written for every node, life
- * only for those that are here.
+ * Keeps the stored node records up to date, and rejects nodes that started from an old copy of their data
+ * directory. Any node can be recorded as dead, but only an attached node is recorded as alive.
  */
 export function writeNodes(context: Context, now: number): void {
   const { nodes, store, pending } = context;
@@ -36,7 +36,10 @@ export function writeNodes(context: Context, now: number): void {
   }
 }
 
-/** What is ordered, else what is stored; who comes back is not gone. */
+/**
+ * Returns the membership to store for a node: the requested one, or else the stored one. An attached node is
+ * never NODE_GONE.
+ */
 function resolveMembership(
   requested: Membership | undefined,
   stored: NodeRecord | null,
@@ -48,7 +51,10 @@ function resolveMembership(
   return effective ?? (membership === 'NODE_GONE' ? 'NODE_MEMBER' : membership);
 }
 
-/** Ends the stream of a run that may not take part. Before anything of it counts: also while its record is being written. */
+/**
+ * Closes the stream of a node whose process start is superseded or uses a rolled-back data directory. This
+ * must happen before any of its reports count, so it also runs while the node's record is being written.
+ */
 export function rejectStaleStart(context: Context, now: number, id: string): void {
   const node = context.nodes.get(id);
   const stored = context.store.node(id);
@@ -67,7 +73,10 @@ export function rejectStaleStart(context: Context, now: number, id: string): voi
   context.nodes.refuse(now, id);
 }
 
-/** A node may go on without the end of its log only where nobody else counts on what it has promised. */
+/**
+ * Returns an error message if a node has lost the end of its WAL and shares a partition with other voters,
+ * which rely on its promises. Returns an empty string if the node may continue.
+ */
 function lostWalTailProblem({ partitions, store }: Context, node: NodeState): string {
   if (node.register.durableLsn !== LOG_END_LOST || isAdmitted(store.node(node.id), node)) return '';
   const sets = [...partitions.values()].map(({ record }) => (record === null ? [] : replicasToSeal(record)));
@@ -75,7 +84,10 @@ function lostWalTailProblem({ partitions, store }: Context, node: NodeState): st
   return isShared ? 'the end of its WAL is lost, and it votes with others' : '';
 }
 
-/** Equal in everything that others act on: a stored reason stays while the node stays dead. */
+/**
+ * Returns whether two node records are equal in the fields that others act on. `reason` is ignored, so the
+ * stored reason is not rewritten while a node stays dead.
+ */
 function sameNode(a: NodeRecord, b: NodeRecord): boolean {
   const fields = ['incarnation', 'boot', 'address', 'clientAddress', 'zone', 'alive', 'pid', 'run'] as const;
   return (

@@ -1,7 +1,7 @@
 /**
- * The state that the parts of the controller share, and the one way to write a partition's record. Each partition has a
- * record (confirmed by the store) and what this controller run remembers about the present attempt; the latter may be
- * lost at any time without harm.
+ * Defines the state that all parts of the controller share, and `writeRecord`, which checks and writes a
+ * partition's record. Each partition has a record confirmed by the store, plus in-memory state about the
+ * failover or change in progress. The in-memory state can safely be lost at any time.
  */
 import type { Random } from '../../../common/random.ts';
 import type {
@@ -20,69 +20,117 @@ import { checkTransition } from './record-rules.ts';
 import type { Goal, VoterMove } from './store-entries.ts';
 import { StoreView } from './store-view.ts';
 
-/** When something was last sent to a node, on which of its streams, and how long to wait before sending it again. */
+/**
+ * The last send of a message to a node: its time, the number of the control stream used, and the delay before
+ * a resend.
+ */
 export interface LastSend {
   readonly at: number;
   readonly stream: number;
   readonly backoffMs: number;
 }
 
-/** A planned change under way. From the first Prepare on, a new epoch always follows. */
+/**
+ * A planned change of a partition's leader or voters that is in progress. Once the first Prepare has been
+ * sent, a new epoch always follows.
+ */
 export interface PlannedChange {
   readonly reason: 'drain' | 'balance' | 'outside' | 'repair' | 'move' | 'resume';
-  /** The epoch and leader that it starts from. */
+  /** The partition's epoch when the change began. `leader` is the leader of that epoch. */
   readonly epoch: number;
   readonly leader: Leader;
-  /** Replica that is brought level. */
+  /** The id of the replica that must catch up with the leader before the change proceeds. */
   readonly target: string;
-  /** Replica that should lead afterwards. */
+  /** The id of the replica that should lead after the change. */
   readonly preferred: string;
-  /** The new voters, or null for a hand-over. */
+  /** The new set of voters, or null if only the leadership is handed over. */
   readonly voters: readonly Replica[] | null;
   readonly startedAt: number;
+  /** The last Prepare sent to the leader for this change. Undefined until the first one is sent. */
   lastPrepare: LastSend | undefined;
-  /** The reservation that was sent for it, and when it was confirmed: then the old leader's Seal answer is waited for. */
+  /**
+   * The id of the epoch reservation written for this change, or empty before that. `reservedAt` is when the
+   * store confirmed it, which starts the wait for the old leader's Seal reply.
+   */
   reservationId: string;
   reservedAt: number | null;
-  /** The old leader did not answer: what follows is an unplanned failover. */
+  /** True if the old leader did not answer the Seal, so the change continues as an unplanned failover. */
   unplanned: boolean;
 }
 
-/** Everything about one partition. Times are monotonic ms. */
+/** The controller's state for one partition. Times are milliseconds on the monotonic clock. */
 export class PartitionState {
   readonly partition: number;
+  /** The partition's record as confirmed by the store. Null if the store has none. */
   record: PartitionRecord | null = null;
-  /** Since when the record has its present epoch and leader, and its present configuration, for this controller. */
+  /**
+   * When this controller first saw the record's current epoch and leader. `configurationSince` is the same
+   * for the current voter configuration.
+   */
   recordSince = 0;
   configurationSince = 0;
+  /** The accepted Seal replies for the current epoch reservation, by replica id. */
   readonly sealReplies = new Map<string, SealReply>();
+  /** The last Seal sent to each replica for the current epoch reservation, by replica id. */
   readonly sealsSent = new Map<string, LastSend>();
+  /** When the Seal replies reached a quorum, which starts the grace period. Null while there is no quorum. */
   quorumAt: number | null = null;
+  /** The planned change in progress. Null if there is none. */
   change: PlannedChange | null = null;
-  /** Highest promise heard of; `refused` is the (epoch, reservation) that some replica would not seal. */
+  /**
+   * The highest epoch that any replica is known to have promised. `refusedReservation` is the last
+   * reservation that a replica refused to seal, as "epoch/reservationId".
+   */
   highestPromise = 0;
   refusedReservation = '';
-  /** Record revision that a fresh read has confirmed although promises contradict it. */
+  /**
+   * The record revision that a fresh store read returned even though promises contradict it. 0 if there was
+   * no such read since the last contradiction.
+   */
   verifiedRevision = 0;
+  /** True while the record is missing or stale and must be rebuilt from the replicas' promises. */
   rebuilding = false;
-  /** Since when a rebuild has lacked evidence, and what was last logged of that. */
+  /**
+   * Set while a rebuild of the record lacks reports from replicas: when the wait began and the reason last
+   * logged. Null otherwise.
+   */
   fenced: { readonly since: number; loggedReason: string } | null = null;
-  /** Records of this partition known from elsewhere: nodes' topologies, a store that went back. Newest by epoch. */
+  /**
+   * Records of this partition that the store does not currently confirm: from cached topologies, or from
+   * before the store was rolled back. The one with the highest epoch is the newest.
+   */
   unverifiedRecords: PartitionRecord[] = [];
-  /** The reservation was found, not made, at the start: it is not joined (a restored store may have forgotten its leader). */
+  /**
+   * True if the record had a reserved epoch but no leader when this controller started. The controller then
+   * reserves a new epoch instead of continuing that one, because a restored store may have lost its leader.
+   */
   loadedLeaderless = false;
-  /** The record was found at the start, and not compared yet with what a quorum of its sets has sworn to (`stale-records.ts`). */
+  /**
+   * True if the record was loaded at startup and has not yet been checked against the promises of enough of
+   * its replicas (see `stale-records.ts`).
+   */
   needsQuorumCheck = false;
+  /** The leader of the most recent earlier epoch that had one. It is preferred when candidates tie. */
   lastLeader: Leader | null = null;
-  /** Since when the leader has been paused although no change of ours is under way. */
+  /**
+   * When the leader was first seen paused although this controller has no planned change in progress. Null
+   * otherwise.
+   */
   pausedSince: number | null = null;
+  /**
+   * The number of consecutive leaders that failed to establish their epoch. Each one doubles the timeouts for
+   * the next leader.
+   */
   failures = 0;
+  /** The number of consecutive planned changes that failed, which determines the backoff. */
   changeFailures = 0;
+  /** The earliest time at which the next planned change may start. */
   changeNotBefore = 0;
-  /** The move that is under way or is to begin. */
+  /** The voter move that is in progress or about to start. Null if there is none. */
   move: VoterMove | null = null;
-  /** Node that this partition is counted for in `leaderCounts`. */
+  /** The node for which this partition is counted in `leaderCounts`. Null if it is not counted. */
   countedLeader: string | null = null;
+  /** The reason why the partition is unavailable, for operators. Empty while it is available. */
   unavailableReason = 'not led yet';
 
   constructor(partition: number) {
@@ -90,56 +138,79 @@ export class PartitionState {
   }
 }
 
-/** What operators change of how replicas are placed and moved. */
+/** An operator's change to the settings for replica placement and moves. */
 export type MoveConfiguration = Partial<MoveSettings & { readonly replicationFactor: number }>;
 
-/** What operators have asked for and the store does not have yet. */
+/** Operator commands that have been accepted but are not yet in the store. */
 class PendingCommands {
-  /** Default levels by keyspace; the empty one is the cluster. */
+  /**
+   * Pending default acknowledgement levels by keyspace. The empty name stands for the cluster-wide default.
+   */
   readonly acks = new Map<string, AckName>();
   readonly membership = new Map<string, Membership>();
   configuration: MoveConfiguration = {};
-  /** The latest policy that was offered. */
+  /** The newest access policy that was submitted or found in a cached topology. Null if there is none. */
   access: StoredAccess | null = null;
-  /** To plan at once, also after an abort; to end the plan that runs. */
+  /**
+   * True if an operator asked for a move plan now, even after an aborted one. `abortRequested` is true if an
+   * operator asked to abort the running plan.
+   */
   planRequested = false;
   abortRequested = false;
 }
 
-/** What this run knows of moves beside the stored plan. */
+/**
+ * The move planner's in-memory state, which supplements the stored plan and lasts for one controller term.
+ */
 class MovePlannerState {
-  /** When it was last looked whether anything is to be moved, and as of which configurations. */
+  /**
+   * When the planner last checked whether replicas need to move. `checkedKey` identifies the voter
+   * configurations at that check.
+   */
   checkedAt = Number.NEGATIVE_INFINITY;
   checkedKey = '';
-  /** The goal as text, and since when it is that. */
+  /** The current placement goal, serialized for comparison. `goalSince` is when the goal last changed. */
   goalKey = '';
   goalSince = 0;
-  /** The last goal that nothing had to be moved for. */
+  /** The most recent placement goal that required no moves. Null if there was none. */
   settledGoal: Goal | null = null;
-  /** Grows with every change of a partition's voters. */
+  /** A counter that is incremented whenever the voters of any partition change. */
   configurationChanges = 0;
-  /** Voters that should go and have nowhere to go, and as of which configurations and nodes. */
+  /**
+   * Voters that should be moved but have no possible destination. `stuckKey` identifies the voter
+   * configurations and nodes for which the list was computed.
+   */
   stuck: readonly StuckVoter[] = [];
   stuckKey = '';
-  /** Nodes whose disk got full while something was copied to them: until when nothing is, and how often it has happened. */
+  /**
+   * Nodes whose disk filled up during a replica transfer: the time until which no transfers go to the node,
+   * and how often this has happened.
+   */
   readonly full = new Map<string, { readonly until: number; readonly times: number }>();
-  /** Of moves that do not go on: why. */
+  /** The reason why each stalled move is not making progress. */
   readonly waiting = new Map<VoterMove, string>();
 }
 
-/** What the parts work on. */
+/** The state shared by all parts of the controller. */
 export class Context {
   readonly options: ControllerOptions;
   readonly random: Random;
   readonly nodes: NodeRegistry;
   readonly store = new StoreView();
   readonly partitions = new Map<number, PartitionState>();
+  /** The number of partitions that each node leads, by node id. */
   readonly leaderCounts = new Map<string, number>();
-  /** Since when no failover was needed and no node came or went. */
+  /**
+   * The time of the last failover or node arrival or departure. Leader balancing waits for a quiet period
+   * after it.
+   */
   stableSince = 0;
-  /** When it was last looked at what leaders take. */
+  /** When the balancer last checked the request load of the leaders. */
   loadCheckedAt = Number.NEGATIVE_INFINITY;
-  /** Confirmed since the last push. */
+  /**
+   * Partitions whose record the store has confirmed since the last topology push. `dirtyNodes` and
+   * `dirtyCluster` track the node and cluster records likewise.
+   */
   readonly dirtyRecords = new Set<number>();
   readonly dirtyNodes = new Set<string>();
   dirtyCluster = false;
@@ -154,7 +225,7 @@ export class Context {
   }
 }
 
-/** Adds a structured log line. */
+/** Adds a structured log event to the controller's outbox. */
 export function emit(
   context: Context,
   level: ControllerEvent['level'],
@@ -164,13 +235,16 @@ export function emit(
   context.outbox.events.push({ level, event, ...fields });
 }
 
-/** Sends the compare-and-swap of a partition's record, after checking that the rules allow it. */
+/** Writes a partition's record by compare-and-swap, after asserting that the transition is legal. */
 export function writeRecord(context: Context, state: PartitionState, next: PartitionRecord): void {
   checkTransition(state.record, next);
   context.store.write([{ key: `partition/${state.partition}`, revision: next.revision, value: next }]);
 }
 
-/** Counts the partition's leadership for `node` (null: nobody), so that ties can go to the node with the fewest. */
+/**
+ * Counts the partition's leadership for `node` (null for no node), so that ties between leader candidates can
+ * go to the node that leads the fewest partitions.
+ */
 export function updateLeaderCount(context: Context, state: PartitionState, node: string | null): void {
   const add = (id: string | null, by: number): void => {
     if (id !== null) context.leaderCounts.set(id, (context.leaderCounts.get(id) ?? 0) + by);
@@ -180,12 +254,18 @@ export function updateLeaderCount(context: Context, state: PartitionState, node:
   state.countedLeader = node;
 }
 
-/** Returns whether a message is due again: never sent, sent on an older stream, or unanswered for its pause. */
+/**
+ * Returns whether a message should be sent now: it was never sent, it was sent on an older control stream, or
+ * its backoff has elapsed.
+ */
 export function isResendDue(sent: LastSend | undefined, now: number, stream: number): boolean {
   return sent?.stream !== stream || now - sent.at >= sent.backoffMs;
 }
 
-/** Returns the note for a message sent now: its pause doubles up to the longest one. */
+/**
+ * Returns the `LastSend` entry for a message sent now. Each resend on the same stream doubles the backoff, up
+ * to `resendMsMax`.
+ */
 export function recordSend(
   context: Context,
   sent: LastSend | undefined,
@@ -197,12 +277,15 @@ export function recordSend(
   return { at: now, stream, backoffMs: isResend ? Math.min(sent.backoffMs * 2, resendMsMax) : resendMs };
 }
 
-/** Returns `first` doubled `times` times, at most `most`. */
+/** Returns `initialMs` doubled `doublings` times, capped at `maxMs`. */
 export function backoff(initialMs: number, maxMs: number, doublings: number): number {
   return Math.min(maxMs, initialMs * 2 ** Math.min(doublings, 30));
 }
 
-/** Remembers a promise. A higher one than before makes an earlier check of the store worthless. */
+/**
+ * Records an epoch that a replica has promised. A new highest promise above the record's epoch invalidates
+ * the earlier verification of the record, so that the store is read again.
+ */
 export function recordPromise(state: PartitionState, epoch: number): void {
   if (epoch <= state.highestPromise) return;
   state.highestPromise = epoch;

@@ -1,46 +1,61 @@
-/** What comes out of the controller. The shell translates it: streams to nodes, the topology store, logs. */
+/**
+ * Defines the controller's outputs. The shell carries them out as messages to nodes, topology store requests
+ * and log lines.
+ */
 import type { Topology } from '../../../common/topology.ts';
 import type { Prepare, Seal } from '../../../wire/protocol/index.ts';
 import type { StoreChange, StoreKey } from './store-entries.ts';
 
-/** All of `changes` or none. The answer goes to `Controller.casResult` with the same tag. */
+/**
+ * A compare-and-swap that applies all of `changes` or none. Its result goes to `Controller.casResult` with
+ * the same tag.
+ */
 export interface CasEffect {
   readonly tag: number;
   readonly changes: readonly StoreChange[];
 }
 
-/** A linearizable read of keys. The answer goes to `Controller.readResult` with the same tag. */
+/** A linearizable read of store keys. Its result goes to `Controller.readResult` with the same tag. */
 export interface ReadEffect {
   readonly tag: number;
   readonly keys: readonly StoreKey[];
 }
 
-/** `unknown`: it may take effect, have taken effect, or never will; the core reads back. */
+/**
+ * The result of a compare-and-swap. `unknown` means that the write may have been applied, may still be
+ * applied, or may never be. The controller then reads the keys back.
+ */
 export type CasOutcome = 'ok' | 'conflict' | 'unknown';
 
-/** A structured log line: `event` names it; the rest is flat. */
+/** A structured log line. `event` is its name, and all other fields are scalars. */
 export interface ControllerEvent {
   readonly event: string;
   readonly level: 'info' | 'warn' | 'error';
   readonly [field: string]: string | number | boolean;
 }
 
-/** Why a node's stream is ended. After UNAVAILABLE and VERSION_MISMATCH it may attach again; the others are final for its process. */
+/**
+ * The reason why the controller closes a node's stream. After UNAVAILABLE and VERSION_MISMATCH the node may
+ * attach again. The other codes are final for the node's process.
+ */
 export type RejectionCode = 'WRONG_CLUSTER' | 'ROLLED_BACK' | 'UNAVAILABLE' | 'VERSION_MISMATCH';
 
-/** What is to be sent to nodes and to the log. */
+/** The messages for nodes and the log events that the controller has produced. */
 export class Outbox {
   readonly seals: { node: string; seal: Seal }[] = [];
   readonly prepares: { node: string; prepare: Prepare }[] = [];
   readonly events: ControllerEvent[] = [];
-  /** Nodes to be told a failure and cut off. */
+  /** Nodes that must be sent an error and then disconnected. */
   readonly rejections: { node: string; code: RejectionCode; message: string }[] = [];
 }
 
-/** What the shell has to do. Drained by `Controller.take`. */
+/** The actions that the shell must carry out, as returned by `Controller.takeEffects`. */
 export interface Effects extends Outbox {
   readonly cas: readonly CasEffect[];
   readonly reads: readonly ReadEffect[];
-  /** Records that changed, for everybody; null when none did. Only what the store has confirmed. */
+  /**
+   * The changed records to send to all nodes and routers, or null if none changed. It contains only records
+   * that the store has confirmed.
+   */
   readonly push: Topology | null;
 }

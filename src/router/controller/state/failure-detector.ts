@@ -1,9 +1,13 @@
 /**
- * Tells dead nodes from slow ones, from their heartbeats and control streams. Phi-accrual: how unlikely the present
- * silence is under the intervals seen so far. It decides nothing: the controller fails over, safety never depends on it.
- * INVARIANT: silence shorter than the floor never counts while the stream is up (event-loop stalls look like death); time
- * in which this detector itself was not ticked counts for nobody; every verdict has its reason.
- * Source: Hayashibara et al., The phi Accrual Failure Detector, SRDS 2004; phi with a logistic normal tail as in Akka.
+ * Distinguishes dead nodes from slow ones by their heartbeats and control streams. This is a phi accrual
+ * detector: phi measures how unlikely the current silence is, given the heartbeat intervals seen so far. The
+ * detector only gives verdicts. The controller performs the failover, and safety never depends on a verdict.
+ * INVARIANT: while a node's stream is up, silence shorter than `floorMs` never marks it dead, because
+ * event-loop stalls look like failures.
+ * INVARIANT: time during which the detector itself was stalled does not count as silence for any node.
+ * INVARIANT: every verdict that a node is dead includes a reason.
+ * Source: Hayashibara et al., The phi Accrual Failure Detector, SRDS 2004. Phi uses a logistic approximation
+ * of the normal distribution's tail, as in Akka.
  */
 import { assert } from '../../../common/errors.ts';
 import {
@@ -16,52 +20,58 @@ import {
 
 const DETECTOR_DEFAULTS = {
   phiThreshold: PHI_THRESHOLD,
-  /** Silence below this never counts while the stream is up. */
+  /** The minimum time without a heartbeat before a node with an open control stream can be declared dead. */
   floorMs: SUSPECT_FLOOR_MS,
-  /** A closed stream that does not come back for this long is death. */
+  /** A node is declared dead if its control stream stays closed for this long. */
   disconnectMs: 200,
-  /** A gap between ticks above this is our own stall. */
+  /** A longer gap between two ticks means that the controller's own process stalled. */
   stallMs: 150,
-  /** A node that was never heard of is given this long. */
+  /** How long a node that has never connected is given before it is declared dead. */
   firstContactMs: FIRST_CONTACT_MS,
-  /** Intervals remembered per node. */
+  /** The number of heartbeat intervals kept per node. */
   window: 64,
 };
 
-/** Numbers of the detector; all times in ms. */
+/** The tuning options of the failure detector. All times are in ms. */
 export type DetectorOptions = Readonly<typeof DETECTOR_DEFAULTS>;
 
-/** What is thought of a node. `reason` is empty while alive. */
+/** The failure detector's assessment of a node. `reason` is empty while the node is alive. */
 export interface Verdict {
   readonly alive: boolean;
   readonly reason: string;
-  /** Suspicion at the time of the question; 0 right after a heartbeat. */
+  /** The suspicion level when the verdict was computed. It is 0 right after a heartbeat. */
   readonly phi: number;
 }
 
 interface WatchedNode {
   connected: boolean;
-  /** Null until the first sign of life. */
+  /** The time of the node's last heartbeat or connection. Null until the node first connects. */
   lastSeenAt: number | null;
   watchedSince: number;
   disconnectedAt: number;
-  /** A stall of ours fell into the present interval: it is no sample. */
+  /**
+   * True if the current heartbeat interval must not be sampled, because it began with a connect or includes a
+   * stall of the controller.
+   */
   skipsSample: boolean;
   readonly intervals: number[];
 }
 
-/** Deviation is never taken below this share of a heartbeat: a very regular node is not suspected for one late beat. */
+/**
+ * The lower bound for the standard deviation of heartbeat intervals, so that a very regular node is not
+ * suspected after one late heartbeat.
+ */
 const DEVIATION_MIN_MS = HEARTBEAT_MS / 2;
 
-/** A pulse that takes longer than this, ms, is late. */
+/** The longest gap in ms between two slow ticks that does not count as late. */
 const SLOW_TICK_MS_MAX = SLOW_TICK_MS + 50;
 
-/** Watches nodes. Times are monotonic ms given by the caller. */
+/** Tracks the liveness of nodes. The caller supplies all times, as milliseconds on the monotonic clock. */
 export class FailureDetector {
   readonly #options: DetectorOptions;
   readonly #nodes = new Map<string, WatchedNode>();
   #tickedAt: number | null = null;
-  /** A longer gap before the next tick is a stall. */
+  /** The longest gap before the next tick that does not count as a stall of the controller. */
   #gapMsMax: number;
 
   constructor(options: Partial<DetectorOptions> = {}) {
@@ -70,7 +80,7 @@ export class FailureDetector {
     assert(this.#options.window >= 2, 'the detector window holds at least two intervals');
   }
 
-  /** Starts to watch a node that has not been heard of; no effect on a watched one. */
+  /** Starts watching a node that has not connected yet. Does nothing if the node is already watched. */
   watch(now: number, node: string): void {
     if (this.#nodes.has(node)) return;
     this.#nodes.set(node, {
@@ -83,7 +93,10 @@ export class FailureDetector {
     });
   }
 
-  /** The node's control stream is up: a sign of life, and the start of a new rhythm. */
+  /**
+   * Records that a node's control stream has opened. This counts as a sign of life, but the time until the
+   * next heartbeat is not sampled.
+   */
   connected(now: number, node: string): void {
     this.watch(now, node);
     const watched = this.#nodes.get(node)!;
@@ -92,7 +105,7 @@ export class FailureDetector {
     watched.skipsSample = true;
   }
 
-  /** The node's control stream is closed. */
+  /** Records that a node's control stream has closed. */
   disconnected(now: number, node: string): void {
     const watched = this.#nodes.get(node);
     if (watched === undefined || !watched.connected) return;
@@ -105,7 +118,8 @@ export class FailureDetector {
     if (watched === undefined || !watched.connected) return;
     const stalled = this.#tickedAt !== null && now - this.#tickedAt > this.#gapMsMax;
     if (watched.lastSeenAt !== null && !watched.skipsSample && !stalled) {
-      // A long silence is kept at the floor: one stall must not blunt the detector for a whole window.
+      // Cap the sample at `floorMs`, so that one long stall does not make the detector insensitive for a
+      // whole window.
       watched.intervals.push(Math.min(now - watched.lastSeenAt, this.#options.floorMs));
       if (watched.intervals.length > this.#options.window) watched.intervals.shift();
     }
@@ -113,7 +127,10 @@ export class FailureDetector {
     watched.skipsSample = stalled;
   }
 
-  /** To be called regularly, a few times per heartbeat interval. Forgives everybody the time of our own stall. */
+  /**
+   * Detects stalls of the controller's own process and excludes their duration from every node's silence.
+   * Call it a few times per heartbeat interval.
+   */
   tick(now: number): void {
     const gapMs = this.#tickedAt === null ? 0 : now - this.#tickedAt;
     this.#tickedAt = now;
@@ -126,12 +143,18 @@ export class FailureDetector {
     }
   }
 
-  /** Says whether the next tick may be a pulse away; only while all nodes that are alive are fresh. */
+  /**
+   * Sets whether the next tick may be a full slow-tick interval away. Pass true only while `isFresh` holds
+   * for all live nodes.
+   */
   expectSlowTicks(areSlow: boolean): void {
     this.#gapMsMax = Math.max(this.#options.stallMs, areSlow ? SLOW_TICK_MS_MAX : 0);
   }
 
-  /** Whether a node was heard of within a pulse: one more of silence leaves it below the floor. */
+  /**
+   * Returns whether a node was seen within the last slow-tick interval, so that its silence stays below
+   * `floorMs` for one more such interval.
+   */
   isFresh(now: number, node: string): boolean {
     const watched = this.#nodes.get(node);
     const freshMs = Math.min(SLOW_TICK_MS_MAX, this.#options.floorMs - SLOW_TICK_MS_MAX);
@@ -155,7 +178,8 @@ export class FailureDetector {
       if (disconnectedMs < disconnectMs) return { alive: true, reason: '', phi };
       return { alive: false, reason: `control stream closed for ${Math.round(disconnectedMs)} ms`, phi };
     }
-    // One whose heartbeats come with the pulse may stall as long as one that is awake.
+    // A quiescent node sends heartbeats only once per slow tick. Raise its floor so that it may stall as long
+    // as an active node.
     const isQuiescent = (watched.intervals.at(-1) ?? 0) > (HEARTBEAT_MS + SLOW_TICK_MS) / 2;
     if (silenceMs < floorMs + (isQuiescent ? SLOW_TICK_MS - HEARTBEAT_MS : 0) || phi < phiThreshold)
       return { alive: true, reason: '', phi };
@@ -175,7 +199,7 @@ export class FailureDetector {
     const y = (silenceMs - mean) / deviation;
     const e = Math.exp(-y * (1.5976 + 0.070566 * y * y));
     const tail = y > 0 ? e / (1 + e) : 1 - 1 / (1 + e);
-    // Beyond what a double can hold the suspicion is simply very high.
+    // Cap phi at 300 when the tail probability is too small for a double.
     return tail < 1e-300 ? 300 : Math.max(0, -Math.log10(tail));
   }
 }

@@ -1,4 +1,7 @@
-/** What the controller knows of the store, the nodes and each partition, and the rules for writing their records. */
+/**
+ * The controller's view of the topology store, the nodes and each partition, and the rules for writing their
+ * records.
+ */
 export { rejectStaleStart, writeNodes } from './admission.ts';
 export {
   backoff,

@@ -1,18 +1,27 @@
 /**
- * Which run of a node's process is the present one. A directory (incarnation) knows its last admitted run and all since, each
- * written down before it began; the store names the last run of every directory, and a node takes part only in a run that
- * the store names. So a directory that was put back from a copy is found out before it has answered anything: the store names a
- * later run that it knows nothing of. An earlier one that it has forgotten tells that the store was put back, not the directory.
- * INVARIANT: a run is named only after a run that its directory knows. A run that is not named is silent.
- * What remains: docs/internals/controller.md, "Admission".
+ * Determines which process start of a node is the current one. A data directory (incarnation) records the id
+ * of its last admitted start and of every later start, each before that start begins. The store records the
+ * last start of every directory, and a node participates only once the store records its current start.
+ * A directory restored from a copy is therefore detected before it answers anything: the store has a later
+ * start that the directory does not know. If the store has an earlier start that the directory no longer
+ * lists, the store was restored instead.
+ * INVARIANT: a start is recorded in the store only as the successor of a start that its directory knows. A
+ * node whose start is not recorded does not answer.
+ * The remaining limitations are described in docs/internals/controller.md, "Admission".
  */
 import type { FormerRun, NodeRecord } from '../../../common/topology.ts';
 import type { NodeState } from './nodes.ts';
 
-/** Directories of one node that are remembered beside the present one. */
+/**
+ * The maximum number of former data directories that a node's record remembers in addition to the current
+ * one.
+ */
 export const FORMER_RUNS_MAX = 8;
 
-/** Returns how the directory of a node is shown to be an old copy, or the empty text. `stored` is its confirmed record. */
+/**
+ * Returns a message that explains why a node's data directory is an old copy, or an empty string if it is
+ * not. `stored` is the node's confirmed record.
+ */
 export function rollbackProblem(
   stored: NodeRecord | null,
   { incarnation, register }: Pick<NodeState, 'incarnation' | 'register'>,
@@ -24,8 +33,9 @@ export function rollbackProblem(
 }
 
 /**
- * Whether a run on another directory of the node has been named since this one attached: this one is over, or nobody knows which
- * of them lives. Whoever does attaches again.
+ * Returns whether the store has admitted a start of the same node on a different data directory since this
+ * process attached. In that case this process has ended, or it is unknown which of the two is alive. The live
+ * one will attach again.
  */
 export function isSupersededStart(
   stored: NodeRecord | null,
@@ -34,7 +44,7 @@ export function isSupersededStart(
   return stored !== null && stored.incarnation !== incarnation && stored.run !== storedRun;
 }
 
-/** Whether the store names this very run: only then may the node take part. */
+/** Returns whether the store records exactly this process start. Only then may the node participate. */
 export function isAdmitted(
   stored: NodeRecord | null,
   { incarnation, run }: Pick<NodeState, 'incarnation' | 'run'>,
@@ -42,7 +52,10 @@ export function isAdmitted(
   return stored !== null && stored.incarnation === incarnation && stored.run === run;
 }
 
-/** Returns the former runs to be stored beside a run on the directory `incarnation`. */
+/**
+ * Returns the `formerRuns` to store when a start on the directory `incarnation` is admitted: the last start
+ * of each of the node's earlier directories.
+ */
 export function nextFormerRuns(stored: NodeRecord | null, incarnation: string): readonly FormerRun[] {
   if (stored === null || stored.incarnation === incarnation) return stored?.formerRuns ?? [];
   const others = stored.formerRuns.filter((former) => former.incarnation !== incarnation);

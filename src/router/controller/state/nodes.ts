@@ -1,8 +1,10 @@
 /**
- * What the controller knows of the nodes themselves: streams, process runs, reports, verdicts. Liveness is the failure
- * detector's; the stored node records only tell others. Decides nothing about partitions.
- * INVARIANT: a replica counts as lost only by its node's own word (reported damaged or removed, or missing from the full
- * list of a process run that may not create it any more), never by silence.
+ * Holds the controller's view of the nodes: control streams, process starts, replica reports and liveness
+ * verdicts. Liveness comes from the failure detector, and the stored node records only publish it. This file
+ * makes no decisions about partitions.
+ * INVARIANT: a replica counts as lost only on its own node's report, never because the node is silent. The
+ * node either reports it as damaged or removed, or omits it from the full replica list of a process start
+ * that may no longer create it.
  */
 import { LOG_END_LOST } from '../../../common/damage.ts';
 import type { Random } from '../../../common/random.ts';
@@ -11,36 +13,44 @@ import type { Leader, NodeRecord, Replica, Topology } from '../../../common/topo
 import type { Heartbeat, Register, ReplicaReport } from '../../../wire/protocol/index.ts';
 import { type DetectorOptions, FailureDetector, type Verdict } from './failure-detector.ts';
 
-/** A node's first message on its control stream, and what the shell knows of it. `reports` holds all of its replicas. */
+/**
+ * The first message on a node's control stream, plus what the shell knows about the connection. `reports`
+ * lists all of the node's replicas.
+ */
 export interface NodeAttachment {
   readonly incarnation: string;
   readonly boot: number;
-  /** The highest protocol version that the node speaks. */
+  /** The highest protocol version that the node supports. */
   readonly protocol: number;
   readonly register: Register;
-  /** The cluster the node belongs to; empty before it has joined one. */
+  /** The id of the cluster that the node belongs to. Empty if it has not joined one yet. */
   readonly clusterId: string;
   readonly reports: readonly ReplicaReport[];
-  /** The last topology the node was pushed, or null. */
+  /** The last topology that was pushed to the node. Null if it has none. */
   readonly knownTopology: Topology | null;
 }
 
-/** A node's present or last stream. */
+/** The controller's state for a node, from its current or most recent control stream. */
 export interface NodeState extends Omit<NodeAttachment, 'reports'> {
   readonly id: string;
   readonly attached: boolean;
-  /** Counts streams: what was sent on an earlier one may be lost. */
+  /**
+   * The sequence number of the node's control stream. Messages sent on an earlier stream may have been lost.
+   */
   readonly stream: number;
-  /** Random id of the process run. */
+  /** The random id of the node's current process start. */
   readonly run: string;
-  /** The run that the store named when it attached; empty: none. */
+  /** The start id in the node's stored record at the time it attached. Empty if there was no record. */
   readonly storedRun: string;
-  /** How its durable position shows its directory to be an old copy; empty if it does not. */
+  /**
+   * An error message if the node's WAL ends before a position that it earlier reported as durable, which
+   * means that its data directory is an old copy. Empty otherwise.
+   */
   readonly walRegression: string;
   readonly heartbeat: Heartbeat | null;
-  /** By partition and replica id. */
+  /** The node's latest replica reports, by partition and then by replica id. */
   readonly reports: ReadonlyMap<number, ReadonlyMap<string, ReplicaReport>>;
-  /** Requests per second of the partitions that it leads, smoothed. */
+  /** The smoothed requests per second of each partition that the node leads. */
   readonly loads: ReadonlyMap<number, number>;
 }
 
@@ -52,8 +62,11 @@ interface MutableNode extends NodeState {
 }
 
 /**
- * `unknown`: the node is not attached. `pending`: its present run was asked to create the replica and has not yet.
- * `lost`: it will never answer again.
+ * The health of a replica as the controller sees it.
+ * - `healthy`: its node reports it as neither damaged nor removed.
+ * - `pending`: the node's current process is to create the replica and has not done so yet.
+ * - `unknown`: its node is not attached.
+ * - `lost`: the replica will never answer again.
  */
 export type ReplicaHealth = 'healthy' | 'pending' | 'unknown' | 'lost';
 
@@ -63,27 +76,33 @@ function setReport(reports: Map<number, Map<string, ReplicaReport>>, report: Rep
   else ofPartition.set(report.replica, report);
 }
 
-/** One look is what it is; each later one counts for half. */
+/**
+ * Returns a moving average of the load: the first sample is used as is, and each later one has half the
+ * weight.
+ */
 function smoothLoad(previous: number | undefined, sample: number): number {
   return previous === undefined || previous === 0 ? sample : (previous + sample) / 2;
 }
 
-/** All nodes, attached or only known from the store. */
+/** Tracks all nodes, both attached ones and those known only from the store. */
 export class NodeRegistry {
   readonly #detector: FailureDetector;
   readonly #nodes = new Map<string, MutableNode>();
-  /** The furthest durable position that a node has told of its directory. */
+  /** The highest durable WAL position that each node has reported for its data directory. */
   readonly #durablePositions = new Map<string, { incarnation: string; run: string; durableLsn: number }>();
-  /** Of every node that is watched. */
+  /** The latest liveness verdict for every watched node. */
   readonly #verdicts = new Map<string, Verdict>();
-  /** Since when a node has been known to be dead. */
+  /** The time at which each currently dead node was declared dead. */
   readonly #deadSince = new Map<string, number>();
 
   constructor(detector?: Partial<DetectorOptions>) {
     this.#detector = new FailureDetector(detector);
   }
 
-  /** Watches a node that records name, so that one that never comes is found dead. */
+  /**
+   * Starts failure detection for a node that a record mentions, so that it is declared dead if it never
+   * connects.
+   */
   watch(now: number, node: string): void {
     this.#detector.watch(now, node);
     if (!this.#verdicts.has(node)) this.#verdicts.set(node, this.#detector.verdict(now, node));
@@ -139,7 +158,10 @@ export class NodeRegistry {
     );
   }
 
-  /** Requests per second that a node takes as leader of a partition, as far as it has told. */
+  /**
+   * Returns the requests per second that a node reports as leader of a partition, or 0 if it has reported
+   * none.
+   */
   loadOf(partition: number, id: string): number {
     return this.#nodes.get(id)?.loads.get(partition) ?? 0;
   }
@@ -155,7 +177,7 @@ export class NodeRegistry {
     });
   }
 
-  /** Forgets a node's stream: its run may not take part. */
+  /** Detaches a node and discards its stream state, because its process start was rejected. */
   refuse(now: number, id: string): void {
     this.detach(now, id);
     this.#nodes.delete(id);
@@ -166,13 +188,14 @@ export class NodeRegistry {
     if (node !== undefined) setReport(node.reports, report);
   }
 
-  /** Advances the detector; returns the nodes whose life or death is news. */
+  /** Advances the failure detector and returns the nodes that have changed between alive and dead. */
   tick(now: number): { node: string; verdict: Verdict }[] {
     this.#detector.tick(now);
     const changed: { node: string; verdict: Verdict }[] = [];
     for (const [node, before] of this.#verdicts) {
       const verdict = this.#detector.verdict(now, node);
-      // The reason is that of the moment of death: it does not change while the node stays dead.
+      // Keep the verdict from the moment of death, so that its reason does not change while the node stays
+      // dead.
       if (!before.alive && !verdict.alive) continue;
       this.#verdicts.set(node, verdict);
       if (before.alive !== verdict.alive) changed.push({ node, verdict });
@@ -182,7 +205,7 @@ export class NodeRegistry {
     return changed;
   }
 
-  /** Whether no verdict can change for the worse within a pulse. */
+  /** Returns whether no live node can be declared dead before the next slow tick. */
   isStable(now: number): boolean {
     for (const [node, { alive }] of this.#verdicts)
       if (alive && !this.#detector.isFresh(now, node)) return false;
@@ -193,7 +216,7 @@ export class NodeRegistry {
     this.#detector.expectSlowTicks(areSlow);
   }
 
-  /** For how long a node has been dead, ms; 0: it is not. */
+  /** Returns how long a node has been dead in ms, or 0 if it is not dead. */
   deadForMs(now: number, id: string): number {
     const since = this.#deadSince.get(id);
     return since === undefined || this.isAlive(id) ? 0 : now - since;
@@ -207,7 +230,7 @@ export class NodeRegistry {
     return this.verdict(id).alive;
   }
 
-  /** The node if its stream is up and nothing speaks against it. */
+  /** Returns the node's state if it is attached and considered alive, and null otherwise. */
   live(id: string): NodeState | null {
     const node = this.#nodes.get(id);
     return node?.attached === true && this.isAlive(id) ? node : null;
@@ -229,7 +252,7 @@ export class NodeRegistry {
     return this.#nodes.get(id)?.heartbeat?.draining === true;
   }
 
-  /** Nodes that may be given leaderships, sorted. */
+  /** Returns the sorted ids of the nodes that may become leaders: attached, alive and not draining. */
   leaderCandidates(): string[] {
     return this.attached()
       .filter((node) => this.live(node.id) !== null && !this.isDraining(node.id))
@@ -237,7 +260,7 @@ export class NodeRegistry {
       .sort();
   }
 
-  /** The last report of a replica on its node's last stream. */
+  /** Returns the latest report of a replica from its node's most recent control stream. */
   reportOf(partition: number, replica: Replica | Leader): ReplicaReport | undefined {
     const id = 'id' in replica ? replica.id : replica.replica;
     return this.#nodes.get(replica.node)?.reports.get(partition)?.get(id);
@@ -255,13 +278,18 @@ export class NodeRegistry {
     return 'healthy';
   }
 
-  /** Names a new replica for the present run of a node that has been attached. */
+  /**
+   * Allocates the id of a new replica for a node's current process start. The node must have attached before.
+   */
   allocateReplica(id: string, random: Random): Replica {
     const { incarnation, boot } = this.#nodes.get(id)!;
     return { id: makeReplicaId({ node: id, incarnation, boot }, random.id()), node: id };
   }
 
-  /** Returns the record that should be stored for a node beside its former runs, or null while it is not attached. */
+  /**
+   * Returns the record that should be stored for a node, without `formerRuns`. Returns null if the node is
+   * not attached.
+   */
   recordOf(id: string): Omit<NodeRecord, 'formerRuns'> | null {
     const node = this.#nodes.get(id);
     if (node?.attached !== true) return null;

@@ -1,78 +1,102 @@
-/** What a controller can be tuned by: each number with its meaning, its default and the reason for that. */
+/** Defines the controller's tuning options, with their defaults and the reasons for those defaults. */
 import { PROTOCOL_MAX, SEAL_GRACE_MS } from '../../../common/limits.ts';
 import type { AckLevel, MoveSettings } from '../../../common/topology.ts';
 import type { DetectorOptions } from './failure-detector.ts';
 
-/** How a new cluster is made. */
+/** The parameters for forming a new cluster. */
 export interface BootstrapOptions {
   /** Number of nodes to wait for before the cluster is formed. */
   readonly initialNodes: number;
   readonly partitions: number;
   readonly replicationFactor: number;
-  /** At which level writes are acknowledged that name none; absent: ACK_QUORUM. */
+  /** The acknowledgement level for writes that do not specify one. Defaults to ACK_QUORUM. */
   readonly ack?: AckLevel;
-  /** How replicas are moved; absent: MOVE_SETTINGS. */
+  /** The initial settings for replica moves. Defaults to MOVE_SETTINGS. */
   readonly moves?: MoveSettings;
 }
 
-/** Times in ms. Bootstrap has no default: the operator says how large the cluster is. */
+/**
+ * The default controller options. Times are in ms. `bootstrap` has no default, because the operator must
+ * specify the size of the cluster.
+ */
 export const CONTROLLER_DEFAULTS = {
-  /** First and longest pause between two Seals to a silent replica, and between two Prepares. */
-  // Seals are idempotent and small; a lost stream resends at once, so this covers lost messages only.
+  /** The initial delay before an unanswered Seal or Prepare is resent. It doubles up to `resendMsMax`. */
+  // Seals are small and idempotent. A reconnect triggers an immediate resend, so this delay only covers lost
+  // messages.
   resendMs: 100,
   resendMsMax: 1_000,
-  /** After a quorum of each set has answered, how long the others are waited for. */
+  /** How long to wait for the remaining Seal replies after a quorum of each voter set has answered. */
   sealGraceMs: SEAL_GRACE_MS,
-  /** A recorded leader that does not lead within this is failed over. */
-  // A push and one fsync: a second is long even on a stalled machine.
+  /** A recorded leader is failed over if it does not report that it leads within this time. */
+  // Taking the lead needs one topology push and one fsync, so a second is generous even on a stalled machine.
   leadTimeoutMs: 1_500,
-  /** One that leads but has committed nothing within this is failed over; doubled with every failure in a row. */
-  // Followers may have to cut and refill their logs first.
+  /**
+   * A new leader is failed over if it commits nothing within this time. The time doubles with each
+   * consecutive failure, up to `establishMsMax`.
+   */
+  // Followers may have to truncate and refill their logs before the leader can commit.
   establishMs: 3_000,
   establishMsMax: 60_000,
-  /** A reconfiguration that is not established within this is reverted. */
+  /** A change of voters is reverted if its epoch is not established within this time. */
   reconfigureMs: 10_000,
-  /** A planned change's target has this long to become level, then the old leader this long to answer the Seal. */
+  /**
+   * How long the target of a planned change has to catch up with the leader. After that, the old leader has
+   * `requiredSealMs` to answer the Seal.
+   */
   prepareMs: 3_000,
   requiredSealMs: 1_500,
-  /** A leader that is paused for this long without a planned change of ours was forgotten by another controller. */
-  // Longer than a healthy change takes, so that two controllers do not cut each other's changes short.
+  /**
+   * If a leader stays paused this long without a planned change by this controller, another controller is
+   * assumed to have abandoned its change, and a new epoch is started.
+   */
+  // This is longer than a healthy planned change takes, so that two controllers do not interrupt each other's
+  // changes.
   resumeMs: 1_500,
-  /** First and longest pause after a failed planned change of a partition. */
+  /** The initial delay after a partition's planned change has failed. It doubles up to `planBackoffMsMax`. */
   planBackoffMs: 2_000,
   planBackoffMsMax: 60_000,
-  /** Longest pause before something is copied to a node again whose disk got full. */
-  // Somebody has to make room.
+  /** The maximum delay before replicas are again transferred to a node whose disk filled up. */
+  // The delay is long because an operator has to free disk space.
   fullBackoffMsMax: 600_000,
-  /** The cluster has been quiet for this long before leaders are balanced. */
+  /** Leaders are balanced only after this long without a failover or a node joining or leaving. */
   balanceAfterMs: 3_000,
-  /** All leaders have led for this long before they are balanced by the requests that they take, and so many per second make it worth while. */
-  // Several looks of the nodes at what they take, every 5 s.
+  /** Leaders are balanced by request load only after every leader has been in place for this long. */
+  // This covers several of the load samples that nodes take every 5 s.
   loadSteadyMs: 20_000,
-  // A hundred requests cost a node some 10 ms of a second; a hand-over keeps the partition's writers waiting about as long.
+  // The minimum gain, in requests per second, that justifies a handover. A hundred requests cost a node about
+  // 10 ms per second, and a handover blocks the partition's writers for about as long.
   loadGainMin: 100,
-  /** Nodes have neither come nor gone for this long before moves are planned by themselves. */
-  // Several nodes that join together are planned for together.
+  /** Moves are planned automatically only after the set of nodes has been unchanged for this long. */
+  // The delay lets one plan cover several nodes that join at about the same time.
   settleMs: 3_000,
-  /** Between two looks at whether anything is to be moved, and before a move whose target is away is given up. */
+  /**
+   * The interval between checks of whether replicas need to move. Also the delay before a move whose target
+   * node is unavailable is abandoned.
+   */
   planEveryMs: 1_000,
-  /** Moves in one plan; what is left comes in the next one. */
+  /** The maximum number of moves in one plan. The remaining moves go into the next plan. */
   planMovesMax: 2_000,
-  /** Planned changes at the same time, for balance and repairs, and for drains. */
+  /**
+   * The maximum number of concurrent planned changes for balancing and repairs. `drainMax` is the limit for
+   * handovers from draining nodes.
+   */
   plannedMax: 2,
   drainMax: 16,
-  /** Before a failed read of the store is repeated. */
+  /** The delay before a failed read of the topology store is retried. */
   storeRetryMs: 1_000,
-  /** Nothing has been done for this long before ticks become rare. */
-  // Longer than `settleMs` and `balanceAfterMs`: what follows a change is not delayed.
+  /** The controller becomes quiescent and ticks less often after it has been idle for this long. */
+  // This exceeds `settleMs` and `balanceAfterMs`, so that quiescence does not delay the moves and balancing
+  // that follow a change.
   quiesceAfterMs: 4_000,
-  /** Keys in one compare-and-swap while the cluster is formed (etcd allows 128 operations). */
+  /**
+   * The maximum number of keys in one compare-and-swap during cluster formation (etcd allows 128 operations).
+   */
   bootstrapChunk: 100,
-  /** The highest protocol version that the router speaks. The protocol gate is never above it. */
+  /** The highest protocol version that the router supports. The protocol gate never exceeds it. */
   protocolMax: PROTOCOL_MAX as number,
 };
 
-/** All that a controller goes by. */
+/** The complete options of a controller. */
 export interface ControllerOptions extends Readonly<typeof CONTROLLER_DEFAULTS> {
   readonly bootstrap: BootstrapOptions;
   readonly detector?: Partial<DetectorOptions>;

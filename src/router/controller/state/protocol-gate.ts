@@ -1,18 +1,21 @@
 /**
- * The protocol gate: the highest protocol version that every node speaks, stored in the cluster's record and pushed with the
- * topology. A leader appends entries of a later version than UNGATED_PROTOCOL only while the gate has reached that version
- * (`Host.protocolGate`). Followers never look at the gate: an entry says by itself how it is decided, so replicas cannot diverge
- * when they hear of the gate at different times.
- * INVARIANT: the pushed gate is at most the stored one, this controller's own version, and that of every known node.
- * INVARIANT: a node that speaks less than the gate is not attached.
+ * Maintains the protocol gate: the highest protocol version that every node supports. The gate is stored in
+ * the cluster record and pushed with the topology. A leader appends entries of a version later than
+ * UNGATED_PROTOCOL only while the gate has reached that version (`Host.protocolGate`). Followers never check
+ * the gate. Each entry itself determines how it is decided, so replicas cannot diverge when they learn of the
+ * gate at different times.
+ * INVARIANT: the pushed gate is at most the stored gate, this controller's own version, and the version of
+ * every known node.
+ * INVARIANT: a node whose protocol version is below the gate is not attached.
  */
 import { UNGATED_PROTOCOL } from '../../../common/limits.ts';
 import { type Context, emit } from './context.ts';
 import { isGone } from './store-entries.ts';
 
 /**
- * Returns the highest gate that this controller and all known nodes support. A node that is down counts with its last version. Routers
- * from before the gate keep the cluster's record as it is, but store no version for the nodes that they admit, so those count as old.
+ * Returns the highest gate that this controller and all known nodes support. A node that is down counts with
+ * its last known version. Routers that predate the gate preserve the cluster record but store no version for
+ * the nodes that they admit, so those nodes count as UNGATED_PROTOCOL.
  */
 export function supportedProtocol({ options, nodes, store }: Context): number {
   const stored = store.nodes().filter((node) => !isGone(node));
@@ -24,7 +27,10 @@ function storedGate({ store }: Context): number {
   return store.cluster()?.protocolGate ?? UNGATED_PROTOCOL;
 }
 
-/** Returns the gate that is in force. It rises only once the store has confirmed that, and falls at once. */
+/**
+ * Returns the protocol gate in effect. It rises only after the store has confirmed the new value, but falls
+ * immediately.
+ */
 export function protocolGate(context: Context): number {
   return Math.min(storedGate(context), supportedProtocol(context));
 }
@@ -36,7 +42,8 @@ export function stepProtocolGate(context: Context): void {
   if (cluster === null || store.isBusy('cluster')) return;
   const [from, to] = [storedGate(context), supportedProtocol(context)];
   if (to === from) return;
-  // A store that is being rebuilt lacks the records of nodes that have not attached yet. Their versions are unknown.
+  // A store that is being rebuilt lacks the records of nodes that have not attached yet. Their protocol
+  // versions are unknown, so the gate must not rise.
   const hasUnknownNodes =
     store.partitions().length < cluster.partitions ||
     nodes.watchedIds().some((id) => store.node(id) === null);
@@ -46,7 +53,10 @@ export function stepProtocolGate(context: Context): void {
   store.writeCluster({ ...cluster, protocolGate: to });
 }
 
-/** Refuses a node that could not read what leaders append. Returns whether it was refused. */
+/**
+ * Rejects a node whose protocol version is below the gate, because it could not read the entries that leaders
+ * append. Returns whether the node was rejected.
+ */
 export function refuseBelowGate(context: Context, id: string, protocol: number): boolean {
   const gate = protocolGate(context);
   if (gate <= Math.max(protocol, UNGATED_PROTOCOL)) return false;

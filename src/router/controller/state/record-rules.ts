@@ -1,15 +1,19 @@
 /**
- * The rules of a partition's record: every legal write, made here and checked here. Nothing else builds a record.
- * INVARIANT: `leader` is written once per epoch and never cleared within it; a new epoch has a fresh reservation and no
- * leader; `voters` and `previousVoters` include every set that may hold an otherwise unreplicated commit.
+ * Defines the legal transitions of a partition's record. The functions here build the next record and check
+ * every write. Only a rebuild (`formation/rebuild.ts`) constructs a record elsewhere, and `checkRebuilt`
+ * checks that one.
+ * INVARIANT: `leader` is written once per epoch and is never cleared within the epoch. A new epoch has a
+ * fresh reservation id and no leader.
+ * INVARIANT: `voters` and `previousVoters` include every set that may hold a committed entry that is not
+ * replicated elsewhere.
  * Source: docs/internals/protocol.md ("The record", "Failover", "Reconfiguration").
  */
 import { assert } from '../../../common/errors.ts';
 import type { Leader, PartitionRecord, Replica } from '../../../common/topology.ts';
 
 /**
- * Added to the highest known revision by a rebuild: a controller from before the loss, with a cached record, must never find
- * its expected revision in the store again.
+ * The amount by which a rebuild raises the highest known revision of a record. A controller that cached the
+ * record before the store lost it must never find its expected revision in the store again.
  */
 export const REVISION_JUMP = 2 ** 20;
 
@@ -18,40 +22,46 @@ export function sameSet(a: readonly Replica[], b: readonly Replica[]): boolean {
   return a.length === b.length && a.every((replica) => hasReplica(b, replica.id));
 }
 
-/** Returns whether `set` has the replica id. */
+/** Returns whether `set` contains the replica with this id. */
 export function hasReplica(set: readonly Replica[], id: string): boolean {
   return set.some((replica) => replica.id === id);
 }
 
-/** Returns the replicas that a failover of `record` has to hear of: voters and previous voters, each once. */
+/** Returns the replicas that a failover must seal: the voters and previous voters, without duplicates. */
 export function replicasToSeal(record: PartitionRecord): Replica[] {
   const previous = record.previousVoters.filter((replica) => !hasReplica(record.voters, replica.id));
   return [...record.voters, ...previous];
 }
 
-/** Returns the sets of which a quorum is needed, each with its name for people. */
+/** Returns the non-empty voter sets from which a quorum is needed, each with a name for use in messages. */
 export function quorumSets(voters: readonly Replica[], previous: readonly Replica[]) {
   return Object.entries({ voters, 'previous voters': previous }).filter(([, set]) => set.length > 0);
 }
 
-/** Whether `to` adds one replica to `from`, removes one, or replaces one. */
+/** Returns whether `to` differs from `from` by adding, removing or replacing exactly one replica. */
 export function isSingleStep(from: readonly Replica[], to: readonly Replica[]): boolean {
   const added = to.filter((replica) => !hasReplica(from, replica.id)).length;
   const removed = from.filter((replica) => !hasReplica(to, replica.id)).length;
   return added <= 1 && removed <= 1 && added + removed > 0;
 }
 
-/** Whether no leader was ever recorded for this partition: then no replica holds anything, whatever it promised. */
+/**
+ * Returns whether the partition has never had a leader. In that case no replica holds data, whatever epochs
+ * it has promised.
+ */
 export function neverLed(record: PartitionRecord): boolean {
   return !record.led && record.previousVoters.length === 0;
 }
 
-/** Whether there are two voters and no previous ones: once one is lost, no epoch is established before a learner replaces it. */
+/**
+ * Returns whether the partition has exactly two voters and no previous voters. If one of them is lost, no
+ * epoch can be established until a learner replaces it.
+ */
 export function hasTwoVotersOnly(record: PartitionRecord): boolean {
   return record.voters.length === 2 && record.previousVoters.length === 0;
 }
 
-/** The sets of a new epoch. */
+/** The voter sets of a new epoch. `led` is true if `voters` has had a leader. */
 export interface VoterSets {
   readonly voters: readonly Replica[];
   readonly previousVoters: readonly Replica[];
@@ -59,8 +69,8 @@ export interface VoterSets {
 }
 
 /**
- * Returns the sets with which `voters` can be the voters of the next epoch, or a reason why they cannot.
- * The one place that knows the reconfiguration rules.
+ * Returns the voter sets of the next epoch if its voters are to be `voters`, or the reason why that change is
+ * not allowed. This is the only implementation of the reconfiguration rules.
  */
 export function nextVoterSets(record: PartitionRecord, voters: readonly Replica[]): VoterSets | string {
   const { voters: present, previousVoters: previous, led } = record;
@@ -71,7 +81,8 @@ export function nextVoterSets(record: PartitionRecord, voters: readonly Replica[
     return { voters, previousVoters: present, led: false };
   }
   if (sameSet(voters, previous)) {
-    // Unled voters hold nothing that counts, so the pair ends; led ones may, so they stay as the previous set.
+    // This reverts to the previous voters. Current voters that never had a leader hold no committed entries
+    // and are dropped. If they had one, they may hold some and become the previous set.
     return { voters: previous, previousVoters: led ? present : [], led: true };
   }
   if (led) return 'voters were led: only the two sets of the pair are allowed';
@@ -96,19 +107,26 @@ export function bootstrapRecord(partition: number, voters: readonly Replica[]): 
   };
 }
 
-/** What to reserve: an epoch above the record's and every promise heard of, and the voters (default: unchanged). */
+/**
+ * The parameters of an epoch reservation. `epoch` must exceed the record's epoch and every known promise.
+ * `voters` defaults to the current voters.
+ */
 export interface Reservation {
   readonly epoch: number;
   readonly reservationId: string;
   readonly voters?: readonly Replica[] | undefined;
 }
 
-/** Returns the record that reserves an epoch: no leader, a fresh reservation id, sets by the reconfiguration rules. */
+/**
+ * Returns the record that reserves a new epoch: it has no leader, a fresh reservation id, and the voter sets
+ * given by `nextVoterSets`.
+ */
 export function reserve(record: PartitionRecord, reservation: Reservation): PartitionRecord {
   const sets = nextVoterSets(record, reservation.voters ?? record.voters);
   assert(typeof sets !== 'string', `partition ${record.partition}: ${sets}`);
   const changed = !sameSet(sets.voters, record.voters);
-  // Unled voters that are given up go on as learners: their data is good for the next attempt.
+  // Removed voters of a set that never had a leader become learners, so that the next attempt can reuse their
+  // data.
   const demoted = changed && !record.led ? record.voters : [];
   const learners = [...record.learners, ...demoted].filter(
     (replica) => !hasReplica(sets.voters, replica.id) && !hasReplica(sets.previousVoters, replica.id),
@@ -126,28 +144,37 @@ export function reserve(record: PartitionRecord, reservation: Reservation): Part
   };
 }
 
-/** Returns the record with the winner of its epoch as leader. */
+/** Returns the record with `leader` set to the replica chosen for its epoch. */
 export function withLeader(record: PartitionRecord, leader: Leader): PartitionRecord {
   return { ...record, revision: record.revision + 1, leader, led: true };
 }
 
-/** Returns the record after its leader has committed an entry of its epoch: the previous voters are done with. */
+/**
+ * Returns the record marked as established, with the previous voters dropped. Use it once the leader has
+ * committed an entry of its epoch.
+ */
 export function confirmEstablished(record: PartitionRecord): PartitionRecord {
   return { ...record, revision: record.revision + 1, established: true, previousVoters: [] };
 }
 
-/** Returns the record with other learners. */
+/** Returns the record with its learners replaced. */
 export function withLearners(record: PartitionRecord, learners: readonly Replica[]): PartitionRecord {
   return { ...record, revision: record.revision + 1, learners };
 }
 
-/** Stops the process if `next` may not follow `old` (null: no record). Called on every write before it is sent. */
+/**
+ * Asserts that `next` is a legal successor of `old` (null if there is no record); a violation ends the
+ * process. Called before each write is sent.
+ */
 export function checkTransition(old: PartitionRecord | null, next: PartitionRecord): void {
   const problem = transitionProblem(old, next);
   assert(problem === '', `partition ${next.partition}: illegal record: ${problem}`);
 }
 
-/** Returns why `next` may not follow `old`, or the empty text. For the simulator, which watches every controller. */
+/**
+ * Returns why `next` is not a legal successor of `old`, or an empty string if it is. The simulation also uses
+ * it to check the writes of every controller.
+ */
 export function transitionProblem(old: PartitionRecord | null, next: PartitionRecord): string {
   const shape = shapeProblem(next);
   if (shape !== '') return shape;
@@ -159,15 +186,19 @@ export function transitionProblem(old: PartitionRecord | null, next: PartitionRe
   return next.epoch === old.epoch ? sameEpochProblem(old, next) : newEpochProblem(old, next);
 }
 
-/** Stops the process if `next` may not be rebuilt from promises over `old` (null: none). */
+/**
+ * Asserts that `next` is a legal rebuilt record to replace `old` (null if there is no record); a violation
+ * ends the process.
+ */
 export function checkRebuilt(old: PartitionRecord | null, next: PartitionRecord): void {
   const problem = rebuiltProblem(old, next);
   assert(problem === '', `partition ${next.partition}: illegal rebuilt record: ${problem}`);
 }
 
 /**
- * Returns why `next` may not be rebuilt from promises over `old` (null: none), or the empty text: it is fenced above
- * everything known, without a leader, its voters counted as led, its revision out of reach of any earlier writer.
+ * Returns why `next` is not a legal rebuilt record to replace `old` (null if there is no record), or an empty
+ * string if it is. A rebuilt record must have a new, higher epoch, no leader, `led` set, and a revision that
+ * no earlier writer can reach.
  */
 export function rebuiltProblem(old: PartitionRecord | null, next: PartitionRecord): string {
   const shape = shapeProblem(next);
@@ -208,7 +239,7 @@ function sameReplicas(a: readonly Replica[], b: readonly Replica[]): boolean {
   );
 }
 
-/** Returns whether two leaders are the same process run of the same replica. */
+/** Returns whether two leaders are the same replica in the same boot of the same node. */
 export function sameLeader(a: Leader | null, b: Leader | null): boolean {
   if (a === null || b === null) return a === b;
   return a.replica === b.replica && a.node === b.node && a.boot === b.boot;

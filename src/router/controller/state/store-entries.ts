@@ -1,4 +1,7 @@
-/** What the topology store holds: the record of the cluster with its plan of moves, and one of each node and partition. */
+/**
+ * Defines the contents of the topology store: the cluster record, which includes the move plan, and one
+ * record for each node and each partition.
+ */
 import type {
   AckDefaults,
   MoveSettings,
@@ -7,74 +10,101 @@ import type {
   StoredAccess,
 } from '../../../common/topology.ts';
 
-/** The record under the key `cluster`, written last when the cluster is formed; later only its configuration changes. */
+/**
+ * The record under the key `cluster`. It is written last when the cluster is formed. After that only its
+ * settings change.
+ */
 export interface ClusterRecord {
   readonly clusterId: string;
   readonly partitions: number;
-  /** Voters that each partition is to have; at first as many as there were nodes for. */
+  /** The desired number of voters per partition. Initially it is capped at the number of founding nodes. */
   readonly replicationFactor: number;
-  /** None, as in records of earlier versions: `ACK_DEFAULTS`. */
+  /**
+   * The default acknowledgement levels. If absent, as in records of earlier versions, `ACK_DEFAULTS` applies.
+   */
   readonly acks?: AckDefaults | null;
-  /** None, as in records of earlier versions: `MOVE_SETTINGS`. */
+  /**
+   * The settings for replica moves. If absent, as in records of earlier versions, `MOVE_SETTINGS` applies.
+   */
   readonly moves?: MoveSettings | null;
-  /** The last plan of moves; none: there was none yet. A field, since earlier versions start on no store with a key they do not know. */
+  /**
+   * The latest move plan, absent if there has never been one. It is a field rather than a separate key
+   * because earlier versions refuse to start on a store with an unknown key.
+   */
   readonly rebalance?: MovePlan | null;
-  /** None: `FIRST_POLICY`. */
+  /** The access policy. If absent, `FIRST_POLICY` applies. */
   readonly access?: StoredAccess;
-  /** See protocol-gate.ts. None, as in records of earlier versions: `UNGATED_PROTOCOL`. */
+  /**
+   * The highest protocol version that all nodes support (see protocol-gate.ts). If absent, as in records of
+   * earlier versions, `UNGATED_PROTOCOL` applies.
+   */
   readonly protocolGate?: number;
 }
 
-/** One voter changes its node; without `from` one is added, without `to` one is given up. */
+/**
+ * Moves one voter of a partition between two nodes. A null `from` adds a voter, and a null `to` removes one.
+ */
 export interface VoterMove {
   readonly partition: number;
   readonly from: string | null;
   readonly to: string | null;
 }
 
-/** What moves of replicas are to lead to: `replicationFactor` voters of each partition on these nodes, by `placement-rule.ts`. */
+/**
+ * The target of a move plan: `replicationFactor` voters of each partition on these nodes, placed by
+ * `placement-rule.ts`.
+ */
 export interface Goal {
   readonly replicationFactor: number;
-  /** Sorted by id. */
+  /** The nodes that should hold replicas, sorted by id. */
   readonly nodes: readonly { readonly id: string; readonly zone: string }[];
 }
 
 /**
- * The last plan of moves, a field of the cluster's record. How far it is, the partitions' records tell, so that any controller can go on
- * with it.
+ * The latest plan of replica moves, stored in the cluster record. Its progress is derived from the partition
+ * records, so any controller can continue it.
  */
 export interface MovePlan {
   readonly id: string;
-  /** `aborting`: nothing is begun any more, what is under way ends or is taken back. */
+  /**
+   * The plan's state. While it is `aborting`, no new move starts, and moves in progress finish or are rolled
+   * back.
+   */
   readonly state: 'running' | 'aborting' | 'done' | 'aborted';
-  /** Why it was made, for people. */
+  /** A human-readable reason why the plan was made. */
   readonly reason: string;
   readonly goal: Goal;
-  /** In this order, as far as they are of one partition. */
+  /** The planned moves. Moves of the same partition are carried out in this order. */
   readonly moves: readonly VoterMove[];
 }
 
 /** Keys of the topology store: `cluster`, `node/<id>`, `partition/<n>`. */
 export type StoreKey = 'cluster' | `node/${string}` | `partition/${number}`;
 
-/** One key of the store. `revision` grows with every write of the key, from 1; a partition record carries its own. */
+/**
+ * One entry of the topology store. `revision` starts at 1 and grows with every write of the key. A partition
+ * entry has the same revision as its record.
+ */
 export type StoreEntry =
   | { readonly key: 'cluster'; readonly revision: number; readonly value: ClusterRecord }
   | { readonly key: `node/${string}`; readonly revision: number; readonly value: NodeRecord }
   | { readonly key: `partition/${number}`; readonly revision: number; readonly value: PartitionRecord };
 
-/** One compare-and-swap: write `entry` (with its new revision) if the key is at `expectedRevision`; 0: absent. */
+/**
+ * One compare-and-swap: writes `entry`, with its new revision, if the key is at `expectedRevision`. An
+ * expected revision of 0 means that the key must not exist.
+ */
 export interface StoreChange {
   readonly expectedRevision: number;
   readonly entry: StoreEntry;
 }
 
-/** Whether a node is to have replicas. */
+/** Returns whether a node is a regular member, which should hold replicas. */
 export function isMember({ membership }: NodeRecord): boolean {
   return (membership ?? 'NODE_MEMBER') === 'NODE_MEMBER';
 }
 
-/** Whether a record is only what is left of a node that was forgotten: entries of the store are never deleted. */
+/** Returns whether a node record is the tombstone of a forgotten node. Store entries are never deleted. */
 export function isGone(record: Pick<NodeRecord, 'membership'> | null): boolean {
   return record?.membership === 'NODE_GONE';
 }

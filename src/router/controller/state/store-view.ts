@@ -1,7 +1,9 @@
 /**
- * The controller's copy of the topology store and its outstanding requests. Knows what is confirmed and what is not.
- * INVARIANT: at most one request per key is outstanding; a write that failed or whose outcome is unknown is read back
- * before the key is written again, never repeated blindly (docs/internals/protocol.md, "The record").
+ * Holds the controller's copy of the confirmed entries of the topology store, and its outstanding store
+ * requests.
+ * INVARIANT: at most one request per key is outstanding. After a write that failed or has an unknown outcome,
+ * the key is read back before it is written again; the write is never repeated blindly
+ * (docs/internals/protocol.md, "The record").
  */
 import { assert } from '../../../common/errors.ts';
 import {
@@ -15,28 +17,34 @@ import {
 import type { CasEffect, CasOutcome, ReadEffect } from './effects.ts';
 import type { ClusterRecord, MovePlan, StoreChange, StoreEntry, StoreKey } from './store-entries.ts';
 
-/** What a finished request brought: keys whose confirmed entry is now known (absent ones too). */
+/** The result of a completed store request: the keys whose current value, or absence, is now confirmed. */
 export interface ConfirmedKeys {
   readonly keys: readonly StoreKey[];
-  /** False after a conflict, an unknown outcome or a read: the entries are somebody's, maybe ours. */
+  /**
+   * True if this controller's write of the entries succeeded. False after a conflict, an unknown outcome or a
+   * read, when any controller may have written them.
+   */
   readonly ours: boolean;
 }
 
-/** Entries by key and the requests in flight. */
+/** The confirmed store entries by key, and the store requests in flight. */
 export class StoreView {
   readonly #entries = new Map<StoreKey, StoreEntry>();
   readonly #outstanding = new Map<number, readonly StoreKey[]>();
   readonly #writes = new Map<number, readonly StoreChange[]>();
   readonly #busyKeys = new Set<StoreKey>();
-  /** Newest revision that was told of a key since its last request was sent. */
+  /**
+   * For each key, the highest revision that the store's watch has reported since the key's last request was
+   * sent.
+   */
   readonly #notifiedRevisions = new Map<StoreKey, number>();
-  /** Reads that failed, to be sent again at a time. */
+  /** Failed reads, each with the time at which to retry it. */
   #retries: { at: number; keys: readonly StoreKey[] }[] = [];
   #nextTag = 1;
   #casEffects: CasEffect[] = [];
   #readEffects: ReadEffect[] = [];
 
-  /** Sets the confirmed state at the start. */
+  /** Sets the initial confirmed entries. Call it once, before any request. */
   load(entries: readonly StoreEntry[]): void {
     assert(this.#entries.size === 0 && this.#outstanding.size === 0, 'the store is loaded once, first');
     for (const entry of entries) this.#entries.set(entry.key, entry);
@@ -59,7 +67,7 @@ export class StoreView {
     return this.cluster()?.rebalance ?? null;
   }
 
-  /** Sends the compare-and-swap of the cluster's record, which must not be busy. */
+  /** Writes the cluster record by compare-and-swap. No request for that key may be outstanding. */
   writeCluster(value: ClusterRecord): void {
     this.write([{ key: 'cluster', revision: this.revisionOf('cluster') + 1, value }]);
   }
@@ -88,7 +96,10 @@ export class StoreView {
     return found;
   }
 
-  /** Grows with every change of any key, and is the same for every controller that has seen the same entries. */
+  /**
+   * Returns the topology revision, which is the sum of all key revisions. It grows with every write, and is
+   * equal on all controllers that have seen the same entries.
+   */
   revision(): number {
     let sum = 0;
     for (const entry of this.#entries.values()) sum += entry.revision;
@@ -103,7 +114,7 @@ export class StoreView {
     return this.#busyKeys.has(key);
   }
 
-  /** Sends one compare-and-swap of all of `entries` from their confirmed revisions. */
+  /** Requests one atomic compare-and-swap of all `entries` against their confirmed revisions. */
   write(entries: readonly StoreEntry[]): void {
     const tag = this.#begin(entries.map((entry) => entry.key));
     const changes = entries.map((entry) => ({ expectedRevision: this.revisionOf(entry.key), entry }));
@@ -114,12 +125,15 @@ export class StoreView {
     this.#casEffects.push({ tag, changes });
   }
 
-  /** Sends a linearizable read. */
+  /** Requests a linearizable read of `keys` from the store. */
   read(keys: readonly StoreKey[]): void {
     this.#readEffects.push({ tag: this.#begin(keys), keys });
   }
 
-  /** Takes the answer to a write; null if it only led to a read. */
+  /**
+   * Handles the result of a write. Returns the confirmed keys, or null if the write did not clearly succeed
+   * and the keys are being read back.
+   */
   casResult(tag: number, outcome: CasOutcome): ConfirmedKeys | null {
     const changes = this.#writes.get(tag);
     if (changes === undefined) return null;
@@ -134,7 +148,10 @@ export class StoreView {
     return { keys, ours: true };
   }
 
-  /** Takes the answer to a read: the entries that exist, or null when the read failed and is to be tried at `retryAt`. */
+  /**
+   * Handles the result of a read. `found` has the entries that exist, or is null if the read failed, in which
+   * case it is retried at `retryAt`.
+   */
   readResult(tag: number, found: readonly StoreEntry[] | null, retryAt: number): ConfirmedKeys | null {
     if (!this.#outstanding.has(tag) || this.#writes.has(tag)) return null;
     const keys = this.#finish(tag);
@@ -154,8 +171,9 @@ export class StoreView {
   }
 
   /**
-   * Takes an entry that the store told unasked (a watch); ignored when it is not newer. While the key is busy it is only
-   * noted: the answer under way may be older than it, or younger.
+   * Applies an entry reported by the store's watch, unless it is not newer than the known one. If a request
+   * for the key is outstanding, only the revision is recorded, because the pending response may be older or
+   * newer than the event.
    */
   applyWatchEvent(entry: StoreEntry): ConfirmedKeys | null {
     const { key, revision } = entry;
@@ -169,15 +187,16 @@ export class StoreView {
   }
 
   /**
-   * Reads keys whose answer is older than news that came before it. Nobody tells them again, and a controller that has
-   * nothing to write by what it knows would never meet a conflict.
+   * Reads again the keys for which a response is older than an earlier watch event. The watch will not repeat
+   * the event, and a controller that sees no need to write would never detect its stale copy through a
+   * conflict.
    */
   #rereadStale(keys: readonly StoreKey[]): void {
     const stale = keys.filter((key) => (this.#notifiedRevisions.get(key) ?? 0) > this.revisionOf(key));
     if (stale.length > 0) this.read(stale);
   }
 
-  /** Repeats failed reads that are due. */
+  /** Retries the failed reads whose retry time has come. */
   tick(now: number): void {
     const due = this.#retries.filter((retry) => retry.at <= now);
     this.#retries = this.#retries.filter((retry) => retry.at > now);
