@@ -56,11 +56,11 @@ export interface LockKeys {
  */
 export function lockKeys(name: Key): LockKeys {
   const bytes = encodeKey(name);
-  const isTag = hashTag(bytes).length === bytes.length;
-  if (isTag && bytes.includes(0x7d)) {
+  const lacksTag = hashTag(bytes).length === bytes.length;
+  if (lacksTag && bytes.includes(0x7d)) {
     throw invalid(`the name of the lock ${keyText(bytes)} has a } and no hash tag: write a {tag} into it`);
   }
-  const tagged = isTag ? Buffer.concat([Buffer.from('{'), bytes, Buffer.from('}')]) : bytes;
+  const tagged = lacksTag ? Buffer.concat([Buffer.from('{'), bytes, Buffer.from('}')]) : bytes;
   const row = (prefix: string): Uint8Array => encodeKey(Buffer.concat([Buffer.from(prefix), tagged]));
   return { lease: row('@lock:'), fence: row('@fence:') };
 }

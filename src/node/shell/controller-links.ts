@@ -38,7 +38,7 @@ export interface ControllerEvents {
   heartbeat(sequence: number): Heartbeat;
   /** Checks a router's welcome message. Returns false to refuse a router that belongs to another cluster. */
   acceptWelcome(welcome: Welcome): boolean;
-  onMessage(onMessage: ControllerMessage): void;
+  onMessage(message: ControllerMessage): void;
   /**
    * Reports that a router has refused this node, or belongs to another cluster. Reconnecting alone will not
    * fix this.

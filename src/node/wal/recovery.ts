@@ -318,9 +318,9 @@ function retryWithReserve(disk: Disk, directory: string, write: () => void): voi
     disk.removeSync(reserve);
     try {
       write();
-    } catch (recomputed) {
-      if (recomputed instanceof DiskError && recomputed.code === 'ENOSPC') throw diskFullError(recomputed);
-      throw recomputed;
+    } catch (retryError) {
+      if (retryError instanceof DiskError && retryError.code === 'ENOSPC') throw diskFullError(retryError);
+      throw retryError;
     }
   }
 }

@@ -111,7 +111,7 @@ export function createSaltedKey(key: Uint8Array, lastWriteIndex: number): Salted
 
 /** Creates the state of a copy that an earlier leader may have installed. */
 export function unknownCopy(partition: number): CopyState {
-  const pendingRequestId = {
+  const requestFields = {
     pendingRequestId: 0,
     lastRequestId: 0,
     requestKind: 'COPY_DROP' as const,
@@ -125,7 +125,7 @@ export function unknownCopy(partition: number): CopyState {
     holder: null,
     epoch: 0,
     lastReplyAt: Number.NEGATIVE_INFINITY,
-    ...pendingRequestId,
+    ...requestFields,
   };
 }
 

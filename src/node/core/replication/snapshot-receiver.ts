@@ -122,30 +122,30 @@ export class SnapshotReceiver {
   }
 
   /** Verifies a chunk and writes it to the store. Any chunk other than the requested one is ignored. */
-  onChunk(onChunk: SnapshotChunk): void {
-    if (this.#closed || this.#busy || onChunk.snapshot !== this.offer.snapshot) return;
+  onChunk(chunk: SnapshotChunk): void {
+    if (this.#closed || this.#busy || chunk.snapshot !== this.offer.snapshot) return;
     // The store must never run out of disk space. Ignore the chunk; the pull is retried or times out.
-    if (this.#host.diskFull && !onChunk.gone) return;
-    if (!onChunk.gone && !this.#replica.hasTransferHeadroom) return this.#abortForDiskSpace();
-    if (onChunk.gone) return this.#hooks.abort('the sender has dropped the snapshot');
-    if (!bytesEqual(onChunk.cursor, this.#cursor)) return;
-    if (onChunk.keys.length !== onChunk.values.length) return;
-    if (onChunk.checksum !== chunkChecksum(onChunk.keys, onChunk.values)) {
+    if (this.#host.diskFull && !chunk.gone) return;
+    if (!chunk.gone && !this.#replica.hasTransferHeadroom) return this.#abortForDiskSpace();
+    if (chunk.gone) return this.#hooks.abort('the sender has dropped the snapshot');
+    if (!bytesEqual(chunk.cursor, this.#cursor)) return;
+    if (chunk.keys.length !== chunk.values.length) return;
+    if (chunk.checksum !== chunkChecksum(chunk.keys, chunk.values)) {
       this.#replica.event('warn', 'snapshot_chunk_damaged');
       return;
     }
     this.#busy = true;
     this.#progressAt = this.#host.now;
-    const bytes = rowBytes(onChunk.keys, onChunk.values);
+    const bytes = rowBytes(chunk.keys, chunk.values);
     this.#replica.snapshotBytes! += bytes;
     this.#host.transfers.receivedBytes += bytes;
     this.#releaseReservation(bytes);
-    const batch: StoreWrite[] = onChunk.keys.map((key, i) => ({
+    const batch: StoreWrite[] = chunk.keys.map((key, i) => ({
       key: absoluteKey(this.#replica.partition, this.#generation, key),
-      value: onChunk.values[i]!,
+      value: chunk.values[i]!,
     }));
     try {
-      for (const [i, key] of onChunk.keys.entries()) this.#inspectRow(key, onChunk.values[i]!);
+      for (const [i, key] of chunk.keys.entries()) this.#inspectRow(key, chunk.values[i]!);
     } catch (error) {
       if (!(error instanceof DamagedRowError)) throw error;
       return this.#hooks.abort(error.message);
@@ -157,8 +157,8 @@ export class SnapshotReceiver {
         if (this.#closed) return;
         this.#busy = false;
         if (error !== null) return this.#hooks.abort(`store: ${error.message}`);
-        if (onChunk.done) return this.#finish();
-        this.#cursor = onChunk.next;
+        if (chunk.done) return this.#finish();
+        this.#cursor = chunk.next;
         this.#pull();
       },
     });

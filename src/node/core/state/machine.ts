@@ -284,10 +284,10 @@ export class Machine {
 
   /** Returns true if the values of all dependencies are in memory. Starts fetching those that are not. */
   #ensureAllFetched(dependencies: readonly Dependency[]): boolean {
-    let rowIndex = true;
+    let allFetched = true;
     for (const { key, needsBytes } of dependencies)
-      if (!this.#ensureFetched(toLatin1(key), key, needsBytes)) rowIndex = false;
-    return rowIndex;
+      if (!this.#ensureFetched(toLatin1(key), key, needsBytes)) allFetched = false;
+    return allFetched;
   }
 
   #ensureFetched(name: string, key: Uint8Array, needsBytes: boolean): boolean {
