@@ -28,7 +28,11 @@ describe('faults of controllers with a lease', { timeout: 300_000 }, () => {
     const paths = pathsOf(ELECTION_OPTIONS);
     const seedsWith = (kind: string): number => paths.filter((path) => path === `fault ${kind}`).length;
     expect(ELECTION_FAULT_KINDS.filter((kind) => seedsWith(kind) < SEEDS / 5)).toEqual([]);
-    expect(ELECTION_PATHS.filter((path) => !paths.includes(path))).toEqual([]);
+    // A write whose response times out within a tenure is rare in the full mix. A slow etcd alone causes
+    // one in about every eighth seed.
+    const slowPaths = pathsOf({ ...ELECTION_OPTIONS, faults: onlyFaults(['slowEtcd', 'crash']) });
+    const reached = new Set([...paths, ...slowPaths]);
+    expect(ELECTION_PATHS.filter((path) => !reached.has(path))).toEqual([]);
   });
 
   // 781: only routers knew of a reservation that a restored etcd had lost.
