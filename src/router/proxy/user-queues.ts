@@ -36,6 +36,11 @@ export class UserQueues {
         if (forward.state === 'queued' && !trySend(forward)) break;
       }
       if (queue.head === queue.forwards.length) this.#byUser.delete(user);
+      // Under sustained load a queue never becomes empty, and must not keep the values that it has sent.
+      else if (queue.head * 2 >= queue.forwards.length) {
+        queue.forwards.splice(0, queue.head);
+        queue.head = 0;
+      }
     }
   }
 
