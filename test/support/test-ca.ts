@@ -51,6 +51,17 @@ export class TestCertificate {
     return TestCertificate.#create(`CN=${name}`, [new x509.BasicConstraintsExtension(true)], days, this);
   }
 
+  /** Creates a CA below this one that may issue certificates only for TLS servers. */
+  serverOnlyIntermediate(name: string): Promise<TestCertificate> {
+    const usages = new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]);
+    return TestCertificate.#create(
+      `CN=${name}`,
+      [new x509.BasicConstraintsExtension(true), usages],
+      1_000,
+      this,
+    );
+  }
+
   /** Creates the certificate of a process or user, for the loopback address. With negative `days`, it has expired. */
   issue(role: string, name: string, days = 365): Promise<TestCertificate> {
     const hosts = new x509.SubjectAlternativeNameExtension([{ type: 'ip', value: '127.0.0.1' }]);

@@ -25,6 +25,7 @@ const FORMS: Record<string, (pem: string) => string | Buffer> = {
   'glued blocks': (pem) => pem.replaceAll('-----\n-----', '----------'),
   'text around the blocks': (pem) => `Bag Attributes\n# -----BEGIN comment\n${pem}Thanks\n`,
   'base64, as in a Kubernetes secret': (pem) => `${Buffer.from(pem).toString('base64')}\n`,
+  'base64 of UTF-16': (pem) => Buffer.from(`\ufeff${pem}`, 'utf16le').toString('base64'),
 };
 
 it.each(Object.entries(FORMS))('reads PEM with %s', (_, change) => {

@@ -5,7 +5,7 @@
  * read without reporting an error, so it is only ever given PEM that was written from parsed values.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
-import { unusable } from './source.ts';
+import { isBase64OfPem, unusable } from './source.ts';
 
 /** A parsed certificate. */
 export interface Certificate {
@@ -95,7 +95,7 @@ function readBlocks(label: string, bytes: Buffer): Block[] {
   if (compact === '') throw unusable(label, 'is empty');
   if (BASE64.test(compact)) {
     const decoded = Buffer.from(compact, 'base64');
-    if (decoded[0] === DER_SEQUENCE || decoded.includes('-----BEGIN')) return readBlocks(label, decoded);
+    if (decoded[0] === DER_SEQUENCE || isBase64OfPem(compact)) return readBlocks(label, decoded);
   }
   throw unusable(label, 'is not in PEM or DER format');
 }
@@ -104,6 +104,17 @@ function describeTypes(blocks: readonly Block[]): string {
   const types = [...new Set(blocks.map(({ type }) => type))];
   const hint = types.includes('PKCS7') ? ': convert it with `openssl pkcs7 -print_certs`' : '';
   return `only PEM of type ${types.join(', ')}${hint}`;
+}
+
+/** Returns what is wrong with the fields that OpenSSL decodes only when they are used, or null. */
+function findUnreadableField(x509: X509Certificate): string | null {
+  if ([x509.validFrom, x509.validTo].map(Date.parse).some(Number.isNaN)) return 'a damaged validity period';
+  try {
+    void x509.publicKey;
+    return null;
+  } catch {
+    return 'a public key that is damaged or of an unsupported type';
+  }
 }
 
 /**
@@ -134,6 +145,14 @@ export function parseCertificates(label: string, bytes: Buffer): Certificate[] {
     }
   }
   if (certificates.length === 0) throw unusable(label, `holds no certificate, ${describeTypes(blocks)}`);
+  for (const [index, { x509 }] of certificates.entries()) {
+    const field = findUnreadableField(x509);
+    if (field !== null)
+      throw unusable(
+        label,
+        `has ${field} in certificate ${index + 1}: copy the file again, or remove that one`,
+      );
+  }
   return certificates;
 }
 

@@ -1,4 +1,5 @@
 import { execFileSync, spawn } from 'node:child_process';
+import { generateKeyPairSync } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -45,4 +46,24 @@ it('takes PEM text in place of a path, and keeps it out of the label', () => {
   const text = '-----BEGIN PRIVATE KEY-----\\nsecret';
   const source = pemSource('the key', text);
   expect([source.label, source.read().toString()]).toEqual(['the key', text]);
+});
+
+it.each(['\n', '\ufeff', 'Bag Attributes\n'])(
+  'takes the base64 of PEM that begins with %j as text',
+  (start) => {
+    for (const encoding of ['utf8', 'utf16le'] as const) {
+      const text = Buffer.from(`${start}-----BEGIN PRIVATE KEY-----\nsecret`, encoding).toString('base64');
+      const source = pemSource('the key', text);
+      expect([source.label, source.read().toString()]).toEqual(['the key', text]);
+    }
+  },
+);
+
+it('does not quote a key in an unknown encoding as a path', () => {
+  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  const hex = privateKey.export({ type: 'pkcs8', format: 'der' }).toString('hex');
+  for (const text of [hex, JSON.stringify(privateKey.export({ format: 'jwk' }))])
+    expect(() => pemSource('the key', text).read()).toThrow(
+      /: the key \(not PEM text, so taken as a path\) cannot be read: \w+$/,
+    );
 });

@@ -3,7 +3,7 @@
  * INVARIANT: a pipe is read at most once per process. Later reads return the same bytes, and never block.
  * INVARIANT: a label never contains the credential itself.
  */
-import { closeSync, openSync, readSync, statSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readSync, statSync } from 'node:fs';
 import { RingkeepError } from '../errors.ts';
 import { CREDENTIAL_BYTES_MAX } from '../limits.ts';
 
@@ -25,6 +25,8 @@ const STDIN = /^(-|\/dev\/stdin|\/(dev|proc\/self)\/fd\/0)$/;
 const DESCRIPTOR = /^\/(dev|proc\/self)\/fd\/\d+$/;
 const CHUNK_BYTES = 16 * 1024;
 const EMPTY_PIPE_WAIT_MS = 10;
+/** The length from which a value that names no file may be a private key in an unknown encoding. */
+const KEY_TEXT_LENGTH_MIN = 120;
 
 /** The contents of the pipes that this process has read, by path. */
 const pipes = new Map<string, { readonly kind: ContentKind; readonly bytes: Buffer }>();
@@ -39,9 +41,16 @@ export function isTransientPath(path: string): boolean {
   return STDIN.test(path) || DESCRIPTOR.test(path);
 }
 
+/** Returns whether `text` is the base64 of PEM, which may be UTF-16 or have other text before its first block. */
+export function isBase64OfPem(text: string): boolean {
+  return Buffer.from(text, 'base64').toString('latin1').replaceAll('\0', '').includes('-----BEGIN');
+}
+
 /** Returns whether `text` is a certificate or key rather than a path: PEM, or the base64 of PEM or DER. */
 export function isPemText(text: string): boolean {
-  return /-----(BEGIN|END)\s|^["'\s]*(LS0tLS1CRUdJTi|M[A-I][A-Za-z0-9+/]{60})/.test(text);
+  if (/-----(BEGIN|END)\s/.test(text) || isBase64OfPem(text)) return true;
+  // A relative path can begin like the base64 of DER.
+  return /^["'\s]*M[A-I][A-Za-z0-9+/]{60}/.test(text) && !existsSync(text);
 }
 
 /** Reads until the end of the input, or until more than CREDENTIAL_BYTES_MAX have been read. */
@@ -113,5 +122,7 @@ export function pemSource(name: string, pathOrText: string): CredentialSource {
   if (isPemText(pathOrText)) return { label: name, read: () => Buffer.from(pathOrText) };
   // An environment file with Windows line endings leaves a carriage return after each value.
   const path = pathOrText.replace(/[\r\n]+$/, '');
-  return fileSource(`${name} ${path === '-' ? 'on stdin' : path}`, path, 'certificate or key');
+  const mayBeKey = path.length >= KEY_TEXT_LENGTH_MIN && !/\.\w{1,8}$/.test(path) && !existsSync(path);
+  const shown = mayBeKey ? '(not PEM text, so taken as a path)' : path === '-' ? 'on stdin' : path;
+  return fileSource(`${name} ${shown}`, path, 'certificate or key');
 }

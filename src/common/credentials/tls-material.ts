@@ -2,7 +2,7 @@
  * Combines CA certificates, a certificate and its private key into the options of a TLS context.
  * INVARIANT: the options contain exactly the certificates that were parsed and checked here.
  */
-import type { KeyObject, X509Certificate } from 'node:crypto';
+import { type KeyObject, sign, verify, type X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import type { RingkeepError } from '../errors.ts';
 import { type Certificate, parseCertificates, parsePrivateKey } from './pem.ts';
@@ -58,6 +58,19 @@ function buildChain(
 }
 
 /**
+ * Returns whether the certificate verifies signatures of the key. A key file also holds the public key, and
+ * `checkPrivateKey` compares only that, so it does not notice damage to the private part.
+ */
+function signsFor(key: KeyObject, { publicKey }: X509Certificate): boolean {
+  const message = Buffer.from('key check');
+  try {
+    return verify(null, message, publicKey, sign(null, message, key));
+  } catch {
+    return false;
+  }
+}
+
+/**
  * Reads and checks the sources, and creates a TLS context with the additional `options`.
  * @throws RingkeepError INVALID_ARGUMENT, which names the source that cannot be used
  */
@@ -78,6 +91,8 @@ export function loadTls({ ca, cert, key }: TlsSources, options: SecureContextOpt
     const privateKey = parsePrivateKey(key.label, key.read());
     chain = buildChain(certificates, privateKey, x509Of(authorities));
     if (chain === null) throw unusable(key.label, `is not the key of ${cert.label}`);
+    if (!signsFor(privateKey, chain[0]!))
+      throw unusable(key.label, 'is damaged: it cannot make a valid signature; copy the file again');
     pems = {
       ...pems,
       cert: chain.join(''),

@@ -107,6 +107,14 @@ function load(sources: OwnSources, protocol: SecureContextOptions): LoadedCertif
   return { ...material, options: { ...protocol, ...material.pems }, expiresAt };
 }
 
+/**
+ * Returns whether a certificate allows both serverAuth (OID suffix 1) and clientAuth (2). Without the extended
+ * key usage extension, it allows every usage.
+ */
+function allowsBothUsages({ keyUsage }: X509Certificate): boolean {
+  return !keyUsage || [1, 2].every((use) => keyUsage.includes(`1.3.6.1.5.5.7.3.${use}`));
+}
+
 function validate(sources: OwnSources, loaded: LoadedCertificate, { role, name }: CertificateIdentity): void {
   const [ca, cert, leaf] = [sources.ca.label, sources.cert.label, loaded.chain[0]!];
   const identity = parseIdentity(leaf.toLegacyObject());
@@ -115,9 +123,7 @@ function validate(sources: OwnSources, loaded: LoadedCertificate, { role, name }
       identity === null ? 'has no identity' : `is that of ${identity.role} ${identity.name}`;
     throw invalid(`${cert} ${description}; this process needs OU=ringkeep-${role} and CN=${name}`);
   }
-  // The certificate must allow both serverAuth (OID suffix 1) and clientAuth (2). Without the extended key
-  // usage extension, it allows every usage.
-  if (leaf.keyUsage && ![1, 2].every((use) => leaf.keyUsage.includes(`1.3.6.1.5.5.7.3.${use}`)))
+  if (!allowsBothUsages(leaf))
     throw invalid(`${cert} needs the extended key usages serverAuth and clientAuth`);
   if (loaded.expiresAt === 0) {
     const reason =
@@ -126,6 +132,13 @@ function validate(sources: OwnSources, loaded: LoadedCertificate, { role, name }
         : `its issuer is ${leaf.issuer.replaceAll('\n', ', ')}; add that CA to one of the two files`;
     throw invalid(`${cert} is not signed by the CA in ${ca.replace('the CA certificate ', '')}: ${reason}`);
   }
+  // The extended key usages of a CA restrict all certificates below it.
+  const intermediates = loaded.chain.slice(1).filter(allowsBothUsages);
+  if (chainExpiry(leaf, intermediates, loaded.anchors.filter(allowsBothUsages)) === 0)
+    throw invalid(
+      `${cert} is issued by a CA whose extended key usages lack serverAuth or clientAuth: ` +
+        'use a CA that allows both',
+    );
   if (loaded.expiresAt <= Date.now())
     throw invalid(
       `${cert} or its CA certificate expired on ${new Date(loaded.expiresAt).toISOString()}: ` +
