@@ -83,9 +83,11 @@ it('keeps the rejected rows of a table without a header as they were', async () 
 });
 
 it('says so when nothing can be written beside the input', async () => {
+  // These obstacles stop root too, as a mode would not. The checkpoint's name has the maximum of 255 bytes,
+  // so the name of its temporary file is too long.
+  file = join(folder, 'x'.repeat(255 - '.ringkeep-import'.length));
   writeFileSync(file, '{"id":1}\nbad\nworse\n');
-  // Stops root too, as a mode would not.
-  for (const name of ['ringkeep-import.tmp', 'rejected']) mkdirSync(`${file}.${name}`);
+  mkdirSync(`${file}.rejected`);
   const args = ['import', file, '--key', 'id', '--max-errors', '1', '--json', '--url', cluster.url];
   const { stdout, stderr } = await runCommand(args, { env: { ...process.env, TMPDIR: folder } });
   expect(stderr).toMatch(/without a checkpoint.*\n.*more than 1 bad lines/);

@@ -97,6 +97,13 @@ describe('openLayout', () => {
     },
   );
 
+  it('takes a directory in which a crash interrupted the first write of up.json', async () => {
+    mkdirSync(directory);
+    for (const name of ['up.json.tmp', 'up.json.4711-1700000000000.tmp'])
+      writeFileSync(join(directory, name), '{');
+    expect(await withLayout({}, ({ existed }) => existed)).toBe(false);
+  });
+
   it('lets a shape change as long as no node was started', async () => {
     await withLayout({ nodes: 5 }, () => {});
     expect(await withLayout({ nodes: 3 }, ({ shape }) => shape.nodes)).toBe(3);

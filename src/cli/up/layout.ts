@@ -168,8 +168,9 @@ function parse(text: string, path: string): UpFile {
 /** Returns true if the directory entry is one that `up` creates and that holds no cluster data. */
 function isDisposable(directory: string, name: string): boolean {
   if (name === CERTS_NAME) return existsSync(join(directory, name, 'ca.crt'));
-  if (name !== LOGS_NAME)
-    return [LOCK_NAME, PID_NAME, ENV_NAME, `${UP_FILE_NAME}.tmp`, 'lost+found'].includes(name);
+  // A crash in `replaceFile` leaves a temporary file, whose name includes a process id and a time.
+  if (name.startsWith(`${UP_FILE_NAME}.`) && name.endsWith('.tmp')) return true;
+  if (name !== LOGS_NAME) return [LOCK_NAME, PID_NAME, ENV_NAME, 'lost+found'].includes(name);
   const logs = join(directory, name);
   return statSync(logs).isDirectory() && readdirSync(logs).every((file) => LOG_FILE.test(file));
 }
