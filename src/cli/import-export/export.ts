@@ -137,7 +137,7 @@ async function runExport(name: string, flags: ExportFlags, command: Command): Pr
   if (warning !== undefined && !flags.json) printNote(`warning: ${warning}`);
   return withClient(flags, async (client) => {
     const { outcome, rows } = await writeExport(client, sink, flags);
-    const values = `${rows.toLocaleString('en')} values`;
+    const values = `${rows.toLocaleString('en')} ${rows === 1 ? 'value' : 'values'}`;
     if (outcome === 'interrupted' || outcome === 'discarded') {
       const next =
         outcome === 'interrupted'

@@ -50,7 +50,7 @@ function formatBanner(layout: Layout, ready: ReadyCluster, background: boolean):
   ];
   return [
     '',
-    `Ringkeep is ready: ${processes}, ${partitions} partitions, each ${copies}.`,
+    `Ringkeep is ready: ${processes}, ${plural(partitions, 'partition')}, each ${copies}.`,
     ...ready.absent.map(
       ({ id, reason }) => `The cluster runs without ${id} until that node is up: ${reason}`,
     ),

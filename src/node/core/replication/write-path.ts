@@ -58,6 +58,15 @@ interface AckAllWaiter extends Waiter {
   readonly duplicate: boolean;
 }
 
+/** The error messages of writes that were committed and then refused by the state machine. */
+const REFUSAL_MESSAGES: Readonly<Partial<Record<ErrorCode, string>>> = {
+  NOT_A_COUNTER: 'the key holds a value that is not a counter; delete it first, or use another key',
+  COUNTER_OVERFLOW: 'the counter would leave the signed 64-bit range; it keeps its value',
+  IDEMPOTENCY_CONFLICT: 'a different write has used this idempotency key; give each write its own',
+  OVERLOADED: 'the limit of client sessions has been reached; retry later',
+  SESSION_EXPIRED: 'the deduplication window of this request has expired',
+};
+
 function idKey(id: RequestId): string {
   return `${id.client}${id.sequence}`;
 }
@@ -340,9 +349,8 @@ export class WritePath {
 
   #finish(waiter: Waiter, result: WriteResult, duplicate: boolean): void {
     const { handle, ack } = waiter;
-    if (result.kind === 'refused') {
-      return this.#refuse(handle, result.code, 'the write was rejected and had no effect');
-    }
+    if (result.kind === 'refused')
+      return this.#refuse(handle, result.code, REFUSAL_MESSAGES[result.code] ?? 'the write had no effect');
     if (result.kind === 'duplicate') return;
     const isOnAllVoters = ack === 'all' && this.#leader.minVoterMatch() >= result.index;
     // A write whose condition failed has changed nothing, so it need not wait for all voters.
