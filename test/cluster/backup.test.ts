@@ -174,11 +174,12 @@ describe('a replaced file', () => {
     expect(readFileSync(target, 'utf8')).toContain('"motto"');
   });
 
-  it('keeps its hard links', async () => {
+  it('leaves the previous export to its other hard links, which scripts use to rotate backups', async () => {
     writeFileSync(file, 'yesterday\n'.repeat(1_000));
     linkSync(file, join(folder, 'other'));
     await expectExportTo(file);
-    expect(readFileSync(join(folder, 'other'), 'utf8')).toMatch(/^(\{"keyspace":.*\n){5}$/);
+    expect(readFileSync(join(folder, 'other'), 'utf8')).toBe('yesterday\n'.repeat(1_000));
+    expect(readFileSync(file, 'utf8')).toMatch(/^(\{"keyspace":.*\n){5}$/);
     expect(existsSync(`${file}.part`)).toBe(false);
   });
 });

@@ -39,7 +39,7 @@ const NAMES_SHOWN = 5;
 const COMPRESSED_NAME = /\.(gz|gzip|tgz|zip|bz2|xz|zst|lz4|br|7z|tar)$/i;
 
 const HELP = `The output is always JSON Lines; --json adds a last line on stderr with the number of rows.
-Bytes are printed as {"$base64": "..."}. A replaced file keeps its mode, owner and links.`;
+Bytes are printed as {"$base64": "..."}. A replaced file keeps its mode, owner and symbolic links.`;
 
 const EXAMPLES = [
   'export backup.jsonl --all-keyspaces',

@@ -1,8 +1,8 @@
 /**
  * Holds the data of an unfinished export in `FILE.part`, and puts it in the place of FILE when it is
  * complete. Normally the partial file is renamed. If a rename is impossible, or would change the owner of
- * FILE or separate it from its other hard links, the data is copied into FILE instead.
- * INVARIANT: FILE is unchanged until the export is complete, and keeps its mode, owner and links.
+ * FILE, the data is copied into FILE instead.
+ * INVARIANT: FILE is unchanged until the export is complete, and keeps its mode and owner.
  * INVARIANT: If FILE exists, only its owner and the exporting user can read the partial file.
  */
 import {
@@ -63,7 +63,7 @@ export class PartialFile {
     await this.handle.close();
     this.remove();
     const text =
-      `${this.#target} is not writable, and cannot be replaced by a new file with the same owner and links; ` +
+      `${this.#target} is not writable, and cannot be replaced by a new file with the same owner; ` +
       'make it writable, remove it, or name another file';
     throw Object.assign(new Error(text), { code: 'EACCES' });
   }
@@ -111,7 +111,7 @@ export class PartialFile {
 
   /** Gives the partial file the owner of the target. Returns false if a rename cannot replace the target. */
   #prepareRename(old: Stats): boolean {
-    return !this.isTemporary && old.nlink <= 1 && trySetOwner(this.handle.fd, old);
+    return !this.isTemporary && trySetOwner(this.handle.fd, old);
   }
 
   /** Returns false if the target is a mount point, as a single file that is mounted into a container is. */
