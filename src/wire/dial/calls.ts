@@ -16,6 +16,7 @@ import type { Inbound, Rpcs } from '../protocol/index.ts';
 import { parseAddress } from './address.ts';
 import { Channel } from './channel.ts';
 import { encodeFrame, FrameReader, Keepalive, PREFACE_BYTES, PREFACES, type StreamName } from './frames.ts';
+import { socketLookup } from './host-lookup.ts';
 import type { Route } from './route.ts';
 import { handshakeFailure, tlsConnectOptions } from './tls.ts';
 
@@ -138,7 +139,12 @@ export class FramedCall<Name extends StreamName> implements Call<Name> {
       return true;
     };
     const { address, credentials, expected } = options;
-    const connectOptions = { ...parseAddress(address), noDelay: true, onread: { buffer, callback } };
+    const connectOptions = {
+      ...parseAddress(address),
+      lookup: socketLookup,
+      noDelay: true,
+      onread: { buffer, callback },
+    };
     const first = encodeFrame(this.#method.requestSerialize(options.first));
     let hasSentPreface = false;
     const sendPreface = (): void => {

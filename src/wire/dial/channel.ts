@@ -26,8 +26,8 @@ import {
 } from '../../common/limits.ts';
 import { failureCodec, type Method } from '../codecs/index.ts';
 import { fromFailure } from '../protocol/index.ts';
-import { formatAddress, parseAddress } from './address.ts';
 import { CloseAwareCredentials } from './close-aware-credentials.ts';
+import { grpcTarget } from './grpc-target.ts';
 import type { Route } from './route.ts';
 import { destroyWhenSilent, GRPC_PING_TIMEOUT_MS } from './silence.ts';
 import { handshakeFailure, tlsConnectOptions } from './tls.ts';
@@ -40,7 +40,6 @@ const CHANNEL_OPTIONS: ChannelOptions = {
   'grpc.enable_retries': 0,
   'grpc.initial_reconnect_backoff_ms': RECONNECT_MS_MIN,
   'grpc.max_reconnect_backoff_ms': RECONNECT_MS_MAX,
-  'grpc.dns_min_time_between_resolutions_ms': 1_000,
   'grpc.enable_http_proxy': 0,
   'grpc.max_send_message_length': MESSAGE_BYTES_MAX,
   'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
@@ -145,11 +144,7 @@ export class Channel extends Client {
   /** @throws RingkeepError INVALID_ARGUMENT for a malformed address */
   constructor(route: Route) {
     const credentials = new RouteCredentials(route);
-    super(
-      `dns:${formatAddress(parseAddress(route.address))}`,
-      new CloseAwareCredentials(credentials),
-      CHANNEL_OPTIONS,
-    );
+    super(grpcTarget(route.address), new CloseAwareCredentials(credentials), CHANNEL_OPTIONS);
     this.#credentials = credentials;
   }
 

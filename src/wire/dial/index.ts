@@ -12,6 +12,7 @@ export { CloseAwareCredentials } from './close-aware-credentials.ts';
 export { createConnector, grpcConnector } from './connections.ts';
 export { type Credentials, checkListen } from './credentials.ts';
 export { encodeFrame, FrameReader, Keepalive, PREFACE_BYTES, PREFACES, type StreamName } from './frames.ts';
+export { grpcTarget } from './grpc-target.ts';
 export { Outbox, type OutboxOptions } from './outbox.ts';
 export { type ConnectionSignals, keepConnected, type Reconnecting } from './reconnecting.ts';
 export { destroyWhenSilent, GRPC_PING_TIMEOUT_MS } from './silence.ts';

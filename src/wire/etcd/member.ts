@@ -12,7 +12,7 @@ import {
   type StatusObject,
 } from '@grpc/grpc-js';
 import { RingkeepError } from '../../common/errors.ts';
-import { CloseAwareCredentials, parseAddress } from '../dial/index.ts';
+import { CloseAwareCredentials, grpcTarget, parseAddress } from '../dial/index.ts';
 import { etcdMethod, type MethodName } from './methods.ts';
 
 /** TLS certificates and key for etcd, in PEM. Without `ca`, the system's CAs are trusted. */
@@ -78,7 +78,7 @@ function secureChannel(address: string, tls: EtcdTls): Client {
   });
   // grpc-js would send an IP address as the TLS server name, which TLS forbids and Node.js warns about.
   const name = isIP(host) === 0 ? {} : { 'grpc.ssl_target_name_override': 'etcd.invalid' };
-  return new Client(`dns:${address}`, new CloseAwareCredentials(credentials), {
+  return new Client(grpcTarget(address), new CloseAwareCredentials(credentials), {
     ...CHANNEL_OPTIONS,
     ...name,
   });
@@ -100,7 +100,7 @@ export class Member {
       this.#channel = tls
         ? secureChannel(address, tls)
         : new Client(
-            `dns:${address}`,
+            grpcTarget(address),
             new CloseAwareCredentials(ChannelCredentials.createInsecure()),
             CHANNEL_OPTIONS,
           );
