@@ -2,10 +2,11 @@
  * Processor time of the nodes per put, get and scanned row, of this checkout beside another one; both built. Both runs of a pair at once, so that they share the noise;
  * each on a cluster of its own that is restarted before it is read, so that rows come from tables. Linux.
  *
- *   node scripts/compare-cpu.mjs OTHER_CHECKOUT [PAIRS=5] [KEYS=300000] [NODES=3] [--router] [--tracing RATIO]
+ *   node scripts/compare-cpu.mjs OTHER_CHECKOUT [PAIRS=5] [KEYS=300000] [NODES=3] [--router] [--warm-up] [--tracing RATIO]
  *
  * `--router` adds the router's time to that of the nodes. With `--tracing`, the client of this checkout samples that share of its calls, and
- * its cluster exports their spans; the other checkout, which may be `.`, does not trace.
+ * its cluster exports their spans; the other checkout, which may be `.`, does not trace. With `--warm-up`, half of each load first runs
+ * unmeasured, so that the time of the JIT compiler does not count.
  */
 import { spawn } from 'node:child_process';
 import { randomBytes, randomInt } from 'node:crypto';
@@ -20,12 +21,12 @@ import { startTraceLoad } from './trace-load.mjs';
 
 const { values: flags, positionals } = parseArgs({
   allowPositionals: true,
-  options: { router: { type: 'boolean' }, tracing: { type: 'string' } },
+  options: { router: { type: 'boolean' }, 'warm-up': { type: 'boolean' }, tracing: { type: 'string' } },
 });
 const [other, ...numbers] = positionals;
 const [pairs = 5, keys = 300_000, nodeCount = 3] = numbers.map(Number);
 const GETS = 200_000;
-const SCANS = 1;
+const SCANS = flags['warm-up'] ? 3 : 1;
 const IN_FLIGHT = 256;
 const TICK_US = 10_000;
 const noise = randomBytes(1 << 20).toString('base64');
@@ -60,15 +61,19 @@ async function withCluster({ checkout, tracing }, data, work) {
   const servers = flags.router ? [...nodes, ...routers] : nodes;
   const used = () => servers.reduce((sum, server) => sum + cpuUs(server), 0);
   const call = tracing?.traced ?? ((start) => start());
+  const run = async (count, inFlight, operation) => {
+    let next = 0;
+    const lane = async () => {
+      while (next < count) await call(() => operation(next++));
+    };
+    await Promise.all(Array.from({ length: inFlight }, lane));
+  };
   try {
     return await work(db, async (count, inFlight, operation) => {
+      if (flags['warm-up']) await run(count / 2, inFlight, operation);
       await together();
       const before = used();
-      let next = 0;
-      const lane = async () => {
-        while (next < count) await call(() => operation(next++));
-      };
-      await Promise.all(Array.from({ length: inFlight }, lane));
+      await run(count, inFlight, operation);
       return (used() - before) / count;
     });
   } finally {

@@ -132,6 +132,7 @@ export class NodeLatency {
         reply.timing = toTiming({ stages, causes: NO_CAUSES, stalledProcess: '', follower });
       return;
     }
+    if (!handle.isTimed && now - this.stalls.waitedSince(arrivedAt) < this.#thresholdMs) return;
     const code = reply.failure?.code ?? 'OK';
     const breakdown = this.#explain(handle, receivedAt, now, code);
     if (handle.isTimed) reply.timing = toTiming(breakdown);

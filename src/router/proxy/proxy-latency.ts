@@ -96,7 +96,7 @@ export class ProxyLatency {
     const calls = reply.values?.values.length ?? countCalls(request);
     if (!reply.failure)
       this.requests.record(operation, calls, countCoalescedDeletes(request), now - receivedAt);
-    if (!isTimed && now - receivedAt < this.#thresholdMs && !this.stalls.mayHaveDelayed(receivedAt)) return;
+    if (!isTimed && now - this.stalls.waitedSince(receivedAt) < this.#thresholdMs) return;
     const measured = this.#measure(forward, fromNode, Boolean(reply.failure), now);
     if (isTimed) {
       reply.timing = toTiming(this.#explain(measured, now));

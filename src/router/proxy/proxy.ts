@@ -17,6 +17,7 @@ import {
 import type { Topology } from '../../common/topology.ts';
 import { fitsShare, NO_USER, UserUsage } from '../../common/user-shares.ts';
 import {
+  countCoalescedDeletes,
   type KeyValueHandler,
   type Peer,
   type Reply,
@@ -324,11 +325,14 @@ export class RequestProxy implements KeyValueHandler {
   /**
    * Counts a finished request in the metrics. A coalesced request counts once for each call that it contains.
    */
-  #count({ operation, batch, gets }: Request, reply: Reply): void {
+  #count(request: Request, reply: Reply): void {
+    const { operation, batch, gets } = request;
     if (operation === 'gets') this.#countCalls('get', (reply.values?.values ?? gets!.keys).length, reply);
-    else if (batch?.run)
-      for (const { put } of batch.items) this.#countCalls(put ? 'put' : 'delete', 1, reply);
-    else this.#countCalls(operation, 1, reply);
+    else if (batch?.run) {
+      const deletes = countCoalescedDeletes(request);
+      if (deletes < batch.items.length) this.#countCalls('put', batch.items.length - deletes, reply);
+      if (deletes > 0) this.#countCalls('delete', deletes, reply);
+    } else this.#countCalls(operation, 1, reply);
   }
 
   #countCalls(operation: CallKind, calls: number, { failure }: Reply): void {
