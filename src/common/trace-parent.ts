@@ -20,14 +20,24 @@ export function isTraceParent(text: string): boolean {
   return text.length >= LENGTH && text.length <= TRACE_PARENT_LENGTH_MAX && VALID.test(text);
 }
 
+/** Returns whether a well-formed `traceparent` has the sampled flag. */
+export function hasSampledFlag(traceParent: string): boolean {
+  return '13579bdf'.includes(traceParent[LENGTH - 1]!);
+}
+
+/** Returns the ids in a well-formed `traceparent`. */
+export function idsIn(traceParent: string): SpanIds {
+  return { traceId: traceParent.slice(3, 35), spanId: traceParent.slice(36, 52) };
+}
+
 /** Returns whether `text` is a well-formed `traceparent` with the sampled flag. It allocates nothing. */
 export function isSampled(text: string): boolean {
-  return text.length >= LENGTH && '13579bdf'.includes(text[LENGTH - 1]!) && isTraceParent(text);
+  return text.length >= LENGTH && hasSampledFlag(text) && isTraceParent(text);
 }
 
 /** Returns the ids in a `traceparent`, or null if it is malformed. */
 export function parseTraceParent(text: string): SpanIds | null {
-  return isTraceParent(text) ? { traceId: text.slice(3, 35), spanId: text.slice(36, 52) } : null;
+  return isTraceParent(text) ? idsIn(text) : null;
 }
 
 /** Returns the `traceparent` of a span. */

@@ -5,13 +5,7 @@
  * INVARIANT: nothing is allocated for a request that is not sampled.
  * INVARIANT: spans contain no keys, values or error messages.
  */
-import {
-  formatTraceParent,
-  isSampled,
-  isTraceParent,
-  parseTraceParent,
-  type SpanIds,
-} from './trace-parent.ts';
+import { formatTraceParent, hasSampledFlag, idsIn, isTraceParent, type SpanIds } from './trace-parent.ts';
 
 /** The sampler of OTEL_TRACES_SAMPLER. */
 export interface Sampling {
@@ -84,8 +78,8 @@ export class Tracer {
    */
   sample(traceParent: string, mayBeRoot: boolean): SpanIdentity | null {
     if (!isTraceParent(traceParent)) return mayBeRoot ? this.#sampleRoot() : null;
-    const isChosen = this.#followsParent ? isSampled(traceParent) : drawOf(traceParent) < this.#bound;
-    return isChosen ? this.childOf(parseTraceParent(traceParent)!) : null;
+    const isChosen = this.#followsParent ? hasSampledFlag(traceParent) : drawOf(traceParent) < this.#bound;
+    return isChosen ? this.childOf(idsIn(traceParent)) : null;
   }
 
   /** Returns a new span below `parent`. */

@@ -58,15 +58,14 @@ function toReadableSpan(
   originMs: number,
 ): ReadableSpan {
   const context = toContext(span);
-  const parent = {
-    ...toContext({ traceId: span.traceId, spanId: span.parentSpanId }),
-    isRemote: kind === 'server',
-  };
+  const { traceId, parentSpanId } = span;
+  const parent = { traceId, spanId: parentSpanId, traceFlags: SAMPLED, isRemote: kind === 'server' };
+  // An object spread in this literal would make it several times slower.
   return {
     name,
     kind: KINDS[kind],
     spanContext: () => context,
-    ...(span.parentSpanId !== '' && { parentSpanContext: parent }),
+    parentSpanContext: (parentSpanId === '' ? undefined : parent) as SpanContext,
     startTime: toHrTime(originMs + startedAt),
     endTime: toHrTime(originMs + endedAt),
     duration: toHrTime(endedAt - startedAt),
