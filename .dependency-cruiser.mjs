@@ -14,7 +14,14 @@ const DIRECTIONS = {
     level: ['client', 'common'],
     testing: ['client', 'router', 'node', 'wire', 'common'],
     telemetry: ['client', 'common'],
-    cli: ['telemetry', 'client', 'router', 'node', 'wire', 'common'],
+    gateway: ['client', 'wire', 'common'],
+    cli: ['gateway', 'telemetry', 'client', 'router', 'node', 'wire', 'common'],
+  },
+
+  'src/gateway': {
+    clients: [],
+    http: ['clients'],
+    routes: ['http', 'clients'],
   },
 
   'src/telemetry': {
@@ -109,10 +116,10 @@ export const PURE = [
   '^src/cli/upgrade/(blockers|plan)\\.ts$',
   '^src/client/engine/(retry-policy|dedup|cluster-view|routes)\\.ts$',
   '^src/client/features/cache-state\\.ts$',
-  '^src/common/(bytes|crc32c|damage|disk/disk|errors|format|hash|history|limits|native-hash|random|replica-choice|replica-id|text|topology|topology-cache|trace-parent|user-shares)\\.ts$',
+  '^src/common/(buckets|bytes|crc32c|damage|disk/disk|errors|format|hash|history|limits|native-hash|random|replica-choice|replica-id|text|topology|topology-cache|trace-parent|user-shares)\\.ts$',
   '^src/common/(access|health|latency|samples)/',
   '^src/node/shell/(disk-trend|follower-lag)\\.ts$',
-  '^src/wire/auth/(buckets|rates|request-rights|rules)\\.ts$',
+  '^src/wire/auth/(rates|request-rights|rules)\\.ts$',
   '^(lab/report|bench/workload|bench/report)/',
   '^lab/check/(model|interpret|plan|search|brute-force|minimize|key-check|describe|timeline|watch-check)\\.ts$',
   '^lab/chaos/(plan|stats|bounds|violations|verdict|summary|text-report|cluster/health)\\.ts$',
@@ -134,11 +141,12 @@ const OWNERS = [
   [library('jose'), '^src/wire/auth/(providers|provider-keys)'],
   [library('@peculiar'), '^src/cli/certs/'],
   [library('@opentelemetry'), '^src/telemetry/'],
+  [library('fastify|@fastify|ajv'), '^src/gateway/'],
   [library('pino'), '^src/common/log'],
   [library('prom-client'), '^src/common/metrics'],
   [
     '^(node:)?fs(/promises)?$',
-    '^src/(common/disk/(directories|node-disk|rotating-file)|common/credentials/(source|secret)|common/tables/files|cli/|testing/|telemetry/server/settings)',
+    '^src/(common/disk/(directories|node-disk|rotating-file)|common/credentials/(source|secret)|common/tables/files|cli/|gateway/console-files|testing/|telemetry/server/settings)',
   ],
 ];
 

@@ -60,7 +60,7 @@ export default defineConfig({
         },
       },
       { test: { ...SIDE_BY_SIDE, name: 'timers', include: WITH_FAKE_TIMERS, isolate: true } },
-      { test: { ...SIDE_BY_SIDE, name: 'cluster', include: ['test/cluster/**/*.test.ts'] } },
+      { test: { ...SIDE_BY_SIDE, name: 'cluster', include: ['test/{cluster,gateway}/**/*.test.ts'] } },
       { test: { ...SIDE_BY_SIDE, name: 'exhaustive', include: EXHAUSTIVE } },
       {
         test: {

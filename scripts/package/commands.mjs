@@ -16,7 +16,8 @@ const FILES = ['main', 'servers'];
 const CONTAINED = /^(commander|msgpackr|protobufjs|@grpc\/grpc-js)(\/|$)/;
 
 /** Libraries that servers load from node_modules: they have add-ons, or few servers ever need them. */
-const APART = /^(@node-rs\/|@grpc\/proto-loader$|@peculiar\/|(level|snappy|reflect-metadata)$)/;
+const APART =
+  /^(@node-rs\/|@grpc\/proto-loader$|@peculiar\/|@fastify\/|(ajv|fastify|level|snappy|reflect-metadata)$)/;
 
 const namesIn = (file) => COMMANDS.filter(({ bundle }) => bundle === file).flatMap(({ names }) => names);
 

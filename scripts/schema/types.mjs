@@ -16,7 +16,8 @@ export const NARROWED = {
 };
 /** Fields that a sender may leave out, beside the members of oneofs. */
 const OPTIONAL = {
-  Hello: ['router'],
+  Hello: ['router', 'forwardedFor'],
+  Failure: ['rateLimit', 'rateUnit'],
   Welcome: ['term', 'standby'],
   Heartbeat: ['security', 'vitals'],
   NodeStatus: ['security', 'vitals'],

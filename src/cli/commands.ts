@@ -62,6 +62,7 @@ export const COMMANDS: readonly GroupedRow[] = [
     unbundled('logs', async () => (await import('./up/logs.ts')).addLogsCommand),
     server('node', async () => (await import('./services/commands.ts')).addNodeCommand),
     server('router', async () => (await import('./services/commands.ts')).addRouterCommand),
+    server('gateway', async () => (await import('./services/gateway.ts')).addGatewayCommand),
     server('scale', async () => (await import('./up/scale.ts')).addScaleCommand),
   ]),
   ...group('Read and write data:', [

@@ -97,6 +97,15 @@ export interface ErrorDetails {
    * voters.
    */
   readonly voters?: number | undefined;
+  /** For RATE_LIMITED, the limit of the user or keyspace that was exceeded, if the server reports it. */
+  readonly rate?:
+    | {
+        /** The number of requests or bytes that the limit allows per second. */
+        readonly perSecond: number;
+        /** What the limit counts. */
+        readonly unit: 'requests' | 'bytes';
+      }
+    | undefined;
 }
 
 /**
@@ -118,6 +127,7 @@ export class RingkeepError extends Error implements ErrorDetails {
   readonly version: number | undefined;
   readonly reached: number | undefined;
   readonly voters: number | undefined;
+  readonly rate: ErrorDetails['rate'];
 
   /**
    * Creates an error whose message is prefixed with `code`. Normally the SDK creates these errors;
@@ -141,6 +151,7 @@ export class RingkeepError extends Error implements ErrorDetails {
     this.version = details.version;
     this.reached = details.reached;
     this.voters = details.voters;
+    this.rate = details.rate;
   }
 }
 

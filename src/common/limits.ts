@@ -699,6 +699,8 @@ export const ROUTERS_REMEMBERED_MAX = 256;
  */
 export const POLICY_BYTES_MAX = 256 * 1024;
 export const PASSWORD_LENGTH = { min: 8, max: 1_024 };
+/** Maximum length of the name of a user who has a password. */
+export const USER_NAME_LENGTH_MAX = 64;
 /** Maximum number of `ringkeep login` tokens per user. A further login revokes the oldest token. */
 export const LOGINS_MAX = 16;
 /**
@@ -742,3 +744,42 @@ export const CERTIFICATE_URGENT_MS = 7 * 24 * 3_600_000;
 export const TOKEN_WARNING_MS = 7 * 24 * 3_600_000;
 /** Warnings about a certificate start this long before it expires. */
 export const CERTIFICATE_WARNING_MS = 30 * 24 * 3_600_000;
+
+// ------------------------------------------------------------ the HTTP gateway
+
+/** The port on which a gateway listens by default. */
+export const GATEWAY_PORT = 7480;
+/**
+ * Maximum size of a request's line and headers. It has room for a percent-encoded key, a token, and the
+ * `Last-Event-ID` of a watch over PARTITIONS_MAX partitions.
+ */
+export const GATEWAY_HEADER_BYTES_MAX = 64 * 1024;
+/** Maximum size of a batch's JSON, which has room for BATCH_BYTES_MAX in base64. */
+export const GATEWAY_BATCH_BYTES_MAX = 12 * 1024 * 1024;
+/** Maximum size of a JSON body that holds no values, such as a login. */
+export const GATEWAY_JSON_BYTES_MAX = 16 * 1024;
+/** Maximum size of the bodies of all requests in progress. One caller may use half of it. */
+export const GATEWAY_BODIES_BYTES_MAX = 256 * 1024 * 1024;
+/** The time within which a request's headers must arrive. */
+export const GATEWAY_HEADERS_TIMEOUT_MS = 10_000;
+/** The time within which a whole request must arrive, and a stream's reader must accept more data. */
+export const GATEWAY_TRANSFER_TIMEOUT_MS = 60_000;
+/** An idle connection is closed after this time. It is longer than the 60 s of common load balancers. */
+export const GATEWAY_KEEP_ALIVE_MS = 75_000;
+/** Maximum number of open HTTP connections. */
+export const GATEWAY_CONNECTIONS_MAX = 4_096;
+/**
+ * The default maximum of open watch streams. Each takes one of a router's SERVER_STREAMS_MAX streams. In a
+ * secure cluster, one user may have half of them.
+ */
+export const GATEWAY_STREAMS_MAX = 128;
+/** The default maximum of pooled clients, one per credential. Each takes one of a router's streams. */
+export const GATEWAY_CLIENTS_MAX = 256;
+/** A pooled client is closed when no request has used it for this time. */
+export const GATEWAY_CLIENT_IDLE_MS = 5 * 60_000;
+/** Maximum number of new credentials from one address that may wait to be verified. */
+export const GATEWAY_LOGINS_WAITING_MAX = 64;
+/** Maximum number of entries in a page of a scan. */
+export const GATEWAY_PAGE_ENTRIES_MAX = 1_000;
+/** A page of a scan ends with the entry that makes its keys and values reach this size. */
+export const GATEWAY_PAGE_BYTES_MAX = 4 * 1024 * 1024;

@@ -39,7 +39,7 @@ const LEAF_DAYS = 365;
 /** How far a certificate's start of validity is set into the past, to tolerate clock skew. */
 const BACKDATE_MS = 3_600_000;
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
-const LEAF_FILE = /^(node|router|user|etcd)-.+\.crt$/;
+const LEAF_FILE = /^(node|router|gateway|user|etcd)-.+\.crt$/;
 
 /** Loads the X.509 library on demand, because loading it takes longer than starting a cluster. */
 async function loadX509(): Promise<typeof import('@peculiar/x509')> {

@@ -56,8 +56,8 @@ function isHost(name: string): boolean {
 }
 
 /**
- * Returns instructions for copying a certificate's files to the machine of the node, router, user or etcd
- * member that it identifies, and for using them there. The text calls the destination folder DIR.
+ * Returns instructions for copying a certificate's files to the machine of the process or user
+ * that it identifies, and for using them there. The text calls the destination folder DIR.
  */
 function deploymentInstructions(role: CertificateRole, name: string): string[] {
   const { ca, cert, key } = certificateFiles('DIR', role, name);
@@ -65,6 +65,7 @@ function deploymentInstructions(role: CertificateRole, name: string): string[] {
   const start = {
     node: [`ringkeep node --id ${name} --certs DIR ...`],
     router: [`ringkeep router --id ${name} --certs DIR ...`],
+    gateway: [`ringkeep gateway --id ${name} --certs DIR --url ringkeeps://HOST:PORT ...`],
     user: [
       `ringkeep context set NAME --url ringkeeps://HOST:PORT --certs DIR${name === ADMIN ? '' : ` --user ${name}`}`,
     ],
@@ -121,7 +122,7 @@ function etcdWarning(directory: string, role: CertificateRole, name: string): st
     const hasNodes = listCertificates(directory).some((one) => one.role === 'node');
     return hasNodes ? `etcd will accept the certificates of all nodes and users of this CA. ${advice}` : null;
   }
-  if (name === 'root' || (exists('router') && (exists('user') || exists('node'))))
+  if (name === 'root' || (exists('router') && (exists('user') || exists('node') || exists('gateway'))))
     return `an etcd with this CA treats every certificate named ${name} as its user ${name}. ${advice}`;
   return null;
 }
@@ -166,7 +167,7 @@ async function renewAll(flags: CertsFlags & { readonly withinDays?: number }): P
   const lines = renewed.map(
     ({ file, expiresAt }) => `Renewed ${escapeText(file)}, valid until ${formatTime(expiresAt)}.`,
   );
-  const next = 'Copy these files over the old ones. The keys stay, and nodes and routers need no restart.';
+  const next = 'Copy these files over the old ones. The keys stay, and no process needs a restart.';
   await printResult(
     flags,
     { renewed },
@@ -216,6 +217,7 @@ const LEAF_ROLES = [
     'its --id; without one, a router with the embedded store is "router"',
     'r1 --host db.example.com',
   ],
+  ['gateway', 'a gateway', 'its --id, by default "gateway"', 'gateway --host db.example.com'],
   ['user', 'a user', 'as shown by `ringkeep user list`', 'ada --days 90'],
   ['etcd', 'a member of etcd', 'its name', 'e1 --host 10.0.0.1'],
 ] as const;

@@ -33,7 +33,7 @@ export interface CertificateSummary {
 /** The host names and addresses at which a process is reached from its own machine. */
 export const LOOPBACK_HOSTS: readonly string[] = ['localhost', '127.0.0.1', '::1'];
 
-const FILE = /^(?:ca|(node|router|user|etcd)-(.+))\.crt$/;
+const FILE = /^(?:ca|(node|router|gateway|user|etcd)-(.+))\.crt$/;
 
 /**
  * Returns the certificates in a file, at least one.

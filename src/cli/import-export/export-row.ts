@@ -20,8 +20,9 @@ import type { ScanRow } from '../../client/index.ts';
 import { asBuffer } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { type Fields, isCount } from '../../common/json-shape.ts';
+import { fieldSource, isJson, parseExact } from '../../common/json-source.ts';
 import { CODEC_COUNTER, keyJson, textOf, toJson } from '../../common/text.ts';
-import { fieldSource, invalidArgument, isJson, parseExact } from '../shared/index.ts';
+import { invalidArgument } from '../shared/index.ts';
 
 /** The name of the field that distinguishes a row of an export from a user's own record. */
 export const EXPORT_MARKER = '$ringkeep';

@@ -6,12 +6,12 @@ import { existsSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { BulkLoader } from '../../client/features/index.ts';
 import type { Ack } from '../../client/index.ts';
+import { isJson } from '../../common/json-source.ts';
 import {
   ackOption,
   inKeyspace,
   integerParser,
   invalidArgument,
-  isJson,
   type KeyOperations,
   type KeyspaceFlags,
   printNote,

@@ -6,7 +6,8 @@
  */
 import { CODEC_TAGS, encodeKey, encodeValue } from '../../client/calls/index.ts';
 import { isFields } from '../../common/json-shape.ts';
-import { invalidArgument, parseExact, parseJson } from '../shared/index.ts';
+import { parseExact, parseJson } from '../../common/json-source.ts';
+import { invalidArgument } from '../shared/index.ts';
 import { EXPORT_MARKER, parseLegacyRow, parseMarkedRow, type Row } from './export-row.ts';
 import { keyOf } from './key-field.ts';
 

@@ -7,16 +7,13 @@ import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { JsonText } from '../../client/calls/index.ts';
 import type { BatchOperation, BatchReceipt } from '../../client/index.ts';
+import { compactJson, fieldSource, parseExact, parseJson } from '../../common/json-source.ts';
 import { toJson } from '../../common/text.ts';
 import { decodeText } from '../../common/text-encoding.ts';
 import {
-  compactJson,
   EXIT,
-  fieldSource,
   inKeyspace,
   invalidArgument,
-  parseExact,
-  parseJson,
   print,
   printNote,
   requireFile,

@@ -1,11 +1,12 @@
 /**
  * Implements the single-key commands `put`, `get`, `incr`, `add`, `expire` and `persist`. input-value.ts
- * converts input to a stored value, and format-value.ts converts it back to text.
+ * converts input to a stored value, and `formatValue` converts it back to text.
  * INVARIANT: Bytes read from stdin are stored unchanged, and `get` prints stored bytes unchanged, with
  * nothing added.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { CodecName } from '../../client/calls/index.ts';
+import { formatValue } from '../../client/calls/index.ts';
 import { getStored } from '../../client/features/index.ts';
 import type { ReadLevel } from '../../client/index.ts';
 import { TTL_MS_MAX, VALUE_BYTES_CEILING } from '../../common/limits.ts';
@@ -26,7 +27,6 @@ import {
   withKeyspace,
   write,
 } from '../shared/index.ts';
-import { formatValue } from './format-value.ts';
 import { encodeInput, parseCodec } from './input-value.ts';
 import {
   DURABILITY_TEXT,

@@ -1,12 +1,13 @@
 /**
  * Converts the input of `ringkeep put` into a stored value, by choosing its codec and encoding its bytes.
- * format-value.ts does the reverse.
+ * `formatValue` does the reverse.
  */
 import { InvalidArgumentError } from 'commander';
 import { CODEC_TAGS, type CodecName, encodeValue, isCodecName } from '../../client/calls/index.ts';
+import { isJson, parseExact } from '../../common/json-source.ts';
 import { textOf } from '../../common/text.ts';
 import { decodeText, encodingFromBom } from '../../common/text-encoding.ts';
-import { invalidArgument, isJson, parseExact } from '../shared/index.ts';
+import { invalidArgument } from '../shared/index.ts';
 
 /** A value in its stored form: the encoded bytes and the tag of their codec. */
 export interface EncodedValue {

@@ -5,6 +5,7 @@
  * only its own watch.
  */
 import { type Command, Option } from 'commander';
+import { formatValue } from '../../client/calls/index.ts';
 import { type Stored, scanStored, watchStored } from '../../client/features/index.ts';
 import type { RangeOptions, ScannedEntry, ScannedKey, Watch } from '../../client/index.ts';
 import { keyJson } from '../../common/text.ts';
@@ -20,7 +21,6 @@ import {
   withKeyspace,
 } from '../shared/index.ts';
 import { countKeys } from './counting.ts';
-import { formatValue } from './format-value.ts';
 
 interface RangeFlags extends KeyspaceFlags, RangeOptions {
   readonly keys: boolean;

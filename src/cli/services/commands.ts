@@ -16,7 +16,7 @@ import {
   STREAM_IN_FLIGHT_MAX,
   VALUE_BYTES_CEILING,
 } from '../../common/limits.ts';
-import { LOG_LEVELS, type Log } from '../../common/log.ts';
+import type { Log } from '../../common/log.ts';
 import type { Tracer } from '../../common/tracer.ts';
 import type { NodeOptions } from '../../node/shell/index.ts';
 import type { RouterOptions } from '../../router/index.ts';
@@ -29,7 +29,7 @@ import {
   slowRequestOption,
   withJson,
 } from '../shared/index.ts';
-import { type ProcessFlags, runService } from './process.ts';
+import { type ProcessFlags, parseProcessId, runService, withProcessOptions } from './process.ts';
 import { type SecurityFlags, securityFromFlags, startWithPrivateFiles, withSecurity } from './security.ts';
 
 const NODES_MAX = 1_000;
@@ -101,31 +101,24 @@ function collectRouters(text: string, earlier: readonly string[]): readonly stri
   return [...earlier, ...(/^(ringkeeps?|https?):\/\//.test(text) ? parseRouterUrl(text) : [text])];
 }
 
-function parseNodeId(text: string): string {
-  if (/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/.test(text)) return text;
-  throw new InvalidArgumentError('Use 1 to 64 letters, digits, dots, dashes and underscores.');
-}
-
 function withService(command: Command, listen: string): Command {
-  const logLevel = new Option('--log-level <level>', 'what is logged to stderr').choices(LOG_LEVELS);
-  const parentPid = new Option('--parent-pid <pid>', 'exit when this process exits');
   return withJson(
-    withSecurity(command)
-      .option('--listen <host:port>', 'address to listen on; port 0 selects a free port', listen)
-      .option('--http-listen <host:port>', 'serve /metrics and /healthz on this address')
-      .option('--advertise <host:port>', 'address advertised to nodes and routers')
-      .option('--advertise-client <host:port>', 'address advertised to clients')
-      .option(
-        '--peer <id=host:port>',
-        'how to reach a node or router from here; repeatable',
-        collectPeer,
-        new Map(),
-      )
-      .option('--insecure', 'accept unauthenticated plain text connections from other machines', false)
-      .option('--protocol-max <n>', 'use at most this protocol version, as before an upgrade', protocol)
-      .addOption(slowRequestOption())
-      .addOption(logLevel.env('RINGKEEP_LOG'))
-      .addOption(parentPid.argParser(integerParser(1, 2 ** 31)).hideHelp()),
+    withProcessOptions(
+      withSecurity(command)
+        .option('--listen <host:port>', 'address to listen on; port 0 selects a free port', listen)
+        .option('--http-listen <host:port>', 'serve /metrics and /healthz on this address')
+        .option('--advertise <host:port>', 'address advertised to nodes and routers')
+        .option('--advertise-client <host:port>', 'address advertised to clients')
+        .option(
+          '--peer <id=host:port>',
+          'how to reach a node or router from here; repeatable',
+          collectPeer,
+          new Map(),
+        )
+        .option('--insecure', 'accept unauthenticated plain text connections from other machines', false)
+        .option('--protocol-max <n>', 'use at most this protocol version, as before an upgrade', protocol)
+        .addOption(slowRequestOption()),
+    ),
   );
 }
 
@@ -134,7 +127,7 @@ export function addNodeCommand(program: Command, setStatus: SetStatus): void {
   const command = program.command('node').description('run one storage node');
   command.requiredOption('--data <dir>', 'data directory');
   withService(command, '127.0.0.1:0')
-    .requiredOption('--id <id>', 'name of the node, unique in its cluster and never reused', parseNodeId)
+    .requiredOption('--id <id>', 'name of the node, unique in its cluster and never reused', parseProcessId)
     .option('--router <host:port>', 'a router to attach to; repeatable', collectRouters, [])
     .option('--join <url>', 'URL of an existing cluster: ringkeep://HOST:PORT[,HOST:PORT]', parseRouterUrl)
     .option('--zone <zone>', 'failure zone; the replicas of a partition are spread over zones')
@@ -182,7 +175,7 @@ export function addRouterCommand(program: Command, setStatus: SetStatus): void {
     new Option(flags, text).env(`RINGKEEP_${name}`);
   command.option('--data <dir>', 'data directory; needed for the embedded topology store');
   withService(command, '127.0.0.1:7400')
-    .option('--id <id>', 'name of the router, unique in its cluster', parseNodeId)
+    .option('--id <id>', 'name of the router, unique in its cluster', parseProcessId)
     .option('--zone <zone>', 'failure zone; reads at lower levels go to nodes there')
     .option(
       '--topology <place>',

@@ -1,5 +1,5 @@
 /**
- * Runs the process that hosts a node or a router (the "service"). The process reports when it is ready, shuts
+ * Runs the process that hosts a node, a router or a gateway (the "service"). The process reports when it is ready, shuts
  * down gracefully on request, exits when the service fails, and never outlives the `ringkeep up` that started
  * it.
  *
@@ -8,9 +8,10 @@
  * reaches the children, but they ignore the signal and let `up` handle it.
  * INVARIANT: After the first stop request, the process exits within the grace period plus STOP_SLACK_MS.
  */
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
 import { DRAIN_MS } from '../../common/limits.ts';
-import { createLog, type Log, type LogLevel } from '../../common/log.ts';
+import { createLog, LOG_LEVELS, type Log, type LogLevel } from '../../common/log.ts';
 import { onSlowTick } from '../../common/slow-tick.ts';
 import type { Tracer } from '../../common/tracer.ts';
 import { type ProcessTracing, startTracing } from '../../telemetry/server/index.ts';
@@ -18,16 +19,18 @@ import {
   asError,
   EXIT,
   ignoreClosedOutput,
+  integerParser,
   omitUndefined,
   printError,
   printNote,
   printResult,
 } from '../shared/index.ts';
 
-/** A started node or router. */
+/** A started node, router or gateway. */
 interface Service {
   readonly id: string;
   readonly address: string;
+  /** The HOST:PORT of the metrics or, for a gateway, its URL. */
   readonly httpAddress: string | null;
   /** Shuts the service down gracefully, spending at most `graceMs` on handing over its work. */
   stop(graceMs: number): Promise<void>;
@@ -56,6 +59,21 @@ const STOP_SLACK_MS = 1_500;
 /** The last export of spans ends this long before the forced exit, so that the stop still counts as clean. */
 const FLUSH_MARGIN_MS = 100;
 const COMMAND_BYTES_MAX = 1024;
+
+/** Parses the option `--id`. */
+export function parseProcessId(text: string): string {
+  if (/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/.test(text)) return text;
+  throw new InvalidArgumentError('Use 1 to 64 letters, digits, dots, dashes and underscores.');
+}
+
+/** Adds the options for the log level and the parent process. */
+export function withProcessOptions(command: Command): Command {
+  const logLevel = new Option('--log-level <level>', 'what is logged to stderr').choices(LOG_LEVELS);
+  const parentPid = new Option('--parent-pid <pid>', 'exit when this process exits');
+  return command
+    .addOption(logLevel.env('RINGKEEP_LOG'))
+    .addOption(parentPid.argParser(integerParser(1, 2 ** 31)).hideHelp());
+}
 
 /**
  * Exits this process when its parent is gone, and calls `stop` when the parent requests a stop through stdin.
@@ -90,11 +108,11 @@ function exitOnBugs(log: () => Log): void {
 }
 
 /**
- * Runs a node or a router until it fails, and then resolves with the exit status. A requested stop exits the
+ * Runs a service until it fails, and then resolves with the exit status. A requested stop exits the
  * process directly. Rejects if `start` rejects.
  */
 export async function runService(
-  kind: 'node' | 'router',
+  kind: 'node' | 'router' | 'gateway',
   { json, id: instance, logLevel, parentPid, certs, tlsCert }: ProcessFlags,
   start: (log: Log, tracer: Tracer | undefined) => Promise<Service>,
 ): Promise<number> {
@@ -151,7 +169,10 @@ export async function runService(
   const { id, address, httpAddress: http } = service;
   log = log.with({ instance: id });
   const scheme = (certs ?? tlsCert) === undefined ? 'http' : 'https';
-  const text = `${kind} ${id} listens on ${address}${http === null ? '' : `, metrics on ${scheme}://${http}`}`;
+  const text =
+    kind === 'gateway'
+      ? `the console is at ${http}, and the API at ${http}/v1`
+      : `${kind} ${id} listens on ${address}${http === null ? '' : `, metrics on ${scheme}://${http}`}`;
   await printResult({ json }, { event: 'ready', id, address, http, pid: process.pid }, text);
   const failure = await service.failed;
   await tracing?.stop();

@@ -9,10 +9,10 @@ import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { parseSecret, secretFile } from '../../common/credentials/index.ts';
 import { messageWithoutCode, type RingkeepError } from '../../common/errors.ts';
+import { parseJson } from '../../common/json-source.ts';
 import { decodeText } from '../../common/text-encoding.ts';
 import { parseClusterUrl } from '../../wire/dial/index.ts';
 import { invalidArgument } from './format-text.ts';
-import { parseJson } from './json-source.ts';
 import { PRIVATE_MODE, replaceFile } from './replace-file.ts';
 
 /**

@@ -16,7 +16,6 @@ export {
   plural,
   shellQuote,
 } from './format-text.ts';
-export * from './json-source.ts';
 export * from './local-clusters.ts';
 export * from './options.ts';
 export {

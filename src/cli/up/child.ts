@@ -8,8 +8,8 @@ import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import type { RotatingFile } from '../../common/disk/rotating-file.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { parseJson } from '../../common/json-source.ts';
 import { isErrorCode } from '../../wire/protocol/index.ts';
-import { parseJson } from '../shared/index.ts';
 
 /** The path of the `ringkeep` executable script. */
 export const PROGRAM = fileURLToPath(new URL('../../../bin/ringkeep.js', import.meta.url));

@@ -5,7 +5,7 @@
  * INVARIANT: An entry is printed as one line without control characters, whatever a client has put into a
  * name or a message.
  */
-import { parseJson } from '../shared/index.ts';
+import { parseJson } from '../../common/json-source.ts';
 
 /** One parsed line of a process's log file. */
 export interface LogEntry {

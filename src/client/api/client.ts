@@ -194,6 +194,19 @@ export class RingkeepClient extends DefaultKeyspace {
   }
 
   /**
+   * Returns the keyspace `name`, or the default one for an empty name. Its requests carry `traceParent`.
+   *
+   * @internal For `ringkeep gateway`.
+   */
+  traced(name: string, traceParent: string): Keyspace {
+    const runner: CachedContext['runner'] = {
+      submit: (spec) => this.#runner.submit(spec, null, traceParent),
+      ready: (timeoutMs) => this.#runner.ready(timeoutMs),
+    };
+    return new Keyspace({ ...(name === '' ? this : this.keyspace(name)).context, runner });
+  }
+
+  /**
    * Resolves with the number of partitions of the cluster, connecting first if necessary.
    *
    * @internal

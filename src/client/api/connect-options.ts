@@ -133,9 +133,12 @@ export function checkCodec(codec: CodecName | undefined, fallback: CodecName): C
 function resolveRetry(retry: Partial<RetryOptions> | undefined): RetryOptions {
   if (retry === undefined) return RETRY_DEFAULTS;
   checkOptionNames('retry', retry, RETRY_NAMES);
-  const checkField = (name: keyof RetryOptions, min: number, max: number): number =>
+  const checkField = (name: Exclude<keyof RetryOptions, 'rateLimited'>, min: number, max: number): number =>
     checkNumber(`retry.${name}`, retry[name], RETRY_DEFAULTS[name], min, max);
+  const { rateLimited = true } = retry;
+  if (typeof rateLimited !== 'boolean') throw invalid('retry.rateLimited must be true or false');
   return {
+    rateLimited,
     backoffMs: checkField('backoffMs', 1, 60_000),
     backoffMsMax: checkField('backoffMsMax', 1, 60_000),
     budgetBurst: checkField('budgetBurst', 1, 1e6),

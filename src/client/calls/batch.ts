@@ -15,7 +15,7 @@ import {
   type Reply,
   type Receipt as WireReceipt,
 } from '../../wire/protocol/index.ts';
-import { CODEC_TAGS, encodeKey, encodeValue, type Key } from './codec.ts';
+import { CODEC_TAGS, EncodedValue, encodeKey, encodeValue, type Key } from './codec.ts';
 import { FENCE_CHECKS, type Fence, fenceChecks, isFencedOff } from './fence.ts';
 import { invalid } from './invalid.ts';
 import { type AnsweredOperation, type OperationSpec, throwUnexpectedReply } from './operation-spec.ts';
@@ -173,8 +173,11 @@ function encodeItem(defaults: CallDefaults, operation: BatchOperation, index: nu
   }
   const condition = checkCondition(operation);
   if (operation.type === 'put') {
-    const value = checkSize(defaults, encodeValue(defaults.codec, operation.value));
-    const put = { value, codec: CODEC_TAGS[defaults.codec], ttlMs: checkTtl(operation.ttlMs) };
+    const { codec, bytes } =
+      operation.value instanceof EncodedValue
+        ? operation.value
+        : { codec: CODEC_TAGS[defaults.codec], bytes: encodeValue(defaults.codec, operation.value) };
+    const put = { value: checkSize(defaults, bytes), codec, ttlMs: checkTtl(operation.ttlMs) };
     return { key, condition, operation: 'put', put };
   }
   if (operation.type === 'delete') return { key, condition, operation: 'delete', delete: {} };

@@ -67,6 +67,20 @@ export class JsonText {
 }
 
 /**
+ * A value that is already encoded, which a batch stores as it is, whatever the keyspace's codec. Used by the
+ * gateway and not exported from the package.
+ */
+export class EncodedValue {
+  readonly codec: number;
+  readonly bytes: Uint8Array;
+
+  constructor(codec: number, bytes: Uint8Array) {
+    this.codec = codec;
+    this.bytes = bytes;
+  }
+}
+
+/**
  * Copies bytes that are a view into a larger buffer, such as a message, so that they do not keep the whole
  * buffer alive.
  */

@@ -17,6 +17,7 @@ export {
   decodeToken,
   decodeValue,
   detachBytes,
+  EncodedValue,
   encodeKey,
   encodeValue,
   isCodecName,
@@ -24,6 +25,7 @@ export {
   type Key,
 } from './codec.ts';
 export { type Fence, lockKeys } from './fence.ts';
+export { formatValue } from './format-value.ts';
 export { checkOptionsObject, invalid, isIntegerIn } from './invalid.ts';
 export {
   type AnsweredOperation,

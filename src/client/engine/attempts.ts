@@ -91,7 +91,8 @@ export function decideRetry(
   const kind = retryClass(error.code);
   // Fail immediately if the server asks for a longer wait than the maximum timeout of any call.
   const isFutile = (error.retryAfterMs ?? 0) > REQUEST_TIMEOUT_MS_MAX;
-  if (kind === 'never' || isFutile || isPermanentDataLoss(error)) {
+  const isRefused = error.code === 'RATE_LIMITED' && !waitsForRateLimit(operation, context.retry);
+  if (kind === 'never' || isFutile || isRefused || isPermanentDataLoss(error)) {
     return {
       kind: 'fail',
       error: finalError(operation, error.code, messageWithoutCode(error), isFutile ? null : error),
@@ -103,6 +104,14 @@ export function decideRetry(
   }
   operation.redirected = false;
   return scheduleRetry(operation, error, context);
+}
+
+/**
+ * Returns whether an operation is retried after RATE_LIMITED. A scan or watch always is, because it may need
+ * more requests than the limit admits at once. So is a write whose outcome only a retry can find out.
+ */
+function waitsForRateLimit({ spec, maybeApplied }: Operation, retry: RetryOptions): boolean {
+  return retry.rateLimited !== false || maybeApplied || spec.kind === 'scan' || spec.kind === 'watch';
 }
 
 function scheduleRetry(operation: Operation, error: RingkeepError, context: AttemptContext): RetryDecision {
@@ -216,6 +225,7 @@ export function operationError(
     cause: cause ?? undefined,
     partition,
     retryAfterMs: from?.retryAfterMs,
+    rate: from?.rate,
     leader: from?.leader,
     epoch: from?.epoch,
     ...appliedDetails(operation),

@@ -31,6 +31,11 @@ export interface RetryOptions {
    * which data moves on the attempt's connection does not count.
    */
   readonly attemptMsMin: number;
+  /**
+   * With false, a call that exceeds a rate limit fails at once with RATE_LIMITED. Scans and watches still wait
+   * and retry, and so does a write that may already have taken effect. Defaults to true.
+   */
+  readonly rateLimited?: boolean;
 }
 
 /**
@@ -44,6 +49,7 @@ export const RETRY_DEFAULTS: RetryOptions = {
   budgetPerSecond: 500,
   budgetRatio: 0.2,
   attemptMsMin: 500,
+  rateLimited: true,
 };
 
 /**

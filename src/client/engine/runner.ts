@@ -194,10 +194,12 @@ export class OperationRunner {
 
   /**
    * Starts an operation; the promise settles with its result, or a RingkeepError with code and outcome. A
-   * `timer` measures where the operation's time goes.
+   * `timer` measures where the operation's time goes. Its requests carry `traceParent`, unless an instrumentation
+   * supplies one.
    */
-  submit<T>(spec: OperationSpec<T>, timer: CallTimer | null = null): Promise<T> {
+  submit<T>(spec: OperationSpec<T>, timer: CallTimer | null = null, traceParent = ''): Promise<T> {
     const operation = new Operation(spec);
+    operation.traceParent = traceParent;
     operation.timer = timer;
     timer?.beginCall();
     const promise = new Promise<T>((resolve, reject) => {

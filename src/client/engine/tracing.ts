@@ -247,8 +247,9 @@ export function startOperation<T, O extends TracedOperation>(
   operation: O,
   promise: Promise<T>,
 ): Promise<T> {
-  const started = instrumentation?.(operation.spec) ?? '';
-  if (typeof started === 'string' && !CHANNELS.some(hasSubscribers)) {
+  const started = instrumentation?.(operation.spec) || operation.traceParent;
+  // A sampled operation needs a trace, so that a coalesced request links to it.
+  if (typeof started === 'string' && !isSampled(operation.traceParent) && !CHANNELS.some(hasSubscribers)) {
     operation.traceParent = started;
     runner.start(operation);
     return promise;

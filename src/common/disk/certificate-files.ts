@@ -5,7 +5,7 @@ import { join } from 'node:path';
  * The kind of process or person that a certificate is issued to. The certificate's subject has
  * `OU=ringkeep-ROLE` and `CN=NAME`.
  */
-export type CertificateRole = 'node' | 'router' | 'user' | 'etcd';
+export type CertificateRole = 'node' | 'router' | 'gateway' | 'user' | 'etcd';
 
 /**
  * The paths of the files that a process or user needs for TLS: the CA certificates, its own certificate, and

@@ -1,5 +1,5 @@
 /**
- * Starts the tracing of a node or router process, if the OTEL_* variables ask for it (docs/TRACING.md).
+ * Starts the tracing of a node, router or gateway process, if the OTEL_* variables ask for it (docs/TRACING.md).
  * INVARIANT: with tracing off, no OpenTelemetry library is loaded from here.
  * INVARIANT: no tracing problem stops the process or keeps it from starting. Problems are logged as warnings,
  * except during the last export, because a clean shutdown logs no alarm.
@@ -57,7 +57,10 @@ export function tracingSettingProblems(): string[] {
 }
 
 /** Starts exporting the spans of this process. Returns null if tracing is off. */
-export async function startTracing(role: 'node' | 'router', log: Log): Promise<ProcessTracing | null> {
+export async function startTracing(
+  role: 'node' | 'router' | 'gateway',
+  log: Log,
+): Promise<ProcessTracing | null> {
   const settings = readTracingSettings(process.env, (variable, problem) =>
     log.warn('tracing_setting_invalid', { variable, problem }),
   );

@@ -84,7 +84,7 @@ function toReadableSpan(
 
 /** Loads the OpenTelemetry libraries and starts exporting. It opens no connection until there are spans. */
 export async function openOtlpExport(
-  role: 'node' | 'router',
+  role: 'node' | 'router' | 'gateway',
   { url, protocol, batch }: TracingSettings,
   problems: ExportProblems,
 ): Promise<SpanExport> {

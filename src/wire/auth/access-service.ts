@@ -19,10 +19,10 @@ import {
   serializePolicy,
   summarizePolicy,
 } from '../../common/access/index.ts';
+import { getOrCreate, TokenBucket } from '../../common/buckets.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { StoredAccess } from '../../common/topology.ts';
 import type { Peer } from '../protocol/index.ts';
-import { getOrCreate, TokenBucket } from './buckets.ts';
 import type { ClusterGuard } from './guard.ts';
 import { actorOf, auditChange, isUser, recordDenial } from './protected-services.ts';
 import { SELF_SERVICE_COMMANDS } from './rules.ts';
@@ -139,6 +139,7 @@ export class AccessService {
         user: isUser(caller) ? caller.name : `router ${caller!.name}`,
         by,
         roles: callerRoles,
+        grants: rolesNamed(policy, callerRoles).flatMap(({ grants }) => grants),
         expiresAt,
       } satisfies Identity;
     }

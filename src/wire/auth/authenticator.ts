@@ -82,13 +82,14 @@ export class Authenticator {
   readonly #jwtVerifier = new JwtVerifier();
 
   /**
-   * Authenticates a user. A password or token takes precedence over a certificate. Throws or rejects with
-   * RingkeepError.
+   * Authenticates a user. A password or token takes precedence over a certificate. `forwardedHost` is the address of a
+   * gateway's HTTP client. Throws or rejects with RingkeepError.
    */
   authenticate(
     policy: Policy,
     connection: ConnectionInfo,
     authorization: string,
+    forwardedHost: string | null = null,
   ): AuthenticatedUser | Promise<AuthenticatedUser> {
     if (authorization === '') return authenticateCertificate(policy, connection);
     if (authorization.length > AUTHORIZATION_BYTES_MAX)
@@ -96,16 +97,27 @@ export class Authenticator {
     const [, scheme, secret] = /^(bearer|basic) +(\S+)$/i.exec(authorization) ?? [];
     if (secret === undefined)
       throw new AuthenticationError('credentials must be `Bearer TOKEN` or `Basic BASE64`');
-    if (scheme!.toLowerCase() === 'basic') return this.#authenticatePassword(policy, connection.host, secret);
+    if (scheme!.toLowerCase() === 'basic')
+      return this.#authenticatePassword(
+        policy,
+        forwardedHost ?? connection.host,
+        secret,
+        forwardedHost !== null,
+      );
     return isOwnToken(secret) ? authenticateToken(policy, secret) : this.#authenticateJwt(policy, secret);
   }
 
-  async #authenticatePassword(policy: Policy, host: string, encoded: string): Promise<AuthenticatedUser> {
+  async #authenticatePassword(
+    policy: Policy,
+    host: string,
+    encoded: string,
+    isForwarded: boolean,
+  ): Promise<AuthenticatedUser> {
     const [, name = '', password = ''] =
       /^([^:]*):(.*)$/s.exec(Buffer.from(encoded, 'base64').toString()) ?? [];
     const user = findUser(policy, name);
     const hash = user?.password ?? null;
-    if (!(await this.passwords.check(host, name, password, hash)))
+    if (!(await this.passwords.check(host, name, password, hash, isForwarded)))
       throw new AuthenticationError('the user name or the password is wrong', user);
     const rolesIn = (latest: Policy) => {
       const current = findUser(latest, name);

@@ -6,6 +6,7 @@
  * INVARIANT: no user is admitted before the process knows a topology. The topology carries the access policy,
  * so until then the process cannot know which users were removed.
  */
+import { isIP } from 'node:net';
 import { join } from 'node:path';
 import type { SecureContextOptions } from 'node:tls';
 import { ADMIN, type Policy, parsePolicy, Rights, rolesNamed } from '../../common/access/index.ts';
@@ -56,6 +57,14 @@ function identifyMember(
   throw new AuthenticationError(
     `the caller's certificate is that of ${certificate.role} ${certificate.name}, not of the ${claimed} that it claims to be`,
   );
+}
+
+/** Returns the address of the HTTP client for which a gateway is calling, or null for any other caller. */
+function forwardedHost({ connection, hello }: AuthRequest): string | null {
+  const { role, expiresAt = 0 } = connection?.certificate ?? {};
+  const host = hello?.forwardedFor ?? '';
+  // Without a zone index, which can have any length, an IP address is short.
+  return role === 'gateway' && expiresAt > Date.now() && isIP(host) !== 0 ? host.split('%')[0]! : null;
 }
 
 /** Provides TLS, authentication, authorization, rate limits and the audit log for one node or router. */
@@ -205,7 +214,7 @@ export class ClusterGuard implements Guard, AuthContext {
         const { call, connection } = request;
         this.audit.recordRefusal({
           user,
-          host: connection?.host ?? '',
+          host: forwardedHost(request) ?? connection?.host ?? '',
           call,
           code: error.code,
           reason: messageWithoutCode(error),
@@ -239,7 +248,12 @@ export class ClusterGuard implements Guard, AuthContext {
     if (member !== null) return member;
     if (ruleOf(call)?.user === 'none') return ANONYMOUS;
     if (this.#currentPolicy === null) throw this.#notReadyError(connection);
-    return this.authenticator.authenticate(this.#currentPolicy.policy, connection, authorization);
+    return this.authenticator.authenticate(
+      this.#currentPolicy.policy,
+      connection,
+      authorization,
+      forwardedHost(request),
+    );
   }
 
   #checkRule(call: string, caller: Caller): void {

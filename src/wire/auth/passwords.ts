@@ -9,8 +9,9 @@
  * password.
  */
 import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
+import { getOrCreate, networkOf, TokenBucket } from '../../common/buckets.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { getOrCreate, TokenBucket } from './buckets.ts';
+import { USER_NAME_LENGTH_MAX } from '../../common/limits.ts';
 
 /**
  * One of the scrypt settings that the OWASP Password Storage Cheat Sheet recommends. It uses 32 MiB of
@@ -48,16 +49,6 @@ async function matches(password: string, hash: string): Promise<boolean> {
   return timingSafeEqual(found, Buffer.from(key!, 'base64url'));
 }
 
-/**
- * Returns the rate limit key for a host: an IPv4 address itself, or the /64 prefix of an IPv6 address,
- * because one party controls a whole /64.
- */
-function networkOf(host: string): string {
-  if (!host.includes(':') || host.includes('.')) return host;
-  const [head = [], tail = []] = host.split('::').map((part) => (part === '' ? [] : part.split(':')));
-  return [...head, ...Array(8 - head.length - tail.length).fill('0'), ...tail].slice(0, 4).join(':');
-}
-
 /** Hashes and verifies passwords for one process. */
 export class PasswordHasher {
   readonly #secret = randomBytes(32);
@@ -80,9 +71,16 @@ export class PasswordHasher {
 
   /**
    * Resolves with whether `password` matches `hash`. A null hash matches no password, but takes as long to
-   * check. Rejects with RingkeepError RATE_LIMITED or OVERLOADED.
+   * check. If `isForwarded`, `host` is behind a gateway, which limits its failures. Many people may share such
+   * an address, so it has a budget for each user. Rejects with RingkeepError RATE_LIMITED or OVERLOADED.
    */
-  async check(host: string, user: string, password: string, hash: string | null): Promise<boolean> {
+  async check(
+    host: string,
+    user: string,
+    password: string,
+    hash: string | null,
+    isForwarded = false,
+  ): Promise<boolean> {
     const id = createHmac('sha256', this.#secret)
       .update(JSON.stringify([user, password, hash]))
       .digest('base64');
@@ -91,7 +89,7 @@ export class PasswordHasher {
     const now = performance.now();
     const budget = getOrCreate(
       this.#budgets,
-      networkOf(host),
+      isForwarded ? `${networkOf(host)} ${user.slice(0, USER_NAME_LENGTH_MAX)}` : networkOf(host),
       () => new TokenBucket(FAILED_HASH_RATE.perSecond, FAILED_HASH_RATE.burst, now),
     );
     const retryAfterMs = Math.ceil(budget.waitMs(1, now));

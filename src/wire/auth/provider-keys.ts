@@ -4,8 +4,8 @@
  */
 import type { FetchImplementation, JWTVerifyGetKey } from 'jose';
 import type { Provider } from '../../common/access/index.ts';
+import { getOrCreate } from '../../common/buckets.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { getOrCreate } from './buckets.ts';
 
 type Jose = typeof import('jose');
 

@@ -7,8 +7,8 @@
  * may exceed a byte limit.
  */
 import { EVERY_USER, type Rate } from '../../common/access/index.ts';
+import { getOrCreate, TokenBucket } from '../../common/buckets.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { getOrCreate, TokenBucket } from './buckets.ts';
 
 /**
  * Refused callers get staggered retry times, and this is the maximum delay that the staggering adds. A retry
@@ -45,7 +45,8 @@ export class RateLimiter {
     const retryAt = Math.max(now + refillMs, Math.min(this.#queuedUntil, now + QUEUE_MS_MAX));
     this.#queuedUntil = retryAt + (cost * 1_000) / perSecond;
     const retryAfterMs = Math.min(2 ** 31, Math.max(1, Math.ceil(retryAt - now)));
-    return new RingkeepError('RATE_LIMITED', this.#message, 'not_applied', { retryAfterMs });
+    const rate = { perSecond, unit: this.countsBytes ? 'bytes' : 'requests' } as const;
+    return new RingkeepError('RATE_LIMITED', this.#message, 'not_applied', { retryAfterMs, rate });
   }
 
   take(cost: number, now: number): void {

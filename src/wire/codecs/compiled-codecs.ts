@@ -49,6 +49,7 @@ function writeHello(writer: ProtoWriter, message: wire.Hello): void {
   writer.text(10, message.expectedNode);
   writer.text(11, message.storeId);
   if (message.router) writer.element(12, routerRecordCodec.serialize(message.router));
+  if (message.forwardedFor) writer.text(13, message.forwardedFor);
 }
 export const welcomeCodec = { ...libraryCodec<wire.Welcome>('Welcome'), deserialize: (bytes: Buffer) => readWelcome(new ProtoReader(bytes), bytes.length) };
 function readWelcome(reader: ProtoReader, outer: number): wire.Welcome {

@@ -15,6 +15,8 @@ export interface Credentials {
   context(): SecureContext;
   /** Resolves with an HTTP-style authorization value, `Bearer …` or `Basic …`. Rejects with RingkeepError. */
   readonly authorization?: (() => Promise<string>) | undefined;
+  /** For a gateway: the IP address of the HTTP client that `authorization` comes from. */
+  readonly forwardedFor?: string;
   /** The host name that the server's certificate must match. Defaults to the host that is dialed. */
   readonly servername?: string | undefined;
   /** True if these are the credentials of a node or router. */

@@ -38,5 +38,7 @@ export function routeOf(
 /** Resolves with the hello to send, with the caller's password or token added if there is one. */
 export async function addAuthorization(hello: Hello, { credentials }: Route): Promise<Hello> {
   const authorization = await credentials?.authorization?.();
-  return authorization === undefined ? hello : { ...hello, auth: Buffer.from(authorization) };
+  if (authorization === undefined) return hello;
+  const { forwardedFor } = credentials!;
+  return { ...hello, auth: Buffer.from(authorization), ...(forwardedFor && { forwardedFor }) };
 }

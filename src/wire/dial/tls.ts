@@ -54,7 +54,7 @@ export function protocolOptions(minVersion: SecureVersion = 'TLSv1.3'): SecureCo
 export function parseIdentity({ subject }: Pick<PeerCertificate, 'subject'>): CertificateIdentity | null {
   const roles = [subject?.OU ?? []]
     .flat()
-    .flatMap((unit) => /^ringkeep-(node|router|user|etcd)$/.exec(unit)?.[1] ?? []);
+    .flatMap((unit) => /^ringkeep-(node|router|gateway|user|etcd)$/.exec(unit)?.[1] ?? []);
   const name = subject?.CN;
   return roles.length === 1 && typeof name === 'string' ? { role: roles[0] as CertificateRole, name } : null;
 }

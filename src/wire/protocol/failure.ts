@@ -48,6 +48,7 @@ export function toFailure(error: unknown): Failure {
     version: error.version ?? 0,
     reached: error.reached ?? 0,
     voters: error.voters ?? 0,
+    ...(error.rate && { rateLimit: error.rate.perSecond, rateUnit: error.rate.unit }),
   };
 }
 
@@ -63,6 +64,7 @@ export function fromFailure(failure: Failure): RingkeepError {
   const outcomes: readonly Outcome[] = ['applied', 'not_applied', 'unknown'];
   const outcome = outcomes.includes(failure.outcome) ? failure.outcome : 'unknown';
   const hasPartition = failure.epoch > 0 || failure.leader !== '' || failure.partition > 0;
+  const { rateLimit: perSecond, rateUnit: unit } = failure;
   const details: ErrorDetails = {
     ...(failure.retryAfterMs > 0 ? { retryAfterMs: failure.retryAfterMs } : {}),
     ...(failure.leader === '' ? {} : { leader: failure.leader }),
@@ -71,6 +73,7 @@ export function fromFailure(failure: Failure): RingkeepError {
     ...(failure.logTime > 0 ? { logTime: failure.logTime } : {}),
     ...(failure.version > 0 ? { version: failure.version } : {}),
     ...(failure.voters > 0 ? { reached: failure.reached, voters: failure.voters } : {}),
+    ...(perSecond && (unit === 'requests' || unit === 'bytes') ? { rate: { perSecond, unit } } : {}),
   };
   return new RingkeepError(code, message, outcome, details);
 }

@@ -22,6 +22,7 @@ export interface Hello {
   expectedNode: string; // Id of the node that the caller intends to reach. Empty accepts any.
   storeId: string; // Sent by a node to a router: id of the topology store from which the node's current topology comes. Empty if there is none.
   router?: RouterRecord | null; // The calling router's own record. Set when it gets the topology from another router, or announces itself to a node that has not connected to the controller.
+  forwardedFor?: string; // The IP address of the HTTP client whose credentials a gateway passes on. Trusted only together with a gateway's certificate.
 }
 export interface Welcome {
   protocol: number;
@@ -50,6 +51,8 @@ export interface Failure {
   version: number; // For ACK_NOT_REACHED: the version of the write. The fields `reached` and `voters` then say how many voters had the write on disk, and how many there are.
   reached: number;
   voters: number;
+  rateLimit?: number; // For RATE_LIMITED by a user's or keyspace's limit: what it allows per second.
+  rateUnit?: string; // The unit of `rate_limit`: requests or bytes.
 }
 export interface ClientMessage {
   hello: Hello | null; // Set only in the first message of the stream.

@@ -2,7 +2,7 @@
  * Processes JSON as source text. `JSON.parse` rounds numbers, so values to be stored are extracted from the
  * text instead. All functions except `parseJson` and `isJson` require valid JSON.
  */
-import { invalidArgument } from './format-text.ts';
+import { RingkeepError } from './errors.ts';
 
 /** Parses JSON text. Returns undefined if the text is not valid JSON. */
 export function parseJson(text: string): unknown {
@@ -71,6 +71,23 @@ export function fieldSource(text: string, field: string): string {
   return source;
 }
 
+/** Returns the source text of each element of a JSON array. */
+export function elementSources(text: string): string[] {
+  const sources: string[] = [];
+  let [depth, from] = [0, text.indexOf('[') + 1];
+  for (let at = 0; at < text.length; at++) {
+    const char = text[at];
+    if (depth === 1 && (char === ',' || char === ']')) {
+      sources.push(text.slice(from, at).trim());
+      from = at + 1;
+    }
+    if (char === '"') at = endOfString(text, at) - 1;
+    else if (char === '{' || char === '[') depth++;
+    else if (char === '}' || char === ']') depth--;
+  }
+  return sources[0] === '' ? [] : sources;
+}
+
 /**
  * Returns true if a number literal must be represented as a bigint. Throws if it fits neither a 64-bit
  * integer nor a double.
@@ -85,7 +102,7 @@ function needsBigInt(digits: string): boolean {
     if (String(number) === digits) return false;
   }
   const text = `the number ${digits.slice(0, 40)} does not fit into 64 bits; quote it, or use the json codec`;
-  throw invalidArgument(text);
+  throw new RingkeepError('INVALID_ARGUMENT', text);
 }
 
 /**
@@ -106,6 +123,7 @@ export function parseExact(text: string, revive = (part: unknown) => part): unkn
         : revive(part),
     );
   } catch (error) {
-    throw error instanceof RangeError ? invalidArgument('the JSON is nested too deeply') : error;
+    if (!(error instanceof RangeError)) throw error;
+    throw new RingkeepError('INVALID_ARGUMENT', 'the JSON is nested too deeply');
   }
 }

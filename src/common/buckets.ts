@@ -45,3 +45,13 @@ export function getOrCreate<T>(cache: Map<string, T>, name: string, make: () => 
   cache.set(name, value);
   return value;
 }
+
+/**
+ * Returns the rate limit key for a host: an IPv4 address itself, or the /64 prefix of an IPv6 address,
+ * because one party controls a whole /64.
+ */
+export function networkOf(host: string): string {
+  if (!host.includes(':') || host.includes('.')) return host;
+  const [head = [], tail = []] = host.split('::').map((part) => (part === '' ? [] : part.split(':')));
+  return [...head, ...Array(8 - head.length - tail.length).fill('0'), ...tail].slice(0, 4).join(':');
+}

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { CODEC_TAGS, encodeValue } from '../../client/calls/codec.ts';
 import { toJson } from '../../common/text.ts';
+import { CODEC_TAGS, encodeValue } from './codec.ts';
 import { formatValue } from './format-value.ts';
 
 const ofJson = (text: string) => formatValue({ codec: CODEC_TAGS.json, value: Buffer.from(text) });

@@ -1,15 +1,15 @@
 /**
- * Formats a stored value for `get`, `scan` and `watch`. JSON is printed compactly, with field names and
+ * Formats a stored value for the command line and the gateway. JSON is printed compactly, with field names and
  * strings escaped as by `JSON.stringify`.
  * INVARIANT: A value is never displayed as a different value. JSON numbers keep their exact digits, values
  * that JSON cannot express are tagged, as in `{"$number":"NaN"}`, and a value that its codec cannot decode is
  * shown as bytes.
  */
-import { CODEC_TAGS, decodeValue } from '../../client/calls/index.ts';
-import type { Stored } from '../../client/features/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { replaceNumbers } from '../../common/json-source.ts';
 import { textOf, toJson } from '../../common/text.ts';
-import { replaceNumbers } from '../shared/index.ts';
+import { CODEC_TAGS, decodeValue } from './codec.ts';
+import type { StoredEntry } from './results.ts';
 
 /** The two printable forms of a stored value. */
 export interface FormattedValue {
@@ -47,7 +47,7 @@ function jsonOf(value: unknown): string {
 }
 
 /** Returns the printable forms of a stored value. */
-export function formatValue({ codec, value: bytes }: Stored): FormattedValue {
+export function formatValue({ codec, value: bytes }: Pick<StoredEntry, 'codec' | 'value'>): FormattedValue {
   try {
     const value = decodeValue(codec, bytes);
     const json = codec === CODEC_TAGS.json ? compact(textOf(bytes)!) : jsonOf(value);

@@ -1,0 +1,78 @@
+/** Implements `ringkeep gateway`, which serves the HTTP API and the console. process.ts handles its lifecycle. */
+import { type Command, Option } from 'commander';
+import {
+  GATEWAY_CLIENTS_MAX,
+  GATEWAY_PORT,
+  GATEWAY_STREAMS_MAX,
+  SERVER_STREAMS_MAX,
+} from '../../common/limits.ts';
+import { type GatewayOptions, startGateway } from '../../gateway/index.ts';
+import {
+  collect,
+  formatHelp,
+  integerParser,
+  type SetStatus,
+  URL_DEFAULT,
+  withJson,
+} from '../shared/index.ts';
+import { type ProcessFlags, parseProcessId, runService, withProcessOptions } from './process.ts';
+
+type GatewayFlags = Omit<GatewayOptions, 'log' | 'tracer'> & ProcessFlags;
+
+const HELP = `The console is at /, the API below /v1, and its description at /v1/openapi.json. In a secure cluster,
+each request needs its caller's token or password. The gateway ignores credentials in its own environment.`;
+
+const EXAMPLES = [
+  'gateway',
+  'gateway --url ringkeeps://10.0.0.9:7400 --certs /etc/ringkeep --listen 10.0.0.8:7480',
+  'gateway --allow-origin http://localhost:5173',
+];
+
+const streamCount = integerParser(1, SERVER_STREAMS_MAX);
+
+/** Adds the command `gateway`. */
+export function addGatewayCommand(program: Command, setStatus: SetStatus): void {
+  const command = program.command('gateway').description('serve the HTTP API and the console');
+  command
+    .addOption(new Option('--url <url>', "the cluster's routers").env('RINGKEEP_URL').default(URL_DEFAULT))
+    .option(
+      '--listen <host:port>',
+      'address to listen on; port 0 selects a free port',
+      `127.0.0.1:${GATEWAY_PORT}`,
+    )
+    .option('--id <id>', 'name of the gateway, in its logs and certificate', parseProcessId, 'gateway')
+    .option('--certs <dir>', "the cluster's CA and this gateway's certificate, from `ringkeep certs`")
+    .addOption(new Option('--tls-ca <file>', "the cluster's CA certificate, instead of --certs"))
+    .option('--tls-cert <file>', 'the certificate that HTTP clients see, instead of that in --certs')
+    .option('--tls-key <file>', 'the private key of that certificate')
+    .addOption(new Option('--tls-min <version>', 'minimum TLS version; default: 1.3').choices(['1.2', '1.3']))
+    .option('--insecure', 'serve an open cluster to other machines', false)
+    .option(
+      '--allow-host <name>',
+      'a further name under which the gateway is reached; repeatable',
+      collect,
+      [],
+    )
+    .option('--allow-origin <origin>', 'another site whose pages may use the API; repeatable', collect, [])
+    .addOption(
+      new Option(
+        '--mode <mode>',
+        'send requests through a router (default), or straight to the nodes',
+      ).choices(['routed', 'direct']),
+    )
+    .option('--zone <zone>', 'the zone of this machine; routers there are preferred')
+    .option('--clients-max <n>', 'credentials that are served at a time', streamCount, GATEWAY_CLIENTS_MAX)
+    .option('--streams-max <n>', 'watches that may be open', streamCount, GATEWAY_STREAMS_MAX)
+    .addOption(new Option('--lazy').hideHelp());
+  withJson(withProcessOptions(command))
+    .addHelpText('after', formatHelp(EXAMPLES, HELP))
+    .action(async (flags: GatewayFlags) => {
+      const tlsCa =
+        flags.tlsCa ?? (flags.certs === undefined ? process.env.RINGKEEP_CA || undefined : undefined);
+      const status = await runService('gateway', flags, async (log, tracer) => {
+        const gateway = await startGateway({ ...flags, tlsCa, log, tracer });
+        return { ...gateway, httpAddress: gateway.url };
+      });
+      setStatus(status);
+    });
+}

@@ -1,0 +1,87 @@
+/**
+ * Connects to the cluster on behalf of one caller.
+ * INVARIANT: a connection carries exactly the caller's `Authorization` header. The options of `connect` are not
+ * used for credentials, because they fall back on the environment.
+ */
+import type { SecureContext } from 'node:tls';
+import { createClient, Keyspace, type RingkeepClient } from '../../client/api/index.ts';
+import type { Identity, PolicyRequest, PolicyResponse } from '../../common/access/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
+import { createConnector, grpcConnector } from '../../wire/dial/index.ts';
+import { type Connector, makeHello } from '../../wire/protocol/index.ts';
+
+/** Says where the cluster is, and how the gateway's clients reach it. */
+export interface ClusterAccess {
+  /** The HOST:PORT of one or more routers. */
+  readonly endpoints: readonly string[];
+  readonly mode: 'routed' | 'direct';
+  readonly zone: string;
+  /** Returns the TLS context of a new connection. Null if the cluster is open. */
+  readonly context: (() => SecureContext) | null;
+}
+
+/** A router replies to a change of the access policy only after waiting for slow processes to confirm it. */
+const CHANGE_TIMEOUT_MS = 15_000;
+const ROUTER_FAILURES = /^(UNAVAILABLE|DEADLINE_EXCEEDED|SHUTTING_DOWN|NOT_READY)$/;
+
+/** The holder of one credential or, in an open cluster, everybody. */
+export class Caller {
+  /** The client that all requests of this caller share. It connects on first use. */
+  readonly db: RingkeepClient;
+  readonly defaultKeyspace: Keyspace;
+  /** The caller's user name. Empty in an open cluster, and until `identify` has succeeded. */
+  user = '';
+  readonly #access: ClusterAccess;
+  readonly #connector: Connector;
+  /** The router that answered last. It is asked first, so that a dead one delays only one call. */
+  #preferred: string;
+
+  /** `forwardedFor` is the address of the HTTP client that presented `authorization` first. */
+  constructor(access: ClusterAccess, authorization: string, forwardedFor: string) {
+    const { context } = access;
+    this.#access = access;
+    this.#preferred = access.endpoints[0]!;
+    this.#connector =
+      context === null
+        ? grpcConnector
+        : createConnector({ context, authorization: async () => authorization, forwardedFor });
+    this.db = this.createClient();
+    this.defaultKeyspace = new Keyspace(this.db.context);
+  }
+
+  /** Creates a further client with this caller's credential. Whoever calls this must close it. */
+  createClient(): RingkeepClient {
+    const { endpoints, mode, zone } = this.#access;
+    // HTTP callers get a 429 and wait themselves.
+    const options = { endpoints, mode, zone, retry: { rateLimited: false } };
+    return createClient(this.#connector, options, {}, this.#connector);
+  }
+
+  /** Asks a secure cluster who the caller is. Rejects with RingkeepError, such as UNAUTHENTICATED. */
+  async identify(): Promise<Identity> {
+    const identity = await this.sendPolicyRequest({ order: 'whoami' });
+    this.user = identity.user;
+    return identity;
+  }
+
+  /** Sends a request that is safe to repeat to the first router that answers. Rejects with RingkeepError. */
+  async sendPolicyRequest<Name extends 'whoami' | 'login' | 'logout'>(
+    request: PolicyRequest<Name> & { order: Name },
+  ): Promise<PolicyResponse<Name>> {
+    const timeoutMs = request.order === 'whoami' ? REQUEST_TIMEOUT_MS : CHANGE_TIMEOUT_MS;
+    const [hello, json] = [makeHello({ role: 'client' }), JSON.stringify(request)];
+    let failure: unknown;
+    for (const endpoint of new Set([this.#preferred, ...this.#access.endpoints])) {
+      try {
+        const { answer } = await this.#connector.access(endpoint, hello, json, timeoutMs);
+        this.#preferred = endpoint;
+        return JSON.parse(answer);
+      } catch (error) {
+        if (!(error instanceof RingkeepError && ROUTER_FAILURES.test(error.code))) throw error;
+        failure = error;
+      }
+    }
+    throw failure;
+  }
+}

@@ -1,0 +1,71 @@
+/** Bounds the memory that request bodies take, and parses JSON bodies. */
+import { RingkeepError } from '../../common/errors.ts';
+import { GATEWAY_BODIES_BYTES_MAX, OVERLOADED_RETRY_AFTER_MS } from '../../common/limits.ts';
+import { textOf } from '../../common/text.ts';
+import { Problem } from './problems.ts';
+
+/** Counts the bytes of the bodies that are being received or served. */
+export class BodyBudget {
+  readonly #bytesMax: number;
+  readonly #byUser = new Map<string, number>();
+  #bytes = 0;
+
+  constructor(bytesMax = GATEWAY_BODIES_BYTES_MAX) {
+    this.#bytesMax = bytesMax;
+  }
+
+  /**
+   * Reserves `bytes` until the returned function is called. `user` is empty in an open cluster. A named user may
+   * have half of the budget.
+   * @throws RingkeepError OVERLOADED
+   */
+  reserve(user: string, bytes: number): () => void {
+    const ofUser = user === '' ? 0 : (this.#byUser.get(user) ?? 0) + bytes;
+    if (this.#bytes + bytes > this.#bytesMax || ofUser > this.#bytesMax / 2) {
+      const text = 'the gateway is receiving too many large bodies at once';
+      throw new RingkeepError('OVERLOADED', text, 'not_applied', { retryAfterMs: OVERLOADED_RETRY_AFTER_MS });
+    }
+    this.#add(user, bytes);
+    return () => this.#add(user, -bytes);
+  }
+
+  #add(user: string, bytes: number): void {
+    this.#bytes += bytes;
+    const ofUser = (this.#byUser.get(user) ?? 0) + bytes;
+    if (ofUser === 0) this.#byUser.delete(user);
+    else this.#byUser.set(user, ofUser);
+  }
+}
+
+function invalid(text: string): Problem {
+  return new Problem(400, 'INVALID_ARGUMENT', text);
+}
+
+/**
+ * Returns the text of a body.
+ * @throws Problem if it is not UTF-8
+ */
+export function bodyText(body: Buffer): string {
+  const text = textOf(body);
+  if (text !== null) return text;
+  const isUtf16 = /^(fffe|feff)/.test(body.toString('hex', 0, 2));
+  throw invalid(`the body is ${isUtf16 ? 'UTF-16' : 'not UTF-8'}: convert it to UTF-8`);
+}
+
+/**
+ * Parses the text of a JSON body.
+ * @throws Problem if it is not exactly one JSON value
+ */
+export function parseJsonBody(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    if (text.startsWith('\ufeff')) throw invalid('the JSON begins with a byte order mark: remove it');
+    if (text.trim() === '') throw invalid('the body is empty, but must be JSON');
+    if (text.includes('\0'))
+      throw invalid('the JSON contains zero bytes; if it is UTF-16, convert it to UTF-8');
+    // V8's message may quote the body, which may hold a password.
+    const position = /at position (\d+)/.exec((error as Error).message)?.[1];
+    throw invalid(`the body is not valid JSON${position === undefined ? '' : ` at position ${position}`}`);
+  }
+}

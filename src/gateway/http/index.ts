@@ -1,0 +1,19 @@
+/** The HTTP machinery that all routes share: how an operation is described, served and documented. */
+export { BodyBudget, bodyText, parseJsonBody } from './bodies.ts';
+export { ENCODING } from './endpoints.ts';
+export { createOpenApi } from './openapi.ts';
+export {
+  type Call,
+  defineOperation,
+  type GatewayContext,
+  JSON_TYPE,
+  type Operation,
+  type ResponseSpec,
+} from './operation.ts';
+export { createOriginCheck, type OriginOptions } from './origins.ts';
+export { Problem, problemOf, rawProblemResponse, sendProblem } from './problems.ts';
+export type { Schema } from './schema.ts';
+export * as schema from './schema.ts';
+export { addOperations } from './serve.ts';
+export { StreamSlots } from './stream-slots.ts';
+export { bytesOfUrlText, parseQuery, protectPath } from './url-text.ts';

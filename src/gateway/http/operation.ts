@@ -1,0 +1,89 @@
+/**
+ * Defines how an operation of the HTTP API is described. The same description validates its requests (serve.ts)
+ * and documents it (openapi.ts).
+ */
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { Keyspace } from '../../client/index.ts';
+import type { Log } from '../../common/log.ts';
+import type { Tracer } from '../../common/tracer.ts';
+import type { Caller, ClientPool } from '../clients/index.ts';
+import type { BodyBudget } from './bodies.ts';
+import type { Fields, Schema } from './schema.ts';
+import type { StreamSlots } from './stream-slots.ts';
+
+/** The `Content-Type` of JSON responses. */
+export const JSON_TYPE = 'application/json; charset=utf-8';
+
+/** What all requests of one gateway share. */
+export interface GatewayContext {
+  readonly pool: ClientPool;
+  readonly streams: StreamSlots;
+  readonly bodies: BodyBudget;
+  readonly log: Log;
+  /** Records the gateway's own spans. Undefined if tracing is off. */
+  readonly tracer: Tracer | undefined;
+}
+
+/** A validated request, as an operation's handler receives it. */
+export interface Call<Query = unknown, Body = unknown> {
+  readonly request: FastifyRequest;
+  readonly reply: FastifyReply;
+  readonly context: GatewayContext;
+  readonly query: Query;
+  /** The parsed JSON body, or a Buffer if the operation takes any content. An absent JSON body is `{}`. */
+  readonly body: Body;
+  /** The text of a JSON body, in which long numbers are not rounded. */
+  readonly source: string;
+  /** The authenticated caller. An anonymous operation must not read it. */
+  readonly caller: Caller;
+  /** The name of the keyspace that the request addresses. Empty for the default keyspace. */
+  readonly keyspaceName: string;
+  /** That keyspace in the caller's client. Its requests carry the caller's `traceparent`. */
+  readonly keyspace: Keyspace;
+  /** The bytes that `{key}` in the path spells. */
+  readonly key: Uint8Array;
+  /** Calls `listener` once, when the response has been sent or its connection has closed, which may be now. */
+  whenDone(listener: () => void): void;
+}
+
+/** A successful response, or a problem that needs a description of its own. */
+export interface ResponseSpec {
+  readonly description: string;
+  /** The schema of the body, by media type. */
+  readonly content?: Fields;
+  readonly headers?: Fields;
+}
+
+/** One operation of the API. */
+export interface Operation<Query = never, Body = never> {
+  /** The `operationId`, from which generated clients name their methods. */
+  readonly id: string;
+  readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';
+  /** The path below `/v1`. It may end with `/{key}`, which adds the parameter `encoding`. */
+  readonly path: string;
+  readonly tag: string;
+  readonly summary: string;
+  readonly description?: string;
+  /** True if the operation needs no credentials in a secure cluster. */
+  readonly isAnonymous?: boolean;
+  /** True if the operation takes the parameter `keyspace`, and is also served below `/v1/keyspaces/{keyspace}`. */
+  readonly isInKeyspace?: boolean;
+  readonly query?: Fields;
+  readonly headers?: Fields;
+  /** A JSON body, or a value of any of some media types. */
+  readonly body?:
+    | { readonly json: Schema; readonly bytesMax?: number; readonly isOptional?: boolean }
+    | { readonly content: Fields };
+  readonly responses: Readonly<Record<number, ResponseSpec>>;
+  /** The statuses of the operation's problems, besides those that any operation can have. */
+  readonly problems?: readonly number[];
+  /** Returns the JSON body of the response, or the reply if it has sent one itself. */
+  handle(call: Call<Query, Body>): unknown;
+}
+
+/** Checks the types of an operation's handler, and returns the operation in a form that fits any list. */
+export function defineOperation<Query = object, Body = undefined>(
+  operation: Operation<Query, Body>,
+): Operation {
+  return operation;
+}

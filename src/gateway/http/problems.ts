@@ -1,0 +1,163 @@
+/**
+ * Turns every failure into an `application/problem+json` response (RFC 9457) with the SDK's `code` and `outcome`.
+ * INVARIANT: only a bug in the gateway gets the status 500, and its message is withheld.
+ */
+import { STATUS_CODES } from 'node:http';
+import type { FastifyReply } from 'fastify';
+import {
+  ERROR_CODES,
+  type ErrorCode,
+  messageWithoutCode,
+  type Outcome,
+  RingkeepError,
+} from '../../common/errors.ts';
+import { choice, integer, object, text } from './schema.ts';
+
+/** The codes of problems that are no errors in the SDK. */
+const HTTP_CODES = {
+  NOT_FOUND: 'The key does not exist.',
+  CONDITION_FAILED: 'The condition of the request does not hold.',
+  UNKNOWN_OPERATION: 'The API has no operation with this method and path.',
+} as const;
+const TITLES = { ...ERROR_CODES, ...HTTP_CODES };
+type ProblemCode = keyof typeof TITLES;
+
+/** The status of each error of the SDK. Those that describe the cluster's own condition get 502 or 503. */
+// biome-ignore format: grouped by status
+const STATUSES: Readonly<Record<ErrorCode, number>> = {
+  INVALID_ARGUMENT: 400, KEY_TOO_LARGE: 400, CONDITION_UNSUPPORTED: 400, CROSS_PARTITION: 400,
+  UNAUTHENTICATED: 401,
+  PERMISSION_DENIED: 403,
+  NOT_A_COUNTER: 409, COUNTER_OVERFLOW: 409, COUNTER_SALTED: 409, WRITE_LOST: 409,
+  TOO_OLD: 410, VIEW_GONE: 410,
+  VALUE_TOO_LARGE: 413, MESSAGE_TOO_LARGE: 413, BATCH_TOO_LARGE: 413,
+  IDEMPOTENCY_CONFLICT: 422,
+  RATE_LIMITED: 429,
+  VERSION_MISMATCH: 502, WRONG_CLUSTER: 502, TLS_FAILED: 502, INTERNAL: 502, ROLLED_BACK: 502, SECOND_ROUTER: 502,
+  FORMAT_TOO_NEW: 502, DIRECTORY_IN_USE: 502, ADDRESS_IN_USE: 502, INSECURE_LISTEN: 502,
+  WRONG_NODE: 503, NOT_LEADER: 503, NO_QUORUM: 503, OVERLOADED: 503, SESSION_EXPIRED: 503, SESSION_TIME: 503,
+  CANCELLED: 503, CLOSED: 503, UNAVAILABLE: 503, SHUTTING_DOWN: 503, DAMAGED: 503, NOT_READY: 503,
+  DEADLINE_EXCEEDED: 504, ACK_NOT_REACHED: 504,
+  DISK_FULL: 507,
+};
+
+export const PROBLEM_TYPE = 'application/problem+json';
+export const PROBLEM_SCHEMA = object(
+  'Problem',
+  {
+    type: text('A URI that identifies the code.'),
+    title: text('What the code means in general.'),
+    status: integer('The HTTP status.', 400, 599),
+    detail: text('What went wrong in this request. Do not rely on its wording.'),
+    code: text(`What went wrong: an error code of the SDK, or ${Object.keys(HTTP_CODES).join(', ')}.`),
+    outcome: choice('Whether a write took effect.', ['not_applied', 'unknown', 'applied']),
+  },
+  {
+    version: integer(
+      "The key's current version, or that of a write which was applied. 0 if the key is absent.",
+    ),
+    partition: integer('The partition in which the error occurred.'),
+    retryAfterMs: integer('The time to wait before retrying.'),
+    failed: {
+      type: 'array',
+      items: { type: 'integer' },
+      description: 'The indexes of the failed operations of a batch.',
+    },
+  },
+);
+
+/** The optional parts of a problem. */
+export interface ProblemDetails {
+  readonly outcome?: Outcome;
+  readonly version?: number | undefined;
+  readonly partition?: number | undefined;
+  readonly retryAfterMs?: number | undefined;
+  readonly failed?: readonly number[];
+  readonly rate?: RingkeepError['rate'];
+}
+
+/** A refusal or failure, ready to be sent. It is no `Error`, so a missing key does not pay for a stack trace. */
+export class Problem {
+  readonly status: number;
+  readonly code: ProblemCode;
+  readonly detail: string;
+  readonly details: ProblemDetails;
+
+  constructor(status: number, code: ProblemCode, detail: string, details: ProblemDetails = {}) {
+    this.status = status;
+    this.code = code;
+    this.detail = detail;
+    this.details = details;
+  }
+
+  toJSON(): object {
+    const { status, code, detail } = this;
+    const { outcome = 'not_applied', rate: _, ...more } = this.details;
+    return {
+      type: `urn:ringkeep:error:${code}`,
+      title: TITLES[code],
+      status,
+      detail,
+      code,
+      outcome,
+      ...more,
+    };
+  }
+}
+
+/** Converts what a handler or Fastify has thrown. Returns null if it can only be a bug. */
+export function problemOf(error: unknown): Problem | null {
+  if (error instanceof Problem) return error;
+  if (error instanceof RingkeepError) {
+    const { code, outcome, version, partition, retryAfterMs, rate } = error;
+    const details = { outcome, version, partition, retryAfterMs, rate };
+    return new Problem(STATUSES[code], code, messageWithoutCode(error), details);
+  }
+  const { statusCode = 500, message } = Object(error) as { statusCode?: number; message: string };
+  if (statusCode === 415) return new Problem(415, 'INVALID_ARGUMENT', 'the header Content-Type is malformed');
+  return statusCode >= 400 && statusCode < 500 ? new Problem(400, 'INVALID_ARGUMENT', message) : null;
+}
+
+/** Returns `Retry-After` and, for a rate limit, the RateLimit headers in both their current and their earlier form. */
+function retryHeaders({
+  status,
+  details: { retryAfterMs = 0, rate, outcome },
+}: Problem): Record<string, string> {
+  // Some HTTP clients repeat any request that gets this header, so it is not sent if a write may have taken effect.
+  if ((status !== 429 && status !== 503) || (outcome ?? 'not_applied') !== 'not_applied') return {};
+  const seconds = `${Math.max(1, Math.ceil(retryAfterMs / 1_000))}`;
+  if (status === 503) return { 'retry-after': seconds };
+  const policy = rate?.unit ?? 'attempts';
+  const unit = policy === 'bytes' ? ';qu="content-bytes"' : '';
+  return {
+    'retry-after': seconds,
+    ratelimit: `"${policy}";r=0;t=${seconds}`,
+    'ratelimit-remaining': '0',
+    'ratelimit-reset': seconds,
+    ...(rate && {
+      'ratelimit-policy': `"${policy}";q=${rate.perSecond}${unit};w=1`,
+      'ratelimit-limit': `${rate.perSecond}`,
+    }),
+  };
+}
+
+/** Sends a problem as the response. */
+export function sendProblem(reply: FastifyReply, problem: Problem): FastifyReply {
+  // A challenge for Basic would make browsers ask for a password, and then send it with every page's requests.
+  if (problem.status === 401) reply.header('www-authenticate', 'Bearer realm="ringkeep"');
+  reply.code(problem.status).headers(retryHeaders(problem)).type(PROBLEM_TYPE);
+  return reply.send(Buffer.from(JSON.stringify(problem)));
+}
+
+/** Returns a complete HTTP response, for a connection whose request could not be parsed. */
+export function rawProblemResponse(problem: Problem): string {
+  const body = JSON.stringify(problem);
+  return [
+    `HTTP/1.1 ${problem.status} ${STATUS_CODES[problem.status]}`,
+    `Content-Type: ${PROBLEM_TYPE}`,
+    `Content-Length: ${Buffer.byteLength(body)}`,
+    'Connection: close',
+    '',
+    body,
+  ].join('\r\n');
+}

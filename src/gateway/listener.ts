@@ -1,0 +1,137 @@
+/** Runs the gateway's HTTP or HTTPS server, and enforces the limits on connections, headers and transfer times. */
+import { once } from 'node:events';
+import { createServer, type RequestListener, type Server } from 'node:http';
+import { createServer as createSecureServer, type Server as SecureServer } from 'node:https';
+import type { AddressInfo, Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import {
+  GATEWAY_CONNECTIONS_MAX,
+  GATEWAY_HEADER_BYTES_MAX,
+  GATEWAY_HEADERS_TIMEOUT_MS,
+  GATEWAY_KEEP_ALIVE_MS,
+  GATEWAY_TRANSFER_TIMEOUT_MS,
+} from '../common/limits.ts';
+import { type Address, formatAddress, listenError } from '../wire/dial/index.ts';
+import { Problem, rawProblemResponse } from './http/index.ts';
+import type { ServerTls } from './tls.ts';
+
+const RELOAD_MS = 2_000;
+const IDLE_CHECK_MS = 50;
+/** The first byte of a TLS handshake. */
+const TLS_HANDSHAKE = 0x16;
+const LIMITS = {
+  maxHeaderSize: GATEWAY_HEADER_BYTES_MAX,
+  headersTimeout: GATEWAY_HEADERS_TIMEOUT_MS,
+  requestTimeout: GATEWAY_TRANSFER_TIMEOUT_MS,
+  keepAliveTimeout: GATEWAY_KEEP_ALIVE_MS,
+  connectionsCheckingInterval: 2_000,
+  // The origin check refuses a request without Host, with a problem like any other.
+  requireHostHeader: false,
+};
+
+/** A server that accepts connections. */
+export interface Listener {
+  /** The bound HOST:PORT. */
+  readonly address: string;
+  /** Stops accepting connections, and closes those that are still busy after `graceMs`. */
+  close(graceMs: number): Promise<void>;
+}
+
+function problemOfClientError({ code }: NodeJS.ErrnoException): Problem {
+  if (code === 'HPE_HEADER_OVERFLOW')
+    return new Problem(
+      431,
+      'MESSAGE_TOO_LARGE',
+      `the URL and the headers may have at most ${GATEWAY_HEADER_BYTES_MAX} bytes`,
+    );
+  if (code === 'ERR_HTTP_REQUEST_TIMEOUT')
+    return new Problem(408, 'DEADLINE_EXCEEDED', 'the request did not arrive in time');
+  return new Problem(
+    400,
+    'INVALID_ARGUMENT',
+    `the request is not valid HTTP/1.1 (${code}); percent-encode keys in URLs`,
+  );
+}
+
+/** Sends a refusal and closes the connection. It reads on for a while, since a reset could discard the refusal. */
+function refuse(socket: Duplex, problem: Problem): void {
+  socket.end(rawProblemResponse(problem));
+  socket.resume();
+  setTimeout(() => socket.destroy(), 1_000).unref();
+}
+
+function onClientError(error: NodeJS.ErrnoException, socket: Duplex): void {
+  // An earlier request on the connection may have taken effect, so its client must not read a refusal as its answer.
+  const pending = (socket as { _httpMessage?: { headersSent: boolean; req: { complete: boolean } } })
+    ._httpMessage;
+  if (socket.writableEnded) return;
+  if (!socket.writable || pending?.headersSent || pending?.req.complete) socket.destroy();
+  else refuse(socket, problemOfClientError(error));
+}
+
+/** Makes an HTTPS server explain itself to a client that speaks plain HTTP, which would get an empty reply. */
+function explainPlainText(server: SecureServer): void {
+  const acceptors = server.listeners('connection');
+  server.removeAllListeners('connection').on('connection', (socket: Socket) => {
+    const timer = setTimeout(() => socket.destroy(), GATEWAY_HEADERS_TIMEOUT_MS).unref();
+    socket.on('error', () => socket.destroy());
+    socket.once('readable', () => {
+      clearTimeout(timer);
+      const first: Buffer | null = socket.read();
+      if (first === null) return void socket.destroy();
+      if (first[0] !== TLS_HANDSHAKE)
+        return refuse(
+          socket,
+          new Problem(400, 'TLS_FAILED', 'this gateway speaks TLS: its URL begins with https://'),
+        );
+      socket.unshift(first);
+      for (const accept of acceptors) accept.call(server, socket);
+    });
+  });
+}
+
+function createHttpsServer(tls: ServerTls, onRequest: RequestListener): Server {
+  let current = tls.options();
+  const server = createSecureServer(
+    { ...LIMITS, ...current, handshakeTimeout: GATEWAY_HEADERS_TIMEOUT_MS },
+    onRequest,
+  );
+  const reload = setInterval(() => {
+    const latest = tls.options();
+    if (latest !== current) server.setSecureContext(latest);
+    current = latest;
+  }, RELOAD_MS).unref();
+  explainPlainText(server);
+  return server.on('close', () => clearInterval(reload));
+}
+
+/** Starts a server. Rejects with RingkeepError ADDRESS_IN_USE or INVALID_ARGUMENT. */
+export async function listen(
+  address: Address,
+  tls: ServerTls | null,
+  onRequest: RequestListener,
+): Promise<Listener> {
+  const server = tls === null ? createServer(LIMITS, onRequest) : createHttpsServer(tls, onRequest);
+  const sockets = new Set<Socket>();
+  server.maxConnections = GATEWAY_CONNECTIONS_MAX;
+  server.on('clientError', onClientError).on('connection', (socket) => {
+    sockets.add(socket.once('close', () => sockets.delete(socket)));
+  });
+  await once(server.listen(address), 'listening').catch((error: NodeJS.ErrnoException) => {
+    server.close();
+    throw listenError(address, error.code, error);
+  });
+  return {
+    address: formatAddress({ ...address, port: (server.address() as AddressInfo).port }),
+    close: async (graceMs) => {
+      const closed = once(server.close(), 'close');
+      const closeIdle = setInterval(() => server.closeIdleConnections(), IDLE_CHECK_MS);
+      const closeAll = setTimeout(() => {
+        for (const socket of sockets) socket.destroy();
+      }, graceMs);
+      await closed;
+      clearInterval(closeIdle);
+      clearTimeout(closeAll);
+    },
+  };
+}

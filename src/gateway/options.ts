@@ -1,0 +1,73 @@
+/** Defines the options of a gateway, and validates those that name hosts and origins. */
+import { RingkeepError } from '../common/errors.ts';
+import type { Log } from '../common/log.ts';
+import type { Tracer } from '../common/tracer.ts';
+
+/** The certificate files of a gateway. */
+export interface GatewayTlsOptions {
+  /** A directory from `ringkeep certs`, with `ca.crt` and the files of the gateway `id`. */
+  readonly certs?: string | undefined;
+  /** The CA of the cluster, as a path or PEM text. It overrides the one in `certs`. */
+  readonly tlsCa?: string | undefined;
+  /** The certificate and key that HTTP clients see. They override those in `certs`. */
+  readonly tlsCert?: string | undefined;
+  readonly tlsKey?: string | undefined;
+  /** The minimum TLS version. Defaults to 1.3. */
+  readonly tlsMin?: '1.2' | '1.3' | undefined;
+}
+
+/** The options of `startGateway`. */
+export interface GatewayOptions extends GatewayTlsOptions {
+  readonly id: string;
+  /** The URL of the cluster. Credentials in it are ignored. */
+  readonly url: string;
+  /** The HOST:PORT to listen on. */
+  readonly listen: string;
+  readonly mode?: 'routed' | 'direct';
+  readonly zone?: string;
+  /** Allows a gateway of an open cluster to listen on other addresses than loopback. */
+  readonly insecure?: boolean;
+  /** Further names under which the gateway may be addressed. */
+  readonly allowHost?: readonly string[];
+  /** The origins of other sites whose pages may use the API. */
+  readonly allowOrigin?: readonly string[];
+  readonly clientsMax?: number;
+  readonly streamsMax?: number;
+  /** Loads the HTTP framework only at the first request, so that `ringkeep up` starts sooner. */
+  readonly lazy?: boolean;
+  readonly log: Log;
+  readonly tracer?: Tracer | undefined;
+}
+
+function parseUrl(text: string): URL | null {
+  const url = URL.canParse(text) ? new URL(text) : null;
+  const isBare = url !== null && url.href === `${url.origin}/` && !text.includes('*');
+  return isBare && /^https?:$/.test(url.protocol) ? url : null;
+}
+
+/**
+ * Returns a host name in lowercase, without its port.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function normalizeHost(text: string): string {
+  const url = parseUrl(`http://${text}`) ?? parseUrl(`http://[${text}]`);
+  if (url !== null) return url.hostname.replace(/^\[|\]$|\.$/g, '');
+  throw new RingkeepError(
+    'INVALID_ARGUMENT',
+    `--allow-host takes a name such as db.example.com, not ${JSON.stringify(text)}`,
+  );
+}
+
+/**
+ * Returns an origin as browsers send it.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function normalizeOrigin(text: string): string {
+  const url = parseUrl(text);
+  if (url !== null) return url.origin;
+  const advice = 'such as https://app.example.com, without a path or *';
+  throw new RingkeepError(
+    'INVALID_ARGUMENT',
+    `--allow-origin takes an origin ${advice}, not ${JSON.stringify(text)}`,
+  );
+}

@@ -1,0 +1,93 @@
+/** Defines the parameters and headers that reads and writes share, and converts them to the SDK's options. */
+import type { Ack, IdempotentOptions, Session } from '../../client/index.ts';
+import {
+  IDEMPOTENCY_KEY_BYTES_MAX,
+  REQUEST_TIMEOUT_MS,
+  REQUEST_TIMEOUT_MS_MAX,
+  TTL_MS_MAX,
+} from '../../common/limits.ts';
+import { type Call, schema } from '../http/index.ts';
+
+export const TIMEOUT = {
+  timeoutMs: schema.integer(
+    `The timeout, including retries. Defaults to ${REQUEST_TIMEOUT_MS}.`,
+    1,
+    REQUEST_TIMEOUT_MS_MAX,
+  ),
+};
+export const TTL = {
+  ttlMs: schema.integer('The time to live. By default, the key never expires.', 1, TTL_MS_MAX),
+};
+export const WRITE_QUERY = {
+  ack: schema.choice("Whose disks must have the write. Defaults to the cluster's setting.", [
+    'leader',
+    'quorum',
+    'all',
+  ]),
+  ...TIMEOUT,
+};
+export const SESSION_HEADER = {
+  'Ringkeep-Session': schema.text(
+    'The token of a session, or `new`. The response then has the next token. A read with `read=session` sees all that its session has seen.',
+  ),
+};
+export const WRITE_HEADERS = {
+  'Idempotency-Key': schema.text(
+    `Up to ${IDEMPOTENCY_KEY_BYTES_MAX} bytes. For 24 hours, repeating the request returns its first result and writes nothing.`,
+  ),
+  ...SESSION_HEADER,
+};
+
+export const RECEIPT_FIELDS = {
+  version: schema.integer('The version of the write. 0 if it went to a sub-counter of a salted counter.'),
+  partition: schema.integer('The partition that has the write.'),
+  durability: schema.choice('Whose disks had the write when it was acknowledged.', [
+    'leader',
+    'quorum',
+    'all',
+  ]),
+  repeated: schema.flag('True if this is the result of an earlier request with the same idempotency key.'),
+};
+
+/** The query of a write. */
+export interface WriteQuery {
+  readonly ack?: Ack;
+  readonly timeoutMs?: number;
+}
+
+/** Returns the fields of `RECEIPT_FIELDS` in a receipt of the SDK. */
+export function receiptOf({
+  version,
+  partition,
+  durability,
+  repeated,
+}: Record<keyof typeof RECEIPT_FIELDS, unknown>): object {
+  return { version, partition, durability, repeated };
+}
+
+/**
+ * Runs `work` in the session that the request names, if any, and returns that session's next token in the
+ * response, also after a failure.
+ */
+export function inSession<T>(
+  { request, reply, caller }: Call,
+  work: (session: Session | undefined) => Promise<T>,
+): Promise<T> {
+  const token = request.headers['ringkeep-session'] as string | undefined;
+  if (token === undefined) return work(undefined);
+  const session = caller.db.session(token === 'new' ? undefined : token);
+  // A reply is a thenable that waits for the response, so it must not be returned to `finally`.
+  return work(session).finally(() => void reply.header('ringkeep-session', session.token));
+}
+
+/** Runs a write with the options that its request gives. */
+export function write<T>(
+  call: Call<WriteQuery>,
+  work: (options: IdempotentOptions) => Promise<T>,
+): Promise<T> {
+  const { ack, timeoutMs } = call.query;
+  // The draft standard puts the key in quotes, and most clients do not.
+  const key = (call.request.headers['idempotency-key'] as string | undefined)?.replace(/^"(.*)"$/, '$1');
+  const idempotencyKey = key === undefined ? undefined : Buffer.from(key, 'latin1');
+  return inSession(call, (session) => work({ ack, timeoutMs, idempotencyKey, session } as IdempotentOptions));
+}

@@ -1,0 +1,101 @@
+/**
+ * Represents keys and values inside JSON: in scans, watches and batches. JSON values are copied as text, so that
+ * long numbers keep their digits.
+ * INVARIANT: stored bytes are inserted into a response only after they have been checked to be one JSON value.
+ */
+import { CODEC_TAGS, EncodedValue, encodeValue } from '../../client/calls/index.ts';
+import type { Stored } from '../../client/features/index.ts';
+import { asBuffer } from '../../common/bytes.ts';
+import { fieldSource, isJson } from '../../common/json-source.ts';
+import { textOf } from '../../common/text.ts';
+import { Problem, schema } from '../http/index.ts';
+import { CODEC_LABELS, type CodecLabel, encodeJson, showValue } from './values.ts';
+
+const BASE64 = { contentEncoding: 'base64' };
+
+/** The fields that hold a key. Exactly one of them is present. */
+export const KEY_FIELDS = {
+  key: schema.text('The key, if it is UTF-8 text.'),
+  keyBase64: schema.text('The bytes of any other key.', BASE64),
+};
+
+/** The fields that hold a value. */
+export const VALUE_FIELDS = {
+  codec: schema.choice('How the value is stored.', CODEC_LABELS),
+  value: {
+    description: 'The value as JSON, unless its codec is `bytes`. Numbers may have more than 53 bits.',
+  },
+  valueBase64: schema.text('The value, if its codec is `bytes`.', BASE64),
+};
+
+/** The fields of a stored entry, besides its key and value. */
+export const VERSION_FIELDS = {
+  version: schema.integer('The version of the write. 0 for a salted counter.'),
+  expiresAt: schema.orNull(schema.integer('When the key expires, in ms since 1970. Null if it never does.')),
+};
+
+/** The fields of `KEY_FIELDS` and `VALUE_FIELDS`, as they are parsed from a request. */
+export interface EntryFields {
+  readonly key?: string;
+  readonly keyBase64?: string;
+  readonly codec?: CodecLabel;
+  readonly value?: unknown;
+  readonly valueBase64?: string;
+}
+
+/** Returns the field that holds a key. */
+export function keyField(key: Uint8Array): { key: string } | { keyBase64: string } {
+  const text = textOf(key);
+  return text === null ? { keyBase64: asBuffer(key).toString('base64') } : { key: text };
+}
+
+function valueMembers(stored: Stored): string {
+  const { codec, isJson: claimsJson, content } = showValue(stored);
+  const text = codec === 'bytes' ? null : typeof content === 'string' ? content : textOf(content);
+  if (text !== null && !claimsJson) return `"codec":"${codec}","value":${JSON.stringify(text)}`;
+  // Other clients of the cluster can store anything under the tag of JSON.
+  if (text !== null && isJson(text)) return `"codec":"${codec}","value":${text}`;
+  return `"codec":"bytes","valueBase64":"${Buffer.from(content).toString('base64')}"`;
+}
+
+/** Returns the JSON object of an entry: its key, its other `fields`, and its value if there is one. */
+export function formatEntry(key: Uint8Array, fields: object, stored: Stored | undefined): string {
+  const head = JSON.stringify({ ...keyField(key), ...fields });
+  return stored === undefined ? head : `${head.slice(0, -1)},${valueMembers(stored)}}`;
+}
+
+function invalid(text: string): Problem {
+  return new Problem(400, 'INVALID_ARGUMENT', text);
+}
+
+function fromBase64(text: string, label: string): Buffer {
+  const bytes = Buffer.from(text, 'base64');
+  if (bytes.toString('base64') === text) return bytes;
+  throw invalid(`${label} is not base64 with padding and without line breaks`);
+}
+
+/**
+ * Returns the key in an object of a request. `label` names the object in errors.
+ * @throws Problem
+ */
+export function parseKeyFields({ key, keyBase64 }: EntryFields, label: string): string | Uint8Array {
+  if ((key === undefined) === (keyBase64 === undefined))
+    throw invalid(`${label} needs either key or keyBase64`);
+  return key ?? fromBase64(keyBase64!, `keyBase64 of ${label}`);
+}
+
+/**
+ * Returns the value in an object of a request, whose JSON text is `source`.
+ * @throws Problem or RingkeepError
+ */
+export function parseValueFields(fields: EntryFields, source: string, label: string): EncodedValue {
+  const { value, valueBase64, codec = valueBase64 === undefined ? 'json' : 'bytes' } = fields;
+  if ((value === undefined) === (valueBase64 === undefined))
+    throw invalid(`${label} needs either value or valueBase64`);
+  if ((codec === 'bytes') !== (valueBase64 !== undefined))
+    throw invalid(`${label} must have valueBase64 if its codec is bytes, and value otherwise`);
+  if (codec === 'bytes')
+    return new EncodedValue(CODEC_TAGS.bytes, fromBase64(valueBase64!, `valueBase64 of ${label}`));
+  if (codec === 'string') return new EncodedValue(CODEC_TAGS.string, encodeValue('string', value));
+  return encodeJson(fieldSource(source, 'value'), codec);
+}

@@ -1,0 +1,17 @@
+/** Lists the operations of the HTTP API, in the order of the OpenAPI document. */
+import type { Operation } from '../http/index.ts';
+import { BATCH_OPERATION } from './batch.ts';
+import { COUNTER_OPERATION } from './counters.ts';
+import { KEY_OPERATIONS } from './keys.ts';
+import { LOGIN_OPERATIONS } from './login.ts';
+import { RANGE_OPERATIONS } from './ranges.ts';
+import { WATCH_OPERATION } from './watch.ts';
+
+export const OPERATIONS: readonly Operation[] = [
+  ...KEY_OPERATIONS,
+  COUNTER_OPERATION,
+  BATCH_OPERATION,
+  ...RANGE_OPERATIONS,
+  WATCH_OPERATION,
+  ...LOGIN_OPERATIONS,
+];

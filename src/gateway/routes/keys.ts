@@ -1,0 +1,172 @@
+/** Reads, writes and deletes single keys. The body of a request or response is the value itself. */
+import { getStored } from '../../client/features/index.ts';
+import type { ReadLevel, ReadOptions, Receipt } from '../../client/index.ts';
+import { STALENESS_MS_MAX } from '../../common/limits.ts';
+import { type Call, defineOperation, type Operation, Problem, schema, sendProblem } from '../http/index.ts';
+import {
+  inSession,
+  RECEIPT_FIELDS,
+  receiptOf,
+  SESSION_HEADER,
+  TIMEOUT,
+  TTL,
+  WRITE_HEADERS,
+  WRITE_QUERY,
+  type WriteQuery,
+  write,
+} from './call-options.ts';
+import {
+  conditionFailed,
+  conditionOfWrite,
+  ETAG_HEADER,
+  entityTag,
+  READ_CONDITIONS,
+  statusOfRead,
+  WRITE_CONDITIONS,
+} from './conditions.ts';
+import {
+  BYTES_TYPE,
+  CODEC_LABELS,
+  fromRequestBody,
+  type JsonCodec,
+  MSGPACK_TYPE,
+  toResponseBody,
+} from './values.ts';
+
+const KEY_NOT_FOUND = new Problem(404, 'NOT_FOUND', 'the key does not exist');
+const VALUE_CONTENT = {
+  'application/json': { description: 'Any JSON value.' },
+  'text/plain': { type: 'string' },
+  [BYTES_TYPE]: { type: 'string', format: 'binary' },
+  [MSGPACK_TYPE]: { type: 'string', format: 'binary' },
+};
+const VALUE_HEADERS = {
+  ...ETAG_HEADER,
+  'Ringkeep-Codec': schema.choice('How the value is stored.', CODEC_LABELS),
+  'Ringkeep-Expires-At': schema.text('When the key expires, in ms since 1970. Absent if it never does.'),
+  'Ringkeep-Staleness-Ms': schema.text('With `read=stale`, how far behind the value may be.'),
+};
+const RECEIPT = { 'application/json': schema.object('Receipt', RECEIPT_FIELDS) };
+const ON_A_KEY = { path: '/keys/{key}', tag: 'Keys', isInKeyspace: true };
+const WRITE = {
+  ...ON_A_KEY,
+  headers: { ...WRITE_CONDITIONS, ...WRITE_HEADERS },
+  problems: [409, 412, 422, 507],
+};
+
+interface ReadQuery {
+  readonly read?: ReadLevel;
+  readonly maxStalenessMs?: number;
+  readonly timeoutMs?: number;
+}
+
+async function read(call: Call<ReadQuery>): Promise<unknown> {
+  const { request, reply, keyspace, key } = call;
+  const { read, maxStalenessMs, timeoutMs } = call.query;
+  const stored = await inSession(call, (session) =>
+    getStored(keyspace.context, key, { read, maxStalenessMs, timeoutMs, session } as ReadOptions),
+  );
+  if (!stored.found) return sendProblem(reply, KEY_NOT_FOUND);
+  const { version, expiresAt } = stored;
+  if (version > 0) reply.header('etag', entityTag(version));
+  const status = statusOfRead(request.headers, version);
+  if (status === 412) return sendProblem(reply, conditionFailed(version));
+  if (expiresAt > 0) reply.header('ringkeep-expires-at', expiresAt);
+  if (read === 'stale') reply.header('ringkeep-staleness-ms', stored.stalenessMs);
+  if (status === 304) return reply.code(304).send();
+  const { type, codec, content } = toResponseBody(stored, request.headers.accept);
+  return reply.header('ringkeep-codec', codec).header('content-type', type).send(content);
+}
+
+/** Returns the response to a write. `hasValue` is false if the write leaves no value that an ETag could name. */
+function respond({ reply }: Call, receipt: Receipt, hasValue: boolean): unknown {
+  const { applied, version } = receipt;
+  if (version > 0 && (hasValue || !applied)) reply.header('etag', entityTag(version));
+  return applied ? receiptOf(receipt) : sendProblem(reply, conditionFailed(version));
+}
+
+const GET = defineOperation<ReadQuery>({
+  ...ON_A_KEY,
+  id: 'getValue',
+  method: 'GET',
+  summary: 'Read a value',
+  description: `MessagePack, the SDK's default codec, is returned as JSON unless \`Accept\` names \`${MSGPACK_TYPE}\`.`,
+  query: {
+    read: schema.choice('The read level. Defaults to `linearizable`.', [
+      'linearizable',
+      'quorum',
+      'session',
+      'stale',
+    ]),
+    maxStalenessMs: schema.integer(
+      'With `read=stale`, how far behind the value may be.',
+      1,
+      STALENESS_MS_MAX,
+    ),
+    ...TIMEOUT,
+  },
+  headers: { ...READ_CONDITIONS, ...SESSION_HEADER },
+  responses: {
+    200: { description: 'The value.', content: VALUE_CONTENT, headers: VALUE_HEADERS },
+    304: { description: 'The key has a version that `If-None-Match` names.', headers: ETAG_HEADER },
+  },
+  problems: [404, 409, 412],
+  handle: read,
+});
+
+const HEAD: Operation = {
+  ...GET,
+  id: 'headValue',
+  method: 'HEAD',
+  summary: "Read a value's version, type and size",
+  responses: { ...GET.responses, 200: { description: 'The key exists.', headers: VALUE_HEADERS } },
+};
+
+const PUT = defineOperation<WriteQuery & { ttlMs?: number; codec?: JsonCodec }, Buffer>({
+  ...WRITE,
+  id: 'putValue',
+  method: 'PUT',
+  summary: 'Write a value',
+  description:
+    '`Content-Type` says whether the body is JSON, text or MessagePack. Any other type is stored as bytes.',
+  query: {
+    ...TTL,
+    codec: schema.choice('Takes the body as JSON, and stores it in this way.', [
+      'json',
+      'msgpack',
+      'counter',
+    ]),
+    ...WRITE_QUERY,
+  },
+  body: { content: VALUE_CONTENT },
+  responses: { 200: { description: 'The value is written.', content: RECEIPT, headers: ETAG_HEADER } },
+  async handle(call) {
+    const { request, query, keyspace, key, body } = call;
+    const more = { ...conditionOfWrite(request.headers), ...(query.ttlMs && { ttlMs: query.ttlMs }) };
+    const { bytes, codec } = fromRequestBody(body, request.headers['content-type'], query.codec);
+    const receipt = await write(call, (options) =>
+      keyspace.putEncoded(key, bytes, codec, { ...options, ...more }),
+    );
+    return respond(call, receipt, true);
+  },
+});
+
+const DELETE = defineOperation<WriteQuery>({
+  ...WRITE,
+  id: 'deleteValue',
+  method: 'DELETE',
+  summary: 'Delete a key',
+  query: WRITE_QUERY,
+  responses: { 200: { description: 'The key is deleted, or was absent.', content: RECEIPT } },
+  async handle(call) {
+    const { request, keyspace, key } = call;
+    const condition = conditionOfWrite(request.headers);
+    return respond(
+      call,
+      await write(call, (options) => keyspace.delete(key, { ...options, ...condition })),
+      false,
+    );
+  },
+});
+
+export const KEY_OPERATIONS: readonly Operation[] = [GET, HEAD, PUT, DELETE];

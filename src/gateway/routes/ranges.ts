@@ -1,0 +1,170 @@
+/**
+ * Scans and counts ranges of keys, and lists keyspaces.
+ * INVARIANT: the gateway keeps no state between pages. A cursor is the last key of its page, so any gateway can
+ * continue a scan.
+ */
+import { allowManyListeners } from '../../client/calls/index.ts';
+import {
+  keyAfter,
+  partitionsOf,
+  type Range,
+  rangeOf,
+  scanQuery,
+  scanRows,
+} from '../../client/features/index.ts';
+import type { CountOptions } from '../../client/index.ts';
+import { GATEWAY_PAGE_BYTES_MAX, GATEWAY_PAGE_ENTRIES_MAX, SCAN_BYTES_MAX } from '../../common/limits.ts';
+import {
+  bytesOfUrlText,
+  type Call,
+  defineOperation,
+  JSON_TYPE,
+  type Operation,
+  schema,
+} from '../http/index.ts';
+import { TIMEOUT } from './call-options.ts';
+import { formatEntry, KEY_FIELDS, VALUE_FIELDS, VERSION_FIELDS } from './entries.ts';
+import { RANGE_QUERY, type RangeQuery, rangeIn } from './range-query.ts';
+
+/** The bytes that are requested from all partitions together, for each entry of a page. */
+const BYTES_PER_ENTRY = 1_024;
+const IN_RANGE = { method: 'GET', tag: 'Ranges', isInKeyspace: true } as const;
+
+interface ScanQuery extends RangeQuery {
+  readonly limit: number;
+  readonly reverse: boolean;
+  readonly values: boolean;
+  readonly cursor?: string;
+  readonly timeoutMs?: number;
+}
+
+/** Returns the options that cancel a call's remaining requests once it is answered or its client is gone. */
+function untilDone(call: Call<{ timeoutMs?: number }>): CountOptions {
+  const { timeoutMs } = call.query;
+  const controller = new AbortController();
+  allowManyListeners(controller.signal);
+  call.whenDone(() => controller.abort());
+  return { signal: controller.signal, ...(timeoutMs && { timeoutMs }) };
+}
+
+/** Narrows a range to the keys that follow `last` in the scan's direction. */
+function rangeAfter(range: Range, last: Uint8Array, reverse: boolean): Range {
+  if (reverse)
+    return range.to.length > 0 && Buffer.compare(range.to, last) < 0 ? range : { ...range, to: last };
+  return Buffer.compare(range.from, last) > 0 ? range : { ...range, from: keyAfter(last) };
+}
+
+async function scan(call: Call<ScanQuery>): Promise<unknown> {
+  const { limit, reverse, values, cursor } = call.query;
+  const { context } = call.keyspace;
+  const { prefix, bounds } = rangeIn(call.query);
+  const whole = rangeOf(prefix, bounds);
+  const range = cursor
+    ? rangeAfter(whole, bytesOfUrlText(cursor, 'base64url', 'the cursor'), reverse)
+    : whole;
+  const options = untilDone(call);
+  if (context.cluster.partitions === 0)
+    await context.runner.ready(options.timeoutMs ?? context.requestTimeoutMs);
+  // With the SDK's page size, each of many partitions would send `limit` rows, and nearly all would be dropped.
+  const share = (limit * BYTES_PER_ENTRY) / partitionsOf(range, context.cluster.partitions).length;
+  const pageBytes = Math.min(Math.ceil(share), SCAN_BYTES_MAX);
+  // One more row shows whether there is a next page.
+  const query = scanQuery(context, range, values ? 'SCAN_ROWS' : 'SCAN_KEYS', {
+    ...options,
+    reverse,
+    pageBytes,
+    limit: limit + 1,
+  });
+  const entries: string[] = [];
+  let [bytes, last, next] = [0, '', null as string | null];
+  for await (const row of scanRows(context, query)) {
+    if (entries.length === limit || bytes >= GATEWAY_PAGE_BYTES_MAX) {
+      next = last;
+      break;
+    }
+    const { key, version, expiresAt } = row;
+    entries.push(formatEntry(key, { version, expiresAt: expiresAt || null }, values ? row : undefined));
+    bytes += key.length + row.value.length;
+    last = Buffer.from(key).toString('base64url');
+  }
+  return call.reply
+    .type(JSON_TYPE)
+    .send(`{"entries":[${entries.join(',')}],"cursor":${JSON.stringify(next)}}`);
+}
+
+const SCAN = defineOperation<ScanQuery>({
+  ...IN_RANGE,
+  id: 'scanKeys',
+  path: '/keys',
+  summary: 'List keys and values, a page at a time',
+  description:
+    'Keys come in byte order. A scan is no snapshot, but returns once each key that exists throughout.',
+  query: {
+    ...RANGE_QUERY,
+    limit: { ...schema.integer('The most entries in a page.', 1, GATEWAY_PAGE_ENTRIES_MAX), default: 100 },
+    reverse: schema.flag('Whether keys come in descending order.', { default: false }),
+    values: schema.flag('Whether entries have their values.', { default: true }),
+    cursor: schema.text('The `cursor` of the previous page. Repeat the other parameters.'),
+    ...TIMEOUT,
+  },
+  responses: {
+    200: {
+      description:
+        'A page. It has fewer entries than `limit` if it is the last one, or if its values are large.',
+      content: {
+        'application/json': schema.object('Page', {
+          entries: schema.list(
+            'The entries.',
+            schema.object('Entry', VERSION_FIELDS, { ...KEY_FIELDS, ...VALUE_FIELDS }),
+          ),
+          cursor: schema.orNull(schema.text('Where the next page begins. Null after the last page.')),
+        }),
+      },
+    },
+  },
+  problems: [409],
+  handle: scan,
+});
+
+const COUNT = defineOperation<RangeQuery & { timeoutMs?: number }>({
+  ...IN_RANGE,
+  id: 'countKeys',
+  path: '/count',
+  summary: 'Count keys',
+  description: 'The nodes read all keys in the range, so the time grows with their number.',
+  query: { ...RANGE_QUERY, ...TIMEOUT },
+  responses: {
+    200: {
+      description: 'The number of keys.',
+      content: {
+        'application/json': schema.object('Count', { count: schema.integer('The number of keys.') }),
+      },
+    },
+  },
+  async handle(call) {
+    const { prefix, bounds } = rangeIn(call.query);
+    return { count: await call.keyspace.count(prefix, { ...bounds, ...untilDone(call) }) };
+  },
+});
+
+const LIST_KEYSPACES = defineOperation<{ timeoutMs?: number }>({
+  id: 'listKeyspaces',
+  method: 'GET',
+  path: '/keyspaces',
+  tag: 'Ranges',
+  summary: 'List the keyspaces that have keys',
+  query: TIMEOUT,
+  responses: {
+    200: {
+      description: 'The keyspaces in which the caller may read, without the default keyspace.',
+      content: {
+        'application/json': schema.object('Keyspaces', {
+          keyspaces: schema.list('The sorted names.', { type: 'string' }),
+        }),
+      },
+    },
+  },
+  handle: async (call) => ({ keyspaces: await call.caller.db.keyspaces(untilDone(call)) }),
+});
+
+export const RANGE_OPERATIONS: readonly Operation[] = [SCAN, COUNT, LIST_KEYSPACES];

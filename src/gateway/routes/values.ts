@@ -1,0 +1,90 @@
+/**
+ * Converts between stored values and the bodies of `/v1/keys/{key}`. The media type selects the codec, and the
+ * codec selects the media type.
+ * INVARIANT: JSON, text and bytes are stored and returned byte for byte.
+ * INVARIANT: no value is served with a media type that a browser would run.
+ */
+import { isUtf8 } from 'node:buffer';
+import { CODEC_TAGS, decodeValue, EncodedValue, encodeValue, formatValue } from '../../client/calls/index.ts';
+import type { Stored } from '../../client/features/index.ts';
+import { parseExact } from '../../common/json-source.ts';
+import { CODEC_COUNTER, parseCounter } from '../../common/text.ts';
+import { bodyText, JSON_TYPE, Problem, parseJsonBody } from '../http/index.ts';
+
+export const BYTES_TYPE = 'application/octet-stream';
+export const MSGPACK_TYPE = 'application/vnd.msgpack';
+const TEXT_TYPE = 'text/plain; charset=utf-8';
+const MSGPACK_TYPES = /application\/(vnd\.|x-)?msgpack/i;
+
+/** The codecs in which a JSON value can be stored. */
+export type JsonCodec = 'json' | 'msgpack' | 'counter';
+/** The name of each codec that values are shown with. */
+export type CodecLabel = JsonCodec | 'string' | 'bytes';
+export const CODEC_LABELS: readonly CodecLabel[] = ['json', 'string', 'bytes', 'msgpack', 'counter'];
+
+/** A stored value as it is shown. `isJson` is true if `content` is JSON. */
+export interface ShownValue {
+  readonly codec: CodecLabel;
+  readonly isJson: boolean;
+  readonly content: Uint8Array | string;
+}
+
+/** Returns how a stored value is shown. MessagePack becomes JSON, unless it holds nothing but bytes. */
+export function showValue(stored: Stored): ShownValue {
+  const { codec, value } = stored;
+  if (codec === CODEC_TAGS.json) return { codec: 'json', isJson: true, content: value };
+  if (codec === CODEC_COUNTER) return { codec: 'counter', isJson: true, content: value };
+  if (codec === CODEC_TAGS.string && isUtf8(value)) return { codec: 'string', isJson: false, content: value };
+  if (codec !== CODEC_TAGS.msgpack) return { codec: 'bytes', isJson: false, content: value };
+  const { json, bare } = formatValue(stored);
+  if (typeof bare !== 'string') return { codec: 'bytes', isJson: false, content: bare };
+  return { codec: 'msgpack', isJson: true, content: json };
+}
+
+/** Returns the body of a get. MessagePack is returned as it is stored if the `Accept` header names it. */
+export function toResponseBody(stored: Stored, accept = ''): ShownValue & { readonly type: string } {
+  if (stored.codec === CODEC_TAGS.msgpack && MSGPACK_TYPES.test(accept))
+    return { codec: 'msgpack', isJson: false, content: stored.value, type: MSGPACK_TYPE };
+  const { codec, isJson, content } = showValue(stored);
+  return { codec, isJson, content, type: isJson ? JSON_TYPE : codec === 'string' ? TEXT_TYPE : BYTES_TYPE };
+}
+
+/**
+ * Encodes valid JSON text with a codec.
+ * @throws Problem or RingkeepError if the codec cannot hold the value
+ */
+export function encodeJson(source: string, codec: JsonCodec): EncodedValue {
+  if (codec === 'json') return new EncodedValue(CODEC_TAGS.json, Buffer.from(source));
+  if (codec === 'msgpack')
+    return new EncodedValue(CODEC_TAGS.msgpack, encodeValue('msgpack', parseExact(source)));
+  const digits = Buffer.from(source.trim());
+  if (parseCounter(digits) !== null) return new EncodedValue(CODEC_COUNTER, digits);
+  throw new Problem(400, 'INVALID_ARGUMENT', 'a counter must be a signed 64-bit integer');
+}
+
+/**
+ * Encodes the body of a put. With a `codec`, the body is JSON whatever its type.
+ * @throws Problem or RingkeepError if the body is not what its type says
+ */
+export function fromRequestBody(body: Buffer, contentType = '', codec?: JsonCodec): EncodedValue {
+  const type = contentType.split(';', 1)[0]!.trim().toLowerCase();
+  const isJson = codec !== undefined || type === 'application/json' || type.endsWith('+json');
+  if (!isJson && !type.startsWith('text/')) {
+    if (!MSGPACK_TYPES.test(type)) return new EncodedValue(CODEC_TAGS.bytes, body);
+    decodeValue(CODEC_TAGS.msgpack, body);
+    return new EncodedValue(CODEC_TAGS.msgpack, body);
+  }
+  const charset = /;\s*charset="?([^";\s]*)/i.exec(contentType)?.[1] ?? 'utf-8';
+  // Some HTTP clients declare Latin-1 by default. ASCII text is the same in it.
+  const isAsciiSuperset = /^(us-ascii|iso-8859-1)$/i.test(charset) && body.every((byte) => byte < 0x80);
+  if (!/^utf-?8$/i.test(charset) && !isAsciiSuperset)
+    throw new Problem(
+      415,
+      'INVALID_ARGUMENT',
+      `text must be UTF-8; to keep another charset, send ${BYTES_TYPE}`,
+    );
+  const text = bodyText(body);
+  if (!isJson) return new EncodedValue(CODEC_TAGS.string, body);
+  parseJsonBody(text);
+  return encodeJson(text, codec ?? 'json');
+}

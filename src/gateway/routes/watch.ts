@@ -1,0 +1,156 @@
+/**
+ * Serves a watch as server-sent events. An event's id is the watch's token, so a client that reconnects with
+ * `Last-Event-ID` continues exactly after that event, at any gateway.
+ * INVARIANT: an id is sent only after, or together with, every change that it includes.
+ * INVARIANT: each stream has an SDK client of its own, because a client's watches share a limited number of polls.
+ */
+import { once } from 'node:events';
+import type { OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import { type Stored, type Watch, watchStored } from '../../client/features/index.ts';
+import { GATEWAY_TRANSFER_TIMEOUT_MS } from '../../common/limits.ts';
+import { type Call, defineOperation, problemOf, schema } from '../http/index.ts';
+import { formatEntry, KEY_FIELDS, VALUE_FIELDS, VERSION_FIELDS } from './entries.ts';
+import { RANGE_QUERY, type RangeQuery, rangeIn } from './range-query.ts';
+
+/** The interval at which a stream gets the current id. It also keeps proxies from closing an idle stream. */
+const POSITION_MS = 5_000;
+const RECONNECT_MS = 1_000;
+
+interface WatchQuery extends RangeQuery {
+  readonly snapshot: boolean;
+  readonly values: boolean;
+  readonly ids: 'each' | 'periodic';
+  readonly from?: string;
+}
+
+const CHANGE = schema.object(
+  'Change',
+  {
+    type: schema.choice('`touch` changes only the time to live. An expiry is a `delete`.', [
+      'put',
+      'delete',
+      'touch',
+    ]),
+    ...VERSION_FIELDS,
+    partition: schema.integer('The partition. Changes are in order within one partition.'),
+    initial: schema.flag('True if the entry belongs to the snapshot.'),
+  },
+  { ...KEY_FIELDS, ...VALUE_FIELDS },
+);
+
+/** Waits until the client has read what was sent. A client that stops reading is disconnected. */
+async function drain(response: ServerResponse, signal: AbortSignal): Promise<void> {
+  const timer = setTimeout(() => response.destroy(), GATEWAY_TRANSFER_TIMEOUT_MS);
+  await once(response, 'drain', { signal }).catch(() => {});
+  clearTimeout(timer);
+}
+
+async function sendChanges(
+  response: ServerResponse,
+  watch: Watch<Stored>,
+  hasIds: boolean,
+  signal: AbortSignal,
+): Promise<void> {
+  response.write(`retry: ${RECONNECT_MS}\nevent: ready\nid: ${watch.token}\ndata: {}\n\n`);
+  const timer = setInterval(
+    () => response.writableNeedDrain || response.write(`id: ${watch.token}\n\n`),
+    POSITION_MS,
+  );
+  try {
+    for await (const { keyBytes, type, version, expiresAt, partition, initial, value } of watch) {
+      // In valid JSON, a line break can only be whitespace.
+      const data = formatEntry(keyBytes, { type, version, expiresAt, partition, initial }, value).replace(
+        /[\r\n]/g,
+        ' ',
+      );
+      if (!response.write(`${hasIds ? `id: ${watch.token}\n` : ''}data: ${data}\n\n`))
+        await drain(response, signal);
+    }
+  } finally {
+    clearInterval(timer);
+  }
+}
+
+/** Streams a watch that has started. From here on, a failure can only be reported as the last event. */
+async function stream(
+  { reply, query, context }: Call<WatchQuery>,
+  watch: Watch<Stored>,
+  signal: AbortSignal,
+): Promise<void> {
+  const response = reply.hijack().raw;
+  // The last header keeps nginx from buffering the stream.
+  reply.headers({
+    'content-type': 'text/event-stream; charset=utf-8',
+    connection: 'close',
+    'x-accel-buffering': 'no',
+  });
+  response.writeHead(200, reply.getHeaders() as OutgoingHttpHeaders);
+  try {
+    await sendChanges(response, watch, query.ids === 'each', signal);
+  } catch (error) {
+    const problem = problemOf(error);
+    if (problem === null)
+      context.log.error('request_failed', { operation: 'watchKeys', error: error as Error });
+    else response.write(`event: problem\ndata: ${JSON.stringify(problem)}\n\n`);
+  }
+  response.end();
+}
+
+async function watchKeys(call: Call<WatchQuery>): Promise<unknown> {
+  const { request, reply, query, caller, keyspace } = call;
+  const { prefix, bounds } = rangeIn(query);
+  // A browser reconnects with the original URL, so the header overrides both parameters.
+  const from = (request.headers['last-event-id'] as string | undefined) || query.from;
+  const start = from ? { from } : { snapshot: query.snapshot };
+  const slot = call.context.streams.take(caller.user);
+  const { signal } = slot;
+  const db = caller.createClient();
+  call.whenDone(() => slot.abort());
+  try {
+    const { context } = db.traced(keyspace.name, '');
+    const watch = watchStored(context, prefix, { ...bounds, ...start, keysOnly: !query.values, signal });
+    await watch.ready();
+    await stream(call, watch, signal);
+    return reply;
+  } finally {
+    slot.abort();
+    db.destroy();
+  }
+}
+
+export const WATCH_OPERATION = defineOperation<WatchQuery>({
+  id: 'watchKeys',
+  method: 'GET',
+  path: '/watch',
+  tag: 'Ranges',
+  isInKeyspace: true,
+  summary: 'Follow changes as server-sent events',
+  description:
+    'The first event is named `ready`. Each unnamed event is a `Change`. If the watch fails, its last event is named `problem`.',
+  query: {
+    ...RANGE_QUERY,
+    snapshot: schema.flag('Whether the existing entries come first.', { default: false }),
+    values: schema.flag('Whether changes have their values.', { default: true }),
+    from: schema.text(
+      'The id of the event after which to continue, for clients that cannot set `Last-Event-ID`.',
+    ),
+    ids: {
+      ...schema.choice(
+        'An id has about 10 bytes per partition. With `periodic`, one is sent only every 5 s, so changes may repeat after a reconnection.',
+        ['each', 'periodic'],
+      ),
+      default: 'each',
+    },
+  },
+  headers: { 'Last-Event-ID': schema.text('The id of the event after which to continue.') },
+  responses: {
+    200: {
+      description: 'The stream of events.',
+      content: {
+        'text/event-stream': { type: 'string', contentMediaType: 'text/event-stream', contentSchema: CHANGE },
+      },
+    },
+  },
+  problems: [410],
+  handle: watchKeys,
+});

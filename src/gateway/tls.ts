@@ -1,0 +1,97 @@
+/**
+ * Loads the gateway's TLS material: the certificate that HTTP clients see, and the CA that it trusts for the cluster.
+ * INVARIANT: only a certificate with the role `gateway`, which has no rights, is presented to the cluster.
+ */
+import { isIP } from 'node:net';
+import type { SecureContext, SecureContextOptions } from 'node:tls';
+import { checkValidity, followTls, pemSource, type TlsMaterial } from '../common/credentials/index.ts';
+import { certificateFiles } from '../common/disk/certificate-files.ts';
+import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
+import { parseIdentity, protocolOptions } from '../wire/dial/index.ts';
+import type { GatewayOptions, GatewayTlsOptions } from './options.ts';
+
+/** The certificate with which the gateway serves HTTPS. */
+export interface ServerTls {
+  /** Reloads the files, and returns the options of a TLS context. It is the same object while they are unchanged. */
+  options(): SecureContextOptions;
+  /** Returns whether the certificate names a host. */
+  isCertified(host: string): boolean;
+}
+
+function invalid(text: string): RingkeepError {
+  return new RingkeepError('INVALID_ARGUMENT', text);
+}
+
+function filesOf({ certs, id, tlsCa, tlsCert, tlsKey }: GatewayTlsOptions & { id: string }) {
+  if ((tlsCert === undefined) !== (tlsKey === undefined))
+    throw invalid('--tls-cert and --tls-key must both be set');
+  const own = certs === undefined ? undefined : certificateFiles(certs, 'gateway', id);
+  return { ca: tlsCa ?? own?.ca, cert: tlsCert ?? own?.cert, key: tlsKey ?? own?.key };
+}
+
+function ownSources({ cert, key }: ReturnType<typeof filesOf>) {
+  return { cert: pemSource('the certificate', cert!), key: pemSource('the key', key!) };
+}
+
+function follow(sources: Parameters<typeof followTls>[0], { tlsMin = '1.3', log }: GatewayOptions) {
+  const protocol = protocolOptions(`TLSv${tlsMin}`);
+  const onRefused = (error: RingkeepError) =>
+    log.warn('certificate_not_taken', { reason: messageWithoutCode(error) });
+  return { protocol, reload: followTls(sources, protocol, onRefused) };
+}
+
+/**
+ * Loads the certificate for HTTPS. Returns null if there is none and the cluster is open.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function loadServerTls(options: GatewayOptions, isClusterSecure: boolean): ServerTls | null {
+  const files = filesOf(options);
+  if (files.cert === undefined) {
+    if (!isClusterSecure) return null;
+    throw invalid(
+      'the gateway of a secure cluster must speak TLS: pass --certs DIR, or --tls-cert and --tls-key',
+    );
+  }
+  const sources = ownSources(files);
+  const { protocol, reload } = follow(sources, options);
+  const describe = (material: TlsMaterial) => ({ material, options: { ...protocol, ...material.pems } });
+  let current = describe(reload());
+  checkValidity(sources.cert, current.material.chain.slice(0, 1));
+  return {
+    options: () => {
+      const material = reload();
+      if (material !== current.material) current = describe(material);
+      return current.options;
+    },
+    isCertified: (host) => {
+      const leaf = current.material.chain[0]!;
+      return (
+        (isIP(host) === 0 ? leaf.checkHost(host, { subject: 'never' }) : leaf.checkIP(host)) !== undefined
+      );
+    },
+  };
+}
+
+/**
+ * Returns a function that provides the TLS context of each connection to a secure cluster. With a gateway's
+ * certificate, the cluster counts wrong passwords for each HTTP client instead of for the whole gateway.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function loadClusterTls(options: GatewayOptions): () => SecureContext {
+  const { certs, id, tlsCa, log } = options;
+  const files = filesOf(certs === undefined ? options : { certs, id, tlsCa });
+  const ca = files.ca === undefined ? undefined : pemSource('the CA certificate', files.ca);
+  const own = follow({ ca, ...ownSources(files) }, options).reload;
+  const anonymous = follow({ ca }, options).reload;
+  const hasGatewayRole = ({ chain }: TlsMaterial) =>
+    parseIdentity(chain[0]!.toLegacyObject())?.role === 'gateway';
+  if (!hasGatewayRole(own()))
+    log.warn('no_gateway_certificate', {
+      effect: "all callers share the cluster's limit on wrong passwords",
+      advice: `run \`ringkeep certs gateway ${id}\`, and pass --certs DIR`,
+    });
+  return () => {
+    const material = own();
+    return (hasGatewayRole(material) ? material : anonymous()).context;
+  };
+}
