@@ -747,6 +747,19 @@ export const CERTIFICATE_WARNING_MS = 30 * 24 * 3_600_000;
 
 // ------------------------------------------------------------ the HTTP gateway
 
+/** The checked writes per second of the playground's load. The maximum leaves `up` time to supervise. */
+export const PLAYGROUND_RATE = { min: 1, default: 200, max: 2_000 } as const;
+/** The time after which the playground's load stops by itself. */
+export const PLAYGROUND_LOAD_MS = { min: 1_000, default: 5 * 60_000, max: 15 * 60_000 } as const;
+/** The time for which the playground keeps a node killed or paused. */
+export const PLAYGROUND_FAULT_MS = { min: 1_000, default: 8_000, max: 60_000 } as const;
+/** Maximum number of requests that a gateway has relayed to `up`, and that `up` has not answered. */
+export const PLAYGROUND_REQUESTS_MAX = 64;
+/** The time for which a gateway waits for an answer of `up`. A login may wait for slow nodes. */
+export const PLAYGROUND_REPLY_MS = 30_000;
+/** A gateway relays only this many characters of a token to `up`, whose own token is shorter. */
+export const PLAYGROUND_TOKEN_LENGTH_MAX = 128;
+
 /** The port on which a gateway listens by default. */
 export const GATEWAY_PORT = 7480;
 /**

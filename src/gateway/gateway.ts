@@ -20,6 +20,7 @@ import { BodyBudget, StreamSlots } from './http/index.ts';
 import { listen } from './listener.ts';
 import { type GatewayOptions, normalizeHost, normalizeOrigin } from './options.ts';
 import { loadClusterTls, loadServerTls } from './tls.ts';
+import { createUpRelay } from './up-relay.ts';
 
 /** A gateway that accepts requests. */
 export interface RunningGateway {
@@ -63,7 +64,8 @@ export async function startGateway(options: GatewayOptions): Promise<RunningGate
   const access = { endpoints, mode, zone, context: isSecure ? loadClusterTls(options) : null };
   const pool = new ClientPool(access, options.clientsMax ?? GATEWAY_CLIENTS_MAX);
   const streams = new StreamSlots(options.streamsMax ?? GATEWAY_STREAMS_MAX);
-  const load = () => createApp({ pool, streams, bodies: new BodyBudget(), log, tracer }, origins);
+  const up = options.up === undefined ? null : createUpRelay(options.up);
+  const load = () => createApp({ pool, streams, bodies: new BodyBudget(), up, log, tracer }, origins);
   let fail: (error: Error) => void;
   const failed = new Promise<Error>((resolve) => {
     fail = resolve;

@@ -16,6 +16,12 @@ export interface GatewayTlsOptions {
   readonly tlsMin?: '1.2' | '1.3' | undefined;
 }
 
+/** The pipe between a gateway and the `ringkeep up` that started it. */
+export interface UpChannel {
+  send(message: object): void;
+  onMessage(listener: (message: unknown) => void): void;
+}
+
 /** The options of `startGateway`. */
 export interface GatewayOptions extends GatewayTlsOptions {
   readonly id: string;
@@ -35,6 +41,8 @@ export interface GatewayOptions extends GatewayTlsOptions {
   readonly streamsMax?: number;
   /** Loads the HTTP framework only at the first request, so that `ringkeep up` starts sooner. */
   readonly lazy?: boolean;
+  /** Enables the playground. */
+  readonly up?: UpChannel | undefined;
   readonly log: Log;
   readonly tracer?: Tracer | undefined;
 }

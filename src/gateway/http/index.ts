@@ -9,6 +9,7 @@ export {
   JSON_TYPE,
   type Operation,
   type ResponseSpec,
+  type UpRelay,
 } from './operation.ts';
 export { createOriginCheck, type OriginOptions } from './origins.ts';
 export { Problem, problemOf, rawProblemResponse, sendProblem } from './problems.ts';

@@ -14,11 +14,19 @@ import type { StreamSlots } from './stream-slots.ts';
 /** The `Content-Type` of JSON responses. */
 export const JSON_TYPE = 'application/json; charset=utf-8';
 
+/** The way to the `ringkeep up` that started the gateway. */
+export interface UpRelay {
+  /** Resolves with the result of a playground request. Rejects with a Problem or a RingkeepError. */
+  send(request: object): Promise<unknown>;
+}
+
 /** What all requests of one gateway share. */
 export interface GatewayContext {
   readonly pool: ClientPool;
   readonly streams: StreamSlots;
   readonly bodies: BodyBudget;
+  /** Null unless `ringkeep up` has started the gateway. */
+  readonly up: UpRelay | null;
   readonly log: Log;
   /** Records the gateway's own spans. Undefined if tracing is off. */
   readonly tracer: Tracer | undefined;

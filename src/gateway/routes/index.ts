@@ -4,8 +4,11 @@ import { BATCH_OPERATION } from './batch.ts';
 import { COUNTER_OPERATION } from './counters.ts';
 import { KEY_OPERATIONS } from './keys.ts';
 import { LOGIN_OPERATIONS } from './login.ts';
+import { PLAYGROUND_OPERATIONS } from './playground.ts';
 import { RANGE_OPERATIONS } from './ranges.ts';
 import { WATCH_OPERATION } from './watch.ts';
+
+export type * from './playground-types.ts';
 
 export const OPERATIONS: readonly Operation[] = [
   ...KEY_OPERATIONS,
@@ -14,4 +17,5 @@ export const OPERATIONS: readonly Operation[] = [
   ...RANGE_OPERATIONS,
   WATCH_OPERATION,
   ...LOGIN_OPERATIONS,
+  ...PLAYGROUND_OPERATIONS,
 ];

@@ -36,11 +36,18 @@ const INFO = defineOperation({
         'application/json': schema.object('Info', {
           version: schema.text("The gateway's version of Ringkeep."),
           secure: schema.flag('Whether requests need a token or a password.'),
+          playground: schema.flag(
+            'Whether `ringkeep up` has started the gateway, so that it has a playground.',
+          ),
         }),
       },
     },
   },
-  handle: ({ context: { pool } }) => ({ version: VERSION, secure: pool.everybody === null }),
+  handle: ({ context: { pool, up } }) => ({
+    version: VERSION,
+    secure: pool.everybody === null,
+    playground: up !== null,
+  }),
 });
 
 const WHOAMI = defineOperation({
