@@ -80,6 +80,7 @@ const DIRECTIONS = {
 
   'src/router': {
     proxy: [],
+    events: [],
     controller: [],
     store: ['controller'],
     shell: ['store', 'controller'],
@@ -109,14 +110,14 @@ const DIRECTIONS = {
 
 /** Pure and synchronous: events in, effects out. They run nothing but each other; scripts/check-source.mjs looks into them. */
 export const PURE = [
-  '^src/(node/core|router/controller|wire/protocol)/',
+  '^src/(node/core|router/controller|router/events|wire/protocol)/',
   '^src/node/(wal|store)/contract\\.ts$',
   '^src/node/damage/rollback\\.ts$',
   '^src/router/(router-role|proxy/routing|election/(candidacy|election|election-ports)|shell/node-liveness|store/topology-store)\\.ts$',
   '^src/cli/upgrade/(blockers|plan)\\.ts$',
   '^src/client/engine/(retry-policy|dedup|cluster-view|routes)\\.ts$',
   '^src/client/features/cache-state\\.ts$',
-  '^src/common/(buckets|bytes|crc32c|damage|disk/disk|errors|format|hash|history|limits|native-hash|random|replica-choice|replica-id|text|topology|topology-cache|trace-parent|user-shares)\\.ts$',
+  '^src/common/(buckets|bytes|cluster-event|crc32c|damage|disk/disk|errors|format|hash|history|limits|native-hash|random|replica-choice|replica-id|text|topology|topology-cache|trace-parent|user-shares)\\.ts$',
   '^src/common/(access|health|latency|samples)/',
   '^src/node/shell/(disk-trend|follower-lag)\\.ts$',
   '^src/wire/auth/(rates|request-rights|rules)\\.ts$',

@@ -31,6 +31,7 @@ export function connect(target: string | ConnectOptions, options?: Partial<Conne
   return connectClient(target, options);
 }
 
+export type { ClusterEvent, ClusterEventKind } from '../common/cluster-event.ts';
 export {
   ERROR_CODES,
   type ErrorCode,
@@ -55,6 +56,9 @@ export {
   type DiskSample,
   type LagSample,
   type NodeSample,
+  type PartitionCounts,
+  type PartitionLag,
+  type PartitionRates,
   type ProcessCounters,
   type ProcessRates,
   type ProcessSample,
@@ -62,19 +66,26 @@ export {
   ratesBetween,
 } from '../common/samples/index.ts';
 export type {
+  ClusterStatus,
   HotFigures,
   HotKeyFigures,
   HotNodeFigures,
   HotPartitionFigures,
   HotRates,
   KeyCopyFigures,
+  MoveProgress,
+  PartitionStatus,
+  ReplicaMove,
   SaltedKeyFigures,
   SlowRequests,
+  StatusNode,
+  StatusRouter,
 } from '../wire/protocol/index.ts';
 export {
   type AccessOptions,
   type ClientAdmin,
   type ConnectOptions,
+  type EventsOptions,
   type HealthOptions,
   type HotOptions,
   Keyspace,

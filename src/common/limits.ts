@@ -46,10 +46,14 @@ export const SESSION_ARCHIVE_PROTOCOL = 6;
 export const SLOW_LOG_PROTOCOL = 6;
 /** The first protocol version in which processes report samples of their counters. */
 export const SAMPLE_PROTOCOL = 6;
+/** The first protocol version in which routers report cluster events. */
+export const EVENTS_PROTOCOL = 6;
 /**
  * Maximum number of in-memory copies of one hot key that the leaders of other partitions serve reads from.
  */
 export const SALT_COPIES_MAX = 8;
+/** The number of copies that `ringkeep salt` and the gateway create unless they are told otherwise. */
+export const SALT_COPIES_DEFAULT = 2;
 /**
  * At this read rate of one key, a node automatically salts the key: it spreads the reads over copies on other
  * partitions' leaders. Below this rate, one CPU serves the key more efficiently than several together.
@@ -662,6 +666,15 @@ export const SLOW_LINES_BURST = 10;
  */
 export const SAMPLE_PROCESS_TIMEOUT_MS = 1_000;
 export const SAMPLE_DEAD_NODE_TIMEOUT_MS = 250;
+/** The number of cluster events that a router keeps, and the number that is reported by default. */
+export const EVENTS_KEPT = 1_000;
+export const EVENTS_REPORTED_DEFAULT = 100;
+/**
+ * How long a connection for polling calls stays open after its last call, and how many idle ones are kept for
+ * each address. A console page makes a few calls at once, every few seconds.
+ */
+export const POLLING_IDLE_MS = 15_000;
+export const POLLING_CHANNELS_MAX = 4;
 
 /** A disk that is predicted to be full within this time makes the cluster `degraded`. */
 export const DISK_FULL_WARNING_MS = 24 * 3_600_000;
@@ -790,6 +803,11 @@ export const GATEWAY_STREAMS_MAX = 128;
 export const GATEWAY_CLIENTS_MAX = 256;
 /** A pooled client is closed when no request has used it for this time. */
 export const GATEWAY_CLIENT_IDLE_MS = 5 * 60_000;
+/**
+ * How long the gateway waits for a router's report about the cluster. A router itself waits up to 3 s for a node
+ * that hangs, and a page should soon show that a router does.
+ */
+export const GATEWAY_ADMIN_TIMEOUT_MS = 4_000;
 /** Maximum number of new credentials from one address that may wait to be verified. */
 export const GATEWAY_LOGINS_WAITING_MAX = 64;
 /** Maximum number of entries in a page of a scan. */

@@ -340,6 +340,7 @@ class NodeShell {
             damage: this.#damage.report(),
           }),
           (partitions) => this.#damage.abandonLostKeys(partitions),
+          () => this.#vitals.partitionLags,
         ),
         ...(this.#guard && {
           tellAccess: async (_peer, access) => {
@@ -365,7 +366,7 @@ class NodeShell {
       ...listenerOptions,
       registry: this.#metrics.registry,
       health: () => ({ healthy: !this.#draining, ...this.#collectStats() }),
-      pages: { '/hot': async () => formatHotJson(toHotFigures(buildHotReply(this.#runner, 0))) },
+      pages: { '/hot': async () => formatHotJson(toHotFigures(buildHotReply(this.#runner, { limit: 0 }))) },
     });
   }
 

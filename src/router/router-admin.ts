@@ -9,9 +9,11 @@ import type {
   AdminHandler,
   Connector,
   Hello,
+  HotCall,
   HotReply,
   Peer,
   RouterHealthStats,
+  SampleCall,
   SampleReply,
   Security,
   SlowReply,
@@ -19,6 +21,7 @@ import type {
 } from '../wire/protocol/index.ts';
 import type { ControllerStatus } from './controller/index.ts';
 import type { TopologySource } from './election/index.ts';
+import type { EventLog } from './events/index.ts';
 import type { ProxyStats } from './proxy/index.ts';
 import type { AddressProblem, ClusterScrubs, ControllerShell, NodeProtocol } from './shell/index.ts';
 
@@ -65,6 +68,7 @@ export interface AdminSources {
   readonly connector: Connector;
   readonly topologySource: TopologySource;
   readonly scrubs: ClusterScrubs;
+  readonly events: EventLog;
   /** Returns the controller's shell if this router is the controller, and null otherwise. */
   shell(): ControllerShell | null;
   /** Returns the address of the router to forward controller requests to, or undefined if none is known. */
@@ -79,9 +83,9 @@ export interface AdminSources {
   localStats(): LocalRouterStats;
   /** Returns the access tokens that expire soon. Empty unless the cluster is secure. */
   expiringTokens(): readonly TokenFacts[];
-  hot(limit: number): Promise<HotReply>;
+  hot(request: HotCall): Promise<HotReply>;
   /** Returns the sample of this router, or of the whole cluster if `isClusterWide` is set. */
-  sample(hotKeys: number, isClusterWide: boolean): Promise<SampleReply>;
+  sample(request: SampleCall, isClusterWide: boolean): Promise<SampleReply>;
   /** Returns the latest slow requests of this router, or of the whole cluster if `isClusterWide` is set. */
   slow(limit: number, isClusterWide: boolean): Promise<SlowReply>;
 }
@@ -161,7 +165,7 @@ export async function runOnController<T>(
 
 /** Creates the router's handlers for the admin RPCs. */
 export function createAdminHandlers(sources: AdminSources): AdminHandler {
-  const { connector, topologySource, hello } = sources;
+  const { connector, topologySource, events, hello } = sources;
   return {
     status: async (peer) => {
       const address = sources.shell() === null ? forwardAddress(sources, peer) : undefined;
@@ -192,9 +196,18 @@ export function createAdminHandlers(sources: AdminSources): AdminHandler {
         (shell) => shell.moves(request),
         (at) => connector.moves(at, hello(), request, COMMAND_TIMEOUT_MS),
       ),
-    hot: (_peer, limit) => sources.hot(limit),
+    hot: (_peer, request) => sources.hot(request),
     slow: (peer, limit) => sources.slow(limit, peer.hello.role !== 'router'),
-    sample: (peer, hotKeys) => sources.sample(hotKeys, peer.hello.role !== 'router'),
+    sample: async (peer, request) => {
+      const { eventsAfter } = request;
+      const reply = await sources.sample(request, peer.hello.role !== 'router');
+      return eventsAfter === undefined
+        ? reply
+        : { ...reply, events: events.latest(Date.now(), 0, eventsAfter) };
+    },
+    events: async (_peer, { after, limit }) => ({
+      events: after === undefined ? events.latest(Date.now(), limit) : events.next(Date.now(), limit, after),
+    }),
     scrub: (peer, request) =>
       runOnController(
         sources,

@@ -39,8 +39,11 @@ import {
   type Connector,
   formatHotJson,
   type Hello,
+  type HotCall,
   type HotReply,
   makeHello,
+  type PollingCaller,
+  type SampleCall,
   type SampleReply,
   type SlowReply,
   slowLimit,
@@ -56,6 +59,7 @@ import {
 } from '../wire/server/index.ts';
 import { Controller, type ControllerStatus } from './controller/index.ts';
 import { formatLocation, TopologySource } from './election/index.ts';
+import { EventLog } from './events/index.ts';
 import { ProxyLatency, RequestProxy } from './proxy/index.ts';
 import { type AccessSources, createAccessHandlers } from './router-access.ts';
 import { createAdminHandlers } from './router-admin.ts';
@@ -127,6 +131,8 @@ class Router {
   readonly #log: Log;
   readonly #guard: ClusterGuard | null;
   readonly #connector: Connector;
+  readonly #polling: PollingCaller;
+  readonly #events: EventLog;
   readonly #known = new KnownTopology();
   readonly #control: ControlService;
   readonly #source: TopologySource;
@@ -161,6 +167,8 @@ class Router {
   ) {
     this.#guard = guard;
     this.#connector = guard?.connector ?? grpcConnector;
+    this.#polling = this.#connector.createPollingCaller();
+    this.#events = new EventLog(settings.id);
     if (guard !== null) guard.waitingFor = () => this.#controllerStatus().waitingFor;
     this.#options = options;
     this.#settings = settings;
@@ -322,6 +330,7 @@ class Router {
     this.#announcer.stop();
     this.#poller.follow(null, []);
     this.#scrubs.stop();
+    this.#polling.close();
     this.#control.close();
   }
 
@@ -367,6 +376,7 @@ class Router {
     this.#guard?.applyPolicy(this.#known.access);
     this.#proxy.applyTopology(topology);
     this.#watchers.broadcast(topology);
+    this.#events.observe(topology, Date.now());
     this.#options.hooks?.onTopology(topology);
     if (clusterId === '') this.#startServing();
   }
@@ -493,6 +503,7 @@ class Router {
     const { id, listen, protocolMax } = this.#settings;
     return {
       ...{ connector: this.#connector, topologySource: this.#source, scrubs: this.#scrubs },
+      events: this.#events,
       shell: () => this.#control.shell,
       controllerAddress: () => this.#feed.address,
       hello: () => this.#hello(),
@@ -508,8 +519,8 @@ class Router {
         security: securityStatus(this.#guard, isExposed({ ...this.#options, listen })),
       }),
       expiringTokens: () => expiringTokens(parsePolicy(this.#known.access).tokens, Date.now()),
-      hot: (limit) => this.#fetchHotKeys(limit),
-      sample: (hotKeys, isClusterWide) => this.#sample(hotKeys, isClusterWide),
+      hot: (request) => this.#fetchHotKeys(request),
+      sample: (request, isClusterWide) => this.#sample(request, isClusterWide),
       slow: (limit, isClusterWide) => this.#fetchSlowRequests(limit, isClusterWide),
       addressOf: (process) => this.#addressOf(process),
       applyAccess: (access) => this.#applyAccess(access),
@@ -572,7 +583,7 @@ class Router {
         controller: shell !== null,
       };
     };
-    const pages = { '/hot': async () => formatHotJson(toHotFigures(await this.#fetchHotKeys(0))) };
+    const pages = { '/hot': async () => formatHotJson(toHotFigures(await this.#fetchHotKeys({ limit: 0 }))) };
     return createHttpServer({ listen, ...this.#listenerSecurity(), registry, health, pages });
   }
 
@@ -581,23 +592,23 @@ class Router {
     if (!isClusterWide) return own;
     const routers = this.#routers().filter(({ id }) => id !== this.#settings.id);
     return collectSlowRequests(own, [...routers, ...(this.#topology()?.nodes ?? [])], limit, (process) =>
-      this.#connector.slow(this.#addressOf(process), this.#hello(process.id), limit, SLOW_LOG_TIMEOUT_MS),
+      this.#polling.slow(this.#addressOf(process), this.#hello(process.id), limit, SLOW_LOG_TIMEOUT_MS),
     );
   }
 
-  async #sample(hotKeys: number, isClusterWide: boolean): Promise<SampleReply> {
+  async #sample(call: SampleCall, isClusterWide: boolean): Promise<SampleReply> {
     const calls = callCounters(this.#latency.requests.snapshot(), this.#proxy.counters.errors());
     const local = { ...this.#meter.sample({ calls }), controller: this.#control.shell !== null };
-    if (!isClusterWide) return { json: JSON.stringify(local), hot: null };
-    const request = (other: Pick<NodeRecord, 'id' | 'address'>, limit: number, timeoutMs: number) =>
-      this.#connector.sample(this.#addressOf(other), this.#hello(other.id), limit, timeoutMs);
-    return collectSample({ self: this.#self(), local, topology: this.#topology(), request }, hotKeys);
+    if (!isClusterWide) return { json: JSON.stringify(local), hot: null, events: [] };
+    const request = (other: Pick<NodeRecord, 'id' | 'address'>, part: SampleCall, timeoutMs: number) =>
+      this.#polling.sample(this.#addressOf(other), this.#hello(other.id), part, timeoutMs);
+    return collectSample({ self: this.#self(), local, topology: this.#topology(), request }, call);
   }
 
-  #fetchHotKeys(limit: number): Promise<HotReply> {
-    const request = (node: NodeRecord, nodeLimit: number): Promise<HotReply> =>
-      this.#connector.hot(this.#addressOf(node), this.#hello(node.id), nodeLimit, ADMIN_TIMEOUT_MS);
-    return collectHotKeys(this.#topology()?.nodes ?? [], limit, ({ id }) => id, request);
+  #fetchHotKeys(call: HotCall): Promise<HotReply> {
+    const request = (node: NodeRecord, limit: number): Promise<HotReply> =>
+      this.#polling.hot(this.#addressOf(node), this.#hello(node.id), { ...call, limit }, ADMIN_TIMEOUT_MS);
+    return collectHotKeys(this.#topology()?.nodes ?? [], call.limit, ({ id }) => id, request);
   }
 }
 

@@ -141,7 +141,7 @@ describe('a certificate', () => {
     );
     const asRouter = site
       .connector({ token: withToken.token })
-      .hot(site.address('n1'), makeHello({ role: 'router' }), 1, 60_000);
+      .hot(site.address('n1'), makeHello({ role: 'router' }), { limit: 1 }, 60_000);
     expect(await outcomeOf(asRouter)).toMatch(/^UNAUTHENTICATED: a router must present its certificate/);
     expect(await asN2(showing(site.certs, 'node', 'n2'))).toBe('allowed');
   });

@@ -1,15 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import { MOVE_SETTINGS } from '../../common/topology.ts';
 import type { Move, MovesReply } from '../../wire/protocol/messages.ts';
+import { estimateSeconds, summarizeMoves } from '../../wire/protocol/moves-summary.ts';
 import {
-  estimateSeconds,
   movesLines,
   openMoveText,
   planOutcomeText,
   planText,
   progressBar,
   progressText,
-  summarizeMoves,
 } from './format-moves.ts';
 
 const MIB = 1024 ** 2;

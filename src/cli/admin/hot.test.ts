@@ -6,7 +6,7 @@ const RATES = { reads: 120.4, writes: 2.25, share: 0.5 };
 it('shows keys, partitions and nodes, and who is missing', () => {
   const text = hotText({
     ...{ seconds: 14.4, reads: 240, writes: 4.5 },
-    keys: [{ ...RATES, keyspace: '', key: Buffer.from('user:1'), partition: 7, error: 0 }],
+    keys: [{ ...RATES, keyspace: '', key: Buffer.from('user:1'), partition: 7, error: 0, counter: false }],
     partitions: [{ ...RATES, partition: 7 }],
     nodes: [
       { ...RATES, node: 'n1', problem: '' },
@@ -68,7 +68,7 @@ it('escapes control characters in the names of keys and keyspaces', () => {
   const names = { keyspace: 'a\u001b\u009b', key: Buffer.from('b\u007f\u009b'), partition: 7 };
   const text = hotText({
     ...{ seconds: 1, reads: 1, writes: 1, partitions: [], nodes: [] },
-    keys: [{ ...RATES, ...names, error: 0 }],
+    keys: [{ ...RATES, ...names, error: 0, counter: false }],
     salts: [{ ...names, node: 'n1', waitingWrites: 0, automatic: false, copies: [] }],
   });
   expect(text.match(/^"b\\u007f\\u009b" +a\\u\{1b\}\\u\{9b\} /gm)).toHaveLength(2);

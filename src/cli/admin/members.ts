@@ -4,6 +4,7 @@
  * continue after the command exits.
  */
 import type { Command } from 'commander';
+import { type MovesSummary, summarizeMoves } from '../../wire/protocol/index.ts';
 import {
   type ClusterOptions,
   EXIT,
@@ -12,7 +13,6 @@ import {
   type SetStatus,
   withCluster,
 } from '../shared/index.ts';
-import { type MovesSummary, summarizeMoves } from './format-moves.ts';
 import { moveAll, requestMoves } from './moves.ts';
 
 interface DrainFlags extends ClusterOptions {

@@ -6,7 +6,14 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, InvalidArgumentError } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
 import { LOST_AFTER_S_MAX, MOVES_PER_NODE_MAX, REPLICATION_FACTOR_MAX } from '../../common/limits.ts';
-import { type MoveChange, type MovesCall, type MovesReply, makeHello } from '../../wire/protocol/index.ts';
+import {
+  type MoveChange,
+  type MovesCall,
+  type MovesReply,
+  type MovesSummary,
+  makeHello,
+  summarizeMoves,
+} from '../../wire/protocol/index.ts';
 import {
   type ClusterOptions,
   callCluster,
@@ -20,14 +27,12 @@ import {
   withCluster,
 } from '../shared/index.ts';
 import {
-  type MovesSummary,
   movesLines,
   planOutcomeText,
   planText,
   progressBar,
   progressText,
   settingsText,
-  summarizeMoves,
   waitingLines,
 } from './format-moves.ts';
 

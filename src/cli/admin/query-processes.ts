@@ -9,9 +9,15 @@ import { NODE_STATUS_TIMEOUT_MS, ROUTER_STATUS_TIMEOUT_MS } from '../../common/l
 import type { NodeRecord } from '../../common/topology.ts';
 import type { StorageStats } from '../../node/store/index.ts';
 import type { RouterStats } from '../../router/index.ts';
-import { type Connector, makeHello, type StatusReply, toHotFigures } from '../../wire/protocol/index.ts';
+import {
+  type Connector,
+  type MovesSummary,
+  makeHello,
+  type StatusReply,
+  summarizeMoves,
+  toHotFigures,
+} from '../../wire/protocol/index.ts';
 import { type ClusterOptions, callCluster, statsFromStatus, statusAt } from '../shared/index.ts';
-import { type MovesSummary, summarizeMoves } from './format-moves.ts';
 import { isRouterStatus, mergeRouterStatus, type RouterSummary } from './format-routers.ts';
 import { requestMoves } from './moves.ts';
 import { storageIn } from './status-summary.ts';
@@ -92,7 +98,9 @@ export async function fetchMoves(flags: ClusterOptions): Promise<MovesSummary | 
 export async function fetchSalts(flags: ClusterOptions): Promise<readonly SaltedKeyFigures[]> {
   try {
     const hello = makeHello({ role: 'client' });
-    const reply = await callCluster(flags, (address, ms, connector) => connector.hot(address, hello, 1, ms));
+    const reply = await callCluster(flags, (address, ms, connector) =>
+      connector.hot(address, hello, { limit: 1 }, ms),
+    );
     return toHotFigures(reply).salts;
   } catch (error) {
     if (!(error instanceof RingkeepError)) throw error;

@@ -4,7 +4,7 @@
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { RingkeepClient, SaltedKey } from '../../client/index.ts';
-import { SALT_COPIES_MAX } from '../../common/limits.ts';
+import { SALT_COPIES_DEFAULT, SALT_COPIES_MAX } from '../../common/limits.ts';
 import {
   integerParser,
   type KeyspaceFlags,
@@ -13,9 +13,6 @@ import {
   withClient,
   withKeyspace,
 } from '../shared/index.ts';
-
-/** The number of copies of a hot key that `ringkeep salt` creates if `--copies` is not given. */
-const COPIES_DEFAULT = 2;
 
 interface SaltFlags extends KeyspaceFlags {
   readonly copies: number;
@@ -78,7 +75,7 @@ export function addSaltCommands(program: Command): void {
       '--copies <n>',
       'copies beside the key itself, each on a node of its own',
       integerParser(1, SALT_COPIES_MAX),
-      COPIES_DEFAULT,
+      SALT_COPIES_DEFAULT,
     )
     .option('--counter', 'spread the increments of a counter over parts instead; reads sum them')
     .option('--delta <n>', 'amount that every increment adds (default: 1)', parseDelta)

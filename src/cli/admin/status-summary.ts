@@ -7,7 +7,7 @@ import { type HealthReport, judgeHealth } from '../../common/health/index.ts';
 import type { NodeRecord, PartitionRecord } from '../../common/topology.ts';
 import type { StorageStats } from '../../node/store/index.ts';
 import type { RouterStats } from '../../router/index.ts';
-import { healthFactsOf, type StatusReply } from '../../wire/protocol/index.ts';
+import { countReplicas, healthFactsOf, type StatusReply } from '../../wire/protocol/index.ts';
 import { statsFromStatus } from '../shared/index.ts';
 import { type AcksSummary, summarizeAcks } from './ack.ts';
 import {
@@ -161,8 +161,7 @@ function summarizeNodes(status: StatusReply, replies: NodeReplies): NodeSummary[
       diskTotalBytes: vitals?.diskTotalBytes || null,
       diskFull: stats?.diskFull ?? false,
       draining: stats?.draining ?? false,
-      leads: records.filter(({ leader }) => leader?.node === id).length,
-      votes: records.filter(({ voters }) => voters.some((voter) => voter.node === id)).length,
+      ...countReplicas(records, id),
       storage: nodeReply === undefined ? null : storageIn(nodeReply),
       // Prefer the TLS state that the node itself reported, which is more recent than the router's copy.
       ...summarizeSecurity((ownStats ?? stats)?.security),

@@ -3,8 +3,9 @@
  * frames for pipes and scripts. Scripts depend on the JSON output, so fields may be added but never renamed or
  * removed.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
+import { Monitor, type Frame as MonitorFrame, processesWithRates } from '../../client/api/index.ts';
+import { messageWithoutCode } from '../../common/errors.ts';
 import { maskUrl } from '../../common/secrets.ts';
 import { textOf, toJson } from '../../common/text.ts';
 import {
@@ -21,11 +22,11 @@ import {
   withClient,
   withCluster,
 } from '../shared/index.ts';
-import { layOutFrame } from './frame.ts';
+import { type Frame, layOutFrame } from './frame.ts';
 import { renderLine, type Size } from './layout.ts';
-import { type Frame, Monitor } from './monitor.ts';
 import { Screen } from './screen.ts';
 
+const HOT_KEYS = 10;
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
 
 const HELP = `Press q to quit. Without a terminal, or with --count or --json, the frames are printed one after another.
@@ -43,20 +44,14 @@ interface TopFlags extends ClusterOptions {
   readonly count?: number;
 }
 
-/** Shows a frame. Returns false if no more frames are wanted. */
-type Show = (frame: Frame) => boolean | Promise<boolean>;
-
 function frameJson({ time, health, figures, error }: Frame): string {
   const { sample, rates, hot = [] } = figures ?? {};
-  const withRates = (role: 'routers' | 'nodes') =>
-    (sample?.[role] ?? []).map(({ counters: _, ...rest }, at) => ({
-      ...rest,
-      rates: rates?.[role][at] ?? null,
-    }));
   const json = toJson({
     ...{ time, error, health: health?.health ?? null, problems: health?.problems ?? [] },
     ...{ seconds: rates?.seconds ?? null, total: rates?.total ?? null, operations: rates?.operations ?? {} },
-    ...{ partitions: sample?.partitions ?? null, routers: withRates('routers'), nodes: withRates('nodes') },
+    partitions: sample?.partitions ?? null,
+    routers: processesWithRates(sample?.routers, rates?.routers),
+    nodes: processesWithRates(sample?.nodes, rates?.nodes),
     hotKeys: hot.map((figure) => ({ ...figure, key: textOf(figure.key) ?? figure.key })),
   });
   return escapeJsonControls(json);
@@ -73,40 +68,37 @@ function screenLines(frame: Frame, size: Size): string[] {
   return layOutFrame(frame, { ...size, columns }).map((line) => renderLine(line, columns, isColorEnabled()));
 }
 
-/** Shows a new frame every interval, until `show` has had enough or `stopped` aborts. */
-async function follow(monitor: Monitor, intervalMs: number, stopped: AbortSignal, show: Show): Promise<void> {
-  let dueAt = performance.now() + intervalMs;
-  for (;;) {
-    await sleep(Math.max(0, dueAt - performance.now()));
-    dueAt = performance.now() + intervalMs;
-    const frame = await monitor.next();
-    if (stopped.aborted || !(await show(frame))) return;
-  }
-}
-
 /** Runs the display, starting from the frame `first`. Resolves with the exit status. */
-async function display(monitor: Monitor, first: Frame, flags: TopFlags): Promise<number> {
+async function display(monitor: Monitor, first: MonitorFrame, flags: TopFlags): Promise<number> {
+  const url = maskUrl(resolveCluster(flags).url);
+  const toFrame = ({ error, ...rest }: MonitorFrame): Frame => ({
+    ...rest,
+    url,
+    error: error && messageWithoutCode(error),
+  });
   const stop = new AbortController();
   const quit = () => stop.abort();
   const hasQuit = new Promise((resolve) => stop.signal.addEventListener('abort', resolve));
   const isFullScreen =
     process.stdout.isTTY && process.env.TERM !== 'dumb' && !flags.json && flags.count === undefined;
-  let latest = first;
+  let latest = toFrame(first);
   let printed = 0;
   for (const signal of STOP_SIGNALS) process.on(signal, quit);
   const screen = isFullScreen ? new Screen((size) => screenLines(latest, size), quit) : null;
-  const show: Show = async (frame) => {
-    latest = frame;
-    if (screen !== null) screen.draw();
-    else await print(flags.json ? frameJson(frame) : `${printed > 0 ? '\n' : ''}${frameText(frame)}`);
-    printed += 1;
-    return printed !== flags.count;
+  const showFrames = async (): Promise<void> => {
+    for await (const frame of monitor.follow(flags.interval, stop.signal)) {
+      latest = toFrame(frame);
+      if (screen !== null) screen.draw();
+      else await print(flags.json ? frameJson(latest) : `${printed > 0 ? '\n' : ''}${frameText(latest)}`);
+      printed += 1;
+      if (printed === flags.count) return;
+    }
   };
   try {
     // A script may read only one frame, so printed frames wait for the first health check.
     const ready = isFullScreen ? Promise.resolve() : monitor.healthChecked();
     // Quitting does not wait for a sample that is under way.
-    await Promise.race([ready.then(() => follow(monitor, flags.interval, stop.signal, show)), hasQuit]);
+    await Promise.race([ready.then(showFrames), hasQuit]);
   } finally {
     screen?.close();
     for (const signal of STOP_SIGNALS) process.off(signal, quit);
@@ -125,7 +117,7 @@ export function addTopCommand(program: Command, setStatus: SetStatus): void {
     .addHelpText('after', formatHelp(['top', 'top --count 1', 'top --json --interval 10s | jq .total'], HELP))
     .action((flags: TopFlags) =>
       withClient(flags, async ({ admin }) => {
-        const monitor = new Monitor(admin, maskUrl(resolveCluster(flags).url), flags.timeout);
+        const monitor = new Monitor(admin, { hotKeys: HOT_KEYS, timeoutMs: flags.timeout });
         setStatus(await display(monitor, await monitor.next(), flags));
       }),
     );

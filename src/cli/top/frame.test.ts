@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { callsOf, clusterSample, counters } from '../../../test/support/fixtures/samples.ts';
 import { type HealthProblem, ratesBetween } from '../../client/index.ts';
+import type { Frame } from './frame.ts';
 import { layOutFrame } from './frame.ts';
 import { renderLine, type Size } from './layout.ts';
-import type { Frame } from './monitor.ts';
 
 const HOSTILE = 'a\u001b[2J\u009b\n\u202e';
 
@@ -35,7 +35,7 @@ function frameOf(
     figures: {
       sample: sampleAt(1_000),
       rates,
-      hot: keys.map((key) => ({ ...figure, key: Buffer.from(key) })),
+      hot: keys.map((key) => ({ ...figure, key: Buffer.from(key), counter: false })),
     },
     history: [{ ...rates.total, perSecond: 0 }, null, rates.total],
   };

@@ -4,11 +4,12 @@
  * INVARIANT: a frame for a terminal has at most as many lines as the terminal, and no line wraps.
  * INVARIANT: all text from the cluster is escaped, so it cannot control the terminal.
  */
+
+import type { Figures, Frame as MonitorFrame } from '../../client/api/index.ts';
 import type { CallRates, ClusterRates, NodeSample, ProcessRates, ProcessSample } from '../../client/index.ts';
 import { keyJson } from '../../common/text.ts';
 import { escapeText, plural } from '../shared/index.ts';
 import { fitSections, formatColumns, type Line, type Section, type Size } from './layout.ts';
-import type { Figures, Frame } from './monitor.ts';
 
 const HEALTH_COLORS = { healthy: 'green', degraded: 'yellow', unavailable: 'red' } as const;
 const BARS = '\u2581\u2582\u2583\u2584\u2585\u2586\u2587\u2588';
@@ -48,6 +49,9 @@ function formatName(name: string): string {
   if (characters.length <= NAME_LENGTH_MAX) return characters.join('') || UNKNOWN;
   return `${characters.slice(0, NAME_LENGTH_MAX - 3).join('')}...`;
 }
+
+/** Everything that one frame shows: what the monitor has gathered, with the cluster's URL and an error as text. */
+export type Frame = Omit<MonitorFrame, 'error'> & { readonly url: string; readonly error: string | null };
 
 function statusSection({ url, time, health, figures, error }: Frame): Section {
   const clock = new Date(time).toTimeString().slice(0, 8);

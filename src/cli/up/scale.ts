@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
 import { parseUrlAccess } from '../../wire/dial/index.ts';
-import type { MovesSummary } from '../admin/format-moves.ts';
+import type { MovesSummary } from '../../wire/protocol/index.ts';
 import { drainNode, formatDrainResult } from '../admin/members.ts';
 import { moveAll, requestMoves } from '../admin/moves.ts';
 import {

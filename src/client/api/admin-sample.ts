@@ -1,17 +1,47 @@
-/** Implements `db.admin.sample`, which asks a router for the state and the counters of all processes. */
+/** Implements `db.admin.sample` and `db.admin.events`, the calls that only a router can answer. */
+import type { ClusterEvent } from '../../common/cluster-event.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { HOT_REPORTED_MAX } from '../../common/limits.ts';
+import { EVENTS_KEPT, HOT_REPORTED_MAX } from '../../common/limits.ts';
 import type { ClusterSample } from '../../common/samples/index.ts';
-import { type Connector, type HotKeyFigures, makeHello, toHotFigures } from '../../wire/protocol/index.ts';
+import {
+  type Connector,
+  type Hello,
+  type HotKeyFigures,
+  makeHello,
+  toHotFigures,
+} from '../../wire/protocol/index.ts';
 import { checkOptionNames, invalid, isIntegerIn, timeoutOf } from '../calls/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
 
-const SAMPLE_NAMES: ReadonlySet<string> = new Set(['hotKeys', 'timeoutMs']);
+const SAMPLE_NAMES: ReadonlySet<string> = new Set([
+  'hotKeys',
+  'partitionCounts',
+  'partitionLags',
+  'eventsAfter',
+  'timeoutMs',
+]);
+const EVENTS_NAMES: ReadonlySet<string> = new Set(['after', 'limit', 'timeoutMs']);
 
 /** Options of `admin.sample`. */
 export interface SampleOptions {
   /** The number of hot keys to include: 0 to 1000. Defaults to 0. */
   readonly hotKeys?: number;
+  /** Includes each node's reads and writes by partition, for `ratesBetween`. Defaults to false. */
+  readonly partitionCounts?: boolean;
+  /** Includes the voters that are behind their leaders, by partition. Defaults to false. */
+  readonly partitionLags?: boolean;
+  /** Includes the latest events, at most 100, whose `id` is higher than this. By default, none is included. */
+  readonly eventsAfter?: number;
+  /** The timeout for each endpoint that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
+  readonly timeoutMs?: number;
+}
+
+/** Options of `admin.events`. */
+export interface EventsOptions {
+  /** Selects the first events whose `id` is higher than this. By default, the latest events are selected. */
+  readonly after?: number;
+  /** The maximum number of events to report: 1 to 1000. Defaults to 100. */
+  readonly limit?: number;
   /** The timeout for each endpoint that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number;
 }
@@ -20,16 +50,18 @@ export interface SampleOptions {
 export interface SampleResult extends ClusterSample {
   /** The most requested keys, hottest first, as `admin.hot` reports them. */
   readonly hotKeys: readonly HotKeyFigures[];
+  /** With the option `eventsAfter`: the events, the oldest first, as `admin.events` reports them. */
+  readonly events?: readonly ClusterEvent[];
 }
 
 interface SamplerContext {
-  readonly transport: Pick<Connector, 'sample'>;
+  readonly transport: Pick<Connector, 'sample' | 'events'>;
   readonly runner: Pick<OperationRunner, 'cluster'>;
   readonly endpoints: readonly string[];
   readonly requestTimeoutMs: number;
 }
 
-/** Takes the samples of one client. */
+/** Takes the samples of one client, and fetches its events. */
 export class Sampler {
   readonly #context: SamplerContext;
   /** The endpoint that answered last. It is asked first, so that a dead one delays only one sample. */
@@ -42,25 +74,56 @@ export class Sampler {
   /** See `ClientAdmin.sample`. */
   async sample(options: SampleOptions): Promise<SampleResult> {
     checkOptionNames('sample', options, SAMPLE_NAMES);
-    const { hotKeys = 0 } = options;
+    const { hotKeys = 0, partitionCounts = false, partitionLags = false, eventsAfter } = options;
     if (!isIntegerIn(hotKeys, 0, HOT_REPORTED_MAX))
       throw invalid(`hotKeys must be a whole number from 0 to ${HOT_REPORTED_MAX}`);
+    if (typeof partitionCounts !== 'boolean' || typeof partitionLags !== 'boolean')
+      throw invalid('partitionCounts and partitionLags must be true or false');
+    checkEventId('eventsAfter', eventsAfter);
     const timeoutMs = timeoutOf(this.#context, options);
-    const { transport, endpoints, runner } = this.#context;
+    const hasEvents = eventsAfter !== undefined;
+    const call = { hotKeys, partitionCounts, partitionLags, ...(hasEvents && { eventsAfter }) };
+    const { json, hot, events } = await this.#askRouter('samples', (endpoint, hello) =>
+      this.#context.transport.sample(endpoint, hello, call, timeoutMs),
+    );
+    return {
+      ...JSON.parse(json),
+      hotKeys: hot === null ? [] : toHotFigures(hot).keys,
+      ...(hasEvents && { events }),
+    };
+  }
+
+  /** See `ClientAdmin.events`. */
+  async events(options: EventsOptions): Promise<ClusterEvent[]> {
+    checkOptionNames('events', options, EVENTS_NAMES);
+    const { after, limit = 0 } = options;
+    if (options.limit !== undefined && !isIntegerIn(limit, 1, EVENTS_KEPT))
+      throw invalid(`limit must be a whole number from 1 to ${EVENTS_KEPT}`);
+    checkEventId('after', after);
+    const timeoutMs = timeoutOf(this.#context, options);
+    const call = { limit, ...(after !== undefined && { after }) };
+    const { events } = await this.#askRouter('events', (endpoint, hello) =>
+      this.#context.transport.events(endpoint, hello, call, timeoutMs),
+    );
+    return events as ClusterEvent[];
+  }
+
+  /** Resolves with the reply of the first router that answers. `subject` names the reply in an error. */
+  async #askRouter<T>(subject: string, ask: (endpoint: string, hello: Hello) => Promise<T>): Promise<T> {
+    const { endpoints, runner } = this.#context;
     let failure: RingkeepError | undefined;
     for (const endpoint of new Set([this.#preferred ?? endpoints[0]!, ...endpoints])) {
       try {
-        const hello = makeHello({ role: 'client', clusterId: runner.cluster.clusterId });
-        const { json, hot } = await transport.sample(endpoint, hello, hotKeys, timeoutMs);
+        const reply = await ask(endpoint, makeHello({ role: 'client', clusterId: runner.cluster.clusterId }));
         this.#preferred = endpoint;
-        return { ...JSON.parse(json), hotKeys: hot === null ? [] : toHotFigures(hot).keys };
+        return reply;
       } catch (error) {
         if (!(error instanceof RingkeepError)) throw error;
         // Other routers would refuse the credentials too, and a dead one would hide the refusal.
         if (error.code === 'UNAUTHENTICATED' || error.code === 'PERMISSION_DENIED') throw error;
         failure =
           error.code === 'VERSION_MISMATCH'
-            ? tooOld(endpoint, error)
+            ? tooOld(endpoint, subject, error)
             : runner.cluster.explainRefusal(endpoint, error);
       }
     }
@@ -68,7 +131,12 @@ export class Sampler {
   }
 }
 
-function tooOld(endpoint: string, cause: RingkeepError): RingkeepError {
-  const text = `the router at ${endpoint} is too old to report samples; upgrade it`;
+function checkEventId(option: string, id: number | undefined): void {
+  if (id !== undefined && !isIntegerIn(id, 0, Number.MAX_SAFE_INTEGER))
+    throw invalid(`${option} must be the id of an event, or 0`);
+}
+
+function tooOld(endpoint: string, subject: string, cause: RingkeepError): RingkeepError {
+  const text = `the router at ${endpoint} is too old to report ${subject}; upgrade it`;
   return new RingkeepError('VERSION_MISMATCH', text, 'not_applied', { cause });
 }

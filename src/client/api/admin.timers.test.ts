@@ -38,7 +38,9 @@ function admin(answers: Readonly<Record<string, HotReply | 'away'>>): {
     adminStatus: () => Promise.reject(new Error('nobody asks for it')),
     slow: () => Promise.reject(new Error('nobody asks for it')),
     sample: () => Promise.reject(new Error('nobody asks for it')),
-    hot: async (address: string, _hello: unknown, limit: number, timeoutMs: number): Promise<HotReply> => {
+    events: () => Promise.reject(new Error('nobody asks for it')),
+    moves: () => Promise.reject(new Error('nobody asks for it')),
+    hot: async (address, _hello, { limit }, timeoutMs): Promise<HotReply> => {
       asked.push(`${address} ${limit} ${timeoutMs}`);
       const answer = answers[address]!;
       if (answer === 'away') throw new RingkeepError('UNAVAILABLE', `${address} is away`);
@@ -109,6 +111,8 @@ describe('the copies of a hot key', () => {
       hot: () => Promise.reject(new Error('nobody asks for it')),
       slow: () => Promise.reject(new Error('nobody asks for it')),
       sample: () => Promise.reject(new Error('nobody asks for it')),
+      events: () => Promise.reject(new Error('nobody asks for it')),
+      moves: () => Promise.reject(new Error('nobody asks for it')),
       adminStatus: async (address) => {
         if (address === 'away:1') throw new RingkeepError('UNAVAILABLE', 'away');
         return status;

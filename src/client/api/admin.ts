@@ -1,36 +1,40 @@
 /**
- * Implements `db.admin`, which reports health, hot keys and slow requests, and salts or unsalts hot keys and
- * counters.
+ * Implements `db.admin`, which reports the cluster's health, state, events, hot keys and slow requests, and salts
+ * or unsalts hot keys and counters.
  */
 
+import type { ClusterEvent } from '../../common/cluster-event.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { type HealthReport, judgeHealth, judgeUnanswered } from '../../common/health/index.ts';
+import { type HealthReport, judgeHealth } from '../../common/health/index.ts';
 import {
   CONNECT_TIMEOUT_MS,
   HOT_REPORTED_MAX,
+  PARTITIONS_MAX,
   SALT_COPIES_MAX,
   SLOW_REQUESTS_KEPT,
 } from '../../common/limits.ts';
-import { awaitEtcdCheck, surveyHealth } from '../../wire/dial/index.ts';
+import { nullIfUnanswered } from '../../wire/dial/index.ts';
 import {
-  type Connector,
-  connectionFailureReason,
+  type ClusterStatus,
   type HotFigures,
-  healthFactsOf,
+  type HotReply,
   hotLimit,
   makeHello,
   mergeHot,
   mergeSlowReplies,
   missingSlowReply,
   type NodeHotResult,
+  type PartitionStatus,
+  type PollingCaller,
   type Reply,
   type SaltOperation,
   type SlowReply,
   type SlowRequests,
-  type StatusReply,
-  statusRank,
+  toClusterStatus,
   toHotFigures,
+  toPartitionStatuses,
   toSlowRequests,
+  unansweredStatus,
 } from '../../wire/protocol/index.ts';
 import {
   type AnsweredOperation,
@@ -47,7 +51,8 @@ import {
   timeoutOf,
 } from '../calls/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
-import { type SampleOptions, type SampleResult, Sampler } from './admin-sample.ts';
+import { type EventsOptions, type SampleOptions, type SampleResult, Sampler } from './admin-sample.ts';
+import { surveyCluster } from './admin-survey.ts';
 
 /**
  * The timeout, in ms, for finding out which nodes hold a salted key's copies, which `salt` reports if it can.
@@ -60,8 +65,8 @@ const UNSALT_NAMES: ReadonlySet<string> = new Set(['keyspace', 'timeoutMs']);
 const SALT_NAMES: ReadonlySet<string> = new Set([...UNSALT_NAMES, 'copies']);
 const SALT_COUNTER_NAMES: ReadonlySet<string> = new Set([...SALT_NAMES, 'delta']);
 
-/** The methods of the wire layer's `Connector` with which `ClientAdmin` calls the servers' admin service. */
-export type AdminTransport = Pick<Connector, 'hot' | 'slow' | 'sample' | 'adminStatus'>;
+/** The methods with which `ClientAdmin` calls the servers' admin service. The client calls `close` when it closes. */
+export type AdminTransport = Omit<PollingCaller, 'close'> & Partial<Pick<PollingCaller, 'close'>>;
 
 /** The dependencies that the client passes to `ClientAdmin`. */
 export interface AdminContext {
@@ -73,7 +78,7 @@ export interface AdminContext {
   readonly requestTimeoutMs: number;
 }
 
-/** Options of `admin.health`. */
+/** Options of `admin.health`, `admin.status` and `admin.partitions`. */
 export interface HealthOptions {
   /** The timeout for each process that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number;
@@ -83,6 +88,8 @@ export interface HealthOptions {
 export interface HotOptions {
   /** The maximum number of keys, and of partitions, to report: 1 to 1000. Defaults to 10. */
   readonly limit?: number;
+  /** Restricts `keys` to the keys of this partition. By default, the keys of all partitions compete. */
+  readonly partition?: number;
   /** The timeout for each endpoint that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number;
 }
@@ -159,36 +166,64 @@ export class ClientAdmin {
    */
   async health(options: HealthOptions = {}): Promise<HealthReport> {
     checkOptionNames('health', options, HEALTH_NAMES);
+    const survey = await surveyCluster(this.#context, timeoutOf(this.#context, options));
+    return survey.status === null ? survey.report : judgeHealth(survey.facts);
+  }
+
+  /**
+   * Resolves with what `health` reports, and with the cluster's nodes, routers and replica moves. If no endpoint
+   * replies, the cluster is `unavailable` and these lists are empty. Rejects with the same errors as `health`.
+   *
+   * @example
+   * const { health, nodes, moves } = await db.admin.status();
+   * for (const { id, state, leads, disk } of nodes) console.log(health, id, state, leads, disk?.freeBytes);
+   * console.log(moves?.done, moves?.total);
+   */
+  async status(options: HealthOptions = {}): Promise<ClusterStatus> {
+    checkOptionNames('status', options, HEALTH_NAMES);
     const timeoutMs = timeoutOf(this.#context, options);
-    const { transport, endpoints, runner, discover } = this.#context;
-    const request = (address: string, ms: number): Promise<StatusReply> =>
-      transport.adminStatus(address, makeHello({ role: 'client', clusterId: runner.cluster.clusterId }), ms);
-    let best: { endpoint: string; status: StatusReply; rank: number } | undefined;
-    let unanswered: HealthReport | null = null;
-    let refusal: RingkeepError | undefined;
-    for (const endpoint of endpoints) {
-      try {
-        const status = await request(endpoint, timeoutMs);
-        const rank = statusRank(status);
-        if (best === undefined || rank > best.rank) best = { endpoint, status, rank };
-        if (rank === Number.POSITIVE_INFINITY) break;
-      } catch (error) {
-        if (!(error instanceof RingkeepError)) throw error;
-        const report = judgeUnanswered(error.code, connectionFailureReason(error));
-        if (report === null) refusal = runner.cluster.explainRefusal(endpoint, error);
-        // A process that says what it waits for explains more than one that does not answer.
-        else if (unanswered === null || error.code === 'NOT_READY') unanswered = report;
-      }
-    }
-    if (best !== undefined) {
-      const { endpoint } = best;
-      const status = await awaitEtcdCheck(best.status, () => request(endpoint, timeoutMs));
-      return discover
-        ? surveyHealth(status, request, timeoutMs)
-        : judgeHealth(healthFactsOf(status, {}, Date.now()));
-    }
-    if (refusal !== undefined) throw refusal;
-    return unanswered!;
+    const survey = await surveyCluster(this.#context, timeoutMs);
+    if (survey.status === null) return unansweredStatus(survey.report);
+    const { status, endpoint, facts } = survey;
+    if (facts.noControllerReason !== null) return toClusterStatus(status, facts, null);
+    const hello = makeHello({ role: 'client', clusterId: this.#context.runner.cluster.clusterId });
+    const moves = this.#context.transport.moves(endpoint, hello, { order: 'MOVES_TELL' }, timeoutMs);
+    return toClusterStatus(status, facts, await moves.catch(nullIfUnanswered));
+  }
+
+  /**
+   * Resolves with every partition in ascending order: its leader and replicas, why it takes no writes, and its
+   * replication lag. The lag is null if the cluster's version is too old or no endpoint is a router.
+   *
+   * Rejects with RingkeepError: UNAVAILABLE, DEADLINE_EXCEEDED, NOT_READY, or the errors of `health`.
+   *
+   * @example
+   * for (const { partition, leader, problem, lag } of await db.admin.partitions())
+   *   console.log(partition, leader, problem, lag?.ms);
+   */
+  async partitions(options: HealthOptions = {}): Promise<PartitionStatus[]> {
+    checkOptionNames('partitions', options, HEALTH_NAMES);
+    const timeoutMs = timeoutOf(this.#context, options);
+    const survey = await surveyCluster(this.#context, timeoutMs);
+    if (survey.status === null) throw survey.error;
+    const sample = await this.#sampler.sample({ partitionLags: true, timeoutMs }).catch(nullIfUnanswered);
+    return toPartitionStatuses(survey.facts, sample?.nodes ?? []);
+  }
+
+  /**
+   * Resolves with recent events, the oldest first: nodes and routers that failed, stopped, came back, joined or
+   * left, changes of leaders, and replica moves (docs/HTTP-ADMIN.md). Each router keeps the latest 1,000 in
+   * memory, from its own start on. One endpoint must be a router.
+   *
+   * Rejects with the same errors as `sample`.
+   *
+   * @example
+   * const events = await db.admin.events({ limit: 20 });
+   * for (const { time, severity, message } of events) console.log(new Date(time), severity, message);
+   * console.log(await db.admin.events({ after: events.at(-1)?.id ?? 0 }));
+   */
+  events(options: EventsOptions = {}): Promise<ClusterEvent[]> {
+    return this.#sampler.events(options);
   }
 
   /**
@@ -206,9 +241,17 @@ export class ClientAdmin {
    */
   async hot(options: HotOptions = {}): Promise<HotFigures> {
     checkOptionsObject('hot', options);
-    const { limit = 0, timeoutMs = this.#context.requestTimeoutMs } = options;
+    const { limit = 0, partition, timeoutMs = this.#context.requestTimeoutMs } = options;
     if (options.limit !== undefined && !(Number.isInteger(limit) && limit >= 1 && limit <= HOT_REPORTED_MAX))
       throw invalid(`limit must be a whole number from 1 to ${HOT_REPORTED_MAX}`);
+    if (partition !== undefined && !isIntegerIn(partition, 0, PARTITIONS_MAX - 1))
+      throw invalid(`partition must be a whole number from 0 to ${PARTITIONS_MAX - 1}`);
+    // An older process ignores the partition, and reports the hottest keys of all.
+    const figuresOf = ({ keys, ...rest }: HotReply): HotFigures =>
+      toHotFigures({
+        ...rest,
+        keys: keys.filter((key) => partition === undefined || key.partition === partition),
+      });
     const { cluster } = this.#context.runner;
     const reports: NodeHotResult[] = [];
     let failure: unknown;
@@ -217,10 +260,10 @@ export class ClientAdmin {
         const reply = await this.#context.transport.hot(
           endpoint,
           makeHello({ role: 'client', clusterId: cluster.clusterId }),
-          limit,
+          { limit, ...(partition !== undefined && { partition }) },
           timeoutMs,
         );
-        if (reply.nodes.length > 0) return toHotFigures(reply);
+        if (reply.nodes.length > 0) return figuresOf(reply);
         reports.push({ node: endpoint, reply, problem: '' });
       } catch (error) {
         if (!(error instanceof RingkeepError)) throw error;
@@ -229,7 +272,7 @@ export class ClientAdmin {
       }
     }
     if (reports.every(({ reply }) => reply === null)) throw failure;
-    return toHotFigures(mergeHot(reports, hotLimit(limit)));
+    return figuresOf(mergeHot(reports, hotLimit(limit)));
   }
 
   /**
@@ -273,7 +316,7 @@ export class ClientAdmin {
    * Resolves with the state and the cumulative counters of every router and node. Pass two samples to
    * `ratesBetween` for throughput and latency percentiles (docs/TOP.md). One endpoint must be a router, which
    * asks the other processes and lists those that do not answer within a second. A sample is cheap enough to
-   * take every second, and its size does not depend on the number of partitions.
+   * take every second. By default, its size does not depend on the number of partitions.
    *
    * Rejects with RingkeepError: UNAVAILABLE, DEADLINE_EXCEEDED, INVALID_ARGUMENT, WRONG_CLUSTER,
    * PERMISSION_DENIED without the right to administer the cluster, or VERSION_MISMATCH if the router's version

@@ -59,7 +59,7 @@ export class RingkeepClient extends DefaultKeyspace {
   readonly #reporter: ClientReporter;
   readonly #closeController: AbortController;
   readonly #caches = new Map<string, NearCache>();
-  /** Administrative operations: health, hot-key statistics and salting. */
+  /** Administrative operations: health, status, events, hot-key statistics and salting. */
   readonly admin: ClientAdmin;
   /** The session used by all calls that do not pass a `session` option. */
   readonly defaultSession: Session;
@@ -101,6 +101,7 @@ export class RingkeepClient extends DefaultKeyspace {
     this.defaultSession = session;
     this.#reporter = reporter;
     this.#runner = runner;
+    closeController.signal.addEventListener('abort', () => admin.close?.());
     this.admin = new ClientAdmin({
       transport: admin,
       runner,

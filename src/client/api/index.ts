@@ -12,8 +12,9 @@ export {
   type SlowOptions,
   type UnsaltOptions,
 } from './admin.ts';
-export type { SampleOptions, SampleResult } from './admin-sample.ts';
+export type { EventsOptions, SampleOptions, SampleResult } from './admin-sample.ts';
 export { connectClient, createClient, RingkeepClient } from './client.ts';
 export type { ConnectOptions } from './connect-options.ts';
 export { type AccessOptions, credentialsOf, type TlsOptions } from './credentials.ts';
 export { Keyspace, type KeyspaceOptions } from './keyspace.ts';
+export { type Figures, type Frame, Monitor, processesWithRates } from './monitor.ts';

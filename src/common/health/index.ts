@@ -4,6 +4,7 @@
  */
 export type { ClusterFacts, NodeFacts, NodeVitalFacts, RouterFacts, TokenFacts } from './facts.ts';
 export { judgeHealth, judgeUnanswered } from './judge.ts';
+export { checkPartitions } from './partition-checks.ts';
 export {
   HEALTH_STATES,
   type HealthProblem,

@@ -84,8 +84,15 @@ function underReplicatedProblem(
   };
 }
 
-/** Returns the problems of the partitions of a formed cluster. A partition can have both kinds. */
-export function partitionProblems(facts: ClusterFacts): HealthProblem[] {
+/**
+ * Checks the partitions of a formed cluster. Returns why each `unavailable` one takes no writes, and the
+ * `underReplicated` ones with their `causes`.
+ */
+export function checkPartitions(facts: ClusterFacts): {
+  unavailable: ReadonlyMap<number, string>;
+  underReplicated: readonly number[];
+  causes: ReadonlySet<string>;
+} {
   const nodes = new Map(facts.nodes.map((node) => [node.id, node]));
   const records = new Map(facts.records.map((record) => [record.partition, record]));
   const unavailable = new Map<number, string>();
@@ -109,6 +116,12 @@ export function partitionProblems(facts: ClusterFacts): HealthProblem[] {
     for (const failure of failures) causes.add(failure);
     if (record.voters.length < facts.replicationFactor) causes.add('replicas have yet to be added');
   }
+  return { unavailable, underReplicated, causes };
+}
+
+/** Returns the problems of the partitions of a formed cluster. A partition can have both kinds. */
+export function partitionProblems(facts: ClusterFacts): HealthProblem[] {
+  const { unavailable, underReplicated, causes } = checkPartitions(facts);
   return [
     ...(unavailable.size > 0 ? [unavailableProblem(facts, unavailable)] : []),
     ...(underReplicated.length > 0 ? [underReplicatedProblem(facts, underReplicated, causes)] : []),

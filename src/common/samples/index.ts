@@ -2,11 +2,13 @@
 export {
   type CallRates,
   type ClusterRates,
+  type PartitionRates,
   type ProcessRates,
   ratesBetween,
 } from './rates.ts';
 export {
   assembleSample,
+  byId,
   type CallCounters,
   type ClusterSample,
   callCounters,
@@ -15,8 +17,11 @@ export {
   type LagSample,
   type LocalSample,
   type NodeSample,
+  type PartitionCounts,
+  type PartitionLag,
   type ProcessCounters,
   type ProcessResult,
   type ProcessSample,
   type RouterSample,
+  worstLags,
 } from './sample.ts';

@@ -30,6 +30,14 @@ export interface ProcessRates extends CallRates {
   readonly cpuPercent: number;
 }
 
+/** The operations on keys per second, indexed by partition. Each key of a batch counts; scans do not. */
+export interface PartitionRates {
+  /** The reads per second of each partition. */
+  readonly reads: readonly number[];
+  /** The writes per second of each partition. */
+  readonly writes: readonly number[];
+}
+
 /** The rates of a cluster between two samples. */
 export interface ClusterRates {
   /** The time between the samples, in seconds. */
@@ -45,6 +53,8 @@ export interface ClusterRates {
   readonly routers: readonly (ProcessRates | null)[];
   /** The rates of each node, in the same way. They include the calls that routers forwarded. */
   readonly nodes: readonly (ProcessRates | null)[];
+  /** Present if both samples were taken with `partitionCounts`. It covers the nodes that have rates. */
+  readonly partitions?: PartitionRates;
 }
 
 /** The counters of one process at the start and at the end of an interval. */
@@ -113,6 +123,28 @@ function processRates(interval: Interval | null): ProcessRates | null {
   return { ...ratesOf(callsIn(interval, 'calls')), cpuPercent: (100 * cpuMs) / interval.ms };
 }
 
+function partitionRates(
+  nodes: readonly (Interval | null)[],
+  count: number,
+): Pick<ClusterRates, 'partitions'> {
+  const counted = nodes.filter(
+    (node): node is Interval =>
+      node?.after.partitions !== undefined && (node.before === null || node.before.partitions !== undefined),
+  );
+  if (counted.length === 0) return {};
+  const [reads, writes] = [new Array<number>(count).fill(0), new Array<number>(count).fill(0)];
+  for (const { before, after, ms } of counted) {
+    const earlier = new Map(before?.partitions?.map((counts) => [counts[0], counts]));
+    for (const [partition, readCount, writeCount] of after.partitions!) {
+      if (partition >= count) continue;
+      const [, readsBefore = 0, writesBefore = 0] = earlier.get(partition) ?? [];
+      reads[partition]! += (1_000 * (readCount - readsBefore)) / ms;
+      writes[partition]! += (1_000 * (writeCount - writesBefore)) / ms;
+    }
+  }
+  return { partitions: { reads, writes } };
+}
+
 /**
  * Computes the throughput, errors and latency percentiles between two results of `db.admin.sample()`, for the
  * cluster and for each process. `before` must be the earlier sample and `after` the later one. Processes may
@@ -140,5 +172,6 @@ export function ratesBetween(before: ClusterSample, after: ClusterSample): Clust
     operations: Object.fromEntries(names.map((name) => [name, ratesFor(name)])),
     routers: routers.map(processRates),
     nodes: nodes.map(processRates),
+    ...partitionRates(nodes, after.partitions),
   };
 }

@@ -2,7 +2,8 @@
  * Defines a sample: the state and the cumulative counters of every router and node at one time. Builds it
  * from the topology and from what each process reports about itself. Samples travel as JSON, so fields may be
  * added but never renamed or removed.
- * INVARIANT: the size of a sample does not depend on the number of partitions.
+ * INVARIANT: the size of a sample does not depend on the number of partitions, unless figures by partition
+ * were requested.
  */
 import type { LatencySnapshot } from '../latency/index.ts';
 import type { NodeRecord, Topology } from '../topology.ts';
@@ -16,6 +17,9 @@ export interface CallCounters {
   /** The calls that got an error, whether or not the client then retried them. */
   readonly errors: number;
 }
+
+/** A partition, and the reads and the writes of keys that a node has executed in it. */
+export type PartitionCounts = readonly [partition: number, reads: number, writes: number];
 
 /** The counters of one process, cumulative since it started. */
 export interface ProcessCounters {
@@ -31,6 +35,8 @@ export interface ProcessCounters {
    * On a node, the part of `calls` that came straight from clients. Absent on a router, all of whose calls do.
    */
   readonly directCalls?: Readonly<Record<string, CallCounters>>;
+  /** On a node, with the option `partitionCounts`: the partitions that have had reads or writes. */
+  readonly partitions?: readonly PartitionCounts[];
 }
 
 /** The disk space of a node, in bytes. */
@@ -49,6 +55,14 @@ export interface LagSample {
   readonly entries: number;
   /** The age of the oldest of these entries, in ms. */
   readonly ms: number;
+}
+
+/** How far one voter of a partition is behind its leader. */
+export interface PartitionLag extends LagSample {
+  /** The partition number, starting at 0. */
+  readonly partition: number;
+  /** The id of the voter's node. */
+  readonly node: string;
 }
 
 /** What a sample holds for both routers and nodes. */
@@ -87,6 +101,8 @@ export interface NodeSample extends ProcessSample {
   readonly disk: DiskSample | null;
   /** The node's replication lag, as its leaders report it. Null if no leader reports on this node. */
   readonly lag: LagSample | null;
+  /** With the option `partitionLags`: the voters that are behind in the partitions that this node leads. */
+  readonly partitionLags?: readonly PartitionLag[];
 }
 
 /** The state and the cumulative counters of a cluster's processes. */
@@ -112,6 +128,7 @@ export interface LocalSample {
   readonly disk?: DiskSample;
   /** The lag of each node that follows a partition which this node leads. */
   readonly followers?: readonly (LagSample & { readonly node: string })[];
+  readonly partitionLags?: readonly PartitionLag[];
 }
 
 /** The report of a process, or why there is none. A process that is `too old` runs, but has no samples. */
@@ -138,7 +155,8 @@ export function callCounters(
   return Object.fromEntries(all.filter(([, calls]) => calls.errors > 0 || calls.counts.some(Boolean)));
 }
 
-function byId(a: { readonly id: string }, b: { readonly id: string }): number {
+/** Orders processes by id, so that `n2` comes before `n10`. */
+export function byId(a: { readonly id: string }, b: { readonly id: string }): number {
   return a.id.localeCompare(b.id, 'en', { numeric: true });
 }
 
@@ -157,6 +175,18 @@ function nodeState({ alive, membership }: NodeRecord, result: ProcessResult): Pr
   return membership === 'NODE_LEAVING' || result.sample?.draining ? 'draining' : 'up';
 }
 
+/** Returns the highest lag that any leader reports for each follower node. */
+export function worstLags(
+  reports: readonly (LagSample & { readonly node: string })[],
+): Map<string, LagSample> {
+  const lags = new Map<string, LagSample>();
+  for (const { node, entries, ms } of reports) {
+    const worst = lags.get(node) ?? { entries, ms };
+    lags.set(node, { entries: Math.max(entries, worst.entries), ms: Math.max(ms, worst.ms) });
+  }
+  return lags;
+}
+
 /** Builds the sample of a cluster from its topology and from the results of asking each router and node. */
 export function assembleSample(
   time: number,
@@ -167,11 +197,7 @@ export function assembleSample(
   const leaders = new Map<string, number>();
   for (const { leader } of topology?.records ?? [])
     if (leader) leaders.set(leader.node, (leaders.get(leader.node) ?? 0) + 1);
-  const lags = new Map<string, LagSample>();
-  for (const { node, entries, ms } of nodes.flatMap(([, { sample }]) => sample?.followers ?? [])) {
-    const worst = lags.get(node) ?? { entries, ms };
-    lags.set(node, { entries: Math.max(entries, worst.entries), ms: Math.max(ms, worst.ms) });
-  }
+  const lags = worstLags(nodes.flatMap(([, { sample }]) => sample?.followers ?? []));
   const routerSamples = routers.map(
     ([{ id, zone }, result]): RouterSample => ({
       ...{ id, zone, state: isRunning(result) ? 'up' : 'unreachable' },
@@ -185,6 +211,7 @@ export function assembleSample(
       leaders: leaders.get(node.id) ?? 0,
       disk: result.sample?.disk ?? null,
       lag: lags.get(node.id) ?? null,
+      ...(result.sample?.partitionLags && { partitionLags: result.sample.partitionLags }),
       ...reported(result),
     }),
   );

@@ -55,7 +55,7 @@ export class Caller {
     const { endpoints, mode, zone } = this.#access;
     // HTTP callers get a 429 and wait themselves.
     const options = { endpoints, mode, zone, retry: { rateLimited: false } };
-    return createClient(this.#connector, options, {}, this.#connector);
+    return createClient(this.#connector, options, {}, this.#connector.createPollingCaller());
   }
 
   /** Asks a secure cluster who the caller is. Rejects with RingkeepError, such as UNAUTHENTICATED. */

@@ -1,6 +1,7 @@
 /** The HTTP machinery that all routes share: how an operation is described, served and documented. */
 export { BodyBudget, bodyText, parseJsonBody } from './bodies.ts';
 export { ENCODING } from './endpoints.ts';
+export { drain, eventStreamOf, streamEvents } from './event-stream.ts';
 export { createOpenApi } from './openapi.ts';
 export {
   type Call,

@@ -241,7 +241,7 @@ export interface NamedKey {
 
 export interface HotKey extends NamedKey, HotRates {
   readonly error: number;
-  /** True if most of the key's writes are increments. */
+  /** True if the last counted write of the key was an increment. */
   readonly counter: boolean;
   readonly salted: boolean;
 }

@@ -1,8 +1,11 @@
 /** Lists the operations of the HTTP API, in the order of the OpenAPI document. */
 import type { Operation } from '../http/index.ts';
 import { BATCH_OPERATION } from './batch.ts';
+import { CLUSTER_OPERATIONS } from './cluster.ts';
 import { COUNTER_OPERATION } from './counters.ts';
+import { HOT_OPERATIONS } from './hot.ts';
 import { KEY_OPERATIONS } from './keys.ts';
+import { LIVE_OPERATION } from './live.ts';
 import { LOGIN_OPERATIONS } from './login.ts';
 import { PLAYGROUND_OPERATIONS } from './playground.ts';
 import { RANGE_OPERATIONS } from './ranges.ts';
@@ -17,5 +20,8 @@ export const OPERATIONS: readonly Operation[] = [
   ...RANGE_OPERATIONS,
   WATCH_OPERATION,
   ...LOGIN_OPERATIONS,
+  ...CLUSTER_OPERATIONS,
+  LIVE_OPERATION,
+  ...HOT_OPERATIONS,
   ...PLAYGROUND_OPERATIONS,
 ];

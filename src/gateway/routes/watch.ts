@@ -4,17 +4,14 @@
  * INVARIANT: an id is sent only after, or together with, every change that it includes.
  * INVARIANT: each stream has an SDK client of its own, because a client's watches share a limited number of polls.
  */
-import { once } from 'node:events';
-import type { OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import type { ServerResponse } from 'node:http';
 import { type Stored, type Watch, watchStored } from '../../client/features/index.ts';
-import { GATEWAY_TRANSFER_TIMEOUT_MS } from '../../common/limits.ts';
-import { type Call, defineOperation, problemOf, schema } from '../http/index.ts';
+import { type Call, defineOperation, drain, eventStreamOf, schema, streamEvents } from '../http/index.ts';
 import { formatEntry, KEY_FIELDS, VALUE_FIELDS, VERSION_FIELDS } from './entries.ts';
 import { RANGE_QUERY, type RangeQuery, rangeIn } from './range-query.ts';
 
 /** The interval at which a stream gets the current id. It also keeps proxies from closing an idle stream. */
 const POSITION_MS = 5_000;
-const RECONNECT_MS = 1_000;
 
 interface WatchQuery extends RangeQuery {
   readonly snapshot: boolean;
@@ -38,20 +35,13 @@ const CHANGE = schema.object(
   { ...KEY_FIELDS, ...VALUE_FIELDS },
 );
 
-/** Waits until the client has read what was sent. A client that stops reading is disconnected. */
-async function drain(response: ServerResponse, signal: AbortSignal): Promise<void> {
-  const timer = setTimeout(() => response.destroy(), GATEWAY_TRANSFER_TIMEOUT_MS);
-  await once(response, 'drain', { signal }).catch(() => {});
-  clearTimeout(timer);
-}
-
 async function sendChanges(
   response: ServerResponse,
   watch: Watch<Stored>,
   hasIds: boolean,
   signal: AbortSignal,
 ): Promise<void> {
-  response.write(`retry: ${RECONNECT_MS}\nevent: ready\nid: ${watch.token}\ndata: {}\n\n`);
+  response.write(`event: ready\nid: ${watch.token}\ndata: {}\n\n`);
   const timer = setInterval(
     () => response.writableNeedDrain || response.write(`id: ${watch.token}\n\n`),
     POSITION_MS,
@@ -71,31 +61,6 @@ async function sendChanges(
   }
 }
 
-/** Streams a watch that has started. From here on, a failure can only be reported as the last event. */
-async function stream(
-  { reply, query, context }: Call<WatchQuery>,
-  watch: Watch<Stored>,
-  signal: AbortSignal,
-): Promise<void> {
-  const response = reply.hijack().raw;
-  // The last header keeps nginx from buffering the stream.
-  reply.headers({
-    'content-type': 'text/event-stream; charset=utf-8',
-    connection: 'close',
-    'x-accel-buffering': 'no',
-  });
-  response.writeHead(200, reply.getHeaders() as OutgoingHttpHeaders);
-  try {
-    await sendChanges(response, watch, query.ids === 'each', signal);
-  } catch (error) {
-    const problem = problemOf(error);
-    if (problem === null)
-      context.log.error('request_failed', { operation: 'watchKeys', error: error as Error });
-    else response.write(`event: problem\ndata: ${JSON.stringify(problem)}\n\n`);
-  }
-  response.end();
-}
-
 async function watchKeys(call: Call<WatchQuery>): Promise<unknown> {
   const { request, reply, query, caller, keyspace } = call;
   const { prefix, bounds } = rangeIn(query);
@@ -110,7 +75,9 @@ async function watchKeys(call: Call<WatchQuery>): Promise<unknown> {
     const { context } = db.traced(keyspace.name, '');
     const watch = watchStored(context, prefix, { ...bounds, ...start, keysOnly: !query.values, signal });
     await watch.ready();
-    await stream(call, watch, signal);
+    await streamEvents(call, 'watchKeys', (response) =>
+      sendChanges(response, watch, query.ids === 'each', signal),
+    );
     return reply;
   } finally {
     slot.abort();
@@ -143,14 +110,7 @@ export const WATCH_OPERATION = defineOperation<WatchQuery>({
     },
   },
   headers: { 'Last-Event-ID': schema.text('The id of the event after which to continue.') },
-  responses: {
-    200: {
-      description: 'The stream of events.',
-      content: {
-        'text/event-stream': { type: 'string', contentMediaType: 'text/event-stream', contentSchema: CHANGE },
-      },
-    },
-  },
+  responses: { 200: eventStreamOf(CHANGE) },
   problems: [410],
   handle: watchKeys,
 });

@@ -9,7 +9,7 @@ it('measures the age of the oldest entry that a follower lacks, until it has cau
   const [meter, follower] = [new FollowerLagMeter(), progress('n2', 10)];
   const lagAt = (second: number, commitIndex: number, match: number) => {
     follower.match = match;
-    const [lag] = meter.sample(second * 1_000, [{ commitIndex, followers: [follower] }]);
+    const [lag] = meter.sample(second * 1_000, [{ partition: 0, commitIndex, followers: [follower] }]);
     return [lag!.entries, lag!.lagMs];
   };
   expect([lagAt(0, 20, 10), lagAt(1, 30, 10), lagAt(2, 40, 15), lagAt(3, 50, 30), lagAt(4, 50, 50)]).toEqual([
@@ -29,16 +29,28 @@ it('measures the age of the oldest entry that a follower lacks, until it has cau
 });
 
 it('reports the worst partition and the latest answer of each node, and no learners', () => {
-  const lags = new FollowerLagMeter().sample(9_000, [
+  const meter = new FollowerLagMeter();
+  const lags = meter.sample(9_000, [
     {
+      partition: 1,
       commitIndex: 100,
       followers: [progress('n2', 40, { lastSeenAt: 8_000 }), progress('n4', 0, { isVoter: false })],
     },
     // n3 has not answered this leader, whose epoch began at index 5,001.
-    { commitIndex: 5_003, followers: [progress('n2', 5_003), progress('n3', 0, { resumeIndex: 5_001 })] },
+    {
+      partition: 2,
+      commitIndex: 5_003,
+      followers: [progress('n2', 5_003), progress('n3', 0, { resumeIndex: 5_001 })],
+    },
   ]);
   expect(lags).toEqual([
     { node: 'n2', entries: 60, lagMs: 0, silentMs: 1_000 },
     { node: 'n3', entries: 3, lagMs: 0, silentMs: 9_000 },
   ]);
+  expect(meter.partitionLags).toEqual([
+    { partition: 1, node: 'n2', entries: 60, ms: 0 },
+    { partition: 2, node: 'n3', entries: 3, ms: 0 },
+  ]);
+  meter.sample(10_000, []);
+  expect(meter.partitionLags).toEqual([]);
 });

@@ -3,6 +3,7 @@
  * follower lacks committed entries, each sample notes the commit index and the time. The age of the oldest such
  * mark that the follower has not reached is its lag, with a precision of one sampling interval.
  */
+import type { PartitionLag } from '../../common/samples/index.ts';
 import type { FollowerLag } from '../../wire/protocol/index.ts';
 
 /** The part of the leader's `Progress` for one follower that lag is measured from. */
@@ -16,6 +17,7 @@ export interface FollowerProgress {
 
 /** A partition that the node leads. */
 export interface LedPartition {
+  readonly partition: number;
   readonly commitIndex: number;
   readonly followers: Iterable<FollowerProgress>;
 }
@@ -25,20 +27,26 @@ const MARKS_MAX = 64;
 
 /** Tracks the lag of the voters in the partitions that one node leads. Learners are expected to be behind. */
 export class FollowerLagMeter {
+  /** The voters that lacked committed entries at the latest sample. */
+  partitionLags: PartitionLag[] = [];
   readonly #marks = new WeakMap<FollowerProgress, readonly { index: number; at: number }[]>();
 
   /** Samples all followers at `now`, in monotonic ms. Returns the lag of each follower node in its worst partition. */
   sample(now: number, partitions: Iterable<LedPartition>): FollowerLag[] {
     const byNode = new Map<string, FollowerLag>();
-    for (const { commitIndex, followers } of partitions) {
+    this.partitionLags = [];
+    for (const { partition, commitIndex, followers } of partitions) {
       for (const follower of followers) {
         if (!follower.isVoter) continue;
         const { node } = follower.replica;
         // `match` is 0 until the follower answers this leader. Its log then ends before `resumeIndex` at best.
         const reached = follower.match || follower.resumeIndex - 1;
         const worst = byNode.get(node) ?? { node, entries: 0, lagMs: 0, silentMs: Number.POSITIVE_INFINITY };
-        worst.entries = Math.max(worst.entries, commitIndex - reached);
-        worst.lagMs = Math.max(worst.lagMs, Math.round(this.#lagMs(now, follower, reached, commitIndex)));
+        const entries = commitIndex - reached;
+        const ms = Math.round(this.#lagMs(now, follower, reached, commitIndex));
+        if (entries > 0) this.partitionLags.push({ partition, node, entries, ms });
+        worst.entries = Math.max(worst.entries, entries);
+        worst.lagMs = Math.max(worst.lagMs, ms);
         worst.silentMs = Math.min(worst.silentMs, Math.max(0, Math.round(now - follower.lastSeenAt)));
         byNode.set(node, worst);
       }

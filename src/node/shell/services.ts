@@ -4,10 +4,12 @@
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
+import type { LocalSample, PartitionLag } from '../../common/samples/index.ts';
 import type { Topology } from '../../common/topology.ts';
 import {
   type AdminHandler,
   addRepairStatus,
+  type HotCall,
   type HotReply,
   hotLimit,
   type NodeStatus,
@@ -79,9 +81,10 @@ async function scrub(runner: CoreRunner, { run, partitions }: ScrubCall): Promis
 }
 
 /** Builds the report of the most frequently requested keys on this node. */
-export function buildHotReply({ core }: CoreRunner, limit: number): HotReply {
-  const report = core.hotKeys.report(hotLimit(limit));
+export function buildHotReply({ core }: CoreRunner, { limit, partition }: HotCall): HotReply {
   const partitions = core.topology()?.partitions ?? 1;
+  const isWanted = (key: Uint8Array): boolean => partitionOf(key, partitions) === partition;
+  const report = core.hotKeys.report(hotLimit(limit), partition === undefined ? undefined : isWanted);
   const keys = report.keys.map((key) => ({ ...key, partition: partitionOf(key.key, partitions) }));
   return { ...report, keys, nodes: [], salts: listSaltedKeys(core) };
 }
@@ -111,6 +114,7 @@ export function adminService(
   getStatus: () => NodeStatus,
   getStats: () => object,
   abandonLostKeys: (partitions: readonly number[]) => Promise<number>,
+  getPartitionLags: () => readonly PartitionLag[],
 ): AdminHandler {
   return {
     giveUp: async (_peer, partitions) => ({ ranges: await abandonLostKeys(partitions) }),
@@ -142,16 +146,24 @@ export function adminService(
         'a node cannot move replicas: send the request to a router',
       );
     },
-    hot: async (_peer, limit) => buildHotReply(runner, limit),
+    hot: async (_peer, request) => buildHotReply(runner, request),
     slow: async (_peer, limit) => toSlowReply(runner.latency.slow.latest(slowLimit(limit))),
-    sample: async ({ hello }, hotKeys) => {
+    sample: async ({ hello }, { hotKeys, partitionCounts, partitionLags }) => {
       if (hello.role !== 'router')
         throw new RingkeepError(
           'INVALID_ARGUMENT',
           'a node cannot sample the cluster: send the request to a router',
         );
-      const json = JSON.stringify(runner.sampler.sample(runner.latency.requests, getStatus()));
-      return { json, hot: hotKeys === 0 ? null : buildHotReply(runner, hotKeys) };
+      const { counters, ...rest } = runner.sampler.sample(runner.latency.requests, getStatus());
+      const sample: LocalSample = {
+        ...rest,
+        counters: partitionCounts
+          ? { ...counters, partitions: runner.core.hotKeys.partitionCounts() }
+          : counters,
+        ...(partitionLags && { partitionLags: getPartitionLags() }),
+      };
+      const hot = hotKeys === 0 ? null : buildHotReply(runner, { limit: hotKeys });
+      return { json: JSON.stringify(sample), hot, events: [] };
     },
     scrub: (_peer, request) => scrub(runner, request),
   };

@@ -5,6 +5,7 @@
  */
 import type { DamageReport } from '../../common/damage.ts';
 import { expose, type MetricSeries, type Registry } from '../../common/metrics.ts';
+import type { PartitionLag } from '../../common/samples/index.ts';
 import { damageVitals, type FollowerLag, type NodeVitals } from '../../wire/protocol/index.ts';
 import type { NodeCore } from '../core/index.ts';
 import { type DiskForecast, DiskTrend } from './disk-trend.ts';
@@ -52,6 +53,7 @@ export class VitalsSampler {
     if (isKnown) this.#updateForecast(now, freeBytes);
     const leaders = core.leaderships().map(({ leader }) => leader);
     const led = leaders.map((leader) => ({
+      partition: leader.replica.partition,
       commitIndex: leader.replica.log.commitIndex,
       followers: leader.progress.values(),
     }));
@@ -75,6 +77,11 @@ export class VitalsSampler {
     this.#trend.record(now, freeBytes + walBytes());
     if (bucket !== this.#trend.bucket)
       this.#forecast = this.#trend.forecast(Math.max(0, freeBytes - reserveBytes));
+  }
+
+  /** The voters that lacked committed entries at the latest sample. Heartbeats do not carry this long list. */
+  get partitionLags(): readonly PartitionLag[] {
+    return this.#lag.partitionLags;
   }
 
   /** Returns the latest sample for a heartbeat, or null if an earlier heartbeat has carried it. */

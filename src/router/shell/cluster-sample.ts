@@ -6,7 +6,7 @@ import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { SAMPLE_DEAD_NODE_TIMEOUT_MS, SAMPLE_PROCESS_TIMEOUT_MS } from '../../common/limits.ts';
 import { assembleSample, type LocalSample, type ProcessResult } from '../../common/samples/index.ts';
 import type { NodeRecord, Topology } from '../../common/topology.ts';
-import { hotLimit, mergeHot, type SampleReply } from '../../wire/protocol/index.ts';
+import { hotLimit, mergeHot, type SampleCall, type SampleReply } from '../../wire/protocol/index.ts';
 import { hotKeysPerNode } from './cluster-hot-keys.ts';
 
 type Process = Pick<NodeRecord, 'id' | 'address'>;
@@ -16,8 +16,8 @@ export interface SampleSources {
   readonly self: { readonly id: string; readonly zone: string };
   readonly local: LocalSample;
   readonly topology: Topology | null;
-  /** Requests the sample of another router or a node, with at most `hotKeys` hot keys. */
-  request(process: Process, hotKeys: number, timeoutMs: number): Promise<SampleReply>;
+  /** Requests the sample of another router or a node. */
+  request(process: Process, call: SampleCall, timeoutMs: number): Promise<SampleReply>;
 }
 
 async function ask(reply: Promise<SampleReply>): Promise<ProcessResult & Pick<SampleReply, 'hot'>> {
@@ -32,19 +32,21 @@ async function ask(reply: Promise<SampleReply>): Promise<ProcessResult & Pick<Sa
   }
 }
 
-/** Samples all routers and nodes. The reply includes the `hotKeys` hottest keys, unless that is 0. */
-export async function collectSample(sources: SampleSources, hotKeys: number): Promise<SampleReply> {
+/** Samples all routers and nodes. The reply includes the hot keys and figures by partition that `call` asks for. */
+export async function collectSample(sources: SampleSources, call: SampleCall): Promise<SampleReply> {
+  const { hotKeys = 0, partitionCounts = false, partitionLags = false } = call;
   const { self, local, topology } = sources;
   const time = Date.now();
   const wanted = hotKeys === 0 ? 0 : hotLimit(hotKeys);
   const askRouters = (topology?.routers ?? [])
     .filter(({ id }) => id !== self.id)
     .map(
-      async (router) => [router, await ask(sources.request(router, 0, SAMPLE_PROCESS_TIMEOUT_MS))] as const,
+      async (router) => [router, await ask(sources.request(router, {}, SAMPLE_PROCESS_TIMEOUT_MS))] as const,
     );
   const askNodes = (topology?.nodes ?? []).map(async (node) => {
     const timeoutMs = node.alive ? SAMPLE_PROCESS_TIMEOUT_MS : SAMPLE_DEAD_NODE_TIMEOUT_MS;
-    return [node, await ask(sources.request(node, hotKeysPerNode(wanted), timeoutMs))] as const;
+    const nodeCall = { hotKeys: hotKeysPerNode(wanted), partitionCounts, partitionLags };
+    return [node, await ask(sources.request(node, nodeCall, timeoutMs))] as const;
   });
   const [routers, nodes] = await Promise.all([Promise.all(askRouters), Promise.all(askNodes)]);
   const sample = assembleSample(time, topology, [[self, { sample: local }], ...routers], nodes);
@@ -52,5 +54,5 @@ export async function collectSample(sources: SampleSources, hotKeys: number): Pr
     ...{ node: id, reply: result.hot },
     problem: result.sample === null ? result.problem : '',
   }));
-  return { json: JSON.stringify(sample), hot: wanted === 0 ? null : mergeHot(reports, wanted) };
+  return { json: JSON.stringify(sample), hot: wanted === 0 ? null : mergeHot(reports, wanted), events: [] };
 }

@@ -52,6 +52,7 @@ export const CALLS: Readonly<Record<string, CallRule>> = {
   'Admin/Hot': ADMINISTER,
   'Admin/Slow': ADMINISTER,
   'Admin/Sample': ADMINISTER,
+  'Admin/Events': ADMINISTER,
   'Admin/GiveUp': ADMINISTER,
   'Admin/MoveTopology': ADMINISTER,
   'Admin/Access': { user: 'per command', members: ['router'] },

@@ -56,6 +56,12 @@ const CHANNEL_OPTIONS: ChannelOptions = {
   'grpc.service_config_disable_resolution': 1,
 };
 
+/**
+ * A channel that carries only unary calls needs no pings, because each call has a deadline. On a channel that
+ * stays open between calls, they would cost both sides more than the calls.
+ */
+const UNPINGED_OPTIONS: ChannelOptions = { ...CHANNEL_OPTIONS, 'grpc.keepalive_time_ms': -1 };
+
 const CODES: Partial<Record<Status, ErrorCode>> = {
   [Status.INVALID_ARGUMENT]: 'INVALID_ARGUMENT',
   [Status.DEADLINE_EXCEEDED]: 'DEADLINE_EXCEEDED',
@@ -94,10 +100,12 @@ class RouteCredentials extends ChannelCredentials {
   /** The socket of the channel's latest connection. Null before the first one. */
   socket: Socket | null = null;
   readonly #route: Route;
+  readonly #isPinged: boolean;
 
-  constructor(route: Route) {
+  constructor(route: Route, isPinged: boolean) {
     super();
     this.#route = route;
+    this.#isPinged = isPinged;
   }
 
   _isSecure(): boolean {
@@ -114,7 +122,7 @@ class RouteCredentials extends ChannelCredentials {
       connect: async (plain) => {
         const socket = await this.#secure(plain);
         this.socket = socket;
-        destroyWhenSilent(socket, KEEPALIVE_MS + KEEPALIVE_TIMEOUT_MS, false);
+        if (this.#isPinged) destroyWhenSilent(socket, KEEPALIVE_MS + KEEPALIVE_TIMEOUT_MS, false);
         return { socket, secure: this._isSecure() };
       },
       getCallCredentials: () => CallCredentials.createEmpty(),
@@ -141,10 +149,14 @@ class RouteCredentials extends ChannelCredentials {
 export class Channel extends Client {
   readonly #credentials: RouteCredentials;
 
-  /** @throws RingkeepError INVALID_ARGUMENT for a malformed address */
-  constructor(route: Route) {
-    const credentials = new RouteCredentials(route);
-    super(grpcTarget(route.address), new CloseAwareCredentials(credentials), CHANNEL_OPTIONS);
+  /**
+   * Unless `isPinged` is false, the channel pings the server and disconnects if it falls silent.
+   * @throws RingkeepError INVALID_ARGUMENT for a malformed address
+   */
+  constructor(route: Route, isPinged = true) {
+    const credentials = new RouteCredentials(route, isPinged);
+    const options = isPinged ? CHANNEL_OPTIONS : UNPINGED_OPTIONS;
+    super(grpcTarget(route.address), new CloseAwareCredentials(credentials), options);
     this.#credentials = credentials;
   }
 
@@ -157,32 +169,40 @@ export class Channel extends Client {
   errorOf(status: StatusObject): RingkeepError {
     return this.#credentials.failure ?? fromStatus(status);
   }
+
+  /**
+   * Makes a unary call with a `deadline` in ms since the Unix epoch. Rejects with RingkeepError, whose outcome
+   * is `unknown` if no reply arrived.
+   */
+  call<Request, Response>(
+    { path, requestSerialize, responseDeserialize }: Method<Request, Response>,
+    request: Request,
+    deadline: number,
+  ): Promise<Response> {
+    return new Promise((resolve, reject) => {
+      this.makeUnaryRequest(
+        path,
+        requestSerialize,
+        responseDeserialize,
+        request,
+        { deadline },
+        (error, reply) => {
+          if (error !== null) reject(this.errorOf(error));
+          else if (reply === undefined) reject(new RingkeepError('UNAVAILABLE', 'no reply', 'unknown'));
+          else resolve(reply);
+        },
+      );
+    });
+  }
 }
 
-/**
- * Makes one unary call on a new channel. Rejects with RingkeepError, whose outcome is `unknown` if no reply
- * arrived.
- */
+/** Makes one unary call on a new channel. Rejects like `Channel.call`. */
 export async function callOnce<Request, Response>(
   route: Route,
-  { path, requestSerialize, responseDeserialize }: Method<Request, Response>,
+  method: Method<Request, Response>,
   request: Request,
   timeoutMs: number,
 ): Promise<Response> {
   const channel = new Channel(route);
-  const options = { deadline: Date.now() + timeoutMs };
-  return new Promise<Response>((resolve, reject) => {
-    channel.makeUnaryRequest(
-      path,
-      requestSerialize,
-      responseDeserialize,
-      request,
-      options,
-      (error, reply) => {
-        if (error !== null) reject(channel.errorOf(error));
-        else if (reply === undefined) reject(new RingkeepError('UNAVAILABLE', 'no reply', 'unknown'));
-        else resolve(reply);
-      },
-    );
-  }).finally(() => channel.close());
+  return channel.call(method, request, Date.now() + timeoutMs).finally(() => channel.close());
 }

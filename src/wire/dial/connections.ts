@@ -42,6 +42,7 @@ import {
 } from '../protocol/index.ts';
 import { type Call, FramedCall, openGrpcCall, type Received, type Sent } from './calls.ts';
 import { callOnce } from './channel.ts';
+import { ChannelPool } from './channel-pool.ts';
 import type { Credentials } from './credentials.ts';
 import type { StreamName } from './frames.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
@@ -274,7 +275,7 @@ function shouldFallBack({ credentials }: Route, error: RingkeepError): boolean {
   return credentials?.allowPlainFallback === true && isPlaintextPeerError(error);
 }
 
-function adminCaller(credentials: Credentials | null): AdminCaller {
+function adminCaller(credentials: Credentials | null, send: typeof callOnce): AdminCaller {
   const calls = Object.entries<AdminCall>(ADMIN_CALLS).map(([name, row]) => {
     const { calledAs = name, field, defaults, isSecret } = row;
     const method = methods[name as AdminName] as Method<object, unknown>;
@@ -292,9 +293,9 @@ function adminCaller(credentials: Credentials | null): AdminCaller {
         ...fields,
         hello: await withTokenTimeout(timeoutMs, addAuthorization(hello, route)),
       };
-      return callOnce(route, method, request, timeoutMs).catch((error: RingkeepError) => {
+      return send(route, method, request, timeoutMs).catch((error: RingkeepError) => {
         if (isSecret || !shouldFallBack(route, error)) throw error;
-        return callOnce({ ...route, credentials: null }, method, request, timeoutMs);
+        return send({ ...route, credentials: null }, method, request, timeoutMs);
       });
     };
     return [calledAs, call];
@@ -318,7 +319,12 @@ function withTokenTimeout(timeoutMs: number, pendingHello: Promise<Hello>): Prom
 /** Creates the network implementation of `Connector`. Its connections use TLS if `credentials` is given. */
 export function createConnector(credentials: Credentials | null): Connector {
   return {
-    ...adminCaller(credentials),
+    ...adminCaller(credentials, callOnce),
+
+    createPollingCaller() {
+      const pool = new ChannelPool();
+      return { ...adminCaller(credentials, pool.call.bind(pool)), close: () => pool.close() };
+    },
 
     openStream(address, hello, handlers, options) {
       const connection = new Connection<RequestItem>(credentials, address, hello, handlers, options);

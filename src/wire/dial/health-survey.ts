@@ -1,7 +1,7 @@
 /** Asks a cluster's processes for the status replies from which its health is judged. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
-import { type HealthReport, judgeHealth } from '../../common/health/index.ts';
+import type { ClusterFacts } from '../../common/health/index.ts';
 import {
   ETCD_PROBE_TIMEOUT_MS,
   NODE_STATUS_TIMEOUT_MS,
@@ -14,7 +14,8 @@ export type StatusRequester = (address: string, timeoutMs: number) => Promise<St
 
 const FIRST_RETRY_MS = 25;
 
-function nullIfUnanswered(error: unknown): null {
+/** Turns the failure of a call that only adds details into null. Rethrows anything but a RingkeepError. */
+export function nullIfUnanswered(error: unknown): null {
   if (error instanceof RingkeepError) return null;
   throw error;
 }
@@ -42,14 +43,14 @@ export async function awaitEtcdCheck(
 }
 
 /**
- * Judges a cluster's health from its `status`, after asking the processes that have more to say. A process
+ * Collects the facts about a cluster's health from its `status`, and from the processes that have more to say. A process
  * that does not answer within `timeoutMs`, or a shorter time that suits its kind, is left out.
  */
-export async function surveyHealth(
+export async function surveyFacts(
   status: StatusReply,
   request: StatusRequester,
   timeoutMs: number,
-): Promise<HealthReport> {
+): Promise<ClusterFacts> {
   const sources = healthSourcesOf(status);
   const ask = async (processes: readonly { id: string; clientAddress: string }[], limitMs: number) => {
     const replies = new Map<string, StatusReply>();
@@ -69,5 +70,5 @@ export async function surveyHealth(
     routerFactsOf(reply).filter((own) => own.id === id),
   );
   const silentRouters = sources.routers.filter(({ id }) => !routers.some((own) => own.id === id));
-  return judgeHealth(healthFactsOf(status, { nodes, routers, silentRouters }, Date.now()));
+  return healthFactsOf(status, { nodes, routers, silentRouters }, Date.now());
 }

@@ -13,7 +13,7 @@ export { createConnector, grpcConnector } from './connections.ts';
 export { type Credentials, checkListen } from './credentials.ts';
 export { encodeFrame, FrameReader, Keepalive, PREFACE_BYTES, PREFACES, type StreamName } from './frames.ts';
 export { grpcTarget } from './grpc-target.ts';
-export { awaitEtcdCheck, surveyHealth } from './health-survey.ts';
+export { awaitEtcdCheck, nullIfUnanswered, surveyFacts } from './health-survey.ts';
 export { Outage } from './outage.ts';
 export { Outbox, type OutboxOptions } from './outbox.ts';
 export { type ConnectionSignals, keepConnected, type Reconnecting } from './reconnecting.ts';

@@ -4,7 +4,7 @@
  * proto/ringkeep.proto, a row here, and its handlers.
  * Every call rejects with RingkeepError. Handlers receive requests that are decoded but not validated.
  */
-import { SAMPLE_PROTOCOL, SCRUB_PROTOCOL, SLOW_LOG_PROTOCOL } from '../../common/limits.ts';
+import { EVENTS_PROTOCOL, SAMPLE_PROTOCOL, SCRUB_PROTOCOL, SLOW_LOG_PROTOCOL } from '../../common/limits.ts';
 import type { Hello, Rpcs } from './messages.ts';
 
 /** The options of one admin call, all of which are optional. */
@@ -58,7 +58,7 @@ export const ADMIN_CALLS = {
    * Returns the most requested keys and partitions of a node or router, at most `limit` of each (10 if
    * `limit` is 0).
    */
-  hot: { field: 'limit', isLongRead: true },
+  hot: { isLongRead: true },
   /** Returns the latest slow requests of a node, or of the whole cluster if a client asks a router. */
   slow: {
     field: 'limit',
@@ -68,10 +68,16 @@ export const ADMIN_CALLS = {
   },
   /** Returns a sample of the whole cluster to a client, or of the process itself to a router. */
   sample: {
-    field: 'hotKeys',
+    defaults: { hotKeys: 0, partitionCounts: false, partitionLags: false },
     since: SAMPLE_PROTOCOL,
     isLongRead: true,
     ifUnhandled: 'this process has no samples',
+  },
+  /** Returns the recent cluster events that a router has recorded. */
+  events: {
+    since: EVENTS_PROTOCOL,
+    isLongRead: true,
+    ifUnhandled: 'a node records no cluster events: send the request to a router',
   },
   /**
    * Starts a scrub, which compares the replicas of partitions by hashing their data, or polls the scrub whose
@@ -123,7 +129,7 @@ type Handlers<Caller> = {
 };
 type Optional = { [N in AdminName]: Calls[N] extends { ifUnhandled: string } ? N : never }[AdminName];
 
-/** The client-side methods of the admin calls, such as `hot(address, hello, limit, timeoutMs)`. */
+/** The client-side methods of the admin calls, such as `slow(address, hello, limit, timeoutMs)`. */
 export type AdminCaller = {
   [N in keyof Calls as Calls[N] extends { calledAs: infer As extends string } ? As : N]: (
     address: string,
@@ -131,7 +137,7 @@ export type AdminCaller = {
     ...rest: [...Argument<N, Fields<N>>, timeoutMs: number]
   ) => ResponseOf<N>;
 };
-/** The server-side handlers of the admin calls, such as `hot(peer, limit)`. */
+/** The server-side handlers of the admin calls, such as `slow(peer, limit)`. */
 export type AdminHandlerFor<Caller> = Omit<Handlers<Caller>, Optional> &
   Partial<Pick<Handlers<Caller>, Optional>>;
 
@@ -142,6 +148,12 @@ export type AdminHandlerFor<Caller> = Omit<Handlers<Caller>, Optional> &
 export type AckChange = Fields<'setAck'>;
 /** A command about replica moves. Fields that the command does not need may be omitted. */
 export type MovesCall = Fields<'moves'>;
+/** A request for hot keys: how many, and optionally of which partition. */
+export type HotCall = Fields<'hot'>;
+/** A request for a sample, with the optional parts that it should include. */
+export type SampleCall = Fields<'sample'>;
+/** A request for cluster events. */
+export type EventsCall = Fields<'events'>;
 /** A request to move the topology: the target store, and whether it is a dry run. */
 export type TopologyMove = Fields<'moveTopology'>;
 /**

@@ -158,10 +158,22 @@ export interface Subscription {
 }
 
 /**
+ * Makes the admin calls that monitors repeat, over connections that stay open between calls. A call may be sent
+ * twice, so `moves` must be used only with commands that change nothing.
+ */
+export interface PollingCaller
+  extends Pick<AdminCaller, 'adminStatus' | 'moves' | 'hot' | 'slow' | 'sample' | 'events'> {
+  /** Closes the idle connections. Later calls still work, each on a connection of its own. */
+  close(): void;
+}
+
+/**
  * Opens outgoing connections, each on its own channel. The caller is responsible for reconnecting (see
  * reconnecting.ts).
  */
 export interface Connector extends AdminCaller {
+  /** Creates a caller with the same credentials that reuses its connections. Its owner must close it. */
+  createPollingCaller(): PollingCaller;
   /**
    * Opens KeyValue.Session on a node or router. Network errors are reported through `onEnd`, never thrown.
    */

@@ -102,6 +102,11 @@ function ownRouterFacts(json: Partial<StatusJson>): RouterFacts[] {
   return [{ id, store, storeTrouble, certificateExpiresAt: security?.expiresAt || null }];
 }
 
+/** Returns the routers that a status reply lists. An older router lists none. */
+export function listedRoutersOf(status: StatusReply): readonly RouterRecord[] {
+  return jsonOf(status).routers ?? status.topology?.routers ?? [];
+}
+
 /** Returns what a router says about itself in its status reply. Empty for the reply of a node. */
 export function routerFactsOf(status: StatusReply): RouterFacts[] {
   return ownRouterFacts(jsonOf(status));

@@ -33,6 +33,8 @@ export interface HotKeyFigures extends HotRates {
    * node began to track the key.
    */
   readonly error: number;
+  /** True if the last counted write of the key was an increment. An older node always reports false. */
+  readonly counter: boolean;
 }
 
 /** The statistics of one of the most requested partitions. */

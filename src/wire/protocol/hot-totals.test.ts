@@ -8,7 +8,7 @@ import type { HotReply } from './messages.ts';
 /** What a node tells: keys of partition 1 with reads and writes. */
 function hotReply(keys: Readonly<Record<string, readonly [number, number]>>): HotReply {
   const list = Object.entries(keys).map(([key, [reads, writes]]) => ({
-    ...{ keyspace: '', key: Buffer.from(key), partition: 1, reads, writes, error: 0.5 },
+    ...{ keyspace: '', key: Buffer.from(key), partition: 1, reads, writes, error: 0.5, counter: false },
   }));
   const reads = list.reduce((sum, key) => sum + key.reads, 0);
   const writes = list.reduce((sum, key) => sum + key.writes, 0);

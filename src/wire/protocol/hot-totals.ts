@@ -42,9 +42,9 @@ export function mergeHot(results: readonly NodeHotResult[], limit: number): HotR
     for (const salted of reply.salts) salts.set(keyId(salted), salted);
     for (const key of reply.keys) {
       const id = keyId(key);
-      const { reads = 0, writes = 0, error = 0 } = keys.get(id) ?? {};
+      const { reads = 0, writes = 0, error = 0, counter = false } = keys.get(id) ?? {};
       const sums = { reads: key.reads + reads, writes: key.writes + writes, error: key.error + error };
-      keys.set(id, { ...key, ...sums });
+      keys.set(id, { ...key, ...sums, counter: key.counter || counter });
     }
     for (const one of reply.partitions) {
       const { reads = 0, writes = 0 } = partitions.get(one.partition) ?? {};

@@ -4,6 +4,7 @@
  */
 export * from './admin-calls.ts';
 export * from './batch-items.ts';
+export * from './cluster-status.ts';
 export * from './contract.ts';
 export * from './failure.ts';
 export * from './handshake.ts';
@@ -12,6 +13,7 @@ export * from './hot-figures.ts';
 export * from './hot-totals.ts';
 export * from './keyspace-cursor.ts';
 export * from './messages.ts';
+export * from './moves-summary.ts';
 export * from './operations.ts';
 export * from './packed-rows.ts';
 export * from './read-view-id.ts';

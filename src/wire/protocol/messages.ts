@@ -663,14 +663,37 @@ export interface MissingProcess {
 export interface SampleRequest {
   hello: Hello | null;
   hotKeys: number; // Maximum number of hot keys to include. 0 means none.
+  partitionCounts: boolean; // Includes each node's cumulative reads and writes by partition.
+  partitionLags: boolean; // Includes the replication lag of each partition.
+  eventsAfter?: number; // Includes the latest events, at most 100, that have a higher id.
 }
 export interface SampleReply {
   json: string; // A ClusterSample of src/common/samples/sample.ts; for a router, a LocalSample.
   hot: HotReply | null; // Absent if no hot keys were requested.
+  events: EventEntry[]; // The oldest first.
+}
+export interface EventsRequest {
+  hello: Hello | null;
+  after?: number; // Selects the first events that have a higher id. Absent selects the latest.
+  limit: number; // Maximum number of events to return. 0 means 100.
+}
+export interface EventsReply {
+  events: EventEntry[]; // The oldest first.
+}
+/** Something that happened to the cluster. See ClusterEvent in src/common/cluster-event.ts. */
+export interface EventEntry {
+  id: number;
+  time: number; // In ms since the Unix epoch.
+  kind: string;
+  severity: string;
+  subject: string;
+  message: string;
+  partitionCount: number;
 }
 export interface HotRequest {
   hello: Hello | null;
   limit: number; // Maximum number of keys, and of partitions, to return. 0 means 10.
+  partition?: number; // Restricts the keys to those of one partition. Since protocol 6.
 }
 /** Load statistics. All rates are operations per second over approximately the last `seconds` seconds. */
 export interface HotReply {
@@ -689,6 +712,7 @@ export interface HotKey {
   reads: number;
   writes: number;
   error: number; // Error bound: the key's true rate may be higher by this much.
+  counter: boolean; // True if the last counted write was an increment. Since protocol 6.
 }
 export interface HotPartition {
   partition: number;
@@ -833,6 +857,7 @@ export interface Rpcs {
   hot: { request: HotRequest; response: HotReply };
   slow: { request: SlowLogRequest; response: SlowReply };
   sample: { request: SampleRequest; response: SampleReply };
+  events: { request: EventsRequest; response: EventsReply };
   giveUp: { request: GiveUpRequest; response: GiveUpReply };
   moveTopology: { request: MoveTopologyRequest; response: MoveTopologyReply };
   access: { request: AccessRequest; response: AccessReply };

@@ -306,9 +306,9 @@ describe('administration', () => {
           cluster: 'ACK_QUORUM',
           keyspaces: ack === 'ACK_ALL' ? [{ keyspace, ack }] : [],
         }),
-        hot: async (_peer, limit) => ({
+        hot: async (_peer, { limit }) => ({
           ...{ seconds: 12.5, reads: 1e6, writes: 0.25 },
-          keys: [{ ...HOT, keyspace: 'k', key: Buffer.of(0, 255), error: limit }],
+          keys: [{ ...HOT, keyspace: 'k', key: Buffer.of(0, 255), error: limit, counter: true }],
           partitions: [HOT],
           nodes: [{ node: 'n1', reads: 1, writes: 2, problem: 'away' }],
           salts: [SALTED],
@@ -360,9 +360,9 @@ describe('administration', () => {
       run: 5,
       partitions: [{ ...found, partition: 2 }],
     });
-    expect(await grpcConnector.hot(server.address, hello, 7, 2000)).toEqual({
+    expect(await grpcConnector.hot(server.address, hello, { limit: 7 }, 2000)).toEqual({
       ...{ seconds: 12.5, reads: 1e6, writes: 0.25 },
-      keys: [{ ...HOT, keyspace: 'k', key: Buffer.of(0, 255), error: 7 }],
+      keys: [{ ...HOT, keyspace: 'k', key: Buffer.of(0, 255), error: 7, counter: true }],
       partitions: [HOT],
       nodes: [{ node: 'n1', reads: 1, writes: 2, problem: 'away' }],
       salts: [SALTED],

@@ -74,6 +74,24 @@ it('counts every key of a batch, and each keyspace by itself; scans are of no ke
   expect(new HotKeyFinder(1).shares()).toEqual({ hottestKeyShare: 0, hottestPartitionShare: 0 });
 });
 
+it('keeps exact cumulative counts by partition while the rates fade', () => {
+  const hot = new HotKeyFinder(1);
+  hot.tick(1_000);
+  let now = run(hot, 1_000, 35, (step) => hot.record(step % 2, rawRequest(step % 4 === 0 ? PUT : GET)));
+  const counts = [
+    [1, 1_750, 0],
+    [0, 875, 875],
+  ];
+  for (let halving = 0; halving < 30; halving += 1) {
+    expect(hot.partitionCounts()).toEqual(counts);
+    now += HALF_LIFE_MS;
+    hot.tick(now);
+  }
+  expect(hot.report(10).partitions).toEqual([]);
+  hot.record(1, rawRequest(GET));
+  expect(hot.partitionCounts()[0]).toEqual([1, 1_751, 0]);
+});
+
 it('looks at a sample where there are many, and tells the same rates', () => {
   const hot = new HotKeyFinder(3);
   hot.tick(1);

@@ -2,14 +2,15 @@
  * Measures the request rates of all partitions of a node and of its most requested keys. It is always on.
  * Under high load, keys are sampled; top-keys.ts counts the sampled keys. Counts are halved every
  * `HALF_LIFE_MS`, so old operations fade out.
- * INVARIANT: memory is bounded by `HOT_KEYS_MAX` keys, `SAMPLE_BATCH_SIZE` samples, and two numbers for each
- * partition that receives requests.
+ * INVARIANT: memory is bounded by `HOT_KEYS_MAX` keys, `SAMPLE_BATCH_SIZE` samples, and four numbers for each
+ * partition that has received requests.
  * Every operation passes through this code, so it must be cheap (docs/internals/hot-keys.md). Samples are
  * buffered and counted in batches, which makes better use of the CPU cache.
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
 import { HOT_KEYS_MAX } from '../../../common/limits.ts';
+import type { PartitionCounts } from '../../../common/samples/index.ts';
 import type { Request } from '../../../wire/protocol/index.ts';
 import { splitUserKey, userKey } from '../state/index.ts';
 import { TopKeys } from './top-keys.ts';
@@ -48,6 +49,8 @@ export interface HotKey extends Rates {
    * which miss the time before the key was tracked.
    */
   readonly error: number;
+  /** True if the last counted write of the key was an increment. */
+  readonly counter: boolean;
 }
 
 export interface HotPartition extends Rates {
@@ -74,6 +77,7 @@ interface Sample extends Rates {
   /** User key (latin1). */
   readonly name: string;
   readonly leaderReads: number;
+  readonly isIncrement: boolean;
 }
 
 /** Number of samples that are buffered before they are added to the top-keys sketch together. */
@@ -83,6 +87,8 @@ const SAMPLE_BATCH_SIZE = 256;
 export class HotKeyFinder {
   readonly #sketch = new TopKeys(HOT_KEYS_MAX);
   readonly #partitions = new Map<number, Counts>();
+  /** What halving has removed from `#partitions`. The sum of both is cumulative, at no cost per operation. */
+  readonly #faded = new Map<number, Counts>();
   /** Length of the period that the operation counts cover, in ms. It is halved together with the counts. */
   #spanMs = 0;
   #now = 0;
@@ -110,8 +116,10 @@ export class HotKeyFinder {
       const leaderReads = request.get?.level === 'READ_LINEARIZABLE' ? 1 : 0;
       this.#count(partition, keyspace, request.key, 1 + (request.sharedReads ?? 0), 0, leaderReads);
     } else if (gets) for (const key of gets.keys) this.#count(partition, keyspace, key, 1, 0, 1);
-    else if (batch == null) this.#count(partition, keyspace, request.key, 0, 1, 0);
-    else for (const item of batch.items) this.#count(partition, keyspace, item.key, 0, 1, 0);
+    else if (batch == null) this.#count(partition, keyspace, request.key, 0, 1, 0, operation === 'increment');
+    else
+      for (const item of batch.items)
+        this.#count(partition, keyspace, item.key, 0, 1, 0, item.increment != null);
   }
 
   #count(
@@ -121,11 +129,13 @@ export class HotKeyFinder {
     reads: number,
     writes: number,
     leaderReads: number,
+    isIncrement = false,
   ): void {
     let counts = this.#partitions.get(partition);
     if (counts === undefined) {
       counts = { reads: 0, writes: 0 };
       this.#partitions.set(partition, counts);
+      if (!this.#faded.has(partition)) this.#faded.set(partition, { reads: 0, writes: 0 });
     }
     counts.reads += reads;
     counts.writes += writes;
@@ -140,6 +150,7 @@ export class HotKeyFinder {
       reads: reads * weight,
       writes: writes * weight,
       leaderReads: leaderReads * weight,
+      isIncrement,
     });
     if (this.#samples.length >= SAMPLE_BATCH_SIZE) this.#flushSamples();
   }
@@ -147,8 +158,8 @@ export class HotKeyFinder {
   /** Adds the buffered samples to the top-keys sketch and returns the sketch. */
   #flushSamples(): TopKeys {
     const sketch = this.#sketch;
-    for (const { name, reads, writes, leaderReads } of this.#samples)
-      sketch.add(name, reads, writes, leaderReads);
+    for (const { name, reads, writes, leaderReads, isIncrement } of this.#samples)
+      sketch.add(name, reads, writes, leaderReads, isIncrement);
     this.#samples = [];
     return sketch;
   }
@@ -189,10 +200,25 @@ export class HotKeyFinder {
     this.#spanMs /= 2;
     this.#flushSamples().halve();
     for (const [partition, counts] of this.#partitions) {
-      counts.reads /= 2;
-      counts.writes /= 2;
-      if (counts.reads + counts.writes < 0.01) this.#partitions.delete(partition);
+      const isSpent = counts.reads + counts.writes < 0.02;
+      if (isSpent) this.#partitions.delete(partition);
+      else {
+        counts.reads /= 2;
+        counts.writes /= 2;
+      }
+      const faded = this.#faded.get(partition)!;
+      faded.reads += counts.reads;
+      faded.writes += counts.writes;
     }
+  }
+
+  /** Returns the reads and writes since the node started, for each partition that has had any. */
+  partitionCounts(): PartitionCounts[] {
+    return Array.from(this.#faded, ([partition, faded]) => {
+      const recent = this.#partitions.get(partition);
+      const reads = Math.round(faded.reads + (recent?.reads ?? 0));
+      return [partition, reads, Math.round(faded.writes + (recent?.writes ?? 0))];
+    });
   }
 
   /**
@@ -224,19 +250,25 @@ export class HotKeyFinder {
     return { reads: reads / seconds, writes: writes / seconds, leaderReads: leaderReads / seconds };
   }
 
-  /** Reports the most requested keys and partitions, at most `limit` of each, hottest first. */
-  report(limit: number): HotReport {
+  /**
+   * Reports the most requested keys and partitions, at most `limit` of each, hottest first. `isWanted` restricts
+   * the keys.
+   */
+  report(limit: number, isWanted?: (key: Uint8Array) => boolean): HotReport {
     const seconds = this.#spanMs / 1_000;
     const rate = (count: number): number => (seconds === 0 ? 0 : count / seconds);
-    const keys = this.#flushSamples()
-      .top(limit)
+    const partsOf = (name: string) => splitUserKey(Buffer.from(name, 'latin1'));
+    const sketch = this.#flushSamples();
+    const keys = sketch
+      .top(limit, isWanted && ((name) => isWanted(partsOf(name).key)))
       .map(({ key, reads, writes, leaderReads, error }): HotKey => {
-        const parts = splitUserKey(Buffer.from(key, 'latin1'));
         const rates = { reads: rate(reads), writes: rate(writes), led: rate(leaderReads) };
-        return { ...parts, ...rates, error: rate(error) };
+        return { ...partsOf(key), ...rates, error: rate(error), counter: sketch.isCounter(key) };
       });
     const partitions = [...this.#partitions].map(([partition, { reads, writes }]) => ({
-      ...{ partition, reads: rate(reads), writes: rate(writes) },
+      partition,
+      reads: rate(reads),
+      writes: rate(writes),
     }));
     partitions.sort((a, b) => b.reads + b.writes - (a.reads + a.writes));
     const sum = (field: 'reads' | 'writes'): number =>

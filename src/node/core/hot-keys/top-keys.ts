@@ -34,6 +34,8 @@ export class TopKeys {
   readonly #writes: Float64Array;
   readonly #leaderReads: Float64Array;
   readonly #errors: Float64Array;
+  /** 1 if the last counted write of the key was an increment. */
+  readonly #counterFlags: Uint8Array;
   /** The array indexes (slots) of the tracked keys, arranged as a min-heap by `#ranks`. */
   readonly #heap: Int32Array;
   /**
@@ -49,16 +51,23 @@ export class TopKeys {
     this.#writes = new Float64Array(capacity);
     this.#leaderReads = new Float64Array(capacity);
     this.#errors = new Float64Array(capacity);
+    this.#counterFlags = new Uint8Array(capacity);
     this.#heap = new Int32Array(capacity);
     this.#ranks = new Float64Array(capacity);
   }
 
   /** Counts operations on a key. */
-  add(key: string, reads: number, writes: number, leaderReads = 0): void {
+  add(key: string, reads: number, writes: number, leaderReads = 0, isIncrement = false): void {
     const slot = this.#slots.get(key) ?? this.#admit(key);
     this.#reads[slot]! += reads;
     this.#writes[slot]! += writes;
     this.#leaderReads[slot]! += leaderReads;
+    if (writes > 0) this.#counterFlags[slot] = isIncrement ? 1 : 0;
+  }
+
+  /** Returns whether the last counted write of a tracked key was an increment. */
+  isCounter(key: string): boolean {
+    return this.#counterFlags[this.#slots.get(key)!] === 1;
   }
 
   /** Halves all counts, so that older operations weigh less than newer ones. */
@@ -69,11 +78,14 @@ export class TopKeys {
 
   /**
    * Returns up to `limit` keys with the most counted reads and writes, highest first. Operations that may
-   * have been missed (`error`) are not included.
+   * have been missed (`error`) are not included. `isWanted` restricts the keys.
    */
-  top(limit: number): KeyCount[] {
+  top(limit: number, isWanted?: (key: string) => boolean): KeyCount[] {
     const sums = this.#keys.map((_, slot) => this.#reads[slot]! + this.#writes[slot]!);
-    const slots = [...sums.keys()].sort((one, other) => sums[other]! - sums[one]!);
+    const wanted = isWanted
+      ? [...sums.keys()].filter((slot) => isWanted(this.#keys[slot]!))
+      : [...sums.keys()];
+    const slots = wanted.sort((one, other) => sums[other]! - sums[one]!);
     return slots.slice(0, limit).map((slot) => this.#countOf(slot));
   }
 
@@ -127,6 +139,7 @@ export class TopKeys {
     this.#reads[slot] = 0;
     this.#writes[slot] = 0;
     this.#leaderReads[slot] = 0;
+    this.#counterFlags[slot] = 0;
     return slot;
   }
 

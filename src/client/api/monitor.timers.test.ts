@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { callsOf, clusterSample, counters } from '../../../test/support/fixtures/samples.ts';
-import { type ErrorCode, RingkeepError } from '../../client/index.ts';
+import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { Monitor } from './monitor.ts';
 
 beforeEach(() => void vi.useFakeTimers());
@@ -30,7 +30,7 @@ function setUp() {
       return { health: state.isNodeUp ? 'healthy' : 'degraded', problems: [] } as const;
     },
   };
-  const monitor = new Monitor(admin, 'url', 1_000);
+  const monitor = new Monitor(admin, { timeoutMs: 1_000 });
   const next = () => {
     vi.advanceTimersByTime(1_000);
     return monitor.next();
@@ -50,7 +50,7 @@ it('shows an outage without stale figures, and continues after it', async () => 
   const { state, next } = setUp();
   await next();
   state.error = 'UNAVAILABLE';
-  expect(await next()).toMatchObject({ error: 'it went wrong', figures: null, health: null });
+  expect(await next()).toMatchObject({ error: { code: 'UNAVAILABLE' }, figures: null, health: null });
   state.error = null;
   const { history, health } = await next();
   expect(history.map((total) => total?.perSecond)).toEqual([undefined, undefined, 1_000]);
@@ -60,7 +60,7 @@ it('shows an outage without stale figures, and continues after it', async () => 
 it('gives up on a cluster that is too old or refuses the credentials, but not on a slow one', async () => {
   const { state, next } = setUp();
   state.error = 'DEADLINE_EXCEEDED';
-  expect((await next()).error).toBe('it went wrong');
+  expect((await next()).error?.code).toBe('DEADLINE_EXCEEDED');
   state.error = 'VERSION_MISMATCH';
   await expect(next()).rejects.toThrow('VERSION_MISMATCH');
   state.error = null;

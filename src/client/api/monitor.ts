@@ -1,22 +1,25 @@
 /**
- * Gathers the data of each frame of `ringkeep top`: a sample, the rates since the previous one, and the
- * cluster's health. Judging health takes the whole topology, so it is repeated only when the sample shows a
- * change, and otherwise every few seconds. It runs in the background, because a silent process can delay it
- * for a whole timeout.
+ * Gathers the data of each frame of `ringkeep top` and of the gateway's live stream: a sample, the rates since
+ * the previous one, and the cluster's health. Judging health takes the whole topology, so it is repeated only
+ * when the sample shows a change, and otherwise every few seconds. It runs in the background, because a silent
+ * process can delay it for a whole timeout.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ClusterEvent } from '../../common/cluster-event.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import type { HealthReport } from '../../common/health/index.ts';
 import {
   type CallRates,
-  type ClientAdmin,
   type ClusterRates,
   type ClusterSample,
-  type HealthReport,
-  type HotKeyFigures,
-  RingkeepError,
+  type ProcessRates,
+  type ProcessSample,
   ratesBetween,
-} from '../../client/index.ts';
-import { messageWithoutCode } from '../../common/errors.ts';
+} from '../../common/samples/index.ts';
+import type { HotKeyFigures } from '../../wire/protocol/index.ts';
+import type { ClientAdmin } from './admin.ts';
+import type { SampleOptions } from './admin-sample.ts';
 
-const HOT_KEYS = 10;
 const HEALTHY_REFRESH_MS = 10_000;
 /** Problems are checked more often, so that the end of one shows soon. */
 const TROUBLED_REFRESH_MS = 2_000;
@@ -27,26 +30,38 @@ const HISTORY_MAX = 500;
 /** The errors that waiting does not cure. Repeating a failed login could also lock the user out. */
 const PERMANENT_ERRORS = /^(UNAUTHENTICATED|PERMISSION_DENIED|WRONG_CLUSTER)$/;
 
+/** What each sample includes. `timeoutMs` limits each request. With `eventsAfter`, each event comes once. */
+export type MonitorOptions = SampleOptions & { readonly timeoutMs: number };
+
 /** A sample, and what was computed from it. */
 export interface Figures {
   readonly sample: ClusterSample;
   /** Null for the first sample. */
   readonly rates: ClusterRates | null;
   readonly hot: readonly HotKeyFigures[];
+  /** The events since the previous sample, if the monitor asks for events. */
+  readonly events?: readonly ClusterEvent[];
 }
 
 /** Everything that one frame shows. */
 export interface Frame {
-  readonly url: string;
   /** When the frame was made, in Unix ms. */
   readonly time: number;
   /** The latest report. Null if there is none yet, or if the latest check failed. */
   readonly health: HealthReport | null;
   /** Null if the cluster did not answer. `error` then says why. */
   readonly figures: Figures | null;
-  readonly error: string | null;
+  readonly error: RingkeepError | null;
   /** The totals of the recent frames up to this one, with null for a frame that has no rates. */
   readonly history: readonly (CallRates | null)[];
+}
+
+/** Pairs the routers or the nodes of a sample with their rates, which replace their cumulative counters. */
+export function processesWithRates<Process extends ProcessSample>(
+  processes: readonly Process[] = [],
+  rates: readonly (ProcessRates | null)[] = [],
+): (Omit<Process, 'counters'> & { readonly rates: ProcessRates | null })[] {
+  return processes.map(({ counters: _, ...rest }, at) => ({ ...rest, rates: rates[at] ?? null }));
 }
 
 /** Summarizes the part of a sample that affects health. */
@@ -60,8 +75,7 @@ function outlineOf({ routers, nodes }: ClusterSample): string {
 /** Produces the successive frames of one cluster. */
 export class Monitor {
   readonly #admin: Pick<ClientAdmin, 'sample' | 'health'>;
-  readonly #url: string;
-  readonly #timeoutMs: number;
+  #options: MonitorOptions;
   #previous: ClusterSample | null = null;
   #history: readonly (CallRates | null)[] = [];
   #judged: { readonly report: HealthReport; readonly outline: string; readonly at: number } | null = null;
@@ -70,11 +84,9 @@ export class Monitor {
   /** An unexpected error of a health check, which the next frame throws. */
   #bug: { readonly error: unknown } | null = null;
 
-  /** `url` is shown in the frames, and `timeoutMs` limits each request. */
-  constructor(admin: Pick<ClientAdmin, 'sample' | 'health'>, url: string, timeoutMs: number) {
+  constructor(admin: Pick<ClientAdmin, 'sample' | 'health'>, options: MonitorOptions) {
     this.#admin = admin;
-    this.#url = url;
-    this.#timeoutMs = timeoutMs;
+    this.#options = options;
   }
 
   /**
@@ -84,20 +96,30 @@ export class Monitor {
   async next(): Promise<Frame> {
     let figures: Figures;
     try {
-      const { hotKeys: hot, ...sample } = await this.#admin.sample({
-        hotKeys: HOT_KEYS,
-        timeoutMs: this.#timeoutMs,
-      });
-      figures = { sample, rates: this.#previous && ratesBetween(this.#previous, sample), hot };
+      const { hotKeys: hot, events = [], ...sample } = await this.#admin.sample(this.#options);
+      if (events.length > 0) this.#options = { ...this.#options, eventsAfter: events.at(-1)!.id };
+      figures = { sample, rates: this.#previous && ratesBetween(this.#previous, sample), hot, events };
     } catch (error) {
       if (!(error instanceof RingkeepError) || PERMANENT_ERRORS.test(error.code)) throw error;
       // Later, this error only means that an older router is the one left during a rolling upgrade.
       if (error.code === 'VERSION_MISMATCH' && this.#previous === null) throw error;
       this.#judged = null;
-      return this.#frame({ health: null, figures: null, error: messageWithoutCode(error) });
+      return this.#frame({ health: null, figures: null, error });
     }
     this.#previous = figures.sample;
     return this.#frame({ health: await this.#health(outlineOf(figures.sample)), figures, error: null });
+  }
+
+  /** Yields a frame every `intervalMs`, or as soon as possible after a slow one, until `stopped` aborts. */
+  async *follow(intervalMs: number, stopped: AbortSignal): AsyncGenerator<Frame> {
+    let dueAt = performance.now() + intervalMs;
+    for (;;) {
+      await sleep(Math.max(0, dueAt - performance.now()), undefined, { signal: stopped }).catch(() => {});
+      if (stopped.aborted) return;
+      dueAt = performance.now() + intervalMs;
+      const frame = await this.next();
+      if (!stopped.aborted) yield frame;
+    }
   }
 
   /** Resolves when the health check that is under way, if any, has ended. */
@@ -107,7 +129,7 @@ export class Monitor {
 
   #frame(content: Pick<Frame, 'health' | 'figures' | 'error'>): Frame {
     this.#history = [...this.#history, content.figures?.rates?.total ?? null].slice(-HISTORY_MAX);
-    return { url: this.#url, time: Date.now(), ...content, history: this.#history };
+    return { time: Date.now(), ...content, history: this.#history };
   }
 
   async #health(outline: string): Promise<HealthReport | null> {
@@ -130,7 +152,7 @@ export class Monitor {
 
   async #checkHealth(outline: string): Promise<void> {
     try {
-      const report = await this.#admin.health({ timeoutMs: this.#timeoutMs });
+      const report = await this.#admin.health({ timeoutMs: this.#options.timeoutMs });
       this.#judged = { report, outline, at: performance.now() };
     } catch (error) {
       this.#judged = null;

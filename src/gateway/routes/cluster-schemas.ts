@@ -1,0 +1,143 @@
+/** Describes the responses about a cluster's health, members, partitions and events. cluster-types.ts has their types. */
+import { EVENT_SEVERITIES } from '../../common/cluster-event.ts';
+import { HEALTH_STATES } from '../../common/health/index.ts';
+import { schema } from '../http/index.ts';
+
+const { choice, flag, integer, list, number, object, orNull, text } = schema;
+const SEVERITIES = ['critical', 'warning', 'notice'];
+const NODE_ID = { type: 'string' };
+
+export const HEALTH = choice(
+  '`unavailable` if some keys cannot be written, `degraded` if redundancy is lost or soon will be.',
+  HEALTH_STATES,
+);
+export const PROBLEMS = list(
+  'What is wrong, the most severe first.',
+  object(
+    'HealthProblem',
+    {
+      kind: text('The stable name of this kind of problem, such as `node_down`.'),
+      severity: choice('`critical` makes the cluster unavailable, and `warning` degraded.', SEVERITIES),
+      message: text('What is wrong.'),
+      action: text('What the operator should do.'),
+    },
+    {
+      subject: text('The node, router, token or etcd member that has the problem.'),
+      partitions: list('The affected partitions.', { type: 'integer' }),
+      dueAt: number('When the disk will be full, or the certificate or token expires, in ms since 1970.'),
+    },
+  ),
+);
+
+export const PARTITION = integer('The partition number, starting at 0.');
+export const PROCESS_FIELDS = { id: text('The id.'), zone: text('The zone. Empty if there is none.') };
+export const CONTROLLER = flag('True if the router is the controller.');
+
+const LAG_FIELDS = {
+  entries: integer('The committed log entries that the replica lacks.'),
+  ms: number('The age of the oldest of them.'),
+};
+
+/** The fields of a node that the status and the live frames share. */
+export const NODE_FIELDS = {
+  ...PROCESS_FIELDS,
+  leads: integer('The number of partitions that the node leads.'),
+  disk: orNull(
+    object('Disk', {
+      usedBytes: number("The size of the node's data."),
+      freeBytes: orNull(number('The free space of its file system.')),
+      totalBytes: orNull(number('The size of its file system.')),
+    }),
+  ),
+  lag: orNull(object('Lag', LAG_FIELDS)),
+};
+
+const COPY_FIELDS = {
+  bytes: number('The estimated amount of data to copy. 0 if it is unknown or very small.'),
+  copied: number('How many of these bytes have been copied.'),
+};
+
+const MOVES = object('Moves', {
+  state: choice('The state of the current or last plan.', ['none', 'running', 'aborting', 'done', 'aborted']),
+  reason: text('Why the plan was made.'),
+  total: integer('The number of moves in the plan.'),
+  done: integer('The number of moves that have finished.'),
+  active: integer('The number of moves in progress.'),
+  ...COPY_FIELDS,
+  bytesPerSecond: number('The transfer rate over the last few seconds.'),
+  secondsLeft: orNull(number('The estimated time left. Null if no move is making progress.')),
+  unfinished: list(
+    'The moves of a running plan that have not finished. The active ones come first.',
+    object('ReplicaMove', {
+      partition: PARTITION,
+      from: text('The node that loses the replica. Empty if a replica is only added.'),
+      to: text('The node that gets the replica. Empty if a replica is only removed.'),
+      state: choice('Whether the move is in progress.', ['active', 'waiting']),
+      reason: text('What the move waits for.'),
+      ...COPY_FIELDS,
+    }),
+  ),
+});
+
+const ADDRESS = text('The HOST:PORT at which clients reach it.');
+
+export const STATUS = object('Status', {
+  health: HEALTH,
+  problems: PROBLEMS,
+  clusterId: text("The cluster's id. Empty if no router answers or the cluster has not formed."),
+  replicationFactor: integer('The number of replicas that each partition should have. 0 if unknown.'),
+  partitionCount: integer('The number of partitions. 0 if unknown.'),
+  nodes: list(
+    'The nodes, sorted by id.',
+    object('StatusNode', {
+      ...NODE_FIELDS,
+      address: ADDRESS,
+      state: choice('A `draining` node is shutting down or losing its replicas.', ['up', 'draining', 'down']),
+      reason: text('Why the node is down.'),
+      votes: integer('The number of partitions in which the node is a voter.'),
+    }),
+  ),
+  routers: list(
+    'The routers, sorted by id.',
+    object('StatusRouter', {
+      ...PROCESS_FIELDS,
+      address: ADDRESS,
+      state: choice(
+        'An `unreachable` router did not answer the gateway. A `missing` one is not connected to the controller.',
+        ['up', 'unreachable', 'missing'],
+      ),
+      controller: CONTROLLER,
+    }),
+  ),
+  moves: orNull(MOVES),
+});
+
+export const PARTITIONS = object('Partitions', {
+  partitions: list(
+    'All partitions in ascending order.',
+    object('Partition', {
+      partition: PARTITION,
+      epoch: integer('Increases with each change of leader.'),
+      leader: orNull(text("The leader's node.")),
+      voters: list('The nodes whose replicas count toward a quorum.', NODE_ID),
+      learners: list('The nodes that are copying the partition.', NODE_ID),
+      problem: text('Why the partition takes no writes. Empty if it does.'),
+      lag: orNull(
+        object('PartitionLag', {
+          node: text('The voter that is furthest behind. Empty if none is behind.'),
+          ...LAG_FIELDS,
+        }),
+      ),
+    }),
+  ),
+});
+
+export const EVENT = object('ClusterEvent', {
+  id: integer('Increases with each event.'),
+  time: integer('When it happened, in ms since 1970.'),
+  kind: text(`One of ${Object.keys(EVENT_SEVERITIES).join(', ')}. Later versions may add kinds.`),
+  severity: choice('`critical` if writes were interrupted, and `warning` if a process was lost.', SEVERITIES),
+  subject: text('The node or router that the event is about. Empty if there is no single one.'),
+  message: text('What happened.'),
+  partitionCount: integer('The number of partitions that the event sums up.'),
+});

@@ -1,0 +1,253 @@
+/**
+ * Builds the results of the SDK's `status()` and `partitions()` from a status reply and the health facts. The
+ * states that they show come from these facts, so they always agree with the verdict of `judgeHealth`.
+ */
+import {
+  type ClusterFacts,
+  checkPartitions,
+  type HealthReport,
+  judgeHealth,
+} from '../../common/health/index.ts';
+import {
+  byId,
+  type DiskSample,
+  type LagSample,
+  type NodeSample,
+  type PartitionLag,
+  worstLags,
+} from '../../common/samples/index.ts';
+import type { PartitionRecord } from '../../common/topology.ts';
+import { listedRoutersOf } from './health-facts.ts';
+import type { MovesReply, StatusReply } from './messages.ts';
+import { summarizeMoves } from './moves-summary.ts';
+
+/** A node in the result of `admin.status`. */
+export interface StatusNode {
+  /** The node's id. */
+  readonly id: string;
+  /** Its zone. Empty if it has none. */
+  readonly zone: string;
+  /** The HOST:PORT at which clients reach the node. */
+  readonly address: string;
+  /** `draining` means that the node is shutting down, or that its replicas are being moved away. */
+  readonly state: 'up' | 'draining' | 'down';
+  /** Why the node counts as down. Empty if it does not, or if the reason is unknown. */
+  readonly reason: string;
+  /** The number of partitions that the topology assigns to this node as their leader. */
+  readonly leads: number;
+  /** The number of partitions in which the node is a voter. */
+  readonly votes: number;
+  /** The node's disk space. Null if the node is down or there is no controller. */
+  readonly disk: DiskSample | null;
+  /** The node's replication lag in its worst partition. Null if no leader reports on this node. */
+  readonly lag: LagSample | null;
+}
+
+/** A router in the result of `admin.status`. */
+export interface StatusRouter {
+  /** The router's id. */
+  readonly id: string;
+  /** Its zone. Empty if it has none, or if the router is missing. */
+  readonly zone: string;
+  /** The HOST:PORT at which clients reach the router. Empty if it advertises none. */
+  readonly address: string;
+  /** An `unreachable` router did not answer this client. A `missing` one is not connected to the controller. */
+  readonly state: 'up' | 'unreachable' | 'missing';
+  /** True if the router is the controller. */
+  readonly controller: boolean;
+}
+
+/** An unfinished move of one replica. */
+export interface ReplicaMove {
+  /** The replica's partition. */
+  readonly partition: number;
+  /** The node that loses the replica. Empty if a replica is only added. */
+  readonly from: string;
+  /** The node that gets the replica. Empty if a replica is only removed. */
+  readonly to: string;
+  /** Whether the move is in progress. */
+  readonly state: 'active' | 'waiting';
+  /** What the move waits for. Empty if it only waits for its turn. */
+  readonly reason: string;
+  /** The estimated size of the replica. 0 if it is unknown or very small. */
+  readonly bytes: number;
+  /** How many of these bytes have been copied. */
+  readonly copied: number;
+}
+
+/** The progress of the current plan of replica moves, or the result of the last one. */
+export interface MoveProgress {
+  /** The state of the plan, or `none` if there has been no plan. */
+  readonly state: 'none' | 'running' | 'aborting' | 'done' | 'aborted';
+  /** Why the plan was made, such as a new node. */
+  readonly reason: string;
+  /** The number of moves in the plan. */
+  readonly total: number;
+  /** The number of moves that have finished. */
+  readonly done: number;
+  /** The number of moves in progress. */
+  readonly active: number;
+  /** The estimated amount of data that all moves transfer, in bytes. */
+  readonly bytes: number;
+  /** How many of these bytes have been copied. */
+  readonly copied: number;
+  /** The transfer rate over the last few seconds. */
+  readonly bytesPerSecond: number;
+  /** The estimated time until all moves have finished. Null if none is making progress. */
+  readonly secondsLeft: number | null;
+  /** The moves of a running plan that have not finished. The active ones come first. */
+  readonly unfinished: readonly ReplicaMove[];
+}
+
+/** The result of `admin.status`. */
+export interface ClusterStatus extends HealthReport {
+  /** The cluster's id. Empty if no endpoint answers or the cluster has not formed. The counts are then 0. */
+  readonly clusterId: string;
+  /** The number of replicas that each partition should have. */
+  readonly replicationFactor: number;
+  /** The number of partitions. */
+  readonly partitionCount: number;
+  /** The nodes, sorted by id. */
+  readonly nodes: readonly StatusNode[];
+  /** The routers, sorted by id. */
+  readonly routers: readonly StatusRouter[];
+  /** The replica moves. Null if no controller has reported them. */
+  readonly moves: MoveProgress | null;
+}
+
+/** A partition in the result of `admin.partitions`. Nodes are named by id. */
+export interface PartitionStatus {
+  /** The partition number, starting at 0. */
+  readonly partition: number;
+  /** The epoch, which increases with each change of leader. */
+  readonly epoch: number;
+  /** The leader's node. Null while the partition has no leader. */
+  readonly leader: string | null;
+  /** The nodes whose replicas count toward a quorum. */
+  readonly voters: readonly string[];
+  /** The nodes that are copying the partition in order to become voters. */
+  readonly learners: readonly string[];
+  /** Why the partition takes no writes. Empty if it does. */
+  readonly problem: string;
+  /**
+   * The lag of the voter that is furthest behind, at most about a second ago. It is 0, with an empty `node`, if
+   * no voter is behind. Null if the leader did not report it.
+   */
+  readonly lag: Omit<PartitionLag, 'partition'> | null;
+}
+
+/** Counts the partitions that a node leads, and those in which it votes. */
+export function countReplicas(
+  records: readonly PartitionRecord[],
+  id: string,
+): Pick<StatusNode, 'leads' | 'votes'> {
+  return {
+    leads: records.filter(({ leader }) => leader?.node === id).length,
+    votes: records.filter(({ voters }) => voters.some((voter) => voter.node === id)).length,
+  };
+}
+
+function nodesOf(status: StatusReply, { nodes, records }: ClusterFacts): StatusNode[] {
+  const followers = nodes.flatMap(({ vitals }) => vitals?.followers ?? []);
+  const lags = worstLags(followers.map(({ node, entries, lagMs }) => ({ node, entries, ms: lagMs })));
+  return nodes.map(({ id, zone, isUp, isLeaving, downReason, vitals }): StatusNode => {
+    const reported = isUp ? status.nodes.find((node) => node.id === id) : undefined;
+    const space = vitals?.diskTotalBytes ? vitals : null;
+    const sizes = { freeBytes: space?.diskFreeBytes ?? null, totalBytes: space?.diskTotalBytes ?? null };
+    return {
+      ...{ id, zone, address: status.topology!.nodes.find((node) => node.id === id)!.clientAddress },
+      state: !isUp ? 'down' : isLeaving || reported?.draining ? 'draining' : 'up',
+      reason: downReason,
+      ...countReplicas(records, id),
+      disk: reported ? { usedBytes: reported.diskBytes, ...sizes } : null,
+      lag: lags.get(id) ?? null,
+    };
+  });
+}
+
+function routersOf(status: StatusReply, facts: ClusterFacts): StatusRouter[] {
+  // Without a controller, the list may name routers that have stopped since.
+  const isUp = (id: string): boolean =>
+    facts.noControllerReason === null
+      ? !facts.silentRouters.some((router) => router.id === id)
+      : facts.routers.some((router) => router.id === id);
+  return [
+    ...listedRoutersOf(status).map(
+      ({ id, zone, clientAddress: address, controller }): StatusRouter => ({
+        id,
+        zone,
+        address,
+        state: isUp(id) ? 'up' : 'unreachable',
+        controller,
+      }),
+    ),
+    ...facts.missingRouters.map(
+      ({ id, address }): StatusRouter => ({ id, zone: '', address, state: 'missing', controller: false }),
+    ),
+  ];
+}
+
+function progressOf(reply: MovesReply): MoveProgress {
+  const { reason, total, done, active, bytes, copied, bytesPerSecond, secondsLeft } = summarizeMoves(reply);
+  const state = reply.state as MoveProgress['state'];
+  const moves = state === 'running' || state === 'aborting' ? reply.moves : [];
+  const inState = (wanted: ReplicaMove['state']): ReplicaMove[] =>
+    moves
+      .filter((move) => move.state === wanted)
+      .map(({ sender: _, ...move }) => ({ ...move, state: wanted }));
+  const unfinished = [...inState('active'), ...inState('waiting')];
+  return { state, reason, total, done, active, bytes, copied, bytesPerSecond, secondsLeft, unfinished };
+}
+
+/** Describes a cluster. `moves` is null if the controller has not reported them. */
+export function toClusterStatus(
+  status: StatusReply,
+  facts: ClusterFacts,
+  moves: MovesReply | null,
+): ClusterStatus {
+  return {
+    ...judgeHealth(facts),
+    clusterId: status.topology?.clusterId ?? '',
+    replicationFactor: facts.replicationFactor,
+    partitionCount: facts.partitionCount,
+    nodes: nodesOf(status, facts).sort(byId),
+    routers: routersOf(status, facts).sort(byId),
+    moves: moves && progressOf(moves),
+  };
+}
+
+/** Describes a cluster that has not answered, and whose health is `report`. */
+export function unansweredStatus(report: HealthReport): ClusterStatus {
+  return {
+    ...report,
+    clusterId: '',
+    replicationFactor: 0,
+    partitionCount: 0,
+    nodes: [],
+    routers: [],
+    moves: null,
+  };
+}
+
+/** Describes all partitions in ascending order. `nodes` are from a sample with the option `partitionLags`. */
+export function toPartitionStatuses(facts: ClusterFacts, nodes: readonly NodeSample[]): PartitionStatus[] {
+  const { unavailable } = checkPartitions(facts);
+  const records = new Map(facts.records.map((record) => [record.partition, record]));
+  const lagsByLeader = new Map<string, Map<number, PartitionStatus['lag']>>();
+  for (const { id, partitionLags } of nodes) {
+    // The worst voter of a partition is sorted last, and so replaces the others.
+    const sorted = partitionLags?.toSorted((a, b) => a.ms - b.ms || a.entries - b.entries);
+    if (sorted) lagsByLeader.set(id, new Map(sorted.map(({ partition, ...lag }) => [partition, lag])));
+  }
+  return Array.from({ length: facts.partitionCount }, (_, partition) => {
+    const { epoch = 0, leader = null, voters = [], learners = [] } = records.get(partition) ?? {};
+    const lags = lagsByLeader.get(leader?.node ?? '');
+    return {
+      ...{ partition, epoch, leader: leader?.node ?? null },
+      voters: voters.map(({ node }) => node),
+      learners: learners.map(({ node }) => node),
+      problem: unavailable.get(partition) ?? '',
+      lag: lags ? (lags.get(partition) ?? { node: '', entries: 0, ms: 0 }) : null,
+    };
+  });
+}
