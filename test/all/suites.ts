@@ -18,6 +18,7 @@ const range = (first: number, count: number): string => `${first}..${first + cou
 
 export const SUITES: readonly Suite[] = [
   { name: 'properties', command: vitest('--project unit --project timers') },
+  { name: 'gateway', command: vitest('--project cluster test/gateway/') },
   { name: 'exhaustive', command: vitest('--project exhaustive') },
   { name: 'many-clients', command: vitest('--project many-clients') },
   { name: 'simulation', command: (seed) => `npm run --silent sim -- --seeds ${range(seed, 600)}` },
@@ -34,7 +35,7 @@ export const SUITES: readonly Suite[] = [
   {
     name: 'e2e',
     command: vitest('--project e2e test/e2e/'),
-    packages: [...ETCD, ...PEERS, 'zsh', 'fish', 'tmux', 'bsdutils', 'procps'],
+    packages: [...ETCD, ...PEERS, 'zsh', 'fish', 'tmux', 'curl', 'python3', 'bsdutils', 'procps'],
   },
   { name: 'grpcurl', command: vitest('--project grpcurl'), packages: ['grpcurl'] },
   { name: 'crash', command: vitest('--project e2e test/crash/') },

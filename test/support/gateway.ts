@@ -1,6 +1,6 @@
 /** A gateway in the test's own process, and an HTTP client that sends paths and headers exactly as they are given. */
 import { Agent, request as httpRequest, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
-import { request as httpsRequest } from 'node:https';
+import { request as httpsRequest, Agent as SecureAgent } from 'node:https';
 import { createInterface } from 'node:readline';
 import { buffer } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
@@ -37,12 +37,13 @@ export interface ServerEvent {
 /** Sends requests to the gateway at `url`. */
 export class HttpClient {
   readonly url: string;
-  readonly #ca: string | undefined;
-  readonly #agent = new Agent({ keepAlive: true });
+  readonly #agent: Agent;
 
   constructor(url: string, ca?: string) {
     this.url = url;
-    this.#ca = ca;
+    this.#agent = url.startsWith('https:')
+      ? new SecureAgent({ keepAlive: true, ca })
+      : new Agent({ keepAlive: true });
   }
 
   /** Resolves when the response's headers have arrived. */
@@ -59,10 +60,10 @@ export class HttpClient {
       headers: { ...(json !== undefined && AS_JSON), ...length, ...headers },
     };
     return new Promise((resolve, reject) => {
-      const request =
-        protocol === 'https:'
-          ? httpsRequest({ ...options, ca: this.#ca, agent: false }, resolve)
-          : httpRequest({ ...options, agent: this.#agent }, resolve);
+      const request = (protocol === 'https:' ? httpsRequest : httpRequest)(
+        { ...options, agent: this.#agent },
+        resolve,
+      );
       request.on('error', reject).end(typeof content === 'string' ? Buffer.from(content) : content);
     });
   }

@@ -6,6 +6,8 @@ const PACKAGES = {
   'etcd-server': ['etcd'],
   'etcd-client': ['etcdctl'],
   openssl: ['openssl'],
+  curl: ['curl'],
+  python3: ['python3'],
   strace: ['strace'],
   faketime: ['faketime'],
   'util-linux': ['prlimit', 'setpriv', 'unshare'],

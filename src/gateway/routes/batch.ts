@@ -33,6 +33,22 @@ const OPERATION = schema.closedObject(
     ifVersion: schema.integer('Apply the batch only if the key has this version.', 1),
   },
 );
+const BATCH = {
+  ...schema.closedObject('Batch', {
+    operations: schema.list('No key may occur twice.', OPERATION, {
+      minItems: 1,
+      maxItems: BATCH_OPERATIONS_MAX,
+    }),
+  }),
+  examples: [
+    {
+      operations: [
+        { type: 'increment', key: 'stock:{tea}', delta: -2 },
+        { type: 'put', key: 'order:{tea}:7', value: { amount: 2 } },
+      ],
+    },
+  ],
+};
 const RESULT = schema.object(
   'BatchResult',
   { version: schema.integer("The key's version after the batch. 0 if the key is absent.") },
@@ -66,12 +82,7 @@ export const BATCH_OPERATION = defineOperation<WriteQuery, { operations: Request
   query: WRITE_QUERY,
   headers: WRITE_HEADERS,
   body: {
-    json: schema.closedObject('Batch', {
-      operations: schema.list('No key may occur twice.', OPERATION, {
-        minItems: 1,
-        maxItems: BATCH_OPERATIONS_MAX,
-      }),
-    }),
+    json: BATCH,
     bytesMax: GATEWAY_BATCH_BYTES_MAX,
   },
   responses: {

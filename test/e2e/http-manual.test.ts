@@ -1,0 +1,56 @@
+/**
+ * Runs the curl and Python examples of docs/HTTP.md as they are written, in order. A comment at the end of a line
+ * shows that line's output, in which `…` stands for anything.
+ */
+import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { promisify } from 'node:util';
+import { expect, it } from 'vitest';
+import { issue } from '../../src/cli/certs/index.ts';
+import { openCluster } from '../support/cluster.ts';
+import { openGateway } from '../support/gateway.ts';
+import { requirePackages } from '../support/programs.ts';
+import { LOOPBACK, SecureCluster } from '../support/secure-cluster.ts';
+
+const MANUAL = readFileSync(new URL('../../docs/HTTP.md', import.meta.url), 'utf8');
+const PASSWORD = 'correct horse';
+const OUTPUT_COMMENT = / {2,}# (.*)$/m;
+
+/** Returns a shell block's commands one by one, and a Python block as a whole. */
+function programsIn(language: string, code: string): string[][] {
+  if (language === 'python') return [['python3', '-c', code]];
+  const commands = code.split(/^(?=curl |export )/m).filter((command) => command.startsWith('curl '));
+  return commands.map((command) => ['sh', '-c', command]);
+}
+
+function patternOf(output: string): RegExp {
+  const literals = output.split('…').map((part) => part.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'));
+  return new RegExp(`^${literals.join('.*')}$`);
+}
+
+it('runs every example of the HTTP manual, with the output that it shows', async () => {
+  requirePackages('curl', 'python3');
+  const open = await openGateway((await openCluster()).url);
+  const cluster = await SecureCluster.start();
+  await issue(cluster.certs, { role: 'gateway', name: 'gateway', hosts: LOOPBACK });
+  const secure = await openGateway(cluster.url('r1'), { certs: cluster.certs });
+  const { token } = await cluster.user('ada', { rights: ['read'], keyspace: '', prefix: 'cart:' });
+  await cluster.accessCommand({ order: 'setPassword', name: 'ada', password: PASSWORD });
+  const env = {
+    PATH: process.env.PATH,
+    RINGKEEP_HTTP: open.url,
+    RINGKEEP_HTTPS: secure.url,
+    TOKEN: token,
+    PASSWORD,
+  };
+  const programs = [...MANUAL.matchAll(/```(sh|python)\n(.*?)```/gs)].flatMap(([, language, code]) =>
+    programsIn(language!, code!),
+  );
+  expect(new Set(programs.map(([program]) => program))).toEqual(new Set(['sh', 'python3']));
+  for (const [program, ...args] of programs) {
+    const { stdout } = await promisify(execFile)(program!, args, { env, cwd: cluster.certs });
+    const shown = OUTPUT_COMMENT.exec(args[1]!)?.[1];
+    // A command without a comment is a write, which returns a receipt.
+    expect(stdout.trim(), args[1]).toMatch(patternOf(shown ?? '{"version":…}'));
+  }
+});

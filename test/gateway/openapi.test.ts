@@ -1,0 +1,129 @@
+/** Seeded requests that are generated from the OpenAPI document get only the answers that it documents. */
+import { buffer } from 'node:stream/consumers';
+import { Ajv2020 } from 'ajv/dist/2020.js';
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { issue } from '../../src/cli/certs/index.ts';
+import { openCluster } from '../support/cluster.ts';
+import { openGateway, type TestGateway } from '../support/gateway.ts';
+import { type GeneratedRequest, type Json, requestsOf, resolve } from '../support/generators/openapi.ts';
+import { LOOPBACK, SecureCluster } from '../support/secure-cluster.ts';
+
+/** `npm run test:all` sets a fresh seed, and has time for more requests. */
+const SCALE = process.env.RINGKEEP_SEED === undefined ? 1 : 8;
+
+/** Checks responses against the document. A field that the document does not name is an error too. */
+class ResponseChecker {
+  readonly #document: Json;
+  readonly #ajv = new Ajv2020({ strict: false, validateFormats: false });
+  readonly #validators = new Map<Json, (value: unknown) => string>();
+
+  constructor(document: Json) {
+    const close = (_: string, node: Json) =>
+      node?.type === 'object' && node.properties ? { additionalProperties: false, ...node } : node;
+    this.#document = JSON.parse(JSON.stringify(document), close);
+  }
+
+  #problemOf(schema: Json, value: unknown): string {
+    if (!this.#validators.has(schema)) {
+      const validate = this.#ajv.compile({ ...schema, components: this.#document.components });
+      this.#validators.set(schema, (data) => (validate(data) ? '' : JSON.stringify(validate.errors)));
+    }
+    return this.#validators.get(schema)!(value);
+  }
+
+  /** Sends a request, and resolves with the status of its response. */
+  async check(
+    { http }: TestGateway,
+    method: string,
+    template: string,
+    request: GeneratedRequest,
+  ): Promise<number> {
+    const response = await http.open(method.toUpperCase(), request.path, request);
+    const type = response.headers['content-type']?.split(';')[0];
+    const text = type === 'text/event-stream' ? void response.destroy() : `${await buffer(response)}`;
+    const status = response.statusCode!;
+    const documented = resolve(this.#document, this.#document.paths[template][method].responses[status]);
+    expect(documented, `${status} is documented: ${text}`).toBeDefined();
+    if (method === 'head' || (documented.content === undefined && text === '')) return status;
+    expect(Object.keys(documented.content ?? {})).toContain(type);
+    if (!type!.endsWith('json')) return status;
+    const body = JSON.parse(text!);
+    expect(this.#problemOf(documented.content[type!].schema, body), text).toBe('');
+    if (status >= 400) expect(body.status).toBe(status);
+    return status;
+  }
+}
+
+/** Sends `runs` requests to each operation, and resolves with the ids of the operations that never succeeded. */
+async function fuzz(
+  gateway: TestGateway,
+  runs: number,
+  credentials: fc.Arbitrary<Record<string, string>>,
+  skipped: RegExp,
+): Promise<string[]> {
+  const document = (await gateway.http.send('GET', '/v1/openapi.json')).json;
+  const checker = new ResponseChecker(document);
+  const neverSucceeded: string[] = [];
+  // Writes come first, so that reads find values.
+  for (const method of ['put', 'post', 'get', 'head', 'delete']) {
+    for (const [template, { [method]: operation }] of Object.entries<Json>(document.paths)) {
+      if (operation === undefined || skipped.test(operation.operationId)) continue;
+      let hasSucceeded = false;
+      const [example] =
+        resolve(document, operation.requestBody?.content['application/json'].schema)?.examples ?? [];
+      const plain = {
+        path: template.replace(/\{\w+\}/g, 'a'),
+        headers: {},
+        ...(example && { body: Buffer.from(JSON.stringify(example)) }),
+      };
+      const property = fc.asyncProperty(
+        requestsOf(document, template, operation),
+        credentials,
+        async (request, headers) => {
+          const status = await checker.check(gateway, method, template, {
+            ...request,
+            headers: { ...request.headers, ...headers },
+          });
+          hasSucceeded ||= status < 300;
+        },
+      );
+      await fc.assert(property, {
+        numRuns: runs,
+        examples: [[plain, fc.sample(credentials, 1)[0]!]],
+        endOnFailure: true,
+      });
+      if (!hasSucceeded) neverSucceeded.push(operation.operationId);
+    }
+  }
+  expect(gateway.lines.filter(({ level }) => level === 'error')).toEqual([]);
+  return neverSucceeded;
+}
+
+it('answers as documented in an open cluster', async () => {
+  const gateway = await openGateway((await openCluster({ partitions: 4 })).url);
+  const neverSucceeded = await fuzz(gateway, 50 * SCALE, fc.constant({}), /^$/);
+  // These need users, or the process of `ringkeep up`.
+  expect(neverSucceeded.filter((id) => !/^(logIn|logOut|getIdentity)$|Playground/.test(id))).toEqual([]);
+});
+
+it('answers as documented in a secure cluster, whoever asks', async () => {
+  const cluster = await SecureCluster.start();
+  await issue(cluster.certs, { role: 'gateway', name: 'gateway', hosts: LOOPBACK });
+  const gateway = await openGateway(cluster.url('r1'), { certs: cluster.certs }, cluster.ca);
+  const users = [
+    await cluster.user('root', {
+      rights: ['read', 'write', 'watch', 'administer'],
+      keyspace: null,
+      prefix: '',
+    }),
+    await cluster.user('ada', { rights: ['write'], keyspace: '', prefix: 'a' }),
+    { token: 'unknown' },
+  ];
+  const credentials = fc.constantFrom<Record<string, string>>(
+    {},
+    ...users.map(({ token }) => ({ authorization: `Bearer ${token}` })),
+  );
+  // A logout would revoke the tokens that the later requests use. secure.test.ts covers it.
+  expect(await fuzz(gateway, 12 * SCALE, credentials, /^logOut$/)).not.toContain('getIdentity');
+});
