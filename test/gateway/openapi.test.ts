@@ -55,7 +55,7 @@ class ResponseChecker {
   }
 }
 
-/** Sends `runs` requests to each operation, and resolves with the ids of the operations that never succeeded. */
+/** Sends `runs` requests to each operation, and resolves with the paths of the operations that never succeeded. */
 async function fuzz(
   gateway: TestGateway,
   runs: number,
@@ -93,7 +93,7 @@ async function fuzz(
         examples: [[plain, fc.sample(credentials, 1)[0]!]],
         endOnFailure: true,
       });
-      if (!hasSucceeded) neverSucceeded.push(operation.operationId);
+      if (!hasSucceeded) neverSucceeded.push(template);
     }
   }
   expect(gateway.lines.filter(({ level }) => level === 'error')).toEqual([]);
@@ -104,7 +104,7 @@ it('answers as documented in an open cluster', async () => {
   const gateway = await openGateway((await openCluster({ partitions: 4 })).url);
   const neverSucceeded = await fuzz(gateway, 50 * SCALE, fc.constant({}), /^$/);
   // These need users, or the process of `ringkeep up`.
-  expect(neverSucceeded.filter((id) => !/^(logIn|logOut|getIdentity)$|Playground/.test(id))).toEqual([]);
+  expect(neverSucceeded.filter((path) => !/^\/v1\/(login|logout|whoami|playground)/.test(path))).toEqual([]);
 });
 
 it('answers as documented in a secure cluster, whoever asks', async () => {
@@ -125,5 +125,5 @@ it('answers as documented in a secure cluster, whoever asks', async () => {
     ...users.map(({ token }) => ({ authorization: `Bearer ${token}` })),
   );
   // A logout would revoke the tokens that the later requests use. secure.test.ts covers it.
-  expect(await fuzz(gateway, 12 * SCALE, credentials, /^logOut$/)).not.toContain('getIdentity');
+  expect(await fuzz(gateway, 12 * SCALE, credentials, /^logOut$/)).not.toContain('/v1/whoami');
 });
