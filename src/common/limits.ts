@@ -764,6 +764,22 @@ export const CERTIFICATE_WARNING_MS = 30 * 24 * 3_600_000;
 export const PLAYGROUND_RATE = { min: 1, default: 200, max: 2_000 } as const;
 /** The time after which the playground's load stops by itself. */
 export const PLAYGROUND_LOAD_MS = { min: 1_000, default: 5 * 60_000, max: 15 * 60_000 } as const;
+/** The number of keys that the playground's load writes in turn. A recheck reads all of them. */
+export const PLAYGROUND_KEYS_MAX = 5_000;
+/** The reads per second with which the playground's load checks all its keys again. */
+export const PLAYGROUND_RECHECK_RATE = 1_000;
+/** The gets per second of the hot key of the playground's load. */
+export const PLAYGROUND_HOT_KEY_RATE = 1_000;
+/** Maximum number of the load's requests in flight, for each of its writes, its reads and its hot key. */
+export const PLAYGROUND_PENDING_MAX = 1_024;
+/** The timeout of the load's checked writes and reads. */
+export const PLAYGROUND_TIMEOUT_MS = 10_000;
+/** The time after which the last check of a load gives up. It exceeds the longest fault. */
+export const PLAYGROUND_LAST_CHECK_MS = 2 * 60_000;
+/** Maximum number of keys of missing writes that the playground names. */
+export const PLAYGROUND_MISSING_KEYS_MAX = 10;
+/** The lifetime of the token with which the link of `up --secure` signs in. */
+export const PLAYGROUND_LOGIN_MS = 12 * 3_600_000;
 /** The time for which the playground keeps a node killed or paused. */
 export const PLAYGROUND_FAULT_MS = { min: 1_000, default: 8_000, max: 60_000 } as const;
 /** Maximum number of requests that a gateway has relayed to `up`, and that `up` has not answered. */

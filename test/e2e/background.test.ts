@@ -37,7 +37,7 @@ async function up(...args: string[]): Promise<UpReady> {
   const { status, stdout, stderr } = await run(...UP, ...args);
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
   const ready = JSON.parse(stdout) as UpReady & { pid: number };
-  pids = [ready, ...ready.nodes, ...ready.routers].map(({ pid }) => pid);
+  pids = [ready, ready.gateway!, ...ready.nodes, ...ready.routers].map(({ pid }) => pid);
   return ready;
 }
 

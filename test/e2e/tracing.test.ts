@@ -140,10 +140,10 @@ it.each([
   const cluster = await startUp(['--nodes', '1', '--ephemeral']);
   expect(await cluster.run(['put', 'k', '1'])).toMatchObject({ status: 0 });
   await cluster.end('SIGINT');
-  // The processes are `up`, `put`, the router and the node.
-  expect(loaded()).toHaveLength(4);
+  // The processes are `up`, `put`, the router, the node and the gateway.
+  expect(loaded()).toHaveLength(5);
   const withLibraries = loaded().filter((packages) => packages.some((name) => name !== 'api'));
-  expect(withLibraries).toHaveLength(tracing === 'on' ? 2 : 0);
+  expect(withLibraries).toHaveLength(tracing === 'on' ? 3 : 0);
 });
 
 it('has no tracing library in its bundles, and loads none for an application without the instrumentation', async () => {

@@ -71,6 +71,24 @@ describe('ringkeep up', () => {
     expect(cluster.stderr).toBe('');
   });
 
+  it('serves the HTTP API, and the playground only to a caller with the token of its link', async () => {
+    const cluster = await startUp([...SMALL, '--ephemeral', '--nodes', '1']);
+    const { http, console: link, gateway } = cluster.ready;
+    expect(http).toBe(`http://${gateway!.address}`);
+    expect(http).toMatch(/^http:\/\/127\.0\.0\.1:(?!7480$)\d+$/);
+    await put(cluster, 'k', 'v');
+    expect(await (await fetch(`${http}/v1/keys/k`)).text()).toContain('v');
+    const [, token = ''] = link!.split(`${http}/#token=`);
+    const askWith = (token: string) =>
+      fetch(`${http}/v1/playground`, { headers: { 'ringkeep-up-token': token } });
+    expect((await askWith(token.slice(1))).status).toBe(403);
+    expect(await (await askWith(token)).json()).toEqual({
+      load: null,
+      nodes: [{ id: 'n1', state: 'running', pid: cluster.node('n1').pid, resumesInMs: null }],
+    });
+    await expectStopInTime(cluster, 'SIGTERM');
+  });
+
   it('runs a single node, without a copy, and ends at Ctrl-C', async () => {
     const cluster = await startUp([...SMALL, '--ephemeral', '--nodes', '1']);
     await put(cluster, 'k', 'v');

@@ -116,8 +116,10 @@ it('takes over the directory of `up --secure` with its authority, and renews its
   expect(await old.end('SIGTERM')).toBe(0);
   const issued = pemsOf(certs, 'node', 'n1');
 
-  const { ready } = await startUp(['--data', data]);
+  const present = await startUp(['--data', data]);
+  const { ready } = present;
   expect(ready.url).toMatch(/^ringkeeps:/);
+  expect(ready.http).toMatch(/^https:/);
   expect(pemsOf(certs, 'node', 'n1')).toEqual(issued);
   const get = ['get', 'key', ...asAdmin(ready.url, certs)];
   expect(await runPresent(...get)).toContain('value');
@@ -127,6 +129,11 @@ it('takes over the directory of `up --secure` with its authority, and renews its
   expect(renewed.cert).not.toBe(issued.cert);
   expect(renewed.key).toBe(issued.key);
   expect(await runReleased(...get)).toContain('value');
+
+  // After a kill, the console's link is left in the directory, beside the gateway's log and certificate.
+  await present.end('SIGKILL');
+  const again = await startUp(['--data', data], program);
+  expect(await runReleased('get', 'key', ...asAdmin(again.ready.url, certs))).toContain('value');
 });
 
 it('keeps a provider that the release has stored, and asks for an upgrade to use new options', async () => {

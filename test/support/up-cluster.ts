@@ -31,6 +31,10 @@ export interface UpReady {
   readonly clusterId: string;
   readonly nodes: readonly UpProcess[];
   readonly routers: readonly UpProcess[];
+  /** These three are null without a gateway, and absent in released builds. */
+  readonly http?: string | null;
+  readonly console?: string | null;
+  readonly gateway?: Omit<UpProcess, 'data'> | null;
   readonly data: string;
   readonly ephemeral: boolean;
 }
@@ -58,7 +62,8 @@ export function isRunning(pid: number): boolean {
   }
 }
 
-function childrenOf(parent: number): number[] {
+/** Returns the pids of a process's children. */
+export function childrenOf(parent: number): number[] {
   const { stdout } = spawnSync('ps', ['-A', '-o', 'pid=,ppid='], { encoding: 'utf8' });
   return [...(stdout ?? '').matchAll(new RegExp(`(\\d+) +${parent}$`, 'gm'))].map(([, pid]) => Number(pid));
 }
@@ -96,6 +101,7 @@ export class UpCluster {
   #take(line: UpReady | UpEvent): void {
     this.#lines.push(line);
     if (line.event === 'ready') for (const { pid } of [...line.nodes, ...line.routers]) this.#pids.add(pid);
+    if (line.event === 'ready' && line.gateway) this.#pids.add(line.gateway.pid);
     if (line.event === 'restarted' || line.event === 'joined') this.#pids.add(line.pid);
   }
 

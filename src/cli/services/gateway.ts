@@ -17,7 +17,8 @@ import {
 } from '../shared/index.ts';
 import { type ProcessFlags, parseProcessId, runService, withProcessOptions } from './process.ts';
 
-type GatewayFlags = Omit<GatewayOptions, 'log' | 'tracer'> & ProcessFlags;
+type GatewayFlags = Omit<GatewayOptions, 'log' | 'tracer' | 'up'> &
+  ProcessFlags & { readonly playground?: boolean };
 
 const HELP = `The console is at /, the API below /v1, and its description at /v1/openapi.json. In a secure cluster,
 each request needs its caller's token or password. The gateway ignores credentials in its own environment.`;
@@ -29,6 +30,16 @@ const EXAMPLES = [
 ];
 
 const streamCount = integerParser(1, SERVER_STREAMS_MAX);
+
+/** Returns the IPC channel that `ringkeep up` has opened to this process. Undefined if there is none. */
+function channelToUp(): GatewayOptions['up'] {
+  if (process.send === undefined) return undefined;
+  return {
+    // A failure means that `up` has exited, which process.ts notices.
+    send: (message) => void process.send!(message, () => {}),
+    onMessage: (listener) => void process.on('message', listener),
+  };
+}
 
 /** Adds the command `gateway`. */
 export function addGatewayCommand(program: Command, setStatus: SetStatus): void {
@@ -63,14 +74,16 @@ export function addGatewayCommand(program: Command, setStatus: SetStatus): void 
     .option('--zone <zone>', 'the zone of this machine; routers there are preferred')
     .option('--clients-max <n>', 'credentials that are served at a time', streamCount, GATEWAY_CLIENTS_MAX)
     .option('--streams-max <n>', 'watches that may be open', streamCount, GATEWAY_STREAMS_MAX)
-    .addOption(new Option('--lazy').hideHelp());
+    .addOption(new Option('--lazy').hideHelp())
+    .addOption(new Option('--playground').hideHelp());
   withJson(withProcessOptions(command))
     .addHelpText('after', formatHelp(EXAMPLES, HELP))
     .action(async (flags: GatewayFlags) => {
       const tlsCa =
         flags.tlsCa ?? (flags.certs === undefined ? process.env.RINGKEEP_CA || undefined : undefined);
       const status = await runService('gateway', flags, async (log, tracer) => {
-        const gateway = await startGateway({ ...flags, tlsCa, log, tracer });
+        const up = flags.playground ? channelToUp() : undefined;
+        const gateway = await startGateway({ ...flags, tlsCa, up, log, tracer });
         return { ...gateway, httpAddress: gateway.url };
       });
       setStatus(status);

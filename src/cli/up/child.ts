@@ -1,15 +1,16 @@
 /**
- * Spawns one child process of `up` (a node or a router), and writes its log file. It also parses the JSON
+ * Spawns one child process of `up` (a node, a router or the gateway), and writes its log file. It also parses the JSON
  * line with which the child announces that it is ready, and the reason for the child's exit. Restarts are
  * handled in supervised-process.ts. The child exits when its stdin closes, so it never outlives this process;
  * see ../services/process.ts.
  */
-import { spawn } from 'node:child_process';
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import type { RotatingFile } from '../../common/disk/rotating-file.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { parseJson } from '../../common/json-source.ts';
 import { isErrorCode } from '../../wire/protocol/index.ts';
+import { suspend } from './suspend.ts';
 
 /** The path of the `ringkeep` executable script. */
 export const PROGRAM = fileURLToPath(new URL('../../../bin/ringkeep.js', import.meta.url));
@@ -50,6 +51,8 @@ export interface Child {
   /** Asks the child to stop within `graceMs`. */
   stop(graceMs: number): void;
   kill(): void;
+  /** Suspends the child until the returned function is called. */
+  suspend(): () => void;
 }
 
 /** Calls `onLine` for every line of the stream. A line longer than LINE_BYTES_MAX may lose its beginning. */
@@ -98,19 +101,23 @@ function reasonOf(code: number | null, signal: NodeJS.Signals | null, text: stri
 /**
  * Starts `ringkeep ARGS` as a child process with this process's Node.js flags, and writes the child's stderr
  * to `log`. Calls `onRefused` the first time that the child logs that the controller has refused to let it
- * join.
+ * join. With `onMessage`, the child gets an IPC channel, on which each message is answered with the result.
  */
 export function startChild(
   name: string,
   args: readonly string[],
   log: RotatingFile,
   onRefused: (error: RingkeepError) => void,
+  onMessage?: (message: unknown) => Promise<object>,
 ): Child {
   const supervisorArgs = ['--json', '--parent-pid', `${process.pid}`];
   const child = spawn(process.execPath, [...process.execArgv, PROGRAM, ...args, ...supervisorArgs], {
-    stdio: ['pipe', 'pipe', 'pipe'],
+    stdio: ['pipe', 'pipe', 'pipe', ...(onMessage === undefined ? [] : ['ipc' as const])],
     env: { ...process.env, UV_THREADPOOL_SIZE: process.env.UV_THREADPOOL_SIZE ?? '8' },
-  });
+  }) as ChildProcessWithoutNullStreams;
+  // The child may have exited when the answer is sent.
+  if (onMessage !== undefined)
+    child.on('message', async (message) => child.send(await onMessage(message), () => {}));
   let lastError: RingkeepError | null = null;
   let lastText = '';
   let refusal: RingkeepError | null = null;
@@ -153,5 +160,6 @@ export function startChild(
     exited,
     stop: (graceMs) => child.stdin.write(`stop ${graceMs}\n`),
     kill: () => child.kill('SIGKILL'),
+    suspend: () => suspend(child),
   };
 }

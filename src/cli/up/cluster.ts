@@ -106,7 +106,7 @@ const NODES_STOP_MS = 4_000;
 const ROUTER_STOP_MS = 2_000;
 
 /** Settles like `work`, or resolves with null if `work` takes longer than `ms`. */
-function withTimeout<T>(ms: number, work: Promise<T>): Promise<T | null> {
+export function withTimeout<T>(ms: number, work: Promise<T>): Promise<T | null> {
   return Promise.race([work, delay(Math.max(0, ms), null, { ref: false })]);
 }
 
@@ -114,7 +114,7 @@ function withTimeout<T>(ms: number, work: Promise<T>): Promise<T | null> {
  * Asks processes to stop within `graceMs`, kills those still running after `killMs`, and resolves when all
  * have exited.
  */
-async function stopAll(
+export async function stopAll(
   processes: readonly SupervisedProcess[],
   graceMs: number,
   killMs: number,
@@ -151,25 +151,40 @@ export class Cluster {
     this.#routers = layout.routers.names.map((name) => this.#newRouter(name));
   }
 
+  /** The URL that lists all routers. It is valid once they have started. */
+  get url(): string {
+    return urlOf(
+      this.#routers.map(({ address }) => address),
+      this.#layout.secure,
+    );
+  }
+
+  /** The processes of the nodes. */
+  get nodes(): readonly SupervisedProcess[] {
+    return this.#nodes;
+  }
+
   /**
    * Starts all processes and resolves when the cluster accepts writes. If this method rejects, the caller
-   * must call `stop`.
+   * must call `stop`. Calls `onRouters` when the routers are running.
    */
-  async start(): Promise<ReadyCluster> {
+  async start(onRouters?: () => void): Promise<ReadyCluster> {
     this.#deadline = performance.now() + this.#flags.startMs;
     if (this.#layout.secure) await this.#ensureCertificates();
     await this.#startRouters();
     if (this.#stopping !== null) throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
     this.#layout.save({ ...this.#layout.addresses, ...this.#addresses() }, true);
     this.#nodes = this.#layout.nodeNames().map((name) => this.#newNode(name, '--router'));
-    const { topology, unattached, missingRouters = [] } = await this.#startNodes();
+    const nodesStarted = this.#startNodes();
+    onRouters?.();
+    const { topology, unattached, missingRouters = [] } = await nodesStarted;
     await this.#forgetRetiredRouters(missingRouters);
     this.#started = true;
     this.#layout.isSwitchingToTls = false;
     this.#layout.save(this.#addresses(), true);
     this.#pollScaleRequests();
     return {
-      url: this.#url(),
+      url: this.url,
       clusterId: topology?.clusterId ?? '',
       nodes: this.#nodes
         .filter((node) => !unattached.includes(node))
@@ -180,13 +195,6 @@ export class Cluster {
       })),
       routers: this.#routers.map((router) => this.#describeProcess(router)),
     };
-  }
-
-  #url(): string {
-    return urlOf(
-      this.#routers.map(({ address }) => address),
-      this.#layout.secure,
-    );
   }
 
   #endpoint(address: string): ClusterEndpoint {
@@ -379,7 +387,7 @@ export class Cluster {
   #newNode(name: string, joinFlag: '--router' | '--join'): SupervisedProcess {
     const listen = this.#layout.addresses[name] ?? ANY_ADDRESS;
     const { nodeArgs = [] } = this.#flags;
-    return this.#supervise(name, listen, 'node', () => [joinFlag, this.#url(), ...nodeArgs]);
+    return this.#supervise(name, listen, 'node', () => [joinFlag, this.url, ...nodeArgs]);
   }
 
   #supervise(name: string, listen: string, command: string, options: () => string[]): SupervisedProcess {
@@ -395,11 +403,8 @@ export class Cluster {
       ...(slowRequestMs === undefined ? [] : ['--slow-request-ms', `${slowRequestMs}`]),
     ];
     const logPath = this.#layout.logOf(name);
-    const portMayChange = name !== 'router';
-    return new SupervisedProcess(
-      { name, listen, portMayChange, logPath, dataDirectory, args },
-      this.#reporter,
-    );
+    const portChanges = name === 'router' ? 'never' : 'at-any-start';
+    return new SupervisedProcess({ name, listen, portChanges, logPath, args }, this.#reporter);
   }
 
   #addresses(): Record<string, string> {
@@ -411,7 +416,7 @@ export class Cluster {
     if (running === null)
       throw new RingkeepError('NOT_READY', `${spec.name} ended while the cluster started`);
     const { address, http, pid } = running;
-    return { id: spec.name, address, http, pid, data: spec.dataDirectory };
+    return { id: spec.name, address, http, pid, data: this.#layout.dataOf(spec.name) };
   }
 
   /**

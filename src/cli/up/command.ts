@@ -1,13 +1,14 @@
 /**
  * Implements `ringkeep up`, which runs a cluster on this machine until it is asked to stop. cluster.ts runs
- * the processes, layout.ts owns the data directory, and reporter.ts produces the output.
+ * the nodes and routers, gateway.ts runs the gateway, layout.ts owns the data directory, and reporter.ts produces the output.
  * INVARIANT: `up` exits within STOP_MS_MAX of the first stop signal, with status 0 if the cluster shut down
  * cleanly.
  */
+import { EventEmitter, once } from 'node:events';
 import { type Command, Option } from 'commander';
 import type { Ack } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from '../../common/limits.ts';
+import { GATEWAY_PORT, PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from '../../common/limits.ts';
 import { LOG_LEVELS, type LogLevel } from '../../common/log.ts';
 import { tracingSettingProblems } from '../../telemetry/server/index.ts';
 import {
@@ -24,8 +25,9 @@ import {
   withJson,
 } from '../shared/index.ts';
 import { STOP_SIGNALS, startInBackground } from './background.ts';
-import { Cluster } from './cluster.ts';
-import { DATA_DEFAULT, shortPath } from './data-directory.ts';
+import { Cluster, type ReadyCluster } from './cluster.ts';
+import { DATA_DEFAULT, GATEWAY_NAME, shortPath } from './data-directory.ts';
+import { LocalGateway, type ReadyGateway } from './gateway.ts';
 import { type Layout, NODES_MAX, openLayout, type RequestedShape } from './layout.ts';
 import { UpReporter } from './reporter.ts';
 import { ROUTERS_MAX } from './routers.ts';
@@ -41,6 +43,8 @@ interface UpFlags extends RequestedShape {
   /** True in the detached `up` process that `--background` starts. */
   readonly handedOver?: boolean;
   readonly port: number;
+  readonly gateway: boolean;
+  readonly httpPort?: number;
   readonly startTimeout: number;
   readonly logLevel?: LogLevel;
   readonly slowRequestMs?: number;
@@ -69,8 +73,8 @@ function waitForStopSignal(onRepeat: () => void): Promise<NodeJS.Signals> {
 
 function addPortAdvice(error: unknown): unknown {
   if (!(error instanceof RingkeepError) || error.code !== 'ADDRESS_IN_USE') return error;
-  const advice =
-    'If that is another cluster, `ringkeep down` in its folder stops it; or name another port with --port (0 takes a free one)';
+  const flag = messageWithoutCode(error).startsWith(`${GATEWAY_NAME}:`) ? '--http-port' : '--port';
+  const advice = `If that is another cluster, \`ringkeep down\` in its folder stops it; or name another port with ${flag} (0 takes a free one)`;
   return new RingkeepError(error.code, `${messageWithoutCode(error)}. ${advice}`, error.outcome, {
     cause: error,
   });
@@ -88,6 +92,34 @@ function showWaiting(cluster: Cluster): () => void {
   });
 }
 
+function createGateway(
+  layout: Layout,
+  cluster: Cluster,
+  flags: UpFlags,
+  report: UpReporter,
+): LocalGateway | null {
+  if (!flags.gateway) return null;
+  const { httpPort, logLevel, startTimeout: startMs } = flags;
+  // Clusters on free ports, such as those of tests, leave the default port alone.
+  const port = httpPort ?? (flags.port === 0 ? 0 : GATEWAY_PORT);
+  return new LocalGateway(
+    layout,
+    cluster,
+    { port, isRequired: httpPort !== undefined, logLevel, startMs },
+    report,
+  );
+}
+
+/** Starts the cluster and, while its nodes start, the gateway. */
+function startBoth(
+  cluster: Cluster,
+  gateway: LocalGateway | null,
+): Promise<[ReadyCluster, ReadyGateway | null]> {
+  const routers = new EventEmitter();
+  const gatewayStarted = once(routers, 'running').then(() => gateway?.start() ?? null);
+  return Promise.all([cluster.start(() => routers.emit('running')), gatewayStarted]);
+}
+
 async function run(layout: Layout, flags: UpFlags): Promise<void> {
   const { port, json, logLevel, startTimeout, ack, handedOver = false, allowPlain = false } = flags;
   if (allowPlain && !layout.secure)
@@ -102,6 +134,11 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
     { port, logLevel, slowRequestMs: flags.slowRequestMs, startMs: startTimeout, ack, allowPlain },
     report,
   );
+  const gateway = createGateway(layout, cluster, flags, report);
+  const kill = (): void => {
+    cluster.kill();
+    gateway?.kill();
+  };
   const watchdog = new Watchdog(layout, {
     warn,
     restart: (name) => cluster.restart(name),
@@ -109,21 +146,25 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
   const downRequested = watchdog.run().then(() => 'ringkeep down');
   // The watchdog rejects if the data directory or its data was deleted. Kill the processes in that case: a
   // graceful shutdown would write into a directory that may by now belong to a new cluster.
-  downRequested.catch(() => cluster.kill());
-  const stopRequested = Promise.race([waitForStopSignal(() => cluster.kill()), downRequested]);
+  downRequested.catch(kill);
+  const stopRequested = Promise.race([waitForStopSignal(kill), downRequested]);
   try {
     report.note(layout.existed ? `starting the cluster in ${shortPath(layout.directory)}` : 'starting');
     for (const text of [...layout.warnings, ...tracingSettingProblems()]) report.warn(text);
     if (allowPlain)
       warn('anyone on this machine has full access in plain text until you restart without --allow-plain');
-    const started = await Promise.race([cluster.start(), stopRequested]).finally(showWaiting(cluster));
+    const started = await Promise.race([startBoth(cluster, gateway), stopRequested]).finally(
+      showWaiting(cluster),
+    );
     if (typeof started === 'object') {
+      const [readyCluster, readyGateway] = started;
       watchdog.started = true;
       if (layout.secure) {
-        publishCredentials(layout.directory, started.url, warn);
+        publishCredentials(layout.directory, readyCluster.url, warn);
         scheduleRenewal(layout.directory, warn);
       }
-      await report.ready(started);
+      if (readyGateway !== null) gateway?.saveLink(readyGateway);
+      await report.ready(readyCluster, readyGateway);
     }
     const by = await stopRequested;
     report.log.info('stopping', { by });
@@ -136,7 +177,7 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
   } finally {
     watchdog.stop();
     setTimeout(() => process.exit(EXIT.FAILED), STOP_MS_MAX).unref();
-    await cluster.stop();
+    await Promise.all([gateway?.stop(), cluster.stop()]);
   }
 }
 
@@ -145,7 +186,9 @@ function explicitOptions(command: Command): string[] {
   return command.options.flatMap((option) => {
     const name = option.attributeName();
     if (name === 'background' || command.getOptionValueSource(name) !== 'cli') return [];
-    return option.isBoolean() ? `${option.long}` : `${option.long}=${command.getOptionValue(name)}`;
+    return option.isBoolean() || option.negate
+      ? `${option.long}`
+      : `${option.long}=${command.getOptionValue(name)}`;
   });
 }
 
@@ -164,7 +207,7 @@ async function normalizeTopology(text: string | undefined): Promise<string | und
 const HELP = `
 With --topology, routers take RINGKEEP_ETCD_CA, _CERT, _KEY, _USER and _PASSWORD from the environment.
 Otherwise, routers of a secure cluster present their own certificates to etcd and trust the cluster's CA.
-With OTEL_EXPORTER_OTLP_ENDPOINT set, routers and nodes export OpenTelemetry traces.
+With OTEL_EXPORTER_OTLP_ENDPOINT set, all processes export OpenTelemetry traces.
 
 Examples:
   ringkeep up
@@ -202,6 +245,12 @@ export function addUpCommand(program: Command, setStatus: SetStatus): void {
     .option('--ephemeral', 'use a temporary directory, removed at the end', false)
     .option('--port <n>', 'port for clients; 0 takes a free one', integerParser(0, 65_535), 7400)
     .option(
+      '--http-port <n>',
+      `port of the HTTP API and the console (default: ${GATEWAY_PORT}, or else a free one)`,
+      integerParser(0, 65_535),
+    )
+    .option('--no-gateway', 'run without the HTTP API and the console')
+    .option(
       '--start-timeout <ms>',
       'fail if the cluster does not accept writes within this time',
       integerParser(1, 3_600_000),
@@ -214,6 +263,8 @@ export function addUpCommand(program: Command, setStatus: SetStatus): void {
       if (flags.ephemeral && flags.data !== undefined) {
         command.error("error: options '--ephemeral' and '--data <dir>' exclude each other");
       }
+      if (!flags.gateway && flags.httpPort !== undefined)
+        command.error("error: options '--no-gateway' and '--http-port <n>' exclude each other");
       if (flags.background) return setStatus(await startInBackground(explicitOptions(command)));
       ignoreClosedOutput();
       const requested = { ...flags, ...omitUndefined({ topology: await normalizeTopology(flags.topology) }) };

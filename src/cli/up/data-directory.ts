@@ -17,8 +17,12 @@ export const LOGS_NAME = 'logs';
 /** The names of a secure cluster's certificate folder and of the env file with credentials for programs. */
 export const CERTS_NAME = 'certs';
 export const ENV_NAME = 'ringkeep.env';
+/** The name of the file with the console's link, which holds the token of the running `up`. */
+export const LINK_NAME = 'console-link';
+/** The name of the gateway's process, log and certificate. */
+export const GATEWAY_NAME = 'gateway';
 /** Matches the name of a log file. The capture group is the name of the process that wrote it. */
-export const LOG_FILE = /^(up|router\d*|n\d+)\.log(?:\.1)?$/;
+export const LOG_FILE = /^(up|gateway|router\d*|n\d+)\.log(?:\.1)?$/;
 
 /** Adds `--data`. */
 export function withDataOption(command: Command): Command {

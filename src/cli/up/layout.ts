@@ -5,6 +5,7 @@
  *     DIR/scale.json  the node count that `ringkeep scale` requests from the running `up`
  *     DIR/stop        created by `ringkeep down` to ask the running `up` to stop
  *     DIR/up.pid      the pid of the running `up`; left behind if that process is killed
+ *     DIR/console-link     the console's link with the token of the running `up`; see gateway.ts
  *     DIR/lock/       the lock held by the running `up`
  *     DIR/router/ DIR/router2/ ... DIR/n1/ DIR/n2/ ...     one data directory per process
  *     DIR/certs/ DIR/ringkeep.env     the credentials of a secure cluster; see secure.ts
@@ -39,6 +40,7 @@ import {
   commandFor,
   ENV_NAME,
   findCluster,
+  LINK_NAME,
   LOG_FILE,
   LOGS_NAME,
   UP_FILE_NAME,
@@ -167,7 +169,7 @@ function isDisposable(directory: string, name: string): boolean {
   if (name === CERTS_NAME) return existsSync(join(directory, name, 'ca.crt'));
   // A crash in `replaceFile` leaves a temporary file, whose name includes a process id and a time.
   if (name.startsWith(`${UP_FILE_NAME}.`) && name.endsWith('.tmp')) return true;
-  if (name !== LOGS_NAME) return [LOCK_NAME, PID_NAME, ENV_NAME, 'lost+found'].includes(name);
+  if (name !== LOGS_NAME) return [LOCK_NAME, PID_NAME, ENV_NAME, LINK_NAME, 'lost+found'].includes(name);
   const logs = join(directory, name);
   return statSync(logs).isDirectory() && readdirSync(logs).every((file) => LOG_FILE.test(file));
 }
@@ -355,7 +357,8 @@ export class Layout {
    */
   async close(): Promise<void> {
     if (this.isLockHeld())
-      for (const name of [PID_NAME, STOP_NAME]) ignoreErrors(() => rmSync(join(this.directory, name)));
+      for (const name of [PID_NAME, STOP_NAME, LINK_NAME])
+        ignoreErrors(() => rmSync(join(this.directory, name)));
     await this.#lock.release();
     if (this.ephemeral) rmSync(this.directory, { recursive: true, force: true, maxRetries: 3 });
   }
@@ -492,9 +495,10 @@ export async function openLayout(data: string | null, requested: RequestedShape)
   try {
     const saved = readSaved(directory);
     const layout = new Layout(directory, data === null, requested, saved, lock);
-    // Remove the pid file of an earlier `up`, and any request files that `ringkeep scale` or `ringkeep down`
+    // Remove the pid and link of an earlier `up`, and any request files that `ringkeep scale` or `ringkeep down`
     // left for it. Those commands are no longer waiting.
-    for (const name of [SCALE_NAME, STOP_NAME, PID_NAME]) rmSync(join(directory, name), { force: true });
+    for (const name of [SCALE_NAME, STOP_NAME, PID_NAME, LINK_NAME])
+      rmSync(join(directory, name), { force: true });
     layout.warnings.push(...layout.routers.warnings, ...checkDeletedData(layout));
     if (
       saved?.secure &&

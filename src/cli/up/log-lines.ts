@@ -65,7 +65,7 @@ export function entryText({ source, fields }: LogEntry): string {
   const { time = '-', level = '-', event, text, process: _kind, instance: _id, node, ...rest } = fields;
   // Show the `node` field only if it differs from the logging process, as in a router's event about a node.
   const about = node === undefined || node === source ? {} : { node };
-  const head = [formatField(time).padEnd(24), source.padEnd(6), formatField(level).toUpperCase().padEnd(5)];
+  const head = [formatField(time).padEnd(24), source.padEnd(7), formatField(level).toUpperCase().padEnd(5)];
   const messageParts = [event, text].filter((part) => typeof part === 'string');
   return escapeControls([...head, ...messageParts, ...formatPairs({ ...about, ...rest })].join(' '));
 }

@@ -88,7 +88,7 @@ describe('a printed entry', () => {
     const fields = { instance: 'router', node: 'n2', error: { message: 'no answer' }, partitions: [1, 2] };
     const line = JSON.stringify({ ...head, ...fields });
     expect(parseEntries('router', [line]).map(entryText)).toEqual([
-      '2026-01-02T03:04:05.678Z router WARN  node_dead node=n2 error.message="no answer" partitions=[1,2]',
+      '2026-01-02T03:04:05.678Z router  WARN  node_dead node=n2 error.message="no answer" partitions=[1,2]',
     ]);
   });
 

@@ -96,7 +96,7 @@ export function addLogsCommand(program: Command): void {
   withDataOption(
     withJson(program.command('logs').description('print the logs of the cluster that `up` runs')),
   )
-    .argument('[process...]', 'up, router, router2, ..., n1, n2, ... (default: all)')
+    .argument('[process...]', 'up, gateway, router, router2, ..., n1, n2, ... (default: all)')
     .option('-n, --lines <n>', 'how many of the newest lines, or all', parseLineCount, LINES_DEFAULT)
     .option('-f, --follow', 'keep printing new lines until Ctrl-C', false)
     .addHelpText('after', HELP)

@@ -21,7 +21,8 @@ import {
 import { sendBanner } from './background.ts';
 import type { ChildExit, ReadyLine } from './child.ts';
 import type { ReadyCluster } from './cluster.ts';
-import { CERTS_NAME, commandFor, ENV_NAME, LOGS_NAME, shortPath } from './data-directory.ts';
+import { CERTS_NAME, commandFor, ENV_NAME, LINK_NAME, LOGS_NAME, shortPath } from './data-directory.ts';
+import type { ReadyGateway } from './gateway.ts';
 import type { Layout } from './layout.ts';
 import type { ProcessReporter } from './supervised-process.ts';
 
@@ -34,7 +35,31 @@ function isFoundByDefault(url: string): boolean {
   }
 }
 
-function formatBanner(layout: Layout, ready: ReadyCluster, background: boolean): string {
+/** Returns the banner's lines about the console and the HTTP API. */
+function gatewayLines({ directory, secure }: Layout, { url, link }: ReadyGateway, urlFlag: string): string[] {
+  const [linkFile, ca] = [LINK_NAME, join(CERTS_NAME, 'ca.crt')].map((name) =>
+    shortPath(join(directory, name)),
+  );
+  const heading = `Open the console in a browser (the link is private, and is also in ${linkFile}):`;
+  if (!secure) return [heading, `  ${link}`, '', 'Or over HTTP:', `  curl ${url}/v1/keys/user:1`];
+  return [
+    heading,
+    `  ${link}`,
+    'The link signs you in as admin. Your browser will warn about the certificate, because it does not know this',
+    `cluster's own CA, ${ca}. Choose to continue to 127.0.0.1.`,
+    '',
+    'Or over HTTP:',
+    `  TOKEN=$(npx ringkeep token create admin${urlFlag})`,
+    `  curl --cacert ${shellQuote(ca!)} -H "Authorization: Bearer $TOKEN" ${url}/v1/keys/user:1`,
+  ];
+}
+
+function formatBanner(
+  layout: Layout,
+  ready: ReadyCluster,
+  gateway: ReadyGateway | null,
+  background: boolean,
+): string {
   const { nodes, partitions, replicationFactor } = layout.shape;
   const url = isFoundByDefault(ready.url) ? '' : ` --url ${ready.url}`;
   const retentionText = layout.ephemeral
@@ -56,6 +81,7 @@ function formatBanner(layout: Layout, ready: ReadyCluster, background: boolean):
     ),
     '',
     `  URL    ${ready.url}`,
+    ...(gateway === null ? [] : [`  HTTP   ${gateway.url}`]),
     `  Data   ${shortPath(layout.directory)} (${retentionText})`,
     ...(topology === undefined ? [] : [`  etcd   ${topology} (topology store)`]),
     `  Logs   ${pathOf(LOGS_NAME)}`,
@@ -74,6 +100,7 @@ function formatBanner(layout: Layout, ready: ReadyCluster, background: boolean):
     "  await db.put('user:1', { name: 'Ada' });",
     "  console.log(await db.get('user:1'));",
     '',
+    ...(gateway === null ? [] : [...gatewayLines(layout, gateway, url), '']),
     ...(background ? commands : ['Press Ctrl-C to stop it.']),
     '',
   ].join('\n');
@@ -105,14 +132,17 @@ export class UpReporter implements ProcessReporter {
     if (!this.#json) printNote(text);
   }
 
-  async ready(ready: ReadyCluster): Promise<void> {
+  async ready(ready: ReadyCluster, gateway: ReadyGateway | null): Promise<void> {
     const { directory: data, ephemeral, secure } = this.#layout;
     const { pid } = process;
-    this.log.info('ready', { url: ready.url, pid });
+    this.log.info('ready', { url: ready.url, pid, ...(gateway && { http: gateway.url }) });
     const files = secure ? { certs: join(data, CERTS_NAME), envFile: join(data, ENV_NAME) } : {};
     const line = {
       event: 'ready',
       ...ready,
+      http: gateway?.url ?? null,
+      console: gateway?.link ?? null,
+      gateway: gateway?.process ?? null,
       data,
       ephemeral,
       ...files,
@@ -120,7 +150,7 @@ export class UpReporter implements ProcessReporter {
     };
     const text = this.#json
       ? [line, ...(this.#bufferedEvents ?? [])].map((event) => JSON.stringify(event)).join('\n')
-      : formatBanner(this.#layout, ready, this.#background);
+      : formatBanner(this.#layout, ready, gateway, this.#background);
     this.#bufferedEvents = null;
     if (this.#background) sendBanner(text);
     else await print(text);

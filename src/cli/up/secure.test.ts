@@ -13,13 +13,21 @@ it('renews the certificates of processes and of the first user, and lets those o
   const certs = certsIn(directory);
   await initCa(certs);
   await issue(certs, { role: 'node', name: 'n1', days: 5 });
+  await issue(certs, { role: 'gateway', name: 'gateway', days: 5 });
   for (const [name, days] of Object.entries({ admin: 5, guest: 5, former: -1 }))
     await issue(certs, { role: 'user', name, days });
 
-  await ensureCertificates(directory, ['n1']);
+  await ensureCertificates(directory, ['n1', 'gateway']);
   const daysLeft = listCertificates(certs).map(({ name, expiresAt }) => [
     name,
     Math.round((expiresAt! - Date.now()) / DAY_MS),
   ]);
-  expect(Object.fromEntries(daysLeft)).toEqual({ ca: 3_650, n1: 365, admin: 365, guest: 5, former: -1 });
+  expect(Object.fromEntries(daysLeft)).toEqual({
+    ca: 3_650,
+    n1: 365,
+    gateway: 365,
+    admin: 365,
+    guest: 5,
+    former: -1,
+  });
 });

@@ -18,7 +18,7 @@ import {
   replaceFile,
   secureEndpoint,
 } from '../shared/index.ts';
-import { CERTS_NAME, ENV_NAME, shortPath } from './data-directory.ts';
+import { CERTS_NAME, ENV_NAME, GATEWAY_NAME, shortPath } from './data-directory.ts';
 import { isRouter } from './routers.ts';
 
 const DAY_MS = 24 * 3_600_000;
@@ -33,6 +33,11 @@ const RENEW_WITHIN_MS = 2 * CERTIFICATE_WARNING_MS;
  * lifetime that was deliberately chosen for them.
  */
 const isAutoRenewed = (file: string): boolean => !file.startsWith('user-') || file === `user-${ADMIN}.crt`;
+
+function roleOf(name: string): 'gateway' | 'router' | 'node' {
+  if (name === GATEWAY_NAME) return 'gateway';
+  return isRouter(name) ? 'router' : 'node';
+}
 
 /** Returns the path of the certificate folder in a data directory of `up`. */
 export function certsIn(directory: string): string {
@@ -50,7 +55,7 @@ export async function ensureCertificates(directory: string, names: readonly stri
   const holders = [
     { role: 'user' as const, name: ADMIN },
     ...names.map((name) => ({
-      role: isRouter(name) ? ('router' as const) : ('node' as const),
+      role: roleOf(name),
       name,
       hosts: LOOPBACK_HOSTS,
     })),

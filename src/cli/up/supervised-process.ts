@@ -13,12 +13,32 @@ export interface ProcessSpec {
   readonly name: string;
   /** The address to listen on at the first start. */
   readonly listen: string;
-  /** Whether the process may use another port if the port in `listen` is taken. */
-  readonly portMayChange: boolean;
+  /** When the process may use another port if its port is taken. */
+  readonly portChanges: 'never' | 'at-first-start' | 'at-any-start';
   readonly logPath: string;
-  readonly dataDirectory: string;
   /** Returns the process's command-line arguments for a given listen address. */
   readonly args: (listen: string) => readonly string[];
+  /** Answers the messages that the process sends over IPC. Never rejects. */
+  readonly onMessage?: (message: unknown) => Promise<object>;
+}
+
+/** The state of a supervised process. `down` means that it waits for its restart. */
+export interface ProcessStatus {
+  readonly state: 'running' | 'paused' | 'down' | 'starting';
+  readonly pid: number | null;
+  /** The time until a paused process is resumed, or one that is down is restarted. */
+  readonly resumesInMs: number | null;
+}
+
+/** A time during which a process is paused or down. */
+interface Outage {
+  readonly state: 'paused' | 'down';
+  readonly durationMs: number;
+  /** The planned end, on the `performance.now()` clock. */
+  readonly endsAt: number;
+  /** Resolves at the planned end, or when `end` is called. */
+  readonly ended: Promise<void>;
+  end(): void;
 }
 
 /** Receives notifications when supervised processes exit, restart, join or leave. */
@@ -56,7 +76,13 @@ const EXITS_MAX = 3;
 /** The error codes with which the cluster rejects a process permanently. Retrying does not help. */
 const PERMANENT_ERRORS: ReadonlySet<string> = new Set(['WRONG_CLUSTER', 'WRONG_NODE', 'VERSION_MISMATCH']);
 
-/** A node or router that runs as a child process and is restarted whenever it exits. */
+function startOutage(state: Outage['state'], durationMs: number): Outage {
+  const early = new AbortController();
+  const ended = delay(durationMs, undefined, { signal: early.signal }).catch(() => {});
+  return { state, durationMs, endsAt: performance.now() + durationMs, ended, end: () => early.abort() };
+}
+
+/** A node, router or gateway that runs as a child process and is restarted whenever it exits. */
 export class SupervisedProcess {
   readonly spec: ProcessSpec;
   readonly #reporter: ProcessReporter;
@@ -68,6 +94,7 @@ export class SupervisedProcess {
   #restartMs = RESTART_MS_MIN;
   #supervision: Promise<void> = Promise.resolve();
   #exits = 0;
+  #outage: Outage | null = null;
   #failure: RingkeepError | null = null;
   /**
    * Resolves with the controller's error if the controller refuses to let this process join, for a reason
@@ -92,6 +119,15 @@ export class SupervisedProcess {
    */
   get running(): ReadyLine | null {
     return this.#ready;
+  }
+
+  get status(): ProcessStatus {
+    const pid = this.#child?.pid ?? null;
+    if (this.#outage === null)
+      return { state: this.#ready === null ? 'starting' : 'running', pid, resumesInMs: null };
+    const { state, endsAt } = this.#outage;
+    const resumesInMs = Math.max(0, Math.round(endsAt - performance.now()));
+    return { state, pid: state === 'down' ? null : pid, resumesInMs };
   }
 
   /** The address on which the process listens, or will listen after its next start. */
@@ -137,16 +173,17 @@ export class SupervisedProcess {
       const exit = await child.exited;
       const { error } = exit;
       if (this.#stop.signal.aborted) break;
-      if (this.#takeAnotherPort(error)) continue;
+      if (this.spec.portChanges !== 'never' && this.#takeAnotherPort(error)) continue;
       if (error?.code !== 'DIRECTORY_IN_USE' || performance.now() > deadline) throw this.#errorOf(exit);
       await this.#pause(DIRECTORY_POLL_MS);
     }
     throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
   }
 
-  /** Prevents the process from being restarted when it exits. */
+  /** Prevents the process from being restarted when it exits. A paused process is resumed, so that it can exit. */
   disableRestart(): void {
     this.#stop.abort();
+    this.resume();
   }
 
   /** Asks the process to stop within `graceMs`, and disables restarts. */
@@ -166,6 +203,28 @@ export class SupervisedProcess {
     this.#child?.kill();
   }
 
+  /** Kills the running process, and restarts it after `ms`. This does not count as a failure of the process. */
+  killFor(ms: number): void {
+    this.#outage = startOutage('down', ms);
+    this.#child?.kill();
+  }
+
+  /** Suspends the running process for `ms`. */
+  pauseFor(ms: number): void {
+    const resume = this.#child!.suspend();
+    const outage = startOutage('paused', ms);
+    this.#outage = outage;
+    void outage.ended.then(() => {
+      resume();
+      if (this.#outage === outage) this.#outage = null;
+    });
+  }
+
+  /** Resumes the process now if it is paused, and restarts it now if it is down. */
+  resume(): void {
+    this.#outage?.end();
+  }
+
   /** Resolves when the process has exited and will not be restarted. Call it after `stop` or `kill`. */
   async waitForExit(): Promise<void> {
     await this.#child?.exited;
@@ -173,11 +232,13 @@ export class SupervisedProcess {
   }
 
   #spawn(): Child {
-    this.#child = startChild(this.spec.name, this.spec.args(this.#listen), this.#log, (error) => {
+    const { name, args, onMessage } = this.spec;
+    const onRefused = (error: RingkeepError): void => {
       if (!PERMANENT_ERRORS.has(error.code)) return;
       this.#failure = error;
       this.#refuse(error);
-    });
+    };
+    this.#child = startChild(name, args(this.#listen), this.#log, onRefused, onMessage);
     return this.#child;
   }
 
@@ -192,8 +253,7 @@ export class SupervisedProcess {
   }
 
   #takeAnotherPort(error: RingkeepError | null): boolean {
-    if (error?.code !== 'ADDRESS_IN_USE' || !this.spec.portMayChange) return false;
-    if (this.#listen === ANY_ADDRESS) return false;
+    if (error?.code !== 'ADDRESS_IN_USE' || this.#listen === ANY_ADDRESS) return false;
     this.#listen = ANY_ADDRESS;
     return true;
   }
@@ -208,17 +268,24 @@ export class SupervisedProcess {
     let readyAt = performance.now();
     for (;;) {
       const exit = await child.exited;
-      this.#exits += 1;
+      const planned = this.#outage?.state === 'down' ? this.#outage : null;
+      if (planned === null) {
+        // The process may have been killed while it was paused.
+        this.resume();
+        this.#exits += 1;
+      }
       if (this.#ready === null || this.#exits >= EXITS_MAX) this.#failure = this.#errorOf(exit);
       this.#ready = null;
       if (this.#stop.signal.aborted) return;
       if (performance.now() - readyAt > HEALTHY_MS) this.#restartMs = RESTART_MS_MIN;
-      this.#takeAnotherPort(exit.error);
+      if (this.spec.portChanges === 'at-any-start') this.#takeAnotherPort(exit.error);
       const { reason } = exit;
-      this.#reporter.ended(this.spec.name, child.pid, exit, this.#restartMs);
-      await this.#pause(this.#restartMs);
+      this.#outage = planned ?? startOutage('down', this.#restartMs);
+      this.#reporter.ended(this.spec.name, child.pid, exit, this.#outage.durationMs);
+      await this.#outage.ended;
+      this.#outage = null;
       if (this.#stop.signal.aborted) return;
-      this.#restartMs = Math.min(RESTART_MS_MAX, this.#restartMs * RESTART_GROWTH);
+      if (planned === null) this.#restartMs = Math.min(RESTART_MS_MAX, this.#restartMs * RESTART_GROWTH);
       child = this.#spawn();
       const ready = await this.#whenStarted(child);
       if (ready !== null) {

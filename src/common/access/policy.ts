@@ -112,6 +112,9 @@ export interface Policy {
   readonly rates: readonly Rate[];
 }
 
+/** The note of the token with which the link of `ringkeep up --secure` signs in. */
+export const UP_LOGIN_NOTE = 'console link of ringkeep up';
+
 /** The name of the built-in role that may do everything, and of the first user. */
 export const ADMIN = 'admin';
 export const ADMIN_ROLE: Role = { name: ADMIN, grants: [{ rights: RIGHTS, keyspace: null, prefix: '' }] };

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import type { Token } from '../access/index.ts';
+import { type Token, UP_LOGIN_NOTE } from '../access/index.ts';
 import type { PartitionRecord } from '../topology.ts';
 import type { ClusterFacts, NodeFacts, NodeVitalFacts } from './facts.ts';
 import { expiringTokens, judgeHealth, judgeUnanswered, PROBLEM_KINDS } from './index.ts';
@@ -296,6 +296,7 @@ describe('credentials', () => {
         ],
         ...[token('short-lived', 0, 1), token('login', 87, 3, { isLogin: true })],
         ...[token('rotated', 87, 3), token('successor', 0, 90, { user: 'rotated' })],
+        token('console', 87, 3, { note: UP_LOGIN_NOTE }),
         token('other-purpose', 0, 90, { user: 'due', note: 'backup' }),
       ],
       NOW,

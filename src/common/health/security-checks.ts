@@ -1,5 +1,5 @@
 /** Finds the certificates and access tokens that expire soon. */
-import type { Token } from '../access/index.ts';
+import { type Token, UP_LOGIN_NOTE } from '../access/index.ts';
 import { CERTIFICATE_URGENT_MS, CERTIFICATE_WARNING_MS, TOKEN_WARNING_MS } from '../limits.ts';
 import type { ClusterFacts, TokenFacts } from './facts.ts';
 import type { HealthProblem } from './problems.ts';
@@ -9,11 +9,12 @@ import { durationText } from './wording.ts';
 const TOKEN_LIFE_FRACTION = 1 / 4;
 
 /**
- * Selects the tokens whose expiry an operator should hear of. It skips the tokens of `ringkeep login`, which
- * people renew by logging in, and tokens that were rotated: the same user has a later one with the same note.
+ * Selects the tokens whose expiry an operator should hear of. It skips the tokens of `ringkeep login` and of
+ * the link of `up`, which people renew by logging in, and tokens that were rotated: the same user has a later one
+ * with the same note.
  */
 export function expiringTokens(tokens: readonly Token[], now: number): TokenFacts[] {
-  const issued = tokens.filter(({ isLogin }) => !isLogin);
+  const issued = tokens.filter(({ isLogin, note }) => !isLogin && note !== UP_LOGIN_NOTE);
   return issued.flatMap(({ id, user, note, createdAt, expiresAt }) => {
     if (expiresAt === null || expiresAt <= now) return [];
     if (expiresAt - now > Math.min(TOKEN_WARNING_MS, (expiresAt - createdAt) * TOKEN_LIFE_FRACTION))
