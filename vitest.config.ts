@@ -7,7 +7,7 @@ import { FROM_SOURCE } from './test/support/from-source.ts';
 process.env.RINGKEEP_CONFIG = join(tmpdir(), `ringkeep-tests-${process.pid}`, 'config.json');
 
 const WITHOUT_PROCESSES = [
-  '{src,lab,bench}/**/*.test.ts',
+  '{src,lab,bench,console}/**/*.test.ts',
   'test/{all,sim,contract,store,fuzz,deploy}/**/*.test.ts',
   'test/mutants/list.test.ts',
 ];
@@ -98,6 +98,16 @@ export default defineConfig({
           sequence: { groupOrder: 1 },
         },
       })),
+      {
+        test: {
+          name: 'console',
+          include: ['test/console/**/*.test.ts'],
+          testTimeout: 360_000,
+          hookTimeout: 180_000,
+          fileParallelism: false,
+          sequence: { groupOrder: 1 },
+        },
+      },
       {
         test: {
           name: 'chaos',

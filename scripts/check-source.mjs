@@ -26,7 +26,9 @@ const say = (file, line, text) => problems.push(`${file}:${line}: ${text}`);
 
 const filesIn = (...tops) =>
   tops.flatMap((top) => readdirSync(top, { recursive: true }).map((file) => join(top, file)));
-const files = filesIn('src', 'lab', 'bench').filter((file) => /(?<!\.test|compiled-codecs)\.ts$/.test(file));
+const files = filesIn('src', 'lab', 'bench', 'console').filter((file) =>
+  /(?<!\.test|compiled-codecs)\.(tsx?|css)$/.test(file),
+);
 const isPure = (file) => PURE.some((pattern) => file.match(pattern));
 
 function lineOf(source, node) {

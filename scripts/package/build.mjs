@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path';
 import { build } from 'rolldown';
 import { bundleable } from './bundleable.mjs';
 import { buildCommands } from './commands.mjs';
+import { buildConsole } from './console.mjs';
 import { finishBuild } from './sources.mjs';
 
 const DIST = join(import.meta.dirname, '../../dist');
@@ -123,6 +124,7 @@ for (const { name, exports } of output.filter(({ isEntry }) => isEntry)) {
   writeFileSync(join(OUT, `${name}.d.ts`), `export * from './cjs/types/${ENTRIES[name]}/index.js';\n`);
 }
 const quick = await buildCommands();
+const pages = await buildConsole();
 // Last: prepare.mjs knows a finished build by it.
-writeFileSync(join(OUT, 'LICENSES.txt'), licensesOf([...output, ...quick]).join('\n\n'));
+writeFileSync(join(OUT, 'LICENSES.txt'), licensesOf([...output, ...quick, ...pages]).join('\n\n'));
 finishBuild();

@@ -6,16 +6,17 @@ import { dirname, join } from 'node:path';
 const ROOT = join(import.meta.dirname, '../..');
 const STAMP = join(ROOT, 'dist/sources.sha256');
 const UNFINISHED = 'unfinished ';
-const FOLDERS = ['src', 'lab', 'bench', 'proto', 'scripts/package'];
+const FOLDERS = ['src', 'lab', 'bench', 'console', 'proto', 'scripts/package'];
 const FILES = [
   'package.json',
   'package-lock.json',
   'tsconfig.json',
   'tsconfig.build.json',
   'tsconfig.lab.json',
+  'console/tsconfig.json',
 ];
 /** Tests and benchmark results do not go into the build. */
-const IS_SOURCE = /(?<!\.test)\.(ts|mjs|proto)$/;
+const IS_SOURCE = /(?<!\.test)\.(tsx?|mjs|proto|css|html|svg)$/;
 
 /** Hashes contents, not modification times, which a checkout changes without reason. */
 function hashSources() {

@@ -38,6 +38,11 @@ export const SUITES: readonly Suite[] = [
     packages: [...ETCD, ...PEERS, 'zsh', 'fish', 'tmux', 'curl', 'python3', 'bsdutils', 'procps'],
   },
   { name: 'grpcurl', command: vitest('--project grpcurl'), packages: ['grpcurl'] },
+  {
+    name: 'console',
+    command: vitest('--project console'),
+    packages: process.env.RINGKEEP_CHROMIUM ? [] : ['chromium'],
+  },
   { name: 'crash', command: vitest('--project e2e test/crash/') },
   { name: 'soak', command: vitest('--project soak') },
   {

@@ -40,7 +40,7 @@ describe('the packed package', () => {
       ...['deploy/compose.yaml', 'deploy/compose/compose.yaml', 'deploy/kubernetes/zone-a.yaml'],
       ...['deploy/monitoring/rules/alerts.yaml', 'deploy/monitoring/grafana/dashboards/ringkeep.json'],
       ...['deploy/kubernetes/probe.mjs', 'deploy/systemd/ringkeep-router.service', 'docs/DEPLOYING.md'],
-      'docs/reference/index.html',
+      ...['docs/reference/index.html', 'dist/console/index.html'],
     ];
     expect(paths).toEqual(expect.arrayContaining(needed));
     const folders = ['bin', 'deploy', 'dist', 'docs', 'proto'];

@@ -25,6 +25,7 @@ const PACKAGES = {
   'redis-tools': ['redis-benchmark'],
   'nghttp2-client': ['h2load'],
   'docker.io': ['dockerd'],
+  chromium: ['chromium'],
   grpcurl: ['grpcurl'],
   prometheus: ['prometheus', 'promtool'],
 } as const;

@@ -1,0 +1,119 @@
+/** Lists the nodes and the routers, with their state from the status and their load from the live stream. */
+import type { Disk, Lag, LiveProcess, StatusNode, StatusRouter } from '../../api/types.ts';
+import { formatBytes, formatDuration, formatNumber, formatPercent } from '../../text/format.ts';
+import { compareIds, Meter, NodeName } from '../../ui/figures.tsx';
+import { Badge, Card } from '../../ui/panels.tsx';
+import { type Column, Table } from '../../ui/table.tsx';
+
+const TONES = {
+  up: 'good',
+  draining: 'warning',
+  unreachable: 'warning',
+  down: 'bad',
+  missing: 'bad',
+} as const;
+
+/** Formats how far a replica is behind. */
+export function formatLag(lag: Lag | null): string {
+  if (lag === null) return '–';
+  return lag.entries === 0
+    ? 'none'
+    : `${formatDuration(lag.ms)} (${formatNumber(lag.entries)} ${lag.entries === 1 ? 'entry' : 'entries'})`;
+}
+
+function DiskUse({ disk }: { disk: Disk | null }) {
+  if (disk === null) return '–';
+  const { usedBytes, freeBytes, totalBytes } = disk;
+  if (freeBytes === null || totalBytes === null) return formatBytes(usedBytes);
+  return (
+    <Meter fraction={1 - freeBytes / totalBytes}>
+      {formatBytes(usedBytes)} <span class="muted">· {formatBytes(freeBytes)} free</span>
+    </Meter>
+  );
+}
+
+function loadColumns(figures: readonly LiveProcess[]): Column<{ id: string }>[] {
+  const of = (id: string) => figures.find((process) => process.id === id);
+  return [
+    { title: 'Calls/s', kind: 'number', cell: ({ id }) => formatNumber(of(id)?.rates?.perSecond) },
+    { title: 'CPU', kind: 'number', cell: ({ id }) => formatPercent(of(id)?.rates?.cpuPercent) },
+    { title: 'Memory', kind: 'number', cell: ({ id }) => formatBytes(of(id)?.memoryBytes) },
+  ];
+}
+
+/** The nodes, ordered by zone. */
+export function NodesCard({
+  nodes,
+  figures,
+}: {
+  nodes: readonly StatusNode[];
+  figures: readonly LiveProcess[];
+}) {
+  const columns: Column<StatusNode>[] = [
+    {
+      title: 'Node',
+      cell: ({ id, address }) => (
+        <>
+          <NodeName id={id} nodes={nodes} />
+          <small>{address}</small>
+        </>
+      ),
+    },
+    {
+      title: 'State',
+      cell: ({ state, reason }) => (
+        <>
+          <Badge tone={TONES[state]}>{state}</Badge>
+          {reason && <small class="reason">{reason}</small>}
+        </>
+      ),
+    },
+    ...(nodes.some(({ zone }) => zone !== '')
+      ? [{ title: 'Zone', cell: ({ zone }: StatusNode) => zone }]
+      : []),
+    { title: 'Leads', kind: 'number', cell: ({ leads }) => formatNumber(leads) },
+    { title: 'Replicas', kind: 'number', cell: ({ votes }) => formatNumber(votes) },
+    ...loadColumns(figures),
+    { title: 'Lag', kind: 'number', cell: ({ lag }) => formatLag(lag) },
+    { title: 'Disk', cell: ({ disk }) => <DiskUse disk={disk} /> },
+  ];
+  const rows = nodes.toSorted((a, b) => compareIds(a.zone, b.zone) || compareIds(a.id, b.id));
+  return (
+    <Card title="Nodes" note="They store the data">
+      <Table noun="nodes" columns={columns} rows={rows} idOf={({ id }) => id} />
+    </Card>
+  );
+}
+
+/** The routers, one of which is the controller. */
+export function RoutersCard({
+  routers,
+  figures,
+}: {
+  routers: readonly StatusRouter[];
+  figures: readonly LiveProcess[];
+}) {
+  const columns: Column<StatusRouter>[] = [
+    {
+      title: 'Router',
+      cell: ({ id, address, zone }) => (
+        <>
+          <strong>{id}</strong>
+          <small>{zone === '' ? address : `${address}, zone ${zone}`}</small>
+        </>
+      ),
+    },
+    {
+      title: 'State',
+      cell: ({ state, controller }) => (
+        <Badge tone={TONES[state]}>{controller && state === 'up' ? 'controller' : state}</Badge>
+      ),
+    },
+    ...loadColumns(figures),
+  ];
+  return (
+    <Card title="Routers" note="They forward requests, and the controller replaces failed leaders">
+      <Table noun="routers" columns={columns} rows={routers} idOf={({ id }) => id} />
+    </Card>
+  );
+}

@@ -1,0 +1,202 @@
+/**
+ * The dialog that creates a key or edits its value.
+ * INVARIANT: after a conflict, the draft is kept, and the other writer's value is shown before it can be replaced.
+ */
+import { useId, useState } from 'preact/hooks';
+import { hasCode } from '../../api/http.ts';
+import {
+  CODEC_NAMES,
+  type Codec,
+  type KeyName,
+  readValue,
+  type StoredValue,
+  writeValue,
+} from '../../api/keys.ts';
+import { useAction } from '../../state/loading.ts';
+import { parseKey } from '../../text/bytes.ts';
+import { formatJson, jsonError } from '../../text/json.ts';
+import { Button, Select, TextField } from '../../ui/controls.tsx';
+import { Dialog } from '../../ui/dialog.tsx';
+import { ErrorNotice, Notice, Scroller } from '../../ui/panels.tsx';
+import { showToast } from '../../ui/toast.tsx';
+import { type Draft, draftOf, valueOfDraft, warningOf } from './draft.ts';
+import type { Place } from './place.ts';
+
+const EXPIRIES = { never: 'Never', s: 'In seconds', min: 'In minutes', h: 'In hours', d: 'In days' };
+const VALUE_LABELS: Readonly<Record<Codec, string>> = {
+  json: 'Value as JSON',
+  msgpack: 'Value as JSON',
+  string: 'Value as text',
+  counter: 'Value as a whole number',
+  bytes: 'Value in hexadecimal',
+};
+const CONFLICT_CHARACTERS = 5_000;
+
+function DraftFields({
+  draft,
+  isNew,
+  onChange,
+}: {
+  draft: Draft;
+  isNew: boolean;
+  onChange: (draft: Draft) => void;
+}) {
+  const id = useId();
+  const { codec, text, expiry, amount } = draft;
+  const change = (fields: Partial<Draft>) => onChange({ ...draft, ...fields });
+  const isJson = codec === 'json' || codec === 'msgpack';
+  return (
+    <>
+      <div class="field editor">
+        <label for={id}>{VALUE_LABELS[codec]}</label>
+        <textarea
+          id={id}
+          class="code"
+          rows={10}
+          value={text}
+          spellcheck={false}
+          autocapitalize="off"
+          onInput={(event) => change({ text: event.currentTarget.value })}
+        />
+        {isJson && (
+          <Button
+            kind="quiet"
+            isDisabled={jsonError(text) !== null}
+            onClick={() => change({ text: formatJson(text) })}
+          >
+            Format
+          </Button>
+        )}
+      </div>
+      <div class="fields">
+        <Select
+          label="Store as"
+          options={CODEC_NAMES}
+          value={codec}
+          onChange={(codec) => change({ codec })}
+        />
+        <Select<Draft['expiry']>
+          label="Expires"
+          options={isNew ? EXPIRIES : { keep: 'As before', ...EXPIRIES }}
+          value={expiry}
+          onChange={(expiry) => change({ expiry })}
+        />
+        {expiry !== 'keep' && expiry !== 'never' && (
+          <TextField
+            label={`Time to live (${expiry})`}
+            value={amount}
+            onInput={(amount) => change({ amount })}
+          />
+        )}
+      </div>
+    </>
+  );
+}
+
+function Conflict({ current, onTake }: { current: StoredValue | null; onTake: () => void }) {
+  if (current === null)
+    return (
+      <Notice tone="warning" isAlert>
+        <strong>Not saved: the key has expired or was deleted.</strong> You can create it again with your
+        value.
+      </Notice>
+    );
+  const { text } = draftOf(current);
+  return (
+    <div class="conflict stack">
+      <Notice tone="warning" isAlert>
+        <strong>Not saved: somebody else has written version {current.version}.</strong> Their value is below.
+      </Notice>
+      <Scroller label="Their value" class="value">
+        <pre>{text.length > CONFLICT_CHARACTERS ? `${text.slice(0, CONFLICT_CHARACTERS)}…` : text}</pre>
+      </Scroller>
+      <div>
+        <Button onClick={onTake}>Edit their value instead</Button>
+      </div>
+    </div>
+  );
+}
+
+interface Props {
+  /** The key to edit, or the beginning of a new key. */
+  readonly place: Place;
+  /** Null for a new key. */
+  readonly stored: StoredValue | null;
+  readonly onSaved: (name: KeyName) => void;
+  readonly onClose: () => void;
+}
+
+/** Saves on the condition that the key still has the version that was shown, or that a new key does not exist. */
+export function Editor({ place, stored, onSaved, onClose }: Props) {
+  const [keyspace, setKeyspace] = useState(place.keyspace);
+  const [key, setKey] = useState(place.key);
+  // The value from which the draft was made, and after a conflict the one that the key has now.
+  const [base, setBase] = useState(stored);
+  const [conflict, setConflict] = useState<{ current: StoredValue | null } | null>(null);
+  const [draft, setDraft] = useState(() => draftOf(stored));
+  const { run, isBusy, error } = useAction();
+  const save = async (): Promise<void> => {
+    const name = { keyspace, key: parseKey(key) };
+    try {
+      const version = await writeValue(
+        name,
+        valueOfDraft(draft),
+        (conflict ? conflict.current : base)?.version ?? null,
+      );
+      showToast(`Saved as version ${version}.`);
+      onSaved(name);
+      onClose();
+    } catch (thrown) {
+      if (!hasCode(thrown, 'CONDITION_FAILED')) throw thrown;
+      if (stored === null)
+        throw new Error('this key exists already; open it to edit it, or choose another name');
+      const current = await readValue(name);
+      // The time to live of a key that is gone cannot be kept.
+      if (current === null && draft.expiry === 'keep') setDraft({ ...draft, expiry: 'never' });
+      setConflict({ current });
+    }
+  };
+  const takeTheirs = (): void => {
+    setBase(conflict!.current);
+    setDraft(draftOf(conflict!.current));
+    setConflict(null);
+    document.querySelector('textarea')!.focus();
+  };
+  const warning = base && warningOf(base);
+  const retry = conflict?.current ? `Overwrite version ${conflict.current.version}` : 'Create it again';
+  return (
+    <Dialog
+      title={stored === null ? 'New key' : `Edit ${place.key}`}
+      isWide
+      onClose={onClose}
+      onSubmit={() => run(save)}
+      actions={
+        <Button kind={conflict || warning ? 'danger' : 'primary'} isBusy={isBusy}>
+          {conflict ? retry : warning ? 'Convert and save' : 'Save'}
+        </Button>
+      }
+    >
+      {stored === null && (
+        <div class="fields">
+          <TextField
+            label="Key"
+            value={key}
+            onInput={setKey}
+            hint="Write other bytes as \xff."
+            isCode
+            isRequired
+          />
+          <TextField label="Keyspace" value={keyspace} onInput={setKeyspace} placeholder="(default)" isCode />
+        </div>
+      )}
+      {warning && (
+        <Notice tone="warning" isAlert>
+          {warning}
+        </Notice>
+      )}
+      <DraftFields draft={draft} isNew={stored === null} onChange={setDraft} />
+      {conflict && <Conflict current={conflict.current} onTake={takeTheirs} />}
+      <ErrorNotice error={error} isWrite />
+    </Dialog>
+  );
+}

@@ -1,0 +1,30 @@
+/** Defines what pages poll from the cluster, and how often. Each poll runs only while a page shows its data. */
+import { requestJson } from '../api/http.ts';
+import type { HotResponse, PartitionsResponse, SlowResponse, StatusResponse } from '../api/types.ts';
+import { definePoll } from './loading.ts';
+import { route } from './route.ts';
+
+const FAST_MS = 3_000;
+const SLOW_MS = 5_000;
+
+export const statusPoll = definePoll(SLOW_MS, (signal) => requestJson<StatusResponse>('/status', { signal }));
+
+export const partitionsPoll = definePoll(SLOW_MS, (signal) =>
+  requestJson<PartitionsResponse>('/partitions', { signal }),
+);
+
+export const slowPoll = definePoll(SLOW_MS, (signal) =>
+  requestJson<SlowResponse>('/slow', { query: { limit: 48 }, signal }),
+);
+
+/** Returns the partition that the URL selects on the page Hot spots, or null. */
+export function selectedPartition(): number | null {
+  const text = route.value.query.get('partition') ?? '';
+  return /^\d{1,5}$/.test(text) ? Number(text) : null;
+}
+
+export const hotPoll = definePoll(FAST_MS, async (signal) => {
+  const partition = selectedPartition();
+  const query = { limit: 16, partition: partition ?? undefined };
+  return { ...(await requestJson<HotResponse>('/hot', { query, signal })), partition };
+});

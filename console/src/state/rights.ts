@@ -1,0 +1,49 @@
+/**
+ * Works out from a user's grants what the console offers. This is only a convenience: the cluster checks every
+ * request itself.
+ */
+
+export type Right = 'read' | 'write' | 'watch' | 'administer';
+
+/** Rights to the keys that begin with `prefix`, in one keyspace, or in all if `keyspace` is null. */
+export interface Grant {
+  readonly rights: readonly Right[];
+  readonly keyspace: string | null;
+  readonly prefix: string;
+}
+
+/** The grants of everybody in an open cluster. They are also assumed if an older cluster does not report any. */
+export const ALL_GRANTS: readonly Grant[] = [
+  { rights: ['read', 'write', 'watch', 'administer'], keyspace: null, prefix: '' },
+];
+
+/** Returns whether the user may see and manage the cluster itself. */
+export function isAdministrator(grants: readonly Grant[]): boolean {
+  return grants.some(
+    ({ rights, keyspace, prefix }) => rights.includes('administer') && keyspace === null && prefix === '',
+  );
+}
+
+/** Returns the prefixes in a keyspace for which the user has a right, without those that a shorter one covers. */
+export function prefixesWith(grants: readonly Grant[], right: Right, keyspace: string): string[] {
+  const prefixes = grants
+    .filter((grant) => grant.rights.includes(right) && (grant.keyspace ?? keyspace) === keyspace)
+    .map(({ prefix }) => prefix);
+  return [...new Set(prefixes)]
+    .filter((prefix) => !prefixes.some((other) => other !== prefix && prefix.startsWith(other)))
+    .sort();
+}
+
+/** Returns whether the user has a right to a key, or to all keys with a prefix. */
+export function allows(grants: readonly Grant[], right: Right, keyspace: string, key: Uint8Array): boolean {
+  return prefixesWith(grants, right, keyspace).some((prefix) =>
+    new TextEncoder().encode(prefix).every((byte, index) => key[index] === byte),
+  );
+}
+
+/** Returns the sorted keyspaces in which the user can read something: those that grants name, and the `existing`. */
+export function readableKeyspaces(grants: readonly Grant[], existing: readonly string[] = []): string[] {
+  return [...new Set([...grants.map(({ keyspace }) => keyspace ?? ''), ...existing])]
+    .filter((keyspace) => prefixesWith(grants, 'read', keyspace).length > 0)
+    .sort();
+}
