@@ -6,9 +6,10 @@
 # publish a port per node and tell it with --advertise-client.
 #
 # `--profile monitoring`, before `up`, also starts Prometheus and Grafana (docs/MONITORING.md).
+# `--profile gateway` also serves the HTTP API and the console at http://127.0.0.1:7480; RINGKEEP_HTTP_PORT=7580 takes another port.
 #
 # --insecure: connections are not encrypted and nobody is authenticated. Here they stay on the private network of this
-# file; only the router's port is published, to this machine alone. Use it on a network that you trust, or not at all.
+# file; only the ports of the router and the gateway are published, to this machine alone. Use it on a network that you trust, or not at all.
 
 name: ringkeep
 
@@ -75,6 +76,18 @@ services:
       - --router=router:7400
       - --insecure
     volumes: ["n3:/var/lib/ringkeep"]
+
+  gateway:
+    <<: *process
+    profiles: [gateway]
+    command:
+      - gateway
+      - --url=ringkeep://router:7400
+      - --listen=0.0.0.0:7480
+      - --insecure
+    ports: ["127.0.0.1:${RINGKEEP_HTTP_PORT:-7480}:7480"]
+    healthcheck:
+      test: [CMD, node, /opt/ringkeep/deploy/healthcheck.mjs, "http://127.0.0.1:7480/healthz"]
 
   prometheus:
     profiles: [monitoring]

@@ -1,4 +1,4 @@
-/** Gives the command line of a node or router to the parser and the checks that a real start meets, and starts nothing. */
+/** Gives the command line of a node, router or gateway to the parser and the checks that a real start meets, and starts nothing. */
 import { buildProgram } from '../../src/cli/main.ts';
 import { settingsOf } from '../../src/router/router-options.ts';
 import { checkOwnAddresses, parseAddress } from '../../src/wire/dial/index.ts';
@@ -22,11 +22,12 @@ export async function parseServer(args: readonly string[]): Promise<ServerFlags>
   const argv = ['node', 'ringkeep', ...args];
   const program = await buildProgram(argv, () => {});
   const command = program.commands.find((each) => each.name() === args[0]);
-  if (command === undefined || !['node', 'router'].includes(command.name()))
-    throw new Error(`${args[0]} is neither node nor router`);
+  if (command === undefined || !['node', 'router', 'gateway'].includes(command.name()))
+    throw new Error(`${args[0]} is no node, router or gateway`);
   command.action(() => {}).configureOutput({ outputError: () => {} });
   await program.parseAsync(argv);
   const flags = command.opts<ServerFlags>();
+  if (command.name() === 'gateway') return flags;
   const own = {
     ...flags,
     security: flags.certs === undefined ? undefined : { certs: flags.certs, allowPlain: false },

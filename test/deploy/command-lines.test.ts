@@ -6,15 +6,28 @@ import { parseServer } from './command-line.ts';
 
 const read = (path: string): string => readFileSync(new URL(`../../deploy/${path}`, import.meta.url), 'utf8');
 
+function servicesOf(path: string): Record<string, { image: string; command: string[] }> {
+  return parse(read(path).replace(/\$\{\w+:-([^}]*)\}/g, '$1'), { merge: true }).services;
+}
+
 it.each([
   ['compose.yaml', 4],
   ['compose/compose.yaml', 5],
 ])('takes those of %s', async (path, count) => {
-  const text = read(path).replace(/\$\{\w+:-([^}]*)\}/g, '$1');
-  const services = Object.values<{ image: string; command: string[] }>(parse(text, { merge: true }).services);
-  const own = services.filter(({ image }) => image === 'ringkeep');
+  const own = Object.values(servicesOf(path)).filter(
+    ({ image, command }) => image === 'ringkeep' && command[0] !== 'gateway',
+  );
   expect(own).toHaveLength(count);
   for (const { command } of own) expect((await parseServer(command)).httpListen).toBe('0.0.0.0:9400');
+});
+
+it('takes that of the gateway, whose port is checked, and published only on loopback', async () => {
+  const { gateway } = servicesOf('compose.yaml');
+  expect(await parseServer(gateway!.command)).toMatchObject({ listen: '0.0.0.0:7480', insecure: true });
+  expect(gateway).toMatchObject({
+    ports: ['127.0.0.1:7480:7480'],
+    healthcheck: { test: expect.arrayContaining(['http://127.0.0.1:7480/healthz']) },
+  });
 });
 
 it.each([

@@ -60,7 +60,10 @@ function mountedPaths(file: string, { volumes = [] }: Service): string[] {
 
 it.each(['../compose.yaml', '../compose/compose.yaml'])('monitors every process of %s', (file) => {
   const services: Record<string, Service> = parse(read(file), { merge: true }).services;
-  const processes = Object.keys(services).filter((name) => services[name]!.image === 'ringkeep');
+  // A gateway has no metrics.
+  const processes = Object.keys(services).filter(
+    (name) => services[name]!.image === 'ringkeep' && name !== 'gateway',
+  );
   const [{ targets }] = parse(read(mountedPaths(file, services.prometheus!)[0]!));
   expect(targets).toEqual(processes.map((name) => `${name}:9400`));
 

@@ -38,9 +38,9 @@ it.each(['git', 'the tarball'])(
       rmSync(cwd, { recursive: true });
     }, INSTALL_MS);
     const [line] = await Promise.race([once(createInterface({ input: up.stdout }), 'line'), closed]);
-    const { url } = JSON.parse(line);
+    const { url, http } = JSON.parse(line);
     expect(url).toMatch(/^ringkeep:/);
-    await expectQuickStartToRun(cwd, url);
+    await expectQuickStartToRun(cwd, { url, http });
   },
 );
 

@@ -99,14 +99,15 @@ describe('the packed package', () => {
 describe('a cluster of the installed package', () => {
   let up: ChildProcess;
   let url: string;
+  let http: string;
 
   beforeAll(async () => {
     const flags = ['--ephemeral', '--json', '--port', '0', '--log-level', 'warn'];
     up = spawn(program, ['up', ...flags], { cwd: directory, stdio: ['ignore', 'pipe', 'inherit'] });
     const [line] = (await once(createInterface({ input: up.stdout! }), 'line')) as [string];
-    const ready = JSON.parse(line) as { event: string; url: string };
+    const ready = JSON.parse(line) as { event: string; url: string; http: string };
     expect(ready.event).toBe('ready');
-    url = ready.url;
+    ({ url, http } = ready);
   }, 180_000);
 
   afterAll(async () => {
@@ -117,7 +118,7 @@ describe('a cluster of the installed package', () => {
     clearTimeout(late);
   }, 60_000);
 
-  it('runs the quick start of the README', () => expectQuickStartToRun(directory, url));
+  it('runs the quick start of the README', () => expectQuickStartToRun(directory, { url, http }));
 
   it('keeps what the command line writes', async () => {
     await run(program, ['put', 'user:1', '{"name":"Ada"}', '--url', url]);

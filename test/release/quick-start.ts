@@ -7,12 +7,18 @@ import { ROOT, runIn } from '../support/user-project.ts';
 const QUICK_START = readFileSync(join(ROOT, 'README.md'), 'utf8').split('## Quick start')[1]!;
 const block = (language: string) => QUICK_START.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!;
 
-/** Runs the commands and the program in a project that has installed Ringkeep, against the cluster at `url`. */
-export async function expectQuickStartToRun(cwd: string, url: string): Promise<void> {
+/** Runs the commands and the program in a project that has installed Ringkeep, against a cluster of `up`. */
+export async function expectQuickStartToRun(
+  cwd: string,
+  { url, http }: { url: string; http: string },
+): Promise<void> {
   writeFileSync(join(cwd, 'users.jsonl'), '{"id":1,"name":"Alan"}\n');
   writeFileSync(join(cwd, 'users.csv'), 'id,name\n1,Alan\n');
-  const printed = await runIn(cwd, 'env', [`RINGKEEP_URL=${url}`, 'sh', '-ec', block('sh')]);
+  const commands = block('sh').replace(/http:\/\/[^/]+/g, http);
+  const printed = await runIn(cwd, 'env', [`RINGKEEP_URL=${url}`, 'sh', '-ec', commands]);
   expect(printed).toContain('\n{"name":"Ada"}\n');
+  // The last command is `curl`, which prints no newline.
+  expect(printed.endsWith('\n{"name":"Ada"}')).toBe(true);
   writeFileSync(join(cwd, 'code.mjs'), block('js').replace(/ringkeep:\/\/[^']+/, url));
   expect(await runIn(cwd, process.execPath, ['code.mjs'])).toContain("{ name: 'Ada' }");
 }

@@ -108,9 +108,9 @@ it('switches an open cluster, stays secure, and renews or replaces certificates'
 
 it('leaves nothing that disturbs an open cluster on its port, even if it is killed', async () => {
   const user = new ShellUser();
-  const { pid, port, plain, nodes, routers } = await up(user, '--secure --nodes 1');
+  const { pid, port, plain, nodes, routers, gateway } = await up(user, '--secure --nodes 1');
   process.kill(pid, 'SIGKILL');
-  await allGone([pid, ...[...nodes, ...routers].map((each) => each.pid)]);
+  await allGone([pid, ...[...nodes, ...routers, gateway!].map((each) => each.pid)]);
   expect(readdirSync(`${user.config}.up`)).toHaveLength(1);
   await up(user, '--nodes 1 --data open', port);
   await user.ok(`put a 1 --url ${plain}`);
