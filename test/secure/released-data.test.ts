@@ -16,7 +16,7 @@ import { soon } from '../support/in-process-cluster.ts';
 import { freePort } from '../support/processes.ts';
 import { BEFORE_GATE } from '../support/releases.ts';
 import { outcomeOf, pemsOf, SecureCluster } from '../support/secure-cluster.ts';
-import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
+import { allGone, cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
 import { INSTALL_MS, makeProject, runIn } from '../support/user-project.ts';
 
 interface SecureFacts {
@@ -132,8 +132,11 @@ it('takes over the directory of `up --secure` with its authority, and renews its
 
   // After a kill, the console's link is left in the directory, beside the gateway's log and certificate.
   await present.end('SIGKILL');
+  await allGone(present.pids);
+  // The node's data format can only be lowered with preparation, so the released build gets an empty cluster.
+  for (const name of ['n1', 'router']) rmSync(join(data, name), { recursive: true });
   const again = await startUp(['--data', data], program);
-  expect(await runReleased('get', 'key', ...asAdmin(again.ready.url, certs))).toContain('value');
+  expect(await runReleased('put', 'key', '1', ...asAdmin(again.ready.url, certs))).toContain('wrote');
 });
 
 it('keeps a provider that the release has stored, and asks for an upgrade to use new options', async () => {
