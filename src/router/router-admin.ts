@@ -23,7 +23,13 @@ import type { ControllerStatus } from './controller/index.ts';
 import type { TopologySource } from './election/index.ts';
 import type { EventLog } from './events/index.ts';
 import type { ProxyStats } from './proxy/index.ts';
-import type { AddressProblem, ClusterScrubs, ControllerShell, NodeProtocol } from './shell/index.ts';
+import {
+  type AddressProblem,
+  type ClusterScrubs,
+  type ControllerShell,
+  type NodeProtocol,
+  RecordsTag,
+} from './shell/index.ts';
 
 /** The contents of `StatusReply.json` in a router's status reply. */
 export interface RouterStats extends LocalRouterStats, RouterHealthStats {
@@ -100,7 +106,11 @@ const MIGRATION_TIMEOUT_MS = 60_000;
 const NO_CONTROLLER_RETRY_MS = 500;
 
 /** Builds the status reply from what this router knows, without asking the controller. */
-export function localStatus(sources: AdminSources, more: Partial<RouterStats> = {}): StatusReply {
+export function localStatus(
+  sources: AdminSources,
+  more: Partial<RouterStats> = {},
+  hasReplicas = true,
+): StatusReply {
   const shell = sources.shell();
   const { mode, waitingFor, partitions, nodes } = sources.controllerStatus();
   const stats: RouterStats = {
@@ -123,7 +133,7 @@ export function localStatus(sources: AdminSources, more: Partial<RouterStats> = 
   return {
     topology: sources.topology(),
     nodes: shell?.nodeStatuses() ?? [],
-    replicas: shell?.leaderReports() ?? [],
+    replicas: (hasReplicas && shell?.leaderReports()) || [],
     json,
   };
 }
@@ -166,14 +176,19 @@ export async function runOnController<T>(
 /** Creates the router's handlers for the admin RPCs. */
 export function createAdminHandlers(sources: AdminSources): AdminHandler {
   const { connector, topologySource, events, hello } = sources;
+  const tag = new RecordsTag();
   return {
-    status: async (peer) => {
+    status: async (peer, { recordsTag }) => {
+      const call = recordsTag === undefined ? {} : { recordsTag };
       const address = sources.shell() === null ? forwardAddress(sources, peer) : undefined;
       const reply =
-        address && (await connector.adminStatus(address, hello(), STATUS_TIMEOUT_MS).catch(() => null));
+        address && (await connector.adminStatus(address, hello(), call, STATUS_TIMEOUT_MS).catch(() => null));
       // While a cluster is switched to TLS, callers in plain text get the status too, but learn nothing of users.
       const tokens = peer.caller?.kind === 'user' ? { expiringTokens: sources.expiringTokens() } : {};
-      if (!reply) return localStatus(sources, tokens);
+      if (!reply)
+        return recordsTag === undefined
+          ? localStatus(sources, tokens)
+          : tag.apply(localStatus(sources, tokens, false), recordsTag);
       return {
         ...reply,
         json: JSON.stringify({ ...JSON.parse(reply.json || '{}'), ...sources.localStats(), ...tokens }),

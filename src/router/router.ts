@@ -591,8 +591,12 @@ class Router {
     const own = toSlowReply(this.#latency.slow.latest(slowLimit(limit)));
     if (!isClusterWide) return own;
     const routers = this.#routers().filter(({ id }) => id !== this.#settings.id);
-    return collectSlowRequests(own, [...routers, ...(this.#topology()?.nodes ?? [])], limit, (process) =>
-      this.#polling.slow(this.#addressOf(process), this.#hello(process.id), limit, SLOW_LOG_TIMEOUT_MS),
+    return collectSlowRequests(
+      own,
+      [...routers, ...(this.#known.snapshot()?.nodes ?? [])],
+      limit,
+      (process) =>
+        this.#polling.slow(this.#addressOf(process), this.#hello(process.id), limit, SLOW_LOG_TIMEOUT_MS),
     );
   }
 
@@ -602,13 +606,13 @@ class Router {
     if (!isClusterWide) return { json: JSON.stringify(local), hot: null, events: [] };
     const request = (other: Pick<NodeRecord, 'id' | 'address'>, part: SampleCall, timeoutMs: number) =>
       this.#polling.sample(this.#addressOf(other), this.#hello(other.id), part, timeoutMs);
-    return collectSample({ self: this.#self(), local, topology: this.#topology(), request }, call);
+    return collectSample({ self: this.#self(), local, topology: this.#known.snapshot(), request }, call);
   }
 
   #fetchHotKeys(call: HotCall): Promise<HotReply> {
     const request = (node: NodeRecord, limit: number): Promise<HotReply> =>
       this.#polling.hot(this.#addressOf(node), this.#hello(node.id), { ...call, limit }, ADMIN_TIMEOUT_MS);
-    return collectHotKeys(this.#topology()?.nodes ?? [], call.limit, ({ id }) => id, request);
+    return collectHotKeys(this.#known.snapshot()?.nodes ?? [], call.limit, ({ id }) => id, request);
   }
 }
 

@@ -6,7 +6,7 @@ import { EVENTS_PROTOCOL } from '../../src/common/limits.ts';
 import type { ClusterEvent, LiveFrame, StatusResponse } from '../../src/gateway/routes/cluster-types.ts';
 import { openCluster } from '../support/cluster.ts';
 import { type HttpClient, openGateway, type RequestOptions } from '../support/gateway.ts';
-import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { CLIENT, InProcessCluster, soon } from '../support/in-process-cluster.ts';
 import { LOOPBACK, SecureCluster } from '../support/secure-cluster.ts';
 
 /** Returns helpers that check each response against its schema, in which no undocumented field is allowed. */
@@ -196,6 +196,24 @@ it('reports a second router, and the replica moves to a new node', async () => {
   });
 });
 
+it('sends the partition records again only when they have changed', async () => {
+  const cluster = new InProcessCluster();
+  await cluster.router('r1');
+  await cluster.startNodes(['r1']);
+  await cluster.waitUntilBalanced('r1');
+  const ask = (recordsTag: string) =>
+    cluster.connector().adminStatus(cluster.address('r1'), CLIENT, { recordsTag }, 60_000);
+  const tag = await soon(async () => {
+    const { recordsTag, topology, replicas } = await ask('');
+    expect([topology!.records.length, replicas.length]).toEqual([4, 0]);
+    expect(await ask(recordsTag!)).toMatchObject({ recordsTag, topology: { records: [] } });
+    return recordsTag!;
+  });
+  await cluster.kill('n1');
+  await cluster.waitUntilSettled('r1', 'n1');
+  expect((await ask(tag)).topology!.records).toHaveLength(4);
+});
+
 it('reports the status of an older cluster, and says that it is too old for the rest', async () => {
   const cluster = new InProcessCluster();
   await cluster.router('r1', { protocolMax: EVENTS_PROTOCOL - 1 });
@@ -204,7 +222,10 @@ it('reports the status of an older cluster, and says that it is too old for the 
   const { http } = await openGateway(cluster.url('r1'));
   const { get, status } = await checked(http);
   expect((await status()).nodes).toHaveLength(3);
-  expect((await get('/partitions', 'Partitions')).partitions[3]).toMatchObject({ partition: 3, lag: null });
+  expect((await get('/partitions', 'Partitions')).partitions[3]).toMatchObject({
+    partition: 3,
+    epoch: expect.any(Number),
+  });
   for (const path of ['events', 'live'])
     expect((await http.send('GET', `/v1/${path}`)).json).toMatchObject({
       ...{ status: 502, code: 'VERSION_MISMATCH' },

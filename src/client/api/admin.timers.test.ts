@@ -113,7 +113,7 @@ describe('the copies of a hot key', () => {
       sample: () => Promise.reject(new Error('nobody asks for it')),
       events: () => Promise.reject(new Error('nobody asks for it')),
       moves: () => Promise.reject(new Error('nobody asks for it')),
-      adminStatus: async (address) => {
+      adminStatus: async (address, ..._rest) => {
         if (address === 'away:1') throw new RingkeepError('UNAVAILABLE', 'away');
         return status;
       },

@@ -52,7 +52,7 @@ import {
 } from '../calls/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
 import { type EventsOptions, type SampleOptions, type SampleResult, Sampler } from './admin-sample.ts';
-import { surveyCluster } from './admin-survey.ts';
+import { Surveyor } from './admin-survey.ts';
 
 /**
  * The timeout, in ms, for finding out which nodes hold a salted key's copies, which `salt` reports if it can.
@@ -144,11 +144,13 @@ export interface SaltedKey {
 export class ClientAdmin {
   readonly #context: AdminContext;
   readonly #sampler: Sampler;
+  readonly #surveyor: Surveyor;
 
   /** @internal Use `RingkeepClient.admin`. */
   constructor(context: AdminContext) {
     this.#context = context;
     this.#sampler = new Sampler(context);
+    this.#surveyor = new Surveyor(context);
   }
 
   /**
@@ -166,7 +168,7 @@ export class ClientAdmin {
    */
   async health(options: HealthOptions = {}): Promise<HealthReport> {
     checkOptionNames('health', options, HEALTH_NAMES);
-    const survey = await surveyCluster(this.#context, timeoutOf(this.#context, options));
+    const survey = await this.#surveyor.survey(timeoutOf(this.#context, options));
     return survey.status === null ? survey.report : judgeHealth(survey.facts);
   }
 
@@ -182,7 +184,7 @@ export class ClientAdmin {
   async status(options: HealthOptions = {}): Promise<ClusterStatus> {
     checkOptionNames('status', options, HEALTH_NAMES);
     const timeoutMs = timeoutOf(this.#context, options);
-    const survey = await surveyCluster(this.#context, timeoutMs);
+    const survey = await this.#surveyor.survey(timeoutMs);
     if (survey.status === null) return unansweredStatus(survey.report);
     const { status, endpoint, facts } = survey;
     if (facts.noControllerReason !== null) return toClusterStatus(status, facts, null);
@@ -193,7 +195,7 @@ export class ClientAdmin {
 
   /**
    * Resolves with every partition in ascending order: its leader and replicas, why it takes no writes, and its
-   * replication lag. The lag is null if the cluster's version is too old or no endpoint is a router.
+   * replication lag. The lag is null if it is unknown, as when the leader's version is too old.
    *
    * Rejects with RingkeepError: UNAVAILABLE, DEADLINE_EXCEEDED, NOT_READY, or the errors of `health`.
    *
@@ -204,10 +206,17 @@ export class ClientAdmin {
   async partitions(options: HealthOptions = {}): Promise<PartitionStatus[]> {
     checkOptionNames('partitions', options, HEALTH_NAMES);
     const timeoutMs = timeoutOf(this.#context, options);
-    const survey = await surveyCluster(this.#context, timeoutMs);
+    const survey = await this.#surveyor.survey(timeoutMs);
     if (survey.status === null) throw survey.error;
+    const { facts } = survey;
+    // Asking every node is needless if their heartbeats say that no follower is behind.
+    if (facts.nodes.every(({ vitals }) => vitals?.followers.every(({ entries }) => entries === 0)))
+      return toPartitionStatuses(
+        facts,
+        facts.nodes.map(({ id }) => ({ id, partitionLags: [] })),
+      );
     const sample = await this.#sampler.sample({ partitionLags: true, timeoutMs }).catch(nullIfUnanswered);
-    return toPartitionStatuses(survey.facts, sample?.nodes ?? []);
+    return toPartitionStatuses(facts, sample?.nodes ?? []);
   }
 
   /**

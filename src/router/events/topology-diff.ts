@@ -50,6 +50,11 @@ function hasRestarted(before: NodeRecord, after: NodeRecord): boolean {
   return before.boot !== after.boot || before.incarnation !== after.incarnation;
 }
 
+/** Names a router at the start of a sentence. The default id is `router`. */
+function routerName(id: string): string {
+  return id === 'router' ? 'The router' : `Router ${id}`;
+}
+
 /** Returns the events that a new record of a node shows. */
 function nodeIncidents(before: NodeRecord | undefined, after: NodeRecord): Incident[] {
   const { id, alive, reason, membership } = after;
@@ -104,7 +109,7 @@ export class TopologyDiff {
     if (routers.length > 0) this.#observeRouters(routers, findings);
     if (this.#hasTopology) return findings;
     this.#hasTopology = true;
-    const message = `Router ${this.#self} started. It knows no earlier events.`;
+    const message = `${routerName(this.#self)} started. It knows no earlier events.`;
     const incidents: Incident[] = [{ kind: 'router_joined', subject: this.#self, message }];
     return { incidents, elected: [], handedOver: [], reconfigured: [] };
   }
@@ -159,7 +164,7 @@ export class TopologyDiff {
     // A cluster publishes no list while its controller is the only router.
     const known = this.#routers.length > 0 ? this.#routers : [controller];
     const add = (kind: ClusterEventKind, subject: string, text: string) =>
-      incidents.push({ kind, subject, message: `Router ${subject} ${text}.` });
+      incidents.push({ kind, subject, message: `${routerName(subject)} ${text}.` });
     for (const id of known.filter((each) => each !== '' && each !== this.#self && !ids.includes(each)))
       add('router_left', id, 'stopped or lost its connection');
     for (const id of ids.filter((each) => each !== this.#self && !known.includes(each)))

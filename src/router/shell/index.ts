@@ -11,6 +11,7 @@ export { type ControllerTerm, ControlService } from './control-service.ts';
 export { ControllerAnnouncer } from './controller-announcer.ts';
 export { type ControllerCounts, ControllerShell, type NodeProtocol } from './controller-shell.ts';
 export { KnownTopology } from './known-topology.ts';
+export { RecordsTag } from './records-tag.ts';
 export { RouterPoller } from './router-poller.ts';
 export { TopologyFeed } from './topology-feed.ts';
 export { TopologyWatchers } from './topology-watchers.ts';

@@ -11,6 +11,8 @@ import { TopologyCache } from '../../common/topology-cache.ts';
 /** The latest topology that this router has received, merged from full and incremental updates. */
 export class KnownTopology {
   readonly #cache = new TopologyCache();
+  /** The result of `snapshot`, until the next update. Building it takes time in proportion to the partitions. */
+  #snapshot: Topology | null = null;
   /** The cluster's id. Empty until the first topology is received. */
   clusterId = '';
 
@@ -29,7 +31,8 @@ export class KnownTopology {
 
   /** Returns the full cached topology, or null if none has been received. */
   snapshot(): Topology | null {
-    return this.#cache.snapshot();
+    this.#snapshot ??= this.#cache.snapshot();
+    return this.#snapshot;
   }
 
   /**
@@ -40,6 +43,7 @@ export class KnownTopology {
     this.clusterId = topology.clusterId;
     const gone = topology.full ? this.#removedNodes(topology) : [];
     this.#cache.merge({ ...topology, nodes: [...topology.nodes, ...gone] });
+    this.#snapshot = null;
     return { ...topology, nodes: [...topology.nodes, ...gone], revision: this.#cache.revision };
   }
 

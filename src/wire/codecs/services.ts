@@ -87,11 +87,23 @@ export function checkRequestSize(bytes: Buffer): Buffer {
   throw new RingkeepError('MESSAGE_TOO_LARGE', `the request exceeds ${ADMIN_REQUEST_BYTES_MAX} bytes`);
 }
 
+/** Returns a codec for replies that are measured before they are sent. The second use of a message reuses its bytes. */
+function serializingOnce(codec: MessageCodec<unknown>): MessageCodec<unknown> {
+  const measured = new WeakMap<object, Buffer>();
+  const serialize = (message: unknown): Buffer => {
+    const bytes = measured.get(message as object) ?? codec.serialize(message);
+    if (!measured.delete(message as object)) measured.set(message as object, bytes);
+    return bytes;
+  };
+  return { ...codec, serialize };
+}
+
 /** Returns the methods of a service by their names in the schema. */
 export function service(serviceName: string): Record<string, Method<unknown, unknown>> {
   const all = Object.entries(parseSchemaEntry<IService>(serviceName).methods).map(([name, method]) => {
     const label = `${serviceName}.${name}`;
-    const unlogged = codecOf(method.responseType);
+    const plain = codecOf(method.responseType);
+    const unlogged = serviceName === 'Admin' ? serializingOnce(plain) : plain;
     const request = withDebugLog(`${label} ${method.requestType}`, codecOf(method.requestType));
     const response = withDebugLog(`${label} ${method.responseType}`, unlogged);
     const definition: Method<unknown, unknown> = {

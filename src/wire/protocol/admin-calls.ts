@@ -18,6 +18,8 @@ export interface AdminCall {
   readonly field?: string;
   /** Default values for request fields that a caller may omit. */
   readonly defaults?: object;
+  /** True if a caller may omit the argument, because all fields of the request are optional. */
+  readonly isArgumentOptional?: boolean;
   /** The protocol version that introduced the call. Callers with an earlier version get VERSION_MISMATCH. */
   readonly since?: number;
   /**
@@ -37,7 +39,7 @@ export interface AdminCall {
 /** The admin calls, by method name in the schema. */
 export const ADMIN_CALLS = {
   /** Returns the status of a node or router. */
-  status: { calledAs: 'adminStatus', isLongRead: true },
+  status: { calledAs: 'adminStatus', isArgumentOptional: true, isLongRead: true },
   /** Returns the hash of a partition's rows on a node. */
   hashPartition: { field: 'partition' },
   /**
@@ -134,7 +136,9 @@ export type AdminCaller = {
   [N in keyof Calls as Calls[N] extends { calledAs: infer As extends string } ? As : N]: (
     address: string,
     hello: Hello,
-    ...rest: [...Argument<N, Fields<N>>, timeoutMs: number]
+    ...rest:
+      | [...Argument<N, Fields<N>>, timeoutMs: number]
+      | (Calls[N] extends { isArgumentOptional: true } ? [timeoutMs: number] : never)
   ) => ResponseOf<N>;
 };
 /** The server-side handlers of the admin calls, such as `slow(peer, limit)`. */
@@ -148,6 +152,8 @@ export type AdminHandlerFor<Caller> = Omit<Handlers<Caller>, Optional> &
 export type AckChange = Fields<'setAck'>;
 /** A command about replica moves. Fields that the command does not need may be omitted. */
 export type MovesCall = Fields<'moves'>;
+/** A request for the status, which may be limited to what a polling caller needs. */
+export type StatusCall = Fields<'status'>;
 /** A request for hot keys: how many, and optionally of which partition. */
 export type HotCall = Fields<'hot'>;
 /** A request for a sample, with the optional parts that it should include. */

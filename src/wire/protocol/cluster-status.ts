@@ -230,7 +230,10 @@ export function unansweredStatus(report: HealthReport): ClusterStatus {
 }
 
 /** Describes all partitions in ascending order. `nodes` are from a sample with the option `partitionLags`. */
-export function toPartitionStatuses(facts: ClusterFacts, nodes: readonly NodeSample[]): PartitionStatus[] {
+export function toPartitionStatuses(
+  facts: ClusterFacts,
+  nodes: readonly Pick<NodeSample, 'id' | 'partitionLags'>[],
+): PartitionStatus[] {
   const { unavailable } = checkPartitions(facts);
   const records = new Map(facts.records.map((record) => [record.partition, record]));
   const lagsByLeader = new Map<string, Map<number, PartitionStatus['lag']>>();

@@ -618,12 +618,14 @@ export interface GiveUpReply {
 }
 export interface AdminRequest {
   hello: Hello | null;
+  recordsTag?: string; // For callers that poll a router: the `records_tag` of the last reply, or empty. If present, the reply has no `replicas`, and if it is still current, its topology has no `records`. Nodes ignore it. Since protocol 6.
 }
 export interface StatusReply {
   topology: Topology | null;
   nodes: NodeStatus[];
   replicas: ReplicaReport[]; // From a router, the reports of all leaders. From a node, the reports of its own replicas.
   json: string; // Further statistics, as JSON.
+  recordsTag?: string; // Identifies the topology's `records`. Present if the request had such a tag.
 }
 export interface NodeStatus {
   id: string;
