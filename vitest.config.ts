@@ -37,7 +37,7 @@ const SIDE_BY_SIDE = {
 /** CI runs only this test of the packed package. The others take minutes, and install the newest bundlers and test runners. */
 const PACKAGE_TEST = 'test/release/package.test.ts';
 /** That test installs without a lock file, as users do. It ignores later releases, so that they cannot fail an unchanged commit. */
-const PINNED_DATE = '2026-12-26';
+const PINNED_DATE = '2026-12-28';
 const PACKED = {
   globalSetup: ['test/release/pack.ts'],
   testTimeout: 300_000,
