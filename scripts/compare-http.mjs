@@ -5,7 +5,6 @@
  *   node scripts/compare-http.mjs [PAIRS=5] [CONNECTIONS=256] [--mode routed|direct] [--nodes 3] [--seconds 4]
  */
 import { execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -25,19 +24,21 @@ const [pairs = 5, connections = 256] = positionals.map(Number);
 const ROOT = join(import.meta.dirname, '..');
 const ENTRIES = Array.from({ length: 1_000 }, (_, at) => [`user:${at}`, { id: at, name: 'x'.repeat(80) }]);
 const BARE_SERVER = `
+  import { readFileSync } from 'node:fs';
   import { fastify } from 'fastify';
-  const bodies = new Map(JSON.parse(process.argv[1]).map(([key, value]) => [key, Buffer.from(JSON.stringify(value))]));
+  const bodies = new Map(JSON.parse(readFileSync(process.argv[1])).map(([key, value]) => [key, Buffer.from(JSON.stringify(value))]));
   const app = fastify().get('/v1/keys/:key', (request, reply) => void reply.type('application/json').send(bodies.get(request.params.key)));
-  console.log(JSON.stringify({ http: await app.listen({ host: '127.0.0.1' }), pid: process.pid }));`;
+  console.log(JSON.stringify({ http: await app.listen({ host: '127.0.0.1', port: 0 }), pid: process.pid }));`;
 
 const children = [];
 const directory = mkdtempSync(join(tmpdir(), 'ringkeep-http-'));
 
 /** Starts a Node.js program, and resolves with its first line of output. */
 async function start(...args) {
-  const child = spawn(process.execPath, args, { cwd: ROOT, stdio: ['ignore', 'pipe', 'ignore'] });
+  const child = spawn(process.execPath, args, { cwd: ROOT, stdio: ['ignore', 'pipe', 'inherit'] });
   children.push(child);
-  return JSON.parse((await once(createInterface(child.stdout), 'line'))[0]);
+  for await (const line of createInterface(child.stdout)) return JSON.parse(line);
+  throw new Error(`node ${args.join(' ')} has exited`);
 }
 
 function cpuUs(processes) {
@@ -85,8 +86,10 @@ try {
     '127.0.0.1:0',
     '--mode',
     flags.mode,
+    '--log-level=warn',
   );
-  const bare = await start('--input-type=module', '-e', BARE_SERVER, JSON.stringify(ENTRIES));
+  writeFileSync(join(directory, 'entries'), JSON.stringify(ENTRIES));
+  const bare = await start('--input-type=module', '-e', BARE_SERVER, join(directory, 'entries'));
   const db = connect(up.url, { codec: 'json' });
   await db.putMany(ENTRIES);
   await db.close();
