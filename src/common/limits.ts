@@ -800,14 +800,16 @@ export const GATEWAY_HEADER_BYTES_MAX = 64 * 1024;
 export const GATEWAY_BATCH_BYTES_MAX = 12 * 1024 * 1024;
 /** Maximum size of a JSON body that holds no values, such as a login. */
 export const GATEWAY_JSON_BYTES_MAX = 16 * 1024;
-/** Maximum size of the bodies of all requests in progress. One caller may use half of it. */
+/** Maximum size of the bodies of all requests and responses in progress. One caller may use half of it. */
 export const GATEWAY_BODIES_BYTES_MAX = 256 * 1024 * 1024;
 /** The time within which a request's headers must arrive. */
 export const GATEWAY_HEADERS_TIMEOUT_MS = 10_000;
-/** The time within which a whole request must arrive, and a stream's reader must accept more data. */
+/** The time within which a whole request must arrive, and a client must accept more of a response. */
 export const GATEWAY_TRANSFER_TIMEOUT_MS = 60_000;
 /** An idle connection is closed after this time. It is longer than the 60 s of common load balancers. */
 export const GATEWAY_KEEP_ALIVE_MS = 75_000;
+/** Maximum number of requests that a connection may send ahead of the one that is being answered. */
+export const GATEWAY_PIPELINED_MAX = 32;
 /** Maximum number of open HTTP connections. */
 export const GATEWAY_CONNECTIONS_MAX = 4_096;
 /**
@@ -815,7 +817,7 @@ export const GATEWAY_CONNECTIONS_MAX = 4_096;
  * secure cluster, one user may have half of them.
  */
 export const GATEWAY_STREAMS_MAX = 128;
-/** The default maximum of pooled clients, one per credential. Each takes one of a router's streams. */
+/** The default maximum of pooled clients, one per credential. Each takes one of a router's streams. One user may have half of them. */
 export const GATEWAY_CLIENTS_MAX = 256;
 /** A pooled client is closed when no request has used it for this time. */
 export const GATEWAY_CLIENT_IDLE_MS = 5 * 60_000;
@@ -828,5 +830,5 @@ export const GATEWAY_ADMIN_TIMEOUT_MS = 4_000;
 export const GATEWAY_LOGINS_WAITING_MAX = 64;
 /** Maximum number of entries in a page of a scan. */
 export const GATEWAY_PAGE_ENTRIES_MAX = 1_000;
-/** A page of a scan ends with the entry that makes its keys and values reach this size. */
+/** A page of a scan ends with the entry that makes its JSON reach this size. */
 export const GATEWAY_PAGE_BYTES_MAX = 4 * 1024 * 1024;

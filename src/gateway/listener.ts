@@ -1,6 +1,6 @@
 /** Runs the gateway's HTTP or HTTPS server, and enforces the limits on connections, headers and transfer times. */
 import { once } from 'node:events';
-import { createServer, type RequestListener, type Server } from 'node:http';
+import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http';
 import { createServer as createSecureServer, type Server as SecureServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -9,10 +9,11 @@ import {
   GATEWAY_HEADER_BYTES_MAX,
   GATEWAY_HEADERS_TIMEOUT_MS,
   GATEWAY_KEEP_ALIVE_MS,
+  GATEWAY_PIPELINED_MAX,
   GATEWAY_TRANSFER_TIMEOUT_MS,
 } from '../common/limits.ts';
 import { type Address, formatAddress, listenError } from '../wire/dial/index.ts';
-import { Problem, rawProblemResponse } from './http/index.ts';
+import { invalid, Problem, rawProblemResponse, writeProblem } from './http/index.ts';
 import type { ServerTls } from './tls.ts';
 
 const RELOAD_MS = 2_000;
@@ -46,11 +47,7 @@ function problemOfClientError({ code }: NodeJS.ErrnoException): Problem {
     );
   if (code === 'ERR_HTTP_REQUEST_TIMEOUT')
     return new Problem(408, 'DEADLINE_EXCEEDED', 'the request did not arrive in time');
-  return new Problem(
-    400,
-    'INVALID_ARGUMENT',
-    `the request is not valid HTTP/1.1 (${code}); percent-encode keys in URLs`,
-  );
+  return invalid(`the request is not valid HTTP/1.1 (${code}); percent-encode keys in URLs`);
 }
 
 /** Sends a refusal and closes the connection. It reads on for a while, since a reset could discard the refusal. */
@@ -60,10 +57,36 @@ function refuse(socket: Duplex, problem: Problem): void {
   setTimeout(() => socket.destroy(), 1_000).unref();
 }
 
+/** Returns the response that a connection is working on. Node.js has no public way to find it. */
+function responseOf(socket: Duplex): ServerResponse | null {
+  return (socket as { _httpMessage?: ServerResponse })._httpMessage ?? null;
+}
+
+/** Closes a silent connection, unless it is only waiting for the gateway. */
+function onSilence(socket: Socket): void {
+  if (socket.writableLength > 0 || responseOf(socket) === null) socket.destroy();
+}
+
+/** Refuses the requests that a connection sends too far ahead, because Node.js would run them all at once. */
+function limitPipelining(onRequest: RequestListener): RequestListener {
+  const waiting = new WeakMap<Socket, number>();
+  const count = (socket: Socket, change: number) => waiting.set(socket, (waiting.get(socket) ?? 0) + change);
+  return (request, response) => {
+    if (response.socket !== null) return onRequest(request, response);
+    const { socket } = request;
+    count(socket, 1);
+    response.once('socket', () => count(socket, -1));
+    if (waiting.get(socket)! <= GATEWAY_PIPELINED_MAX) return onRequest(request, response);
+    writeProblem(
+      response,
+      new Problem(503, 'OVERLOADED', `a connection may pipeline at most ${GATEWAY_PIPELINED_MAX} requests`),
+    );
+  };
+}
+
 function onClientError(error: NodeJS.ErrnoException, socket: Duplex): void {
   // An earlier request on the connection may have taken effect, so its client must not read a refusal as its answer.
-  const pending = (socket as { _httpMessage?: { headersSent: boolean; req: { complete: boolean } } })
-    ._httpMessage;
+  const pending = responseOf(socket);
   if (socket.writableEnded) return;
   if (!socket.writable || pending?.headersSent || pending?.req.complete) socket.destroy();
   else refuse(socket, problemOfClientError(error));
@@ -111,7 +134,12 @@ export async function listen(
   tls: ServerTls | null,
   onRequest: RequestListener,
 ): Promise<Listener> {
-  const server = tls === null ? createServer(LIMITS, onRequest) : createHttpsServer(tls, onRequest);
+  const limited = limitPipelining(onRequest);
+  const server = tls === null ? createServer(LIMITS, limited) : createHttpsServer(tls, limited);
+  server.setTimeout(GATEWAY_TRANSFER_TIMEOUT_MS, onSilence);
+  server.on('checkExpectation', (_request, response) =>
+    writeProblem(response, new Problem(417, 'INVALID_ARGUMENT', 'the header Expect must be 100-continue')),
+  );
   const sockets = new Set<Socket>();
   server.maxConnections = GATEWAY_CONNECTIONS_MAX;
   server.on('clientError', onClientError).on('connection', (socket) => {

@@ -1,5 +1,7 @@
 /** What a gateway refuses, and how it behaves when its cluster or its options are wrong. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { once } from 'node:events';
+import { request as httpRequest } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { Validator } from '@seriousme/openapi-schema-validator';
@@ -109,6 +111,35 @@ describe('limits', () => {
     expect(await sendRaw(`${head}5000\r\n${' '.repeat(0x5000)}\r\n`)).toMatch(/^HTTP\/1.1 413 /);
   });
 
+  it('takes many small chunked bodies at once', async () => {
+    const { port } = new URL(gateway.url);
+    const requests = Array.from({ length: 64 }, () =>
+      httpRequest({
+        port,
+        host: '127.0.0.1',
+        method: 'PUT',
+        path: '/v1/keys/chunked',
+        agent: false,
+        headers: { expect: '100-continue' },
+      }),
+    );
+    const responses = Promise.all(requests.map((request) => once(request, 'response')));
+    await Promise.all(requests.map((request) => once(request, 'continue')));
+    for (const request of requests) request.write('first,', () => request.end('x'.repeat(20_000)));
+    expect(new Set((await responses).map(([response]) => response.resume().statusCode))).toEqual(
+      new Set([200]),
+    );
+    expect((await http.send('GET', '/v1/keys/chunked')).text).toBe(`first,${'x'.repeat(20_000)}`);
+  });
+
+  it('refuses the requests that a connection pipelines too far ahead', async () => {
+    const socket = connect(Number(new URL(gateway.url).port), '127.0.0.1');
+    const request = 'GET /v1/keys/k HTTP/1.1\r\nHost: localhost\r\n';
+    socket.write(`${`${request}\r\n`.repeat(39)}${request}Connection: close\r\n\r\n`);
+    const statuses = (await text(socket)).match(/(?<=HTTP\/1.1 )\d+/g);
+    expect(statuses).toEqual([...Array(33).fill('200'), ...Array(7).fill('503')]);
+  });
+
   it('gives a client that sends a large body anyway its refusal', async () => {
     expect((await http.send('PUT', '/v1/keys/big', { body: Buffer.alloc(9 * 2 ** 20) })).json.code).toBe(
       'VALUE_TOO_LARGE',
@@ -119,6 +150,7 @@ describe('limits', () => {
     [`GET / HTTP/1.1\r\nHost: localhost\r\nX: ${'x'.repeat(70_000)}\r\n\r\n`, 431],
     ['GET /v1/keys/a b HTTP/1.1\r\nHost: localhost\r\n\r\n', 400],
     ['GET /v1/keys/k HTTP/1.1\r\n\r\n', 403],
+    ['GET /v1/keys/k HTTP/1.1\r\nHost: localhost\r\nExpect: tea\r\n\r\n', 417],
     [
       'PUT /v1/keys/k HTTP/1.1\r\nHost: localhost\r\nContent-Encoding: gzip\r\nContent-Length: 1\r\n\r\nx',
       415,

@@ -1,7 +1,8 @@
 /** Single keys, counters and batches over HTTP, beside the SDK. */
 import fc from 'fast-check';
+import { Packr } from 'msgpackr';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { encodeValue, type RingkeepClient } from '../../src/client/index.ts';
+import { CODEC_TAGS, encodeValue, type RingkeepClient } from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { AS_JSON, type HttpClient, sharedGateway, type TestGateway } from '../support/gateway.ts';
 
@@ -118,6 +119,17 @@ describe('values', () => {
     expect(await db.get('refused')).toBeUndefined();
   });
 
+  it('does not expand MessagePack whose records repeat a long field name', async () => {
+    const body = new Packr({ useRecords: true }).pack(Array(500).fill({ ['n'.repeat(5_000)]: 1 }));
+    const refused = await http.send('PUT', '/v1/keys/records', {
+      body,
+      headers: { 'content-type': 'application/msgpack' },
+    });
+    expect(refused.json).toMatchObject({ status: 400, detail: expect.stringContaining('extensions') });
+    await db.keyspace('other').putEncoded('records', body, CODEC_TAGS.msgpack);
+    expect((await get('records?keyspace=other')).bytes).toEqual(body);
+  });
+
   it('answers HEAD with the headers of GET, and deletes', async () => {
     await put('brief?ttlMs=600000&ack=all', 'abc');
     const [head, entry] = [await http.send('HEAD', '/v1/keys/brief'), await db.getEntry('brief')];
@@ -176,6 +188,8 @@ describe('the spelling of keys', () => {
     ['/v1/keys/a?raed=stale', 'there is no parameter "raed"; the parameters are: read,'],
     ['/v1/keys/a?read=fast', 'read must be one of linearizable, quorum'],
     ['/v1/keys/a?read=stale&read=quorum', 'given twice'],
+    ['/v1/keys?limit=Infinity', 'limit must be integer'],
+    ['/v1/keys?prefix=a&reverse=true&cursor==', 'not base64url'],
     ['/v1/keys/a?timeoutMs=1s', 'timeoutMs must be integer'],
   ])('explains what is wrong with the URL (%#)', async (path, cause) => {
     expect((await http.send('GET', path)).json).toMatchObject({
@@ -209,6 +223,14 @@ describe('conditions', () => {
     { 'if-match': '*', 'if-none-match': '*' },
   ])('refuses a write with %o instead of ignoring it', async (headers) =>
     expect((await put('unchecked', 1, headers)).status).toBe(400),
+  );
+
+  it.each(['counters/unchecked', 'batch'])(
+    'refuses a condition on %s instead of ignoring it',
+    async (path) => {
+      const { json } = await http.send('POST', `/v1/${path}`, { headers: { 'if-none-match': '*' } });
+      expect(json).toMatchObject({ status: 400, detail: expect.stringContaining('If-None-Match') });
+    },
   );
 
   it('evaluates the conditions of a read', async () => {

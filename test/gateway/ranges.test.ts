@@ -72,7 +72,7 @@ describe('a scan', () => {
     await db
       .keyspace('large', { codec: 'bytes' })
       .putMany([...'abcdefg'].map((key) => [key, Buffer.alloc(1_000_000)]));
-    expect(await pagesOf('/v1/keyspaces/large/keys?limit=100')).toEqual([[...'abcde'], [...'fg']]);
+    expect(await pagesOf('/v1/keyspaces/large/keys?limit=100')).toEqual([[...'abcd'], [...'efg']]);
     expect(await pagesOf('/v1/keyspaces/large/keys?values=false')).toEqual([[...'abcdefg']]);
   });
 

@@ -197,6 +197,24 @@ it('keeps a bounded pool, and shares streams among users', async () => {
   await soon(async () => expect((await read(eve)).status).toBe(404));
 });
 
+it('gives one user half of the pool, however the credentials are spelled', async () => {
+  const { cluster, http } = await start({ clientsMax: 2 });
+  const [ada, bob] = [await cluster.user('ada', CART), await cluster.user('bob', CART)];
+  for (const scheme of ['Bearer', 'bearer', 'BEARER  '])
+    await http.events('/v1/watch?prefix=cart:', { headers: { authorization: `${scheme} ${ada.token}` } });
+  const { token } = await cluster.accessCommand({ order: 'createToken', user: 'ada', ttlMs: null, note: '' });
+  const statusAs = async (login: typeof ada) =>
+    (await http.send('GET', '/v1/keys/cart:1', bearer(login))).status;
+  expect([await statusAs({ token: token!.secret }), await statusAs(bob)]).toEqual([503, 404]);
+});
+
+it('reports a write as not applied if its credential cannot be verified', async () => {
+  const { cluster, http } = await start();
+  await cluster.routers.get('r1')!.kill();
+  const { json, headers } = await http.send('PUT', '/v1/keys/k', { ...bearer({ token: 'new' }), json: 1 });
+  expect([json.status, json.outcome, headers['retry-after']]).toEqual([503, 'not_applied', '1']);
+});
+
 it('accepts the names in its certificate, follows a renewal, and explains plain HTTP', async () => {
   const { cluster, gateway, http } = await start();
   const statusAs = async (host: string) => (await http.send('GET', '/v1/info', { headers: { host } })).status;

@@ -73,7 +73,12 @@ export function addGatewayCommand(program: Command, setStatus: SetStatus): void 
     )
     .option('--zone <zone>', 'the zone of this machine; routers there are preferred')
     .option('--clients-max <n>', 'credentials that are served at a time', streamCount, GATEWAY_CLIENTS_MAX)
-    .option('--streams-max <n>', 'watches and live streams that may be open', streamCount, GATEWAY_STREAMS_MAX)
+    .option(
+      '--streams-max <n>',
+      'event streams, such as watches, that may be open',
+      streamCount,
+      GATEWAY_STREAMS_MAX,
+    )
     .addOption(new Option('--lazy').hideHelp())
     .addOption(new Option('--playground').hideHelp());
   withJson(withProcessOptions(command))

@@ -65,7 +65,10 @@ export class Caller {
     return identity;
   }
 
-  /** Sends a request that is safe to repeat to the first router that answers. Rejects with RingkeepError. */
+  /**
+   * Sends a request to the first router that answers. A repeated login leaves an unused token, which expires, and a
+   * repeated logout gets UNAUTHENTICATED. Rejects with RingkeepError.
+   */
   async sendPolicyRequest<Name extends 'whoami' | 'login' | 'logout'>(
     request: PolicyRequest<Name> & { order: Name },
   ): Promise<PolicyResponse<Name>> {

@@ -3,14 +3,11 @@
  * cluster's capacity for verifying credentials.
  * INVARIANT: once an address has used up its guesses for a user, the right password is refused too. Otherwise a
  * pooled client would confirm guesses without any limit.
+ * INVARIANT: refused guesses create no state for made-up user names, so they cannot push out the budgets.
  */
 import { getOrCreate, networkOf, TokenBucket } from '../../common/buckets.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import {
-  GATEWAY_LOGINS_WAITING_MAX,
-  OVERLOADED_RETRY_AFTER_MS,
-  USER_NAME_LENGTH_MAX,
-} from '../../common/limits.ts';
+import { GATEWAY_LOGINS_WAITING_MAX, OVERLOADED_RETRY_AFTER_MS } from '../../common/limits.ts';
 
 /**
  * The wrong passwords allowed from one address for one user. It is half of what the cluster allows a host, so one
@@ -20,27 +17,24 @@ const USER_GUESSES = { burst: 5, perSecond: 0.1 };
 /** The wrong passwords allowed from one address for all user names together. */
 const ADDRESS_GUESSES = { burst: 100, perSecond: 1 };
 
+/** A password that is not in the pool. */
+export interface Guess {
+  readonly user: string;
+  /** True if the user's right password is pooled. Even a guess that is never verified is then known to be wrong. */
+  readonly isUserPooled: boolean;
+}
+
 /** The logins of one address. They run one at a time, so that other addresses get their turns in the cluster. */
 interface Queue {
   tail: Promise<unknown>;
   waiting: number;
 }
 
-/** Returns the user name in a `Basic` credential, or null for any other scheme. */
-function passwordUserOf(authorization: string): string | null {
-  const encoded = /^basic +(.*)/i.exec(authorization)?.[1];
-  if (encoded === undefined) return null;
-  return Buffer.from(encoded, 'base64').toString().split(':', 1)[0]!.slice(0, USER_NAME_LENGTH_MAX);
-}
-
-function refuseIfEmpty(bucket: TokenBucket | undefined, text: string, now: number): void {
-  const retryAfterMs = Math.ceil(bucket?.waitMs(1, now) ?? 0);
-  if (retryAfterMs > 0) throw new RingkeepError('RATE_LIMITED', text, 'not_applied', { retryAfterMs });
-}
-
 /** Throttles the logins of all HTTP clients. */
 export class LoginThrottle {
-  readonly #guesses = new Map<string, TokenBucket>();
+  /** The budgets of guesses, by network and user, and by network. */
+  readonly #ofUsers = new Map<string, TokenBucket>();
+  readonly #ofAddresses = new Map<string, TokenBucket>();
   readonly #queues = new Map<string, Queue>();
   readonly #now: () => number;
 
@@ -49,37 +43,50 @@ export class LoginThrottle {
   }
 
   /**
-   * Checks that `address` may present this credential. Call it before the credential is looked up in the pool.
+   * Checks that `address` may present a password of `user`. Call it before the password is looked up in the pool.
    * @throws RingkeepError RATE_LIMITED
    */
-  check(address: string, authorization: string): void {
-    const user = this.#guesses.size === 0 ? null : passwordUserOf(authorization);
-    if (user === null) return;
-    const bucket = this.#guesses.get(`${networkOf(address)} ${user}`);
-    refuseIfEmpty(bucket, 'too many failed logins of this user from your address', this.#now());
+  check(address: string, user: string): void {
+    const bucket = this.#ofUsers.get(`${networkOf(address)} ${user}`);
+    this.#refuseIfEmpty(bucket, 'too many wrong passwords for this user from your address');
   }
 
   /**
-   * Runs `verify`, which asks the cluster about a credential that is not pooled, in the address's turn. Rejects
-   * with its error, or with RingkeepError RATE_LIMITED or OVERLOADED.
+   * Runs `verify`, which asks the cluster about a credential, in the address's turn. `guess` is null for a token.
+   * Rejects with the error of `verify`, or with RingkeepError RATE_LIMITED or OVERLOADED.
    */
-  async run<T>(address: string, authorization: string, verify: () => Promise<T>): Promise<T> {
-    const [network, user] = [networkOf(address), passwordUserOf(authorization)];
-    if (user === null) return this.#enqueue(network, verify);
-    const bucketOf = (name: string, { perSecond, burst }: typeof USER_GUESSES) =>
-      getOrCreate(this.#guesses, name, () => new TokenBucket(perSecond, burst, this.#now()));
-    const [ofUser, ofAddress] = [
-      bucketOf(`${network} ${user}`, USER_GUESSES),
-      bucketOf(network, ADDRESS_GUESSES),
-    ];
-    // A guess is charged in advance, so that concurrent guesses count. It stays charged after any failure,
-    // because its caller has still learned that the password is not a pooled one.
-    ofUser.take(1, this.#now());
-    refuseIfEmpty(ofAddress, 'too many failed logins from your address', this.#now());
+  async run<T>(address: string, guess: Guess | null, verify: () => Promise<T>): Promise<T> {
+    const network = networkOf(address);
+    if (guess === null) return this.#enqueue(network, verify);
+    const ofUser = () => this.#bucket(this.#ofUsers, `${network} ${guess.user}`, USER_GUESSES);
+    const ofAddress = this.#bucket(this.#ofAddresses, network, ADDRESS_GUESSES);
+    // A guess is charged in advance, so that concurrent guesses count.
+    if (guess.isUserPooled) ofUser().take(1, this.#now());
+    this.#refuseIfEmpty(ofAddress, 'too many wrong passwords from your address');
+    if (!guess.isUserPooled) ofUser().take(1, this.#now());
     ofAddress.take(1, this.#now());
-    const result = await this.#enqueue(network, verify);
-    for (const bucket of [ofUser, ofAddress]) bucket.take(-1, this.#now());
-    return result;
+    let isWrong = false;
+    try {
+      return await this.#enqueue(network, verify);
+    } catch (error) {
+      isWrong = guess.isUserPooled || (error as RingkeepError).code === 'UNAUTHENTICATED';
+      throw error;
+    } finally {
+      if (!isWrong) for (const bucket of [ofUser(), ofAddress]) bucket.take(-1, this.#now());
+    }
+  }
+
+  #bucket(
+    buckets: Map<string, TokenBucket>,
+    name: string,
+    { perSecond, burst }: typeof USER_GUESSES,
+  ): TokenBucket {
+    return getOrCreate(buckets, name, () => new TokenBucket(perSecond, burst, this.#now()));
+  }
+
+  #refuseIfEmpty(bucket: TokenBucket | undefined, text: string): void {
+    const retryAfterMs = Math.ceil(bucket?.waitMs(1, this.#now()) ?? 0);
+    if (retryAfterMs > 0) throw new RingkeepError('RATE_LIMITED', text, 'not_applied', { retryAfterMs });
   }
 
   #enqueue<T>(network: string, verify: () => Promise<T>): Promise<T> {

@@ -4,10 +4,11 @@
  * INVARIANT: a client is closed only while no request is using it.
  * INVARIANT: the pool decides no rights. The cluster checks every call, so a revocation applies at once.
  */
-import { hash } from 'node:crypto';
+
 import { RingkeepError } from '../../common/errors.ts';
-import { AUTHORIZATION_BYTES_MAX, GATEWAY_CLIENT_IDLE_MS } from '../../common/limits.ts';
+import { GATEWAY_CLIENT_IDLE_MS } from '../../common/limits.ts';
 import { Caller, type ClusterAccess } from './caller.ts';
+import { type Credential, parseCredential } from './credential.ts';
 import { LoginThrottle } from './login-throttle.ts';
 
 /** A request's use of a pooled client. */
@@ -17,8 +18,7 @@ export interface ClientLease {
   release(): void;
 }
 
-interface Entry {
-  readonly id: string;
+interface Entry extends Pick<Credential, 'id' | 'passwordUser'> {
   readonly caller: Caller;
   /** The number of requests that are using the client. */
   leases: number;
@@ -28,19 +28,6 @@ interface Entry {
 
 const SWEEP_MS = 30_000;
 const FULL_RETRY_AFTER_MS = 1_000;
-
-function checkForm(authorization: string | undefined): asserts authorization is string {
-  if (!authorization)
-    throw new RingkeepError(
-      'UNAUTHENTICATED',
-      'this cluster needs a token or a password: send the header `Authorization: Bearer TOKEN` or `Basic BASE64`',
-    );
-  if (authorization.length > AUTHORIZATION_BYTES_MAX)
-    throw new RingkeepError(
-      'UNAUTHENTICATED',
-      `credentials may have at most ${AUTHORIZATION_BYTES_MAX} bytes`,
-    );
-}
 
 /** The clients of one gateway. */
 export class ClientPool {
@@ -66,12 +53,13 @@ export class ClientPool {
    * is the HTTP client's. Rejects with RingkeepError: UNAUTHENTICATED, RATE_LIMITED, OVERLOADED or UNAVAILABLE.
    */
   async acquire(authorization: string | undefined, address: string): Promise<ClientLease> {
-    checkForm(authorization);
-    const id = hash('sha256', authorization, 'base64');
+    const credential = parseCredential(authorization);
+    const { id, passwordUser } = credential;
     const verifying = this.#verifying.get(`${address} ${id}`);
-    if (verifying === undefined) this.#throttle.check(address, authorization);
+    if (verifying === undefined && passwordUser !== null) this.#throttle.check(address, passwordUser);
     const entry =
-      this.#entries.get(id) ?? this.#admit(id, await (verifying ?? this.#verify(id, authorization, address)));
+      this.#entries.get(id) ??
+      this.#admit(credential, await (verifying ?? this.#verify(credential, address)));
     entry.leases += 1;
     return { caller: entry.caller, release: () => this.#release(entry) };
   }
@@ -89,35 +77,41 @@ export class ClientPool {
     this.#entries.clear();
   }
 
-  #verify(id: string, authorization: string, address: string): Promise<Caller> {
+  #verify({ id, authorization, passwordUser: user }: Credential, address: string): Promise<Caller> {
     const verify = async (): Promise<Caller> => {
       const caller = new Caller(this.#access, authorization, address);
       await caller.identify();
       return caller;
     };
     const name = `${address} ${id}`;
+    const isUserPooled = [...this.#entries.values()].some(({ passwordUser }) => passwordUser === user);
     const verified = this.#throttle
-      .run(address, authorization, verify)
+      .run(address, user === null ? null : { user, isUserPooled }, verify)
       .finally(() => this.#verifying.delete(name));
     this.#verifying.set(name, verified);
     return verified;
   }
 
-  /** Returns the entry of a verified credential. To make room, it closes the least recently used idle client. */
-  #admit(id: string, caller: Caller): Entry {
+  /** Returns the entry of a verified credential. A user may have half of all entries. */
+  #admit({ id, passwordUser }: Credential, caller: Caller): Entry {
     const existing = this.#entries.get(id);
     if (existing !== undefined) return existing;
-    if (this.#entries.size >= this.#clientsMax) {
-      const idle = [...this.#entries.values()].filter(({ leases }) => leases === 0);
-      if (idle.length === 0) {
-        const text = `the gateway is serving ${this.#clientsMax} other credentials; --clients-max sets this limit`;
-        throw new RingkeepError('OVERLOADED', text, 'not_applied', { retryAfterMs: FULL_RETRY_AFTER_MS });
-      }
-      this.#remove(idle.reduce((a, b) => (a.releasedAt <= b.releasedAt ? a : b)));
-    }
-    const entry = { id, caller, leases: 0, releasedAt: 0 };
+    const all = [...this.#entries.values()];
+    const own = all.filter((entry) => entry.caller.user === caller.user);
+    if (own.length >= this.#clientsMax / 2)
+      this.#removeIdlest(own, `${own.length} other credentials of yours`);
+    else if (all.length >= this.#clientsMax) this.#removeIdlest(all, `${all.length} other credentials`);
+    const entry = { id, passwordUser, caller, leases: 0, releasedAt: 0 };
     this.#entries.set(id, entry);
     return entry;
+  }
+
+  /** Closes the client among `entries` that has been idle longest. @throws RingkeepError OVERLOADED if none is idle */
+  #removeIdlest(entries: readonly Entry[], description: string): void {
+    const idle = entries.filter(({ leases }) => leases === 0);
+    if (idle.length > 0) return this.#remove(idle.reduce((a, b) => (a.releasedAt <= b.releasedAt ? a : b)));
+    const text = `the gateway is serving ${description}; --clients-max sets this limit`;
+    throw new RingkeepError('OVERLOADED', text, 'not_applied', { retryAfterMs: FULL_RETRY_AFTER_MS });
   }
 
   #release(entry: Entry): void {

@@ -1,10 +1,10 @@
-/** Bounds the memory that request bodies take, and parses JSON bodies. */
+/** Bounds the memory that the bodies of requests and responses take, and parses JSON bodies. */
 import { RingkeepError } from '../../common/errors.ts';
 import { GATEWAY_BODIES_BYTES_MAX, OVERLOADED_RETRY_AFTER_MS } from '../../common/limits.ts';
 import { textOf } from '../../common/text.ts';
-import { Problem } from './problems.ts';
+import { invalid } from './problems.ts';
 
-/** Counts the bytes of the bodies that are being received or served. */
+/** Counts the bytes of the bodies that are being received or sent. */
 export class BodyBudget {
   readonly #bytesMax: number;
   readonly #byUser = new Map<string, number>();
@@ -22,7 +22,7 @@ export class BodyBudget {
   reserve(user: string, bytes: number): () => void {
     const ofUser = user === '' ? 0 : (this.#byUser.get(user) ?? 0) + bytes;
     if (this.#bytes + bytes > this.#bytesMax || ofUser > this.#bytesMax / 2) {
-      const text = 'the gateway is receiving too many large bodies at once';
+      const text = 'the gateway is transferring too many large bodies at once';
       throw new RingkeepError('OVERLOADED', text, 'not_applied', { retryAfterMs: OVERLOADED_RETRY_AFTER_MS });
     }
     this.#add(user, bytes);
@@ -35,10 +35,6 @@ export class BodyBudget {
     if (ofUser === 0) this.#byUser.delete(user);
     else this.#byUser.set(user, ofUser);
   }
-}
-
-function invalid(text: string): Problem {
-  return new Problem(400, 'INVALID_ARGUMENT', text);
 }
 
 /**

@@ -2,10 +2,11 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { Keyspace } from '../../client/index.ts';
 import { assert } from '../../common/errors.ts';
+import { GATEWAY_JSON_BYTES_MAX } from '../../common/limits.ts';
 import { isTraceParent } from '../../common/trace-parent.ts';
 import type { Caller } from '../clients/index.ts';
 import type { Call, GatewayContext } from './operation.ts';
-import { Problem } from './problems.ts';
+import { invalid } from './problems.ts';
 import { bytesOfUrlText, decodeUrlText, strayPercentProblem } from './url-text.ts';
 
 /** The implementation of `Call`. Its getters throw a Problem or a RingkeepError for a malformed name. */
@@ -17,8 +18,10 @@ export class RequestCall implements Call {
   source = '';
   /** The caller, or null until the request is authenticated. */
   authenticated: Caller | null;
-  /** The `traceparent` that the cluster gets. Empty if the request has no valid one. */
   traceParent: string;
+  /** True once the operation's handler has been called. */
+  hasStarted = false;
+  #reservedBytes = 0;
 
   constructor(request: FastifyRequest, reply: FastifyReply, context: GatewayContext) {
     this.request = request;
@@ -55,8 +58,15 @@ export class RequestCall implements Call {
     return bytesOfUrlText(this.#pathParameter('*', 'the key')!, this.query.encoding, 'the key');
   }
 
+  reserve(bytes: number): void {
+    // The limits on connections and on their requests bound what small bodies take.
+    if (bytes <= Math.max(GATEWAY_JSON_BYTES_MAX, this.#reservedBytes)) return;
+    this.whenDone(this.context.bodies.reserve(this.authenticated?.user ?? '', bytes - this.#reservedBytes));
+    this.#reservedBytes = bytes;
+  }
+
   whenDone(listener: () => void): void {
-    const response = this.reply.raw;
+    const response = this.reply.raw.setMaxListeners(0);
     const { socket } = this.request.raw;
     if (response.closed || socket.destroyed) return listener();
     // A pipelined response that is still waiting for its turn has no socket, and would miss its end.
@@ -73,7 +83,7 @@ export class RequestCall implements Call {
   #pathParameter(name: string, label: string): string | undefined {
     const encoded = (this.request.params as Record<string, string | undefined>)[name];
     if (encoded === undefined) return undefined;
-    if (encoded === '') throw new Problem(400, 'INVALID_ARGUMENT', `${label} in the path is empty`);
+    if (encoded === '') throw invalid(`${label} in the path is empty`);
     const text = decodeUrlText(encoded);
     if (text === null) throw strayPercentProblem(label);
     return text;

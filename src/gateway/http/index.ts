@@ -13,7 +13,7 @@ export {
   type UpRelay,
 } from './operation.ts';
 export { createOriginCheck, type OriginOptions } from './origins.ts';
-export { Problem, problemOf, rawProblemResponse, sendProblem } from './problems.ts';
+export { invalid, Problem, problemOf, rawProblemResponse, sendProblem, writeProblem } from './problems.ts';
 export type { Schema } from './schema.ts';
 export * as schema from './schema.ts';
 export { addOperations } from './serve.ts';

@@ -27,6 +27,7 @@ const PROBLEMS: Readonly<Record<number, Pick<ResponseSpec, 'description' | 'head
   412: { description: 'A condition does not hold. Nothing was written.' },
   413: { description: 'The body, a value or the batch is too large.' },
   415: { description: 'The type or encoding of the body is not supported.' },
+  417: { description: 'The header `Expect` has another value than `100-continue`.' },
   422: { description: 'Another write has used the idempotency key.' },
   429: { description: 'A rate limit was exceeded.', headers: RATE_LIMIT },
   431: { description: 'The URL and the headers are too large.' },
@@ -35,13 +36,15 @@ const PROBLEMS: Readonly<Record<number, Pick<ResponseSpec, 'description' | 'head
   504: { description: 'The request timed out. See `outcome`.' },
   507: { description: 'A disk is full.' },
 };
-const COMMON_PROBLEMS = [400, 401, 403, 408, 429, 431, 502, 503, 504];
+const COMMON_PROBLEMS = [400, 401, 403, 408, 417, 429, 431, 502, 503, 504];
 
 const PATH_PARAMETERS: Fields = {
   keyspace: text(`The keyspace's name, of 1 to ${KEYSPACE_BYTES_MAX} bytes.`, { minLength: 1 }),
   key: text(`The key, of 1 to ${KEY_BYTES_MAX} bytes.`, { minLength: 1 }),
 };
-const TRACE_PARENT = { traceparent: text('The W3C trace context, which is passed on to the cluster.') };
+const TRACE_PARENT = {
+  traceparent: text('The W3C trace context. Reads and writes of keys pass it on to the cluster.'),
+};
 
 function mapValues<From, To>(
   record: Readonly<Record<string, From>>,

@@ -50,6 +50,13 @@ export interface Call<Query = unknown, Body = unknown> {
   readonly keyspace: Keyspace;
   /** The bytes that `{key}` in the path spells. */
   readonly key: Uint8Array;
+  /** The `traceparent` that the cluster gets. Empty if the request has no valid one. */
+  readonly traceParent: string;
+  /**
+   * Counts a body of `bytes` against the gateway's budget until the response has been sent.
+   * @throws RingkeepError OVERLOADED
+   */
+  reserve(bytes: number): void;
   /** Calls `listener` once, when the response has been sent or its connection has closed, which may be now. */
   whenDone(listener: () => void): void;
 }
@@ -85,7 +92,7 @@ export interface Operation<Query = never, Body = never> {
   readonly responses: Readonly<Record<number, ResponseSpec>>;
   /** The statuses of the operation's problems, besides those that any operation can have. */
   readonly problems?: readonly number[];
-  /** Returns the JSON body of the response, or the reply if it has sent one itself. */
+  /** Returns the body of the response, which is JSON unless it sets another type, or the reply if it has sent one itself. */
   handle(call: Call<Query, Body>): unknown;
 }
 

@@ -2,7 +2,7 @@
  * Turns every failure into an `application/problem+json` response (RFC 9457) with the SDK's `code` and `outcome`.
  * INVARIANT: only a bug in the gateway gets the status 500, and its message is withheld.
  */
-import { STATUS_CODES } from 'node:http';
+import { type ServerResponse, STATUS_CODES } from 'node:http';
 import type { FastifyReply } from 'fastify';
 import {
   ERROR_CODES,
@@ -105,6 +105,11 @@ export class Problem {
   }
 }
 
+/** Returns the refusal of a malformed request. */
+export function invalid(text: string): Problem {
+  return new Problem(400, 'INVALID_ARGUMENT', text);
+}
+
 /** Converts what a handler or Fastify has thrown. Returns null if it can only be a bug. */
 export function problemOf(error: unknown): Problem | null {
   if (error instanceof Problem) return error;
@@ -115,7 +120,7 @@ export function problemOf(error: unknown): Problem | null {
   }
   const { statusCode = 500, message } = Object(error) as { statusCode?: number; message: string };
   if (statusCode === 415) return new Problem(415, 'INVALID_ARGUMENT', 'the header Content-Type is malformed');
-  return statusCode >= 400 && statusCode < 500 ? new Problem(400, 'INVALID_ARGUMENT', message) : null;
+  return statusCode >= 400 && statusCode < 500 ? invalid(message) : null;
 }
 
 /** Returns `Retry-After` and, for a rate limit, the RateLimit headers in both their current and their earlier form. */
@@ -147,6 +152,11 @@ export function sendProblem(reply: FastifyReply, problem: Problem): FastifyReply
   if (problem.status === 401) reply.header('www-authenticate', 'Bearer realm="ringkeep"');
   reply.code(problem.status).headers(retryHeaders(problem)).type(PROBLEM_TYPE);
   return reply.send(Buffer.from(JSON.stringify(problem)));
+}
+
+/** Sends a problem as the response to a request that does not reach Fastify. */
+export function writeProblem(response: ServerResponse, problem: Problem): void {
+  response.writeHead(problem.status, { 'content-type': PROBLEM_TYPE }).end(JSON.stringify(problem));
 }
 
 /** Returns a complete HTTP response, for a connection whose request could not be parsed. */

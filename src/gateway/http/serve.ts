@@ -1,15 +1,16 @@
 /**
- * Registers operations with Fastify. A request is validated, authenticated and given room for its body in this
- * order, and all of that before its body is read.
+ * Registers operations with Fastify. A request's query is validated and its caller is authenticated before its
+ * body is read.
+ * INVARIANT: a request that fails before its handler runs, and any read, has the outcome `not_applied`.
  */
 import type { Ajv } from 'ajv';
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from 'fastify';
-import { GATEWAY_JSON_BYTES_MAX, VALUE_BYTES_CEILING } from '../../common/limits.ts';
 import { bodyText, parseJsonBody } from './bodies.ts';
 import { RequestCall } from './call.ts';
 import { type Endpoint, endpointsOf } from './endpoints.ts';
 import type { Call, GatewayContext, Operation } from './operation.ts';
-import { Problem, problemOf, sendProblem } from './problems.ts';
+import { invalid, Problem, problemOf, sendProblem } from './problems.ts';
+import { hasBody, receiveBody } from './request-body.ts';
 import { closedObject } from './schema.ts';
 import { type Validator, Validators } from './validation.ts';
 
@@ -17,34 +18,13 @@ const NO_BODY = Buffer.alloc(0);
 
 type RequestWithCall = FastifyRequest & { call: RequestCall | null };
 
-function bodyLimitOf({ body }: Operation): number {
-  if (body === undefined) return 0;
-  return 'json' in body ? (body.bytesMax ?? GATEWAY_JSON_BYTES_MAX) : VALUE_BYTES_CEILING;
-}
-
-function tooLargeProblem({ body }: Operation, bytesMax: number): Problem {
-  if (body === undefined) return new Problem(400, 'INVALID_ARGUMENT', 'this operation takes no body');
-  const code = 'json' in body ? 'MESSAGE_TOO_LARGE' : 'VALUE_TOO_LARGE';
-  return new Problem(413, code, `the body may have at most ${bytesMax} bytes`);
-}
-
-/** Refuses a body that is known to be too large, and reserves memory for any other. */
-function admitBody(operation: Operation, call: RequestCall): void {
-  const { request, context, authenticated } = call;
-  const {
-    'content-length': length = '0',
-    'transfer-encoding': chunked,
-    'content-encoding': coding,
-  } = request.headers;
-  if (length === '0' && chunked === undefined) return;
-  const isValue = operation.body !== undefined && 'content' in operation.body;
-  const bytesMax = isValue ? authenticated!.db.context.cluster.valueBytesMax : bodyLimitOf(operation);
-  const bytes = chunked === undefined ? Number(length) : bodyLimitOf(operation);
-  if (chunked === undefined && bytes > bytesMax) throw tooLargeProblem(operation, bytesMax);
-  if (coding !== undefined && coding !== 'identity')
-    throw new Problem(415, 'INVALID_ARGUMENT', 'Content-Encoding is not supported: send the body as it is');
-  // The number of connections bounds small bodies.
-  if (bytes > GATEWAY_JSON_BYTES_MAX) call.whenDone(context.bodies.reserve(authenticated?.user ?? '', bytes));
+/** Refuses a write with a condition that its operation does not evaluate, since ignoring it could lose an update. */
+function refuseUnsupportedConditions({ method, headers = {} }: Operation, { request }: RequestCall): void {
+  if (method === 'GET' || method === 'HEAD' || 'If-Match' in headers) return;
+  if ((request.headers['if-match'] ?? request.headers['if-none-match']) !== undefined)
+    throw invalid(
+      'this operation does not support If-Match or If-None-Match; a batch has its conditions in its body',
+    );
 }
 
 async function authenticate(call: RequestCall): Promise<void> {
@@ -71,8 +51,12 @@ function traceRequest(call: RequestCall, { method }: Operation, { path }: Endpoi
   });
 }
 
-function readBody({ body: spec }: Operation, call: RequestCall, validate: Validator | null): void {
-  const bytes = (call.request.body as Buffer | undefined) ?? NO_BODY;
+function parseBody(
+  { body: spec }: Operation,
+  call: RequestCall,
+  bytes: Buffer,
+  validate: Validator | null,
+): void {
   call.body = bytes;
   if (spec === undefined || !('json' in spec)) return;
   // This JSON is not stored, so a byte order mark can be dropped.
@@ -81,15 +65,19 @@ function readBody({ body: spec }: Operation, call: RequestCall, validate: Valida
   validate!(call.body);
 }
 
-function sendFailure(operation: Operation, error: unknown, call: RequestCall, reply: FastifyReply): void {
-  const { context, authenticated } = call;
-  const isTooLarge = (error as { code?: string }).code === 'FST_ERR_CTP_BODY_TOO_LARGE';
-  const problem = isTooLarge ? tooLargeProblem(operation, bodyLimitOf(operation)) : problemOf(error);
-  if (problem === null)
-    context.log.error('request_failed', { operation: operation.id, error: error as Error });
-  if (problem?.code === 'UNAUTHENTICATED' && authenticated !== null) context.pool.evict(authenticated);
+function sendFailure(operation: Operation, error: unknown, call: RequestCall): void {
+  const { context, authenticated, reply } = call;
+  const known = problemOf(error);
+  if (known === null) context.log.error('request_failed', { operation: operation.id, error: error as Error });
+  if (known?.code === 'UNAUTHENTICATED' && authenticated !== null) context.pool.evict(authenticated);
   const text = 'the gateway failed unexpectedly; its log has the details';
-  sendProblem(reply, problem ?? new Problem(500, 'INTERNAL', text, { outcome: 'unknown' }));
+  const problem = known ?? new Problem(500, 'INTERNAL', text, { outcome: 'unknown' });
+  const mayHaveWritten = call.hasStarted && operation.method !== 'GET' && operation.method !== 'HEAD';
+  const { status, code, detail, details } = problem;
+  sendProblem(
+    reply,
+    mayHaveWritten ? problem : new Problem(status, code, detail, { ...details, outcome: 'not_applied' }),
+  );
 }
 
 function routeOf(
@@ -106,25 +94,21 @@ function routeOf(
   return {
     method,
     url: endpoint.path.replace('{keyspace}', ':keyspace').replace('{key}', '*'),
-    bodyLimit: Math.max(1, bodyLimitOf(operation)),
     onRequest: (request, reply, done) => {
       const call = callOf(request, reply);
       traceRequest(call, operation, endpoint);
       validateQuery(request.query);
-      if (isAnonymous || call.authenticated !== null) {
-        admitBody(operation, call);
-        return done();
-      }
-      authenticate(call)
-        .then(() => admitBody(operation, call))
-        .then(() => done(), done);
+      refuseUnsupportedConditions(operation, call);
+      if (isAnonymous || call.authenticated !== null) done();
+      else authenticate(call).then(() => done(), done);
     },
     handler: async (request, reply) => {
       const call = callOf(request, reply);
-      readBody(operation, call, validateBody);
+      parseBody(operation, call, hasBody(call) ? await receiveBody(operation, call) : NO_BODY, validateBody);
+      call.hasStarted = true;
       return operation.handle(call as Call as Call<never, never>);
     },
-    errorHandler: (error, request, reply) => sendFailure(operation, error, callOf(request, reply), reply),
+    errorHandler: (error, request, reply) => sendFailure(operation, error, callOf(request, reply)),
   };
 }
 
@@ -137,9 +121,9 @@ export function addOperations(
 ): void {
   const validators = new Validators(AjvClass);
   app.decorateRequest('call', null);
-  // Bodies stay bytes, because values are stored as they were sent.
+  // The handler reads the body itself, as bytes and within the gateway's budget.
   app.removeAllContentTypeParsers();
-  app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => done(null, body));
+  app.addContentTypeParser('*', (_request, _stream, done) => done(null));
   for (const operation of operations)
     for (const endpoint of endpointsOf(operation))
       app.route(routeOf(operation, endpoint, context, validators));

@@ -4,7 +4,7 @@
  * INVARIANT: `bytesOfUrlText(decodeUrlText(encoded))` has exactly the bytes that `encoded` spells.
  */
 import { textOf } from '../../common/text.ts';
-import { Problem } from './problems.ts';
+import { invalid, type Problem } from './problems.ts';
 
 const ESCAPE_BASE = 0xdc00;
 const NEEDS_DECODING = /[%\x80-\xff]/;
@@ -20,11 +20,7 @@ export function decodeUrlText(encoded: string): string | null {
 
 /** Returns the error for a `%` that begins no escape. */
 export function strayPercentProblem(where: string): Problem {
-  return new Problem(
-    400,
-    'INVALID_ARGUMENT',
-    `${where} has a % without two hexadecimal digits: write % as %25`,
-  );
+  return invalid(`${where} has a % without two hexadecimal digits: write % as %25`);
 }
 
 /**
@@ -34,12 +30,8 @@ export function strayPercentProblem(where: string): Problem {
 export function bytesOfUrlText(text: string, encoding: string | undefined, name: string): Buffer {
   if (encoding !== 'base64url') return Buffer.from(text, /\p{Surrogate}/u.test(text) ? 'latin1' : 'utf8');
   const bytes = Buffer.from(text, 'base64url');
-  if (bytes.toString('base64url') === text.replace(/={1,2}$/, '')) return bytes;
-  throw new Problem(
-    400,
-    'INVALID_ARGUMENT',
-    `${name} is not base64url, which uses - and _ in place of + and /`,
-  );
+  if (bytes.toString('base64url') === text.replace(/(?<=[^=])={1,2}$/, '')) return bytes;
+  throw invalid(`${name} is not base64url, which uses - and _ in place of + and /`);
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Validates the parts of a request against their JSON Schemas, and says in plain words what is wrong. */
 import type { Ajv, ErrorObject, ValidateFunction } from 'ajv';
-import { Problem } from './problems.ts';
+import { invalid } from './problems.ts';
 import type { Schema } from './schema.ts';
 import { strayPercentProblem } from './url-text.ts';
 
@@ -52,9 +52,13 @@ export class Validators {
       for (const name in query) {
         const label = `the parameter ${name.slice(0, NAME_LENGTH_MAX)}`;
         if (query[name] === null) throw strayPercentProblem(label);
-        if (Array.isArray(query[name])) throw new Problem(400, 'INVALID_ARGUMENT', `${label} is given twice`);
+        if (Array.isArray(query[name])) throw invalid(`${label} is given twice`);
       }
       validate(query);
+      // Ajv converts `Infinity` to an integer, and then checks no bounds.
+      for (const name in query)
+        if (typeof query[name] === 'number' && !Number.isFinite(query[name]))
+          throw invalid(`the parameter ${name} must be integer`);
     };
   }
 
@@ -67,8 +71,7 @@ export class Validators {
     let validate: ValidateFunction | undefined;
     return (data) => {
       validate ??= ajv.compile(schema);
-      if (!validate(data))
-        throw new Problem(400, 'INVALID_ARGUMENT', describe(validate.errors![0]!, schema, noun));
+      if (!validate(data)) throw invalid(describe(validate.errors![0]!, schema, noun));
     };
   }
 }

@@ -1,7 +1,7 @@
 /** Evaluates `If-Match` and `If-None-Match` (RFC 9110, section 13). A key's entity tag is its version in quotes. */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { BatchConditions } from '../../client/index.ts';
-import { Problem, schema } from '../http/index.ts';
+import { invalid, Problem, schema } from '../http/index.ts';
 
 export const ETAG_HEADER = { ETag: schema.text('The version in quotes. A salted counter has none.') };
 export const READ_CONDITIONS = {
@@ -50,7 +50,6 @@ export function statusOfRead(headers: IncomingHttpHeaders, version: number): 200
  */
 export function conditionOfWrite(headers: IncomingHttpHeaders): BatchConditions {
   const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch } = headers;
-  const invalid = (text: string) => new Problem(400, 'INVALID_ARGUMENT', text);
   if (ifMatch !== undefined && ifNoneMatch !== undefined)
     throw invalid('a write may have If-Match or If-None-Match, but not both');
   if (ifNoneMatch !== undefined && ifNoneMatch !== '*') throw invalid('If-None-Match of a write must be *');

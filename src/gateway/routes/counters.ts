@@ -1,7 +1,7 @@
 /** Increments counters. They are read, set and deleted like any other key. */
 import { fieldSource } from '../../common/json-source.ts';
 import { parseCounter, toJson } from '../../common/text.ts';
-import { defineOperation, JSON_TYPE, Problem, schema } from '../http/index.ts';
+import { defineOperation, invalid, JSON_TYPE, schema } from '../http/index.ts';
 import {
   RECEIPT_FIELDS,
   receiptOf,
@@ -29,7 +29,7 @@ export function deltaIn(source: string): bigint {
   const delta = Number.isSafeInteger(Number(digits))
     ? BigInt(Number(digits))
     : parseCounter(Buffer.from(digits));
-  if (delta === null) throw new Problem(400, 'INVALID_ARGUMENT', 'delta must be a signed 64-bit integer');
+  if (delta === null) throw invalid('delta must be a signed 64-bit integer');
   return delta;
 }
 

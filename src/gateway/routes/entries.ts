@@ -8,7 +8,7 @@ import type { Stored } from '../../client/features/index.ts';
 import { asBuffer } from '../../common/bytes.ts';
 import { fieldSource, isJson } from '../../common/json-source.ts';
 import { textOf } from '../../common/text.ts';
-import { Problem, schema } from '../http/index.ts';
+import { invalid, schema } from '../http/index.ts';
 import { CODEC_LABELS, type CodecLabel, encodeJson, showValue } from './values.ts';
 
 const BASE64 = { contentEncoding: 'base64' };
@@ -62,10 +62,6 @@ function valueMembers(stored: Stored): string {
 export function formatEntry(key: Uint8Array, fields: object, stored: Stored | undefined): string {
   const head = JSON.stringify({ ...keyField(key), ...fields });
   return stored === undefined ? head : `${head.slice(0, -1)},${valueMembers(stored)}}`;
-}
-
-function invalid(text: string): Problem {
-  return new Problem(400, 'INVALID_ARGUMENT', text);
 }
 
 function fromBase64(text: string, label: string): Buffer {

@@ -8,7 +8,7 @@ import {
   SALT_COPIES_DEFAULT,
   SALT_COPIES_MAX,
 } from '../../common/limits.ts';
-import { type Call, defineOperation, type Operation, Problem, schema } from '../http/index.ts';
+import { type Call, defineOperation, invalid, type Operation, schema } from '../http/index.ts';
 import { ADMIN_TIMEOUT, limitParameter, okJson } from './admin-options.ts';
 import { TIMEOUT } from './call-options.ts';
 import type { HotResponse, SaltRequest, SaltResponse } from './cluster-types.ts';
@@ -95,8 +95,7 @@ const SALT_KEY = defineOperation<SaltQuery, SaltRequest & { copies: number }>({
     const options = { ...saltOptions(call), copies: body.copies };
     if (body.counter)
       return caller.db.admin.saltCounter(key, { ...options, delta: deltaIn(call.source) || 'mixed' });
-    if (body.delta !== undefined)
-      throw new Problem(400, 'INVALID_ARGUMENT', 'the field delta is for counters: add "counter": true');
+    if (body.delta !== undefined) throw invalid('the field delta is for counters: add "counter": true');
     return caller.db.admin.salt(key, options);
   },
 });

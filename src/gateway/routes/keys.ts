@@ -75,7 +75,9 @@ async function read(call: Call<ReadQuery>): Promise<unknown> {
   if (read === 'stale') reply.header('ringkeep-staleness-ms', stored.stalenessMs);
   if (status === 304) return reply.code(304).send();
   const { type, codec, content } = toResponseBody(stored, request.headers.accept);
-  return reply.header('ringkeep-codec', codec).header('content-type', type).send(content);
+  call.reserve(content.length);
+  reply.header('ringkeep-codec', codec).header('content-type', type);
+  return content;
 }
 
 /** Returns the response to a write. `hasValue` is false if the write leaves no value that an ETag could name. */

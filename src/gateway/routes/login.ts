@@ -1,8 +1,9 @@
 /** Tells callers what the gateway is and who they are, and exchanges passwords for tokens. */
 import { RIGHTS } from '../../common/access/index.ts';
+import type { RingkeepError } from '../../common/errors.ts';
 import { PASSWORD_LENGTH, USER_NAME_LENGTH_MAX } from '../../common/limits.ts';
 import { VERSION } from '../../common/version.ts';
-import { type Call, defineOperation, type Operation, Problem, schema } from '../http/index.ts';
+import { type Call, defineOperation, invalid, type Operation, schema } from '../http/index.ts';
 
 const HOUR_MS = 3_600_000;
 const EXPIRES_AT = schema.orNull(
@@ -19,7 +20,7 @@ const GRANT = schema.object('Grant', {
 
 function requireSecure({ context }: Call): void {
   if (context.pool.everybody !== null)
-    throw new Problem(400, 'INVALID_ARGUMENT', 'this cluster is open, so it has no users and needs no login');
+    throw invalid('this cluster is open, so it has no users and needs no login');
 }
 
 const INFO = defineOperation({
@@ -138,7 +139,10 @@ const LOGOUT = defineOperation({
   responses: { 204: { description: 'The token is revoked.' } },
   async handle(call) {
     requireSecure(call);
-    await call.caller.sendPolicyRequest({ order: 'logout' });
+    // If the token is no longer valid, an earlier attempt has revoked it.
+    await call.caller.sendPolicyRequest({ order: 'logout' }).catch((error: RingkeepError) => {
+      if (error.code !== 'UNAUTHENTICATED') throw error;
+    });
     call.context.pool.evict(call.caller);
     return call.reply.code(204).send();
   },

@@ -84,12 +84,12 @@ async function scan(call: Call<ScanQuery>): Promise<unknown> {
     }
     const { key, version, expiresAt } = row;
     entries.push(formatEntry(key, { version, expiresAt: expiresAt || null }, values ? row : undefined));
-    bytes += key.length + row.value.length;
+    bytes += entries.at(-1)!.length;
     last = Buffer.from(key).toString('base64url');
   }
-  return call.reply
-    .type(JSON_TYPE)
-    .send(`{"entries":[${entries.join(',')}],"cursor":${JSON.stringify(next)}}`);
+  const page = `{"entries":[${entries.join(',')}],"cursor":${JSON.stringify(next)}}`;
+  call.reserve(page.length);
+  return call.reply.type(JSON_TYPE).send(page);
 }
 
 const SCAN = defineOperation<ScanQuery>({

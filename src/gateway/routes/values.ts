@@ -9,12 +9,13 @@ import { CODEC_TAGS, decodeValue, EncodedValue, encodeValue, formatValue } from 
 import type { Stored } from '../../client/features/index.ts';
 import { parseExact } from '../../common/json-source.ts';
 import { CODEC_COUNTER, parseCounter } from '../../common/text.ts';
-import { bodyText, JSON_TYPE, Problem, parseJsonBody } from '../http/index.ts';
+import { bodyText, invalid, JSON_TYPE, Problem, parseJsonBody } from '../http/index.ts';
+import { isPlainMsgpack } from './msgpack.ts';
 
 export const BYTES_TYPE = 'application/octet-stream';
 export const MSGPACK_TYPE = 'application/vnd.msgpack';
 const TEXT_TYPE = 'text/plain; charset=utf-8';
-const MSGPACK_TYPES = /application\/(vnd\.|x-)?msgpack/i;
+const MSGPACK_TYPES = /application\/(vnd\.|x-)?msgpack(?! *; *q=0(\.0*)? *(,|$))/i;
 
 /** The codecs in which a JSON value can be stored. */
 export type JsonCodec = 'json' | 'msgpack' | 'counter';
@@ -29,13 +30,14 @@ export interface ShownValue {
   readonly content: Uint8Array | string;
 }
 
-/** Returns how a stored value is shown. MessagePack becomes JSON, unless it holds nothing but bytes. */
+/** Returns how a stored value is shown. MessagePack becomes JSON, unless it holds only bytes or private extensions. */
 export function showValue(stored: Stored): ShownValue {
   const { codec, value } = stored;
   if (codec === CODEC_TAGS.json) return { codec: 'json', isJson: true, content: value };
   if (codec === CODEC_COUNTER) return { codec: 'counter', isJson: true, content: value };
   if (codec === CODEC_TAGS.string && isUtf8(value)) return { codec: 'string', isJson: false, content: value };
-  if (codec !== CODEC_TAGS.msgpack) return { codec: 'bytes', isJson: false, content: value };
+  if (codec !== CODEC_TAGS.msgpack || !isPlainMsgpack(value))
+    return { codec: 'bytes', isJson: false, content: value };
   const { json, bare } = formatValue(stored);
   if (typeof bare !== 'string') return { codec: 'bytes', isJson: false, content: bare };
   return { codec: 'msgpack', isJson: true, content: json };
@@ -59,7 +61,7 @@ export function encodeJson(source: string, codec: JsonCodec): EncodedValue {
     return new EncodedValue(CODEC_TAGS.msgpack, encodeValue('msgpack', parseExact(source)));
   const digits = Buffer.from(source.trim());
   if (parseCounter(digits) !== null) return new EncodedValue(CODEC_COUNTER, digits);
-  throw new Problem(400, 'INVALID_ARGUMENT', 'a counter must be a signed 64-bit integer');
+  throw invalid('a counter must be a signed 64-bit integer');
 }
 
 /**
@@ -71,6 +73,8 @@ export function fromRequestBody(body: Buffer, contentType = '', codec?: JsonCode
   const isJson = codec !== undefined || type === 'application/json' || type.endsWith('+json');
   if (!isJson && !type.startsWith('text/')) {
     if (!MSGPACK_TYPES.test(type)) return new EncodedValue(CODEC_TAGS.bytes, body);
+    if (!isPlainMsgpack(body))
+      throw invalid('the MessagePack is cut off, or has other extensions than timestamps');
     decodeValue(CODEC_TAGS.msgpack, body);
     return new EncodedValue(CODEC_TAGS.msgpack, body);
   }

@@ -72,7 +72,7 @@ async function watchKeys(call: Call<WatchQuery>): Promise<unknown> {
   const db = caller.createClient();
   call.whenDone(() => slot.abort());
   try {
-    const { context } = db.traced(keyspace.name, '');
+    const { context } = db.traced(keyspace.name, call.traceParent);
     const watch = watchStored(context, prefix, { ...bounds, ...start, keysOnly: !query.values, signal });
     await watch.ready();
     await streamEvents(call, 'watchKeys', (response) =>

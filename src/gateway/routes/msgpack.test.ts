@@ -1,0 +1,31 @@
+import fc from 'fast-check';
+import { Packr } from 'msgpackr';
+import { expect, it } from 'vitest';
+import { encodeValue } from '../../client/index.ts';
+import { isPlainMsgpack } from './msgpack.ts';
+
+const LONG = [300, 70_000].flatMap((length) => [
+  'Ôr'.repeat(length),
+  Buffer.alloc(length, 0xd4),
+  Array(length).fill(0xd4),
+]);
+const VALUES = fc.array(
+  fc.oneof(
+    fc.jsonValue(),
+    fc.uint8Array(),
+    fc.date(),
+    fc.bigInt(-(2n ** 63n), 2n ** 63n),
+    fc.constantFrom(undefined, ...LONG),
+  ),
+  { maxLength: 4 },
+);
+
+it('accepts what the SDK writes, and finds a record behind it', () => {
+  const record = new Packr({ useRecords: true }).pack({ name: 1 });
+  fc.assert(
+    fc.property(VALUES, (values) => {
+      const bytes = encodeValue('msgpack', values);
+      expect([isPlainMsgpack(bytes), isPlainMsgpack(Buffer.concat([bytes, record]))]).toEqual([true, false]);
+    }),
+  );
+});
