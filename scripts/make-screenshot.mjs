@@ -10,8 +10,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { launchChromium } from '../test/support/chromium.ts';
 
 const ROOT = join(import.meta.dirname, '..');
-/** Together, these fill the chart's minute. The node stays down for 8 s. */
-const LOAD_BEFORE_MS = 54_000;
+/** The first lets the processes warm up, and fills the chart. The node stays down for 8 s. */
+const LOAD_BEFORE_MS = 30_000;
 const LOAD_AFTER_MS = 6_500;
 
 const browser = await launchChromium();
@@ -24,7 +24,7 @@ try {
     ended.then(() => Promise.reject(new Error('`ringkeep up` has ended'))),
   ]);
   const page = await browser.newPage({
-    viewport: { width: 1280, height: 760 },
+    viewport: { width: 1280, height: 780 },
     deviceScaleFactor: 1.5,
     colorScheme: 'dark',
   });

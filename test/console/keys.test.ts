@@ -139,6 +139,7 @@ it("shows the other writer's value after a conflict, and overwrites it only on r
   await button(page, 'Save').click();
   await expectText(page.getByRole('alert'), `somebody else has written version ${version}`);
   await expectText(page.getByRole('group', { name: 'Their value' }), '"theirs"');
+  await expectFocus(editor(page));
   expect([await db.get('shared'), await editor(page).inputValue()]).toEqual(['theirs', '"mine"']);
   await expectAccessible(page);
   await save(page, `Overwrite version ${version}`);

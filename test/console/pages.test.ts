@@ -1,8 +1,11 @@
 /** The pages about the cluster: hot keys, moves, the keyboard, a hidden tab, and a gateway that goes away. */
+
+import { randomBytes } from 'node:crypto';
 import type { Page } from 'playwright-core';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
-import { openGateway } from '../support/gateway.ts';
+import { runCommand } from '../support/command.ts';
+import { HttpClient, openGateway } from '../support/gateway.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
 import {
   button,
@@ -191,7 +194,19 @@ describe('with `ringkeep up`', () => {
     const up = await startUp(['--ephemeral']);
     const page = await openConsole(`${up.ready.http}/#/cluster`);
     await expectText(card(page, 'Moves'), 'No replica is moving');
-    expect((await up.run(['scale', '--nodes', '4'])).status).toBe(0);
+    const http = new HttpClient(up.ready.http!);
+    for (let key = 0; key < 96; key++)
+      await http.send('PUT', `/v1/keys/${key}`, { body: randomBytes(500_000) });
+    // At this rate, the moves would take over half a minute.
+    expect(await up.run(['rebalance', '--rate', '1MiB'])).toMatchObject({ status: 0 });
+    const scaled = runCommand(['scale', '--nodes', '4', '--data', up.ready.data], { timeoutMs: 300_000 });
+    await expectText(
+      card(page, 'Moves'),
+      /\d of \d+ moves done[\s\S]*n\d to n4\s+[\d.,]+ \w+ of [\d.,]+ \w+/,
+    );
+    await expectAccessible(page);
+    await up.run(['rebalance', '--rate', '256MiB']);
+    expect((await scaled).status).toBe(0);
     await expectText(card(page, 'Moves'), /The last plan finished with \d+ moves/);
     await page.getByLabel('Show').selectOption('Led by n4');
     await expectText(card(page, 'Partitions').getByRole('row').nth(1), /^\d+\s+n4/);

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { runCommand } from '../support/command.ts';
+import { certificateFiles } from '../../src/common/disk/certificate-files.ts';
 import { KEY_SET, signToken } from '../support/identity-provider.ts';
 import { cleanUp, startUp, type UpCluster } from '../support/up-cluster.ts';
 import {
@@ -25,10 +25,10 @@ const ISSUER = 'https://login.example.com';
 let up: UpCluster;
 
 async function ringkeep(args: readonly string[], input = ''): Promise<string> {
-  const { url, data } = up.ready;
-  const { status, stdout, stderr } = await runCommand(
-    [...args, '--url', url, '--certs', join(data, 'certs')],
-    { input },
+  const { ca, cert, key } = certificateFiles(join(up.ready.data, 'certs'), 'user', 'admin');
+  const { status, stdout, stderr } = await up.run(
+    [...args, '--tls-ca', ca, '--tls-cert', cert, '--tls-key', key],
+    input,
   );
   expect(status, stderr).toBe(0);
   return stdout.trim();

@@ -120,6 +120,17 @@ describe('a cluster of the installed package', () => {
 
   it('runs the quick start of the README', () => expectQuickStartToRun(directory, { url, http }));
 
+  it('serves the console, and has the licenses of its libraries', async () => {
+    const html = await (await fetch(http)).text();
+    const assets = html.match(/assets\/[\w.-]+/g) ?? [];
+    const statuses = await Promise.all(
+      assets.map(async (path) => (await fetch(`${http}/${path}`, { method: 'HEAD' })).status),
+    );
+    expect(statuses).toEqual([200, 200, 200]);
+    const licenses = readFileSync(join(directory, 'node_modules/ringkeep/dist/package/LICENSES.txt'), 'utf8');
+    expect(licenses.match(/^(preact|uplot)(?= \d)/gm)).toEqual(['preact', 'uplot']);
+  });
+
   it('keeps what the command line writes', async () => {
     await run(program, ['put', 'user:1', '{"name":"Ada"}', '--url', url]);
     expect(await run(program, ['get', 'user:1', '--url', url])).toBe('{"name":"Ada"}\n');

@@ -23,3 +23,10 @@ export const LATENCY: ChartKind = {
     { label: 'p50', field: 'p50Ms', color: 'series-teal', isFilled: true },
   ],
 };
+
+/** The playground's check reads far more than its load writes, so reads would flatten the line that matters. */
+export const WRITES: ChartKind = {
+  ...THROUGHPUT,
+  label: 'Writes per second',
+  series: THROUGHPUT.series.filter(({ field }) => field !== 'reads'),
+};

@@ -7,7 +7,7 @@ import { live } from '../../state/live.ts';
 import { hotPoll, selectedPartition } from '../../state/polls.ts';
 import { linkTo, route } from '../../state/route.ts';
 import { useStore } from '../../state/store.ts';
-import { formatNumber, formatPercent } from '../../text/format.ts';
+import { asSentence, formatNumber, formatPercent } from '../../text/format.ts';
 import { Button, Segmented } from '../../ui/controls.tsx';
 import { Meter } from '../../ui/figures.tsx';
 import { Card, Empty, PageHeader, Pending } from '../../ui/panels.tsx';
@@ -99,8 +99,9 @@ export function HotPage() {
   useStore(route);
   const selected = selectedPartition();
   const { data, error } = hotPoll.use(selected);
-  const current = error === null ? data : null;
-  const note = 'Over about the last half minute';
+
+  const note =
+    data && error ? `Out of date. ${asSentence(error.message)}` : 'Over about the last half minute';
   return (
     <>
       <PageHeader title="Hot spots" summary="Find the partition and the key that get more than their share.">
@@ -113,25 +114,25 @@ export function HotPage() {
           note={note}
           actions={selected !== null && <a href={linkTo('hot')}>Show all partitions</a>}
         >
-          {current?.partition === selected ? <HotKeys keys={current.keys} /> : <Pending error={error} />}
+          {data?.partition === selected ? <HotKeys keys={data.keys} /> : <Pending error={error} />}
         </Card>
         <Card title="Busiest partitions" note={note}>
-          {current === null ? (
+          {data === null ? (
             <Pending error={error} />
-          ) : current.partitions.length === 0 ? (
+          ) : data.partitions.length === 0 ? (
             <Empty icon="cluster" title="No requests" />
           ) : (
             <Table
               noun="partitions"
               columns={PARTITION_COLUMNS}
-              rows={current.partitions}
+              rows={data.partitions}
               idOf={({ partition }) => partition}
               pageSize={6}
             />
           )}
         </Card>
       </div>
-      {current !== null && current.salts.length > 0 && <SaltedKeys salts={current.salts} />}
+      {data !== null && data.salts.length > 0 && <SaltedKeys salts={data.salts} />}
     </>
   );
 }

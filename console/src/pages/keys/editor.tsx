@@ -32,6 +32,8 @@ const VALUE_LABELS: Readonly<Record<Codec, string>> = {
 };
 const CONFLICT_CHARACTERS = 5_000;
 
+const focusText = () => document.querySelector('textarea')?.focus();
+
 function DraftFields({
   draft,
   isNew,
@@ -154,13 +156,15 @@ export function Editor({ place, stored, onSaved, onClose }: Props) {
       // The time to live of a key that is gone cannot be kept.
       if (current === null && draft.expiry === 'keep') setDraft({ ...draft, expiry: 'never' });
       setConflict({ current });
+      // Otherwise a second Enter would overwrite the other value unseen.
+      focusText();
     }
   };
   const takeTheirs = (): void => {
     setBase(conflict!.current);
     setDraft(draftOf(conflict!.current));
     setConflict(null);
-    document.querySelector('textarea')!.focus();
+    focusText();
   };
   const warning = base && warningOf(base);
   const retry = conflict?.current ? `Overwrite version ${conflict.current.version}` : 'Create it again';

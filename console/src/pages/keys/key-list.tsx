@@ -13,6 +13,9 @@ import { Empty, Pending } from '../../ui/panels.tsx';
 import { listPage, parentOf, ROWS_PER_PAGE, type Row } from './listing.ts';
 import { linkToKeys, type Place } from './place.ts';
 
+/** After this time, a page of folders starts no further scan, even if it is not full. */
+const PAGE_MS = 5_000;
+
 const layout = new Store<'folders' | 'flat'>('folders');
 /** Whether a link of the previous list has led here. That link is gone, so the new list takes the focus. */
 let wantsFocus = false;
@@ -80,22 +83,26 @@ function Count({ range }: { range: KeyRange }) {
 function Pages({ place, writes, isFlat }: Props & { isFlat: boolean }) {
   const range = { keyspace: place.keyspace, prefix: parseKey(place.prefix) };
   const [starts, setStarts] = useState<readonly Bytes[]>([new Uint8Array()]);
+  const [firstRows, setFirstRows] = useState<readonly Row[]>([]);
   const { data, error, isLoading, reload } = useLoad(
     (signal) => {
       const scan = (from: Bytes) => scanKeys(range, from, ROWS_PER_PAGE, signal);
-      return listPage(scan, starts.at(-1)!, isFlat ? null : range.prefix.length);
+      const deadline = performance.now() + PAGE_MS;
+      return listPage(scan, starts.at(-1)!, isFlat ? null : range.prefix.length, (rows) => {
+        setFirstRows(rows);
+        return performance.now() < deadline;
+      });
     },
     [starts.length, writes],
   );
   const next = isLoading ? null : data?.next;
+  const rows = data?.rows ?? (isLoading ? firstRows : []);
   return (
     <>
       <div key={starts.length} class="key-scroll" aria-busy={isLoading}>
-        {data === null ? (
-          <Pending error={isLoading ? null : error} />
-        ) : data.rows.length > 0 ? (
-          <Rows rows={data.rows} place={place} />
-        ) : (
+        {rows.length > 0 && <Rows rows={rows} place={place} />}
+        {data === null && <Pending error={isLoading ? null : error} />}
+        {data?.rows.length === 0 && (
           <Empty icon="search" title={starts.length > 1 ? 'No more keys' : 'No keys'}>
             {starts.length === 1 &&
               (place.prefix === '' ? 'This keyspace is empty.' : 'No key begins with this prefix.')}

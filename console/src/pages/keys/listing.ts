@@ -46,15 +46,20 @@ function group({ keys, hasMore }: ScanPage, prefixLength: number): Row[] {
   });
 }
 
-/** Returns the page that begins at `start`. With a null `prefixLength`, keys are not grouped. */
+/**
+ * Returns the page that begins at `start`. With a null `prefixLength`, keys are not grouped. Each scan asks every
+ * partition, so `goOn` first gets the rows so far, and can end the page early.
+ */
 export async function listPage(
   scan: (from: Bytes) => Promise<ScanPage>,
   start: Bytes,
   prefixLength: number | null,
+  goOn: (rows: readonly Row[]) => boolean = () => true,
 ): Promise<Listing> {
   const rows: Row[] = [];
   let next: Bytes | null = start;
   for (let scans = 0; next !== null && rows.length < ROWS_PER_PAGE && scans < SCANS_PER_PAGE; scans++) {
+    if (rows.length > 0 && !goOn([...rows])) break;
     const page = await scan(next);
     const found = group(page, prefixLength ?? Infinity);
     const taken = found.slice(0, ROWS_PER_PAGE - rows.length);

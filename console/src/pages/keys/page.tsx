@@ -1,5 +1,5 @@
 /** The page Keys: a list of the keys with a prefix, beside one key's value or the prefix's live changes. */
-import { useLayoutEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { requestJson } from '../../api/http.ts';
 import { useLoad } from '../../state/loading.ts';
 import { allows, type Grant, prefixesWith, readableKeyspaces } from '../../state/rights.ts';
@@ -15,15 +15,14 @@ import { keyspaceLabel, linkToKeys, type Place, placeOf } from './place.ts';
 import { ValuePanel } from './value-panel.tsx';
 import { WatchPanel } from './watch-panel.tsx';
 
-function Search({ place, grants, writes }: { place: Place; grants: readonly Grant[]; writes: number }) {
+function Search({ place, grants }: { place: Place; grants: readonly Grant[] }) {
   const { keyspace } = place;
   const [prefix, setPrefix] = useState(place.prefix);
   useLayoutEffect(() => setPrefix(place.prefix), [place.prefix, keyspace]);
-  const { data } = useLoad(
-    (signal) => requestJson<{ keyspaces: string[] }>('/keyspaces', { signal }),
-    [writes],
-  );
-  const names = new Set([...readableKeyspaces(grants, data?.keyspaces), keyspace]);
+  const { data } = useLoad((signal) => requestJson<{ keyspaces: string[] }>('/keyspaces', { signal }), []);
+  // Listing keyspaces asks every partition, so one that is created here is added instead of listing them again.
+  const visited = useRef(new Set<string>()).current.add(keyspace);
+  const names = new Set([...readableKeyspaces(grants, data?.keyspaces), ...visited]);
   return (
     <Form class="key-search" onSubmit={() => location.assign(linkToKeys({ keyspace, prefix }))}>
       <Select
@@ -66,7 +65,7 @@ export function KeysPage({ grants }: ActiveSession) {
       </PageHeader>
       <div class="keys-layout">
         <section class="card key-browser" aria-label="Key browser">
-          <Search place={place} grants={grants} writes={writes} />
+          <Search place={place} grants={grants} />
           <KeyList key={id} place={place} grants={grants} writes={writes} />
         </section>
         <div class={`stack key-side${key === '' && !showsWatch ? ' unused' : ''}`}>

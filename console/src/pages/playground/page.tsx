@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks';
 import { ApiError } from '../../api/http.ts';
 import type { LoadState, PlaygroundState } from '../../api/types.ts';
-import { THROUGHPUT } from '../../charts/kinds.ts';
+import { WRITES } from '../../charts/kinds.ts';
 import { TimeChart } from '../../charts/time-chart.tsx';
 import { live } from '../../state/live.ts';
 import { type Action, useAction } from '../../state/loading.ts';
@@ -18,7 +18,7 @@ import { NodesCard } from './nodes.tsx';
 
 const HEADER = { title: 'Playground', summary: 'Start a load, kill a node, and see that no write is lost.' };
 const RATES = { 50: '50/s', 200: '200/s', 1000: '1,000/s' };
-const SPAN_MS = 60_000;
+const SPAN_MS = 30_000;
 
 function LoadControls({ load, action }: { load: LoadState | null; action: Action }) {
   const [rate, setRate] = useState('200');
@@ -66,8 +66,8 @@ function Stage({ state: { load, nodes } }: { state: PlaygroundState }) {
       <Check load={load} />
       <div class="playground">
         <NodesCard nodes={nodes} isLoaded={load?.phase === 'running'} />
-        <Card title="Calls per second">
-          <TimeChart kind={THROUGHPUT} points={points} moments={moments} spanMs={SPAN_MS} height={196} />
+        <Card title="Writes per second">
+          <TimeChart kind={WRITES} points={points} moments={moments} spanMs={SPAN_MS} height={196} />
         </Card>
         <Card title="What happened">
           <Timeline
