@@ -1,7 +1,7 @@
 /**
  * Recognizes MessagePack that is safe to convert to JSON. The decoder also understands private extensions, with
  * which a megabyte can stand for gigabytes of JSON, and these cannot be switched off.
- * Source: github.com/msgpack/msgpack/blob/master/spec.md, "Formats".
+ * The formats are those of the MessagePack specification.
  */
 import { asBuffer } from '../../common/bytes.ts';
 
