@@ -38,9 +38,8 @@ function columnsOf(nodes: readonly StatusNode[], down: ReadonlySet<string>): Col
     { title: 'Replicas', cell: (partition) => <Replicas partition={partition} down={down} /> },
     {
       title: 'State',
-      kind: 'text',
       cell: ({ problem }) =>
-        problem === '' ? <span class="muted">takes writes</span> : <span class="bad-text">{problem}</span>,
+        problem === '' ? <span class="muted">takes writes</span> : <p class="reason bad-text">{problem}</p>,
     },
     {
       title: 'Lag',
