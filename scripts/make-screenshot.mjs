@@ -4,6 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -28,7 +29,7 @@ try {
     deviceScaleFactor: 1.5,
     colorScheme: 'dark',
   });
-  await page.goto(JSON.parse(line).console);
+  await page.goto(readFileSync(JSON.parse(line).linkFile, 'utf8').trim());
   await page.getByRole('link', { name: 'Playground' }).click();
   await page.getByRole('button', { name: 'Start a load' }).click();
   await sleep(LOAD_BEFORE_MS);

@@ -9,7 +9,7 @@ cleanUpAfterEach();
 
 it('shows every page while a node is killed, and finds no write missing', async () => {
   const up = await startUp(['--ephemeral']);
-  const page = await openConsole(up.ready.console!);
+  const page = await openConsole(up.link);
   await page.getByRole('heading', { name: 'Overview' }).waitFor();
   expect(page.url()).toBe(`${up.ready.http}/#/`);
   await tourWhileNodeIsKilled(page);

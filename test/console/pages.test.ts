@@ -177,7 +177,7 @@ describe('with `ringkeep up`', () => {
     await page.getByLabel('Link').fill(`${up.ready.http}/#token=outdated`);
     await button(page, 'Unlock').click();
     await page.getByText('This link is no longer valid').waitFor();
-    await page.getByLabel('Link').fill(up.ready.console!);
+    await page.getByLabel('Link').fill(up.link);
     await button(page, 'Unlock').click();
     await button(page, 'Start a load').click();
     await expectText(card(page, 'Check for lost writes'), /Acknowledged\s+[1-9]/);

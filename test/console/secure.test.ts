@@ -113,7 +113,7 @@ it('returns to the login when the token expires', async () => {
 });
 
 it('returns to the login when the token is revoked under an open page', async () => {
-  const page = await openConsole(up.ready.console!);
+  const page = await openConsole(up.link);
   await expectText(card(page, 'Health'), 'Healthy');
   const headers = { authorization: `Bearer ${await savedToken(page)}` };
   await page.request.post(`${up.ready.http}/v1/logout`, { headers });
@@ -150,7 +150,7 @@ it("shows the name of a provider's user as text", async () => {
 it('refuses an old link, and takes a valid one in a tab that is already open', async () => {
   const page = await openConsole(`${up.ready.http}/#token=outdated`);
   await expectText(page.getByRole('alert'), 'no longer valid');
-  await page.evaluate(`location.hash = ${JSON.stringify(new URL(up.ready.console!).hash)}`);
+  await page.evaluate(`location.hash = ${JSON.stringify(new URL(up.link).hash)}`);
   await expectText(page.getByRole('banner'), 'admin');
   expect(page.url()).not.toContain('token');
   expect(await page.evaluate("navigation.entries().some(({ url }) => url.includes('token'))")).toBe(false);
@@ -158,5 +158,5 @@ it('refuses an old link, and takes a valid one in a tab that is already open', a
 });
 
 it('shows the administrator every page while a node is killed', async () => {
-  await tourWhileNodeIsKilled(await openConsole(up.ready.console!));
+  await tourWhileNodeIsKilled(await openConsole(up.link));
 });

@@ -33,10 +33,10 @@ afterAll(() => rmSync(root, { recursive: true, force: true }));
 afterEach(() => void vi.unstubAllEnvs());
 cleanUpAfterEach();
 
-function playgroundOf({ ready }: UpCluster) {
+function playgroundOf({ ready, link }: UpCluster) {
   const ca = join(ready.data, 'certs/ca.crt');
   const http = new HttpClient(ready.http!, existsSync(ca) ? readFileSync(ca, 'utf8') : undefined);
-  const token = ready.console!.split('#token=')[1]!;
+  const token = link.split('#token=')[1]!;
   const send = (method: string, path: string, json?: object) =>
     http.send(method, `/v1/playground${path}`, { json, headers: { 'ringkeep-up-token': token } });
   const until = (what: string, holds: (state: PlaygroundState & { load: LoadState }) => boolean) =>
@@ -100,7 +100,7 @@ describe('the gateway of up', () => {
     const ready = await user.json('up --background --port 0 --nodes 1 --no-gateway');
     const children = childrenOf(ready.pid);
     await user.ok('down');
-    expect(ready).toMatchObject({ http: null, console: null, gateway: null });
+    expect(ready).toMatchObject({ http: null, linkFile: null, gateway: null });
     expect(children).toHaveLength(2);
     expect(await user.run('up --no-gateway --http-port 0')).toMatchObject({ status: 2 });
   });

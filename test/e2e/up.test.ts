@@ -73,12 +73,13 @@ describe('ringkeep up', () => {
 
   it('serves the HTTP API, and the playground only to a caller with the token of its link', async () => {
     const cluster = await startUp([...SMALL, '--ephemeral', '--nodes', '1']);
-    const { http, console: link, gateway } = cluster.ready;
+    const { http, gateway } = cluster.ready;
     expect(http).toBe(`http://${gateway!.address}`);
     expect(http).toMatch(/^http:\/\/127\.0\.0\.1:(?!7480$)\d+$/);
     await put(cluster, 'k', 'v');
     expect(await (await fetch(`${http}/v1/keys/k`)).text()).toContain('v');
-    const [, token = ''] = link!.split(`${http}/#token=`);
+    const [, token = ''] = cluster.link.split(`${http}/#token=`);
+    expect(JSON.stringify(cluster.ready)).not.toContain(token);
     const askWith = (token: string) =>
       fetch(`${http}/v1/playground`, { headers: { 'ringkeep-up-token': token } });
     expect((await askWith(token.slice(1))).status).toBe(403);

@@ -33,7 +33,7 @@ export interface UpReady {
   readonly routers: readonly UpProcess[];
   /** These three are null without a gateway, and absent in released builds. */
   readonly http?: string | null;
-  readonly console?: string | null;
+  readonly linkFile?: string | null;
   readonly gateway?: Omit<UpProcess, 'data'> | null;
   readonly data: string;
   readonly ephemeral: boolean;
@@ -123,6 +123,11 @@ export class UpCluster {
     const [first] = this.#lines;
     if (first === undefined) throw new Error('up is not ready yet');
     return first as UpReady;
+  }
+
+  /** The link to the console, with the token of this `up`. */
+  get link(): string {
+    return readFileSync(this.ready.linkFile!, 'utf8').trim();
   }
 
   /** What it has told since it was ready. */

@@ -141,7 +141,8 @@ export class UpReporter implements ProcessReporter {
       event: 'ready',
       ...ready,
       http: gateway?.url ?? null,
-      console: gateway?.link ?? null,
+      // Scripts log this line, so it names the file of the link instead of containing its token.
+      linkFile: gateway && join(data, LINK_NAME),
       gateway: gateway?.process ?? null,
       data,
       ephemeral,

@@ -158,3 +158,14 @@ it('keeps a bounded number of events, whose ids increase even if the clock is se
   expect(log.next(0, 2, ids[4]!).map(({ id }) => id)).toEqual(ids.slice(5, 7));
   expect(log.latest(0, 0, ids[4]!).map(({ id }) => id)).toEqual(ids.slice(-100));
 });
+
+it('invents no start for a move that is under way, and reports one that is abandoned', () => {
+  const log = new EventLog('r1');
+  log.observe(
+    topologyOf(NODES.map(nodeRecord), [{ ...partitionRecord(0, 1, 'n1'), learners: replicas('n4') }]),
+    1_000,
+  );
+  log.observe(topologyOf([], [partitionRecord(0, 1, 'n1', 2)], false), 2_000);
+  const moves = log.latest(60_000, 0).filter(({ kind }) => kind.startsWith('moves'));
+  expect(moves.map(({ message }) => message)).toEqual(['Replica moves ended without a change.']);
+});

@@ -39,8 +39,13 @@ const SUMMARIES = {
 function describe(kind: SummaryKind, { partitions }: Summary): Incident {
   const partitionCount = partitions.size;
   const count = plural(partitionCount, 'partition');
-  if (kind === 'moves_finished')
-    return { kind, subject: '', partitionCount, message: `Replica moves finished. They changed ${count}.` };
+  if (kind === 'moves_finished') {
+    const message =
+      partitionCount === 0
+        ? 'Replica moves ended without a change.'
+        : `Replica moves finished. They changed ${count}.`;
+    return { kind, subject: '', partitionCount, message };
+  }
   const counts = new Map<string, number>();
   for (const node of partitions.values()) counts.set(node, (counts.get(node) ?? 0) + 1);
   const nodes = [...counts].map(([id, led]) => ({ id, led })).sort(byId);
@@ -61,6 +66,7 @@ export class EventLog {
   readonly #diff: TopologyDiff;
   readonly #events: ClusterEvent[] = [];
   readonly #summaries = new Map<SummaryKind, Summary>();
+  #hasTopology = false;
 
   /** `self` is the id of this router. */
   constructor(self: string) {
@@ -70,7 +76,8 @@ export class EventLog {
   /** Records what a full or incremental topology shows. */
   observe(topology: Topology, now: number): void {
     this.#endSummaries(now);
-    const wasMoving = this.#diff.isMoving;
+    const [wasMoving, isFirst] = [this.#diff.isMoving, !this.#hasTopology];
+    this.#hasTopology = true;
     const { incidents, elected, handedOver, reconfigured } = this.#diff.observe(topology);
     // The handovers of a stopping node are listed before its stop, and one failover before the next.
     if (incidents.some(({ kind }) => kind === 'node_stopped' || kind === 'node_down'))
@@ -79,7 +86,8 @@ export class EventLog {
     for (const [partition, node] of elected) this.#extend('leaders_elected', now).set(partition, node);
     for (const [partition, node] of handedOver) this.#extend('leaders_moved', now).set(partition, node);
     if (wasMoving === this.#diff.isMoving && reconfigured.length === 0) return;
-    if (!this.#summaries.has('moves_finished'))
+    // Moves in the first topology began at an unknown time.
+    if (!this.#summaries.has('moves_finished') && !isFirst)
       this.#add({ kind: 'moves_started', subject: '', message: 'Replicas started to move.' }, now, now);
     const moved = this.#extend('moves_finished', now);
     for (const partition of reconfigured) moved.set(partition, '');
