@@ -4,7 +4,13 @@
  */
 import { isIP } from 'node:net';
 import type { SecureContext, SecureContextOptions } from 'node:tls';
-import { checkValidity, followTls, pemSource, type TlsMaterial } from '../common/credentials/index.ts';
+import {
+  checkValidity,
+  followTls,
+  pemSource,
+  type TlsMaterial,
+  type TlsSources,
+} from '../common/credentials/index.ts';
 import { certificateFiles } from '../common/disk/certificate-files.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
 import { parseIdentity, protocolOptions } from '../wire/dial/index.ts';
@@ -33,11 +39,19 @@ function ownSources({ cert, key }: ReturnType<typeof filesOf>) {
   return { cert: pemSource('the certificate', cert!), key: pemSource('the key', key!) };
 }
 
-function follow(sources: Parameters<typeof followTls>[0], { tlsMin = '1.3', log }: GatewayOptions) {
+function follow(sources: TlsSources, { tlsMin = '1.3', id, log }: GatewayOptions) {
   const protocol = protocolOptions(`TLSv${tlsMin}`);
   const onRefused = (error: RingkeepError) =>
     log.warn('certificate_not_taken', { reason: messageWithoutCode(error) });
-  return { protocol, reload: followTls(sources, protocol, onRefused) };
+  try {
+    return { protocol, reload: followTls(sources, protocol, onRefused) };
+  } catch (error) {
+    if (
+      !(error instanceof RingkeepError && error.message.endsWith(`gateway-${id}.crt cannot be read: ENOENT`))
+    )
+      throw error;
+    throw invalid(`${messageWithoutCode(error)}; \`ringkeep certs gateway ${id}\` creates it`);
+  }
 }
 
 /**

@@ -264,6 +264,7 @@ it.each([
   [{ allowOrigin: ['https://app.example.com/page'] }, '--allow-origin takes an origin'],
   [{ allowHost: ['https://db.example.com'] }, '--allow-host takes a name'],
   [{ tlsCert: 'a.crt' }, 'must both be set'],
+  [{ certs: 'no-such-directory', id: 'g2' }, '`ringkeep certs gateway g2` creates it'],
 ])('does not start with %o', async (options, message) => {
   await expect(sharedGateway(cluster.url, options)).rejects.toThrow(message);
 });
