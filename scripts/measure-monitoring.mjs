@@ -18,7 +18,7 @@ import { parseArgs } from 'node:util';
 const PAGES = {
   overview: { stream: '/live', polls: { '/slow?limit=48': 5_000 } },
   cluster: { stream: '/live', polls: { '/status': 5_000, '/partitions': 5_000 } },
-  'hot spots': { stream: '/live?partitionRates=true', polls: { '/hot?limit=16': 3_000 } },
+  'hot spots': { stream: '/live?partitionRates=true', polls: { '/hot?limit=16': 5_000 } },
 };
 /** Enough keys to fill every node's list of hot keys, and to give every partition a count. */
 const KEYS = 4_000;

@@ -4,16 +4,16 @@ import type { HotResponse, PartitionsResponse, SlowResponse, StatusResponse } fr
 import { definePoll } from './loading.ts';
 import { route } from './route.ts';
 
-const FAST_MS = 3_000;
-const SLOW_MS = 5_000;
+/** A shorter interval would make a page cost the cluster more than docs/GATEWAY.md states. */
+const POLL_MS = 5_000;
 
-export const statusPoll = definePoll(SLOW_MS, (signal) => requestJson<StatusResponse>('/status', { signal }));
+export const statusPoll = definePoll(POLL_MS, (signal) => requestJson<StatusResponse>('/status', { signal }));
 
-export const partitionsPoll = definePoll(SLOW_MS, (signal) =>
+export const partitionsPoll = definePoll(POLL_MS, (signal) =>
   requestJson<PartitionsResponse>('/partitions', { signal }),
 );
 
-export const slowPoll = definePoll(SLOW_MS, (signal) =>
+export const slowPoll = definePoll(POLL_MS, (signal) =>
   requestJson<SlowResponse>('/slow', { query: { limit: 48 }, signal }),
 );
 
@@ -23,7 +23,7 @@ export function selectedPartition(): number | null {
   return /^\d{1,5}$/.test(text) ? Number(text) : null;
 }
 
-export const hotPoll = definePoll(FAST_MS, async (signal) => {
+export const hotPoll = definePoll(POLL_MS, async (signal) => {
   const partition = selectedPartition();
   const query = { limit: 16, partition: partition ?? undefined };
   return { ...(await requestJson<HotResponse>('/hot', { query, signal })), partition };
