@@ -1,5 +1,5 @@
 /** The page Keys: browsing, viewing, editing and watching, with awkward keys and values. */
-import type { Page } from 'playwright-core';
+import type { Page, Route } from 'playwright-core';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
@@ -161,6 +161,75 @@ it('deletes only the version that it has shown', async () => {
   await confirm.click();
   await page.getByText('The key is deleted.').waitFor();
   expect(await db.get('doomed')).toBeUndefined();
+});
+
+it('stays open during a write, and repeats a write whose answer was lost', async () => {
+  await db.keyspace('retry').put('a  b ', 1, { ttlMs: 3_600_000 });
+  const page = await open({ keyspace: 'retry', key: 'a  b ' });
+  const dialog = page.getByRole('dialog');
+  const loseAnswerOf = async (label: string): Promise<void> => {
+    const held = new Promise<Route>((resolve) =>
+      page.route('**/v1/keys/*', (route) =>
+        route.request().method() === 'GET' ? route.continue() : resolve(route),
+      ),
+    );
+    await button(dialog, label).click();
+    const route = await held;
+    expect((await route.fetch()).status()).toBe(200);
+    expect(await button(dialog, 'Cancel').isDisabled()).toBe(true);
+    for (let presses = 0; presses < 3; presses++) await page.keyboard.press('Escape');
+    await route.abort();
+    await page.unrouteAll();
+    await expectText(dialog.getByRole('alert'), 'may have taken effect');
+    await button(dialog, label).click();
+  };
+  await button(page, 'Edit').click();
+  await editor(page).fill('2');
+  await loseAnswerOf('Save');
+  await page.getByText('Saved as version').waitFor();
+  await expectText(shownValue(page), '2');
+  await button(page, 'Delete').click();
+  await expectText(dialog, 'a\\x20\\x20b\\x20 in the keyspace retry');
+  await loseAnswerOf('Delete');
+  await page.getByText('The key is deleted.').waitFor();
+});
+
+it('knows MessagePack that holds only bytes, and converts bytes only to valid text', async () => {
+  await db.put('framed', Buffer.from([255]));
+  const page = await open({ key: 'framed' });
+  await expectText(card(page, 'Selected key'), /Stored as\s+MessagePack[\s\S]*c4 01 ff/);
+  await button(page, 'Edit').click();
+  await expectText(page.getByRole('alert'), 'no longer as MessagePack');
+  const codec = page.getByLabel('Store as');
+  await codec.selectOption('string');
+  await expectText(page.getByRole('alert'), 'not UTF-8');
+  expect([await codec.inputValue(), await editor(page).inputValue()]).toEqual(['bytes', 'ff']);
+  await editor(page).fill('68 69');
+  await codec.selectOption('string');
+  await save(page, 'Convert and save');
+  expect(await db.get('framed')).toBe('hi');
+});
+
+it('says that a key that has gone is created again without a time to live', async () => {
+  await db.put('fleeting', 1, { ttlMs: 3_600_000 });
+  const page = await open({ key: 'fleeting' });
+  await button(page, 'Edit').click();
+  await db.delete('fleeting');
+  await button(page, 'Save').click();
+  await expectText(page.getByRole('alert'), 'no time to live');
+  await page.getByLabel('Expires').selectOption('h');
+  await save(page, 'Create it again');
+  expect((await get('fleeting')).headers).toHaveProperty('ringkeep-expires-at');
+});
+
+it('pages past a key of the maximum size', async () => {
+  const keys = Array.from({ length: 51 }, (_, index) =>
+    `${index + 10}`.padEnd(index === 49 ? 4_096 : 2, 'x'),
+  );
+  await Promise.all(keys.map((key) => db.keyspace('long').put(key, 1)));
+  const page = await open({ keyspace: 'long' });
+  await button(page, 'Next keys').click();
+  await expectText(rows(page), /^60$/);
 });
 
 it('creates a binary key in a new keyspace, but replaces no existing key', async () => {

@@ -118,6 +118,7 @@ it('returns to the login when the token is revoked under an open page', async ()
   const headers = { authorization: `Bearer ${await savedToken(page)}` };
   await page.request.post(`${up.ready.http}/v1/logout`, { headers });
   await expectText(page.getByRole('alert'), 'expired or was revoked');
+  expect(await storageOf(page)).toBe('[{},{},""]');
 });
 
 it("shows the name of a provider's user as text", async () => {

@@ -1,5 +1,5 @@
-import { expect, it } from 'vitest';
-import { createEventParser } from './event-stream.ts';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { createEventParser, readEvents } from './event-stream.ts';
 
 it('finds the same events wherever a stream is cut into chunks', () => {
   const stream =
@@ -11,4 +11,25 @@ it('finds the same events wherever a stream is cut into chunks', () => {
       { event: 'message', id: null, data: '"id: \u2028"' },
     ]);
   }
+});
+
+it('keeps a stream that sends only ids, and gives it up when it falls silent', async () => {
+  const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
+  const writer = writable.getWriter();
+  vi.useFakeTimers();
+  vi.stubGlobal('fetch', async (_: string, { signal }: RequestInit) => {
+    signal!.addEventListener('abort', () => writer.abort());
+    return new Response(readable);
+  });
+  onTestFinished(() => void vi.useRealTimers().unstubAllGlobals());
+  const onError = vi.fn();
+  const reading = readEvents('/watch', {}, () => {}).catch(onError);
+  for (let id = 0; id < 10; id++) {
+    await writer.write(new TextEncoder().encode(`id: ${id}\n\n`));
+    await vi.advanceTimersByTimeAsync(5_000);
+  }
+  expect(onError).not.toHaveBeenCalled();
+  await vi.advanceTimersByTimeAsync(20_000);
+  await reading;
+  expect(onError.mock.calls).toMatchObject([[{ code: 'NO_ANSWER' }]]);
 });

@@ -1,10 +1,14 @@
 /**
  * Reads and writes single keys.
  * INVARIANT: every write has a condition, so the console never replaces a version that its user has not seen.
+ * INVARIANT: a write that is retried after an unknown outcome is the same request, with the same idempotency key.
  */
 import { type Bytes, textOf, toBase64Url } from '../text/bytes.ts';
 import { lossesAsJson } from '../text/msgpack.ts';
-import { hasCode, type RequestOptions, request, serverNow } from './http.ts';
+import { ApiError, hasCode, type RequestOptions, request, serverNow } from './http.ts';
+
+/** A dialog cannot be closed during a write, so a silent connection must not hold it for ever. */
+const WRITE_TIMEOUT_MS = 30_000;
 
 export type Codec = 'json' | 'string' | 'bytes' | 'msgpack' | 'counter';
 
@@ -29,6 +33,8 @@ export interface StoredValue {
   readonly codec: Codec;
   /** The bytes as they are stored. */
   readonly bytes: Bytes;
+  /** The bytes without the frame of MessagePack that holds only bytes. Bytes are edited in this form. */
+  readonly content: Bytes;
   /** The value as text, or as JSON if it is MessagePack. Null if it is neither. */
   readonly text: string | null;
   /** The kinds of data in MessagePack that `text` does not express exactly. */
@@ -60,20 +66,23 @@ function expiryOf({ headers }: Response): number | null {
  */
 export async function readValue(name: KeyName, signal?: AbortSignal): Promise<StoredValue | null> {
   try {
-    const response = await requestKey('/keys', name, { signal });
-    const etag = response.headers.get('etag') ?? '';
-    const codec = response.headers.get('ringkeep-codec') as Codec;
-    const shown = new Uint8Array(await response.arrayBuffer());
-    const version = Number(/\d+/.exec(etag)?.[0] ?? 0);
-    const value = { version, expiresAt: expiryOf(response), codec, text: textOf(shown) };
-    if (codec !== 'msgpack') return { ...value, bytes: shown, losses: [] };
-    const packed = await requestKey('/keys', name, {
+    // Without this header, MessagePack that has no JSON form is reported as bytes.
+    const response = await requestKey('/keys', name, {
       signal,
       headers: { accept: 'application/vnd.msgpack' },
     });
-    const bytes = new Uint8Array(await packed.arrayBuffer());
+    const etag = response.headers.get('etag') ?? '';
+    const codec = response.headers.get('ringkeep-codec') as Codec;
+    const bytes = new Uint8Array(await response.arrayBuffer());
+    const version = Number(/\d+/.exec(etag)?.[0] ?? 0);
+    const value = { version, expiresAt: expiryOf(response), codec, bytes, content: bytes, losses: [] };
+    if (codec !== 'msgpack') return { ...value, text: textOf(bytes) };
+    const unpacked = await requestKey('/keys', name, { signal });
+    const content = new Uint8Array(await unpacked.arrayBuffer());
+    if (unpacked.headers.get('ringkeep-codec') !== 'msgpack') return { ...value, content, text: null };
     // A busy key may have changed in between. Its shown version is then outdated, so no edit of it can succeed.
-    return { ...value, bytes, losses: packed.headers.get('etag') === etag ? lossesAsJson(bytes) : [] };
+    const losses = unpacked.headers.get('etag') === etag ? lossesAsJson(bytes) : [];
+    return { ...value, text: textOf(content), losses };
   } catch (error) {
     if (hasCode(error, 'NOT_FOUND')) return null;
     throw error;
@@ -83,7 +92,9 @@ export async function readValue(name: KeyName, signal?: AbortSignal): Promise<St
 /** Returns the time that a key has left now. The expiry may have changed since its value was shown. */
 async function remainingMs(name: KeyName): Promise<number | null> {
   try {
-    const expiresAt = expiryOf(await requestKey('/keys', name, {}));
+    const expiresAt = expiryOf(
+      await requestKey('/keys', name, { signal: AbortSignal.timeout(WRITE_TIMEOUT_MS) }),
+    );
     return expiresAt === null ? null : Math.max(1, Math.round(expiresAt - serverNow()));
   } catch (error) {
     if (hasCode(error, 'NOT_FOUND')) return null;
@@ -91,15 +102,11 @@ async function remainingMs(name: KeyName): Promise<number | null> {
   }
 }
 
-/**
- * Writes a value if the key still has `version`, or with null if it does not exist. Returns the new version.
- * @throws ApiError CONDITION_FAILED if the key has changed
- */
-export async function writeValue(name: KeyName, value: NewValue, version: number | null): Promise<number> {
+async function putOptions(name: KeyName, value: NewValue, version: number | null): Promise<RequestOptions> {
   const { codec, body } = value;
   const ttlMs = value.ttlMs === 'keep' ? await remainingMs(name) : value.ttlMs;
   const isJson = codec !== 'string' && codec !== 'bytes';
-  const response = await requestKey('/keys', name, {
+  return {
     method: 'PUT',
     query: { ttlMs: ttlMs ?? undefined, codec: isJson ? codec : undefined },
     headers: {
@@ -107,14 +114,63 @@ export async function writeValue(name: KeyName, value: NewValue, version: number
       ...(version === null ? { 'if-none-match': '*' } : { 'if-match': `"${version}"` }),
     },
     body,
-  });
-  return (await response.json()).version;
+  };
 }
 
-/**
- * Deletes a key if it still has `version`.
- * @throws ApiError CONDITION_FAILED if the key has changed
- */
-export async function deleteValue(name: KeyName, version: number): Promise<void> {
-  await requestKey('/keys', name, { method: 'DELETE', headers: { 'if-match': `"${version}"` } });
+function withIdempotencyKey(options: RequestOptions): RequestOptions {
+  // `crypto.randomUUID` is missing on pages that are served over plain HTTP.
+  const key = toBase64Url(crypto.getRandomValues(new Uint8Array(16)));
+  return { ...options, headers: { ...options.headers, 'idempotency-key': key } };
+}
+
+/** Sends the writes of one dialog. */
+export class KeyWriter {
+  /** The requests whose outcome is unknown, by their arguments. */
+  readonly #unanswered = new Map<string, RequestOptions>();
+
+  /** Whether an earlier write may have taken effect, and so may be the cause of a conflict. */
+  get isInDoubt(): boolean {
+    return this.#unanswered.size > 0;
+  }
+
+  /**
+   * Writes a value if the key still has `version`, or with null if it does not exist. Returns the new version.
+   * @throws ApiError CONDITION_FAILED if the key has changed
+   */
+  put(name: KeyName, value: NewValue, version: number | null): Promise<number> {
+    const { codec, ttlMs, body } = value;
+    return this.#send(name, [version, codec, ttlMs, toBase64Url(body)], () =>
+      putOptions(name, value, version),
+    );
+  }
+
+  /**
+   * Deletes a key if it still has `version`.
+   * @throws ApiError CONDITION_FAILED if the key has changed
+   */
+  async delete(name: KeyName, version: number): Promise<void> {
+    await this.#send(name, [version], async () => ({
+      method: 'DELETE',
+      headers: { 'if-match': `"${version}"` },
+    }));
+  }
+
+  async #send(name: KeyName, args: unknown[], prepare: () => Promise<RequestOptions>): Promise<number> {
+    const id = JSON.stringify([name.keyspace, toBase64Url(name.key), ...args]);
+    const options = this.#unanswered.get(id) ?? withIdempotencyKey(await prepare());
+    try {
+      const response = await requestKey('/keys', name, {
+        ...options,
+        signal: AbortSignal.timeout(WRITE_TIMEOUT_MS),
+      });
+      const { version } = await response.json();
+      this.#unanswered.delete(id);
+      return version;
+    } catch (error) {
+      if (hasCode(error, 'CONDITION_FAILED')) this.#unanswered.delete(id);
+      else if (!(error instanceof ApiError && error.outcome === 'not_applied'))
+        this.#unanswered.set(id, options);
+      throw error;
+    }
+  }
 }

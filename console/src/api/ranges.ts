@@ -18,6 +18,12 @@ export interface ListedKey {
   readonly expiresAt: number | null;
 }
 
+/** Where a scan begins: at a key, or right after it. */
+export interface ScanStart {
+  readonly bound: 'gte' | 'gt';
+  readonly key: Bytes;
+}
+
 export interface ScanPage {
   readonly keys: readonly ListedKey[];
   readonly hasMore: boolean;
@@ -38,14 +44,17 @@ function queryOf({ keyspace, prefix }: KeyRange) {
 /** Returns up to `limit` keys without their values, beginning at `from`. */
 export async function scanKeys(
   range: KeyRange,
-  from: Bytes,
+  from: ScanStart,
   limit: number,
   signal: AbortSignal,
 ): Promise<ScanPage> {
   const { entries, cursor } = await requestJson<{
     entries: { key?: string; expiresAt: number | null }[];
     cursor: string | null;
-  }>('/keys', { query: { ...queryOf(range), gte: toBase64Url(from), limit, values: false }, signal });
+  }>('/keys', {
+    query: { ...queryOf(range), [from.bound]: toBase64Url(from.key), limit, values: false },
+    signal,
+  });
   return {
     keys: entries.map((entry) => ({ key: keyOf(entry), expiresAt: entry.expiresAt })),
     hasMore: cursor !== null,

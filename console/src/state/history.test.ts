@@ -37,7 +37,8 @@ const frame = (time: number, more: Partial<LiveFrame> = {}): LiveFrame => ({
   },
   ...more,
 });
-const historyOf = (...frames: LiveFrame[]) => frames.reduce(addFrame, NO_HISTORY);
+const historyOf = (...frames: LiveFrame[]) =>
+  frames.reduce((history, next) => addFrame(history, next, false), NO_HISTORY);
 
 it('leaves a gap for a silence and for an error, but not for a quick reconnection', () => {
   const { points } = historyOf(
@@ -62,4 +63,13 @@ it('forgets old figures, and repeats no event after a reconnection', () => {
     frame(HISTORY_MS + 1, { events: [event(1), event(2)] }),
   );
   expect([heat.length, events.map(({ id }) => id)]).toEqual([1, [1, 2]]);
+});
+
+it("drops another router's copy of an event, but no event that has happened again", () => {
+  const history = historyOf(frame(0, { events: [event(1)] }));
+  const idsAfter = (events: ClusterEvent[], isFirst: boolean) =>
+    addFrame(history, frame(1, { events }), isFirst).events.map(({ id }) => id);
+  expect(idsAfter([{ ...event(5), subject: 'n2' }, event(700), event(900)], true)).toEqual([1, 5, 900]);
+  expect(idsAfter([event(60_000)], true)).toEqual([1, 60_000]);
+  expect(idsAfter([event(700)], false)).toEqual([1, 700]);
 });

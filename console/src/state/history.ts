@@ -5,6 +5,8 @@ export const HISTORY_MS = 15 * 60_000;
 /** Frames come every second. A longer silence, as in a hidden tab, is drawn as a gap. */
 export const GAP_MS = 5_000;
 const EVENTS_KEPT = 200;
+/** Two routers notice the same change within this time of each other. */
+const SAME_EVENT_MS = 10_000;
 const READ_OPERATIONS = ['get', 'scan'];
 
 /** The figures of one frame. All are null where the figures are unknown. */
@@ -46,8 +48,31 @@ function pointsOf({ time, total, operations, error }: LiveFrame, last: Point | u
   return [...gap, { time, reads, writes: Math.max(0, perSecond - reads), errors, p50Ms, p99Ms, p999Ms }];
 }
 
-/** Returns the history with one more frame, and without what has become too old. */
-export function addFrame(history: History, frame: LiveFrame): History {
+/**
+ * Returns the events that are not known yet. The first frame of a stream repeats the latest events, and may come from
+ * another router, which has stamped them with its own ids and times.
+ */
+function newEvents(
+  known: readonly ClusterEvent[],
+  events: readonly ClusterEvent[],
+  isFirst: boolean,
+): ClusterEvent[] {
+  const unmatched = new Set(known);
+  return events.filter((event) => {
+    const isSame = ({ id, time }: ClusterEvent) => id === event.id && time === event.time;
+    const isAlike = ({ kind, subject, message, time }: ClusterEvent) =>
+      kind === event.kind &&
+      subject === event.subject &&
+      message === event.message &&
+      Math.abs(time - event.time) <= SAME_EVENT_MS;
+    const twin = known.find(isSame) ?? (isFirst ? [...unmatched].find(isAlike) : undefined);
+    if (twin) unmatched.delete(twin);
+    return twin === undefined;
+  });
+}
+
+/** Returns the history with one more frame, and without what has become too old. `isFirst` marks a stream's first frame. */
+export function addFrame(history: History, frame: LiveFrame, isFirst: boolean): History {
   const { time, partitionRates: rates } = frame;
   const isRecent = (item: { time: number }) => item.time > time - HISTORY_MS;
   const column = rates && {
@@ -55,13 +80,10 @@ export function addFrame(history: History, frame: LiveFrame): History {
     reads: Float32Array.from(rates.reads),
     writes: Float32Array.from(rates.writes),
   };
-  // A new stream begins with the latest events, some of which are known already.
-  const isNew = (event: ClusterEvent) =>
-    !history.events.some(({ id, time }) => id === event.id && time === event.time);
   return {
     frame,
     points: [...history.points.filter(isRecent), ...pointsOf(frame, history.points.at(-1))],
     heat: [...history.heat.filter(isRecent), ...(column ? [column] : [])],
-    events: [...history.events, ...frame.events.filter(isNew)].slice(-EVENTS_KEPT),
+    events: [...history.events, ...newEvents(history.events, frame.events, isFirst)].slice(-EVENTS_KEPT),
   };
 }

@@ -56,6 +56,9 @@ function savedToken(): SavedToken | null {
 function showLogin(info: Info, notice: string | null): void {
   clearTimeout(expiryTimer);
   sessionStorage.removeItem(TOKEN);
+  // The link's token could sign the administrator in again.
+  sessionStorage.removeItem(UP_TOKEN);
+  upToken.set(null);
   setCredential(null);
   session.set({ phase: 'login', info, notice });
 }
@@ -153,7 +156,5 @@ export async function signOut(info: Info): Promise<void> {
       if (!hasCode(error, 'UNAUTHENTICATED'))
         notice = 'You are signed out here, but the cluster could not revoke the token of your session.';
     });
-  sessionStorage.removeItem(UP_TOKEN);
-  upToken.set(null);
   showLogin(info, notice);
 }

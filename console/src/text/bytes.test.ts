@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import {
   formatKey,
+  formatKeyStrictly,
   fromBase64,
   fromHex,
   hexDump,
@@ -46,4 +47,13 @@ it('keeps a byte order mark, and refuses what is not UTF-8 or hexadecimal', () =
 
 it('dumps bytes with offsets and characters', () => {
   expect(hexDump(utf8('0123456789abcdef\n!')).split('\n')[1]).toBe(`000010  0a 21${' '.repeat(44)}.!`);
+});
+
+it('spells spaces that a reader could overlook', () => {
+  expect(['a b', 'a  b', 'a b ', ' a\u00a0b'].map((key) => formatKeyStrictly(utf8(key)))).toEqual([
+    'a b',
+    'a\\x20\\x20b',
+    'a b\\x20',
+    '\\x20a\\xc2\\xa0b',
+  ]);
 });

@@ -45,6 +45,11 @@ export function formatKey(key: Uint8Array): string {
   return spelled + formatKey(utf8(run));
 }
 
+/** Like `formatKey`, but also escapes all whitespace except a single space between other characters. */
+export function formatKeyStrictly(key: Uint8Array): string {
+  return formatKey(key).replace(/\s{2,}|^\s|\s$|[^\S ]/g, (spaces) => escapeBytes(utf8(spaces)));
+}
+
 /** Returns the bytes of a key that is spelled as by `formatKey`. */
 export function parseKey(spelling: string): Bytes {
   const parts = spelling.split(/\\x([\da-fA-F]{2})/);

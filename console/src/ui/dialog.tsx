@@ -1,4 +1,4 @@
-/** Shows a modal dialog. The browser keeps the focus inside it, and closes it on Escape. */
+/** Shows a modal dialog. The browser keeps the focus inside it, and closes it on Escape unless it is busy. */
 import type { ComponentChildren } from 'preact';
 import { useId, useLayoutEffect, useRef } from 'preact/hooks';
 import { Button, Form } from './controls.tsx';
@@ -6,6 +6,8 @@ import { Button, Form } from './controls.tsx';
 interface DialogProps {
   readonly title: string;
   readonly isWide?: boolean;
+  /** While a request runs, the dialog stays open, because closing would hide the result and cancel nothing. */
+  readonly isBusy: boolean;
   readonly children: ComponentChildren;
   /** The buttons that follow Cancel. */
   readonly actions: ComponentChildren;
@@ -14,7 +16,7 @@ interface DialogProps {
 }
 
 /** A dialog with a form, open while it is mounted. Afterwards the focus returns to where it was. */
-export function Dialog({ title, isWide, children, actions, onSubmit, onClose }: DialogProps) {
+export function Dialog({ title, isWide, isBusy, children, actions, onSubmit, onClose }: DialogProps) {
   const element = useRef<HTMLDialogElement>(null);
   const id = useId();
   useLayoutEffect(() => {
@@ -23,13 +25,23 @@ export function Dialog({ title, isWide, children, actions, onSubmit, onClose }: 
     // The rest of the page is inert until the dialog is removed, and the opener may be removed along with it.
     return () => queueMicrotask(() => (opener.isConnected ? opener : document.querySelector('h1'))?.focus());
   }, []);
+  // A page cannot always prevent the browser from closing a dialog, but it can open it again.
+  const onClosed = () => (isBusy ? element.current!.showModal() : onClose());
   return (
-    <dialog ref={element} class={isWide ? 'wide' : undefined} aria-labelledby={id} onClose={onClose}>
+    <dialog
+      ref={element}
+      class={isWide ? 'wide' : undefined}
+      aria-labelledby={id}
+      onCancel={(event) => isBusy && event.preventDefault()}
+      onClose={onClosed}
+    >
       <Form class="stack" onSubmit={onSubmit}>
         <h2 id={id}>{title}</h2>
         {children}
         <div class="row end">
-          <Button onClick={onClose}>Cancel</Button>
+          <Button isDisabled={isBusy} onClick={onClose}>
+            Cancel
+          </Button>
           {actions}
         </div>
       </Form>

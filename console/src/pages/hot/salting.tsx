@@ -58,6 +58,7 @@ export function SaltDialog({ hot, onClose }: { hot: HotKey; onClose: () => void 
   return (
     <Dialog
       title={`Salt ${labelOf(hot)}`}
+      isBusy={isBusy}
       onClose={onClose}
       onSubmit={() => run(salt)}
       actions={

@@ -8,9 +8,9 @@ import {
   CODEC_NAMES,
   type Codec,
   type KeyName,
+  KeyWriter,
   readValue,
   type StoredValue,
-  writeValue,
 } from '../../api/keys.ts';
 import { useAction } from '../../state/loading.ts';
 import { parseKey } from '../../text/bytes.ts';
@@ -19,7 +19,7 @@ import { Button, Select, TextField } from '../../ui/controls.tsx';
 import { Dialog } from '../../ui/dialog.tsx';
 import { ErrorNotice, Notice, Scroller } from '../../ui/panels.tsx';
 import { showToast } from '../../ui/toast.tsx';
-import { type Draft, draftOf, valueOfDraft, warningOf } from './draft.ts';
+import { convertDraft, type Draft, draftOf, roundingOf, valueOfDraft, warningOf } from './draft.ts';
 import type { Place } from './place.ts';
 
 const EXPIRIES = { never: 'Never', s: 'In seconds', min: 'In minutes', h: 'In hours', d: 'In days' };
@@ -34,6 +34,60 @@ const CONFLICT_CHARACTERS = 5_000;
 
 const focusText = () => document.querySelector('textarea')?.focus();
 
+function NameFields({ name, onChange }: { name: Place; onChange: (name: Place) => void }) {
+  return (
+    <div class="fields">
+      <TextField
+        label="Key"
+        value={name.key}
+        onInput={(key) => onChange({ ...name, key })}
+        hint="Write other bytes as \xff."
+        isCode
+        isRequired
+      />
+      <TextField
+        label="Keyspace"
+        value={name.keyspace}
+        onInput={(keyspace) => onChange({ ...name, keyspace })}
+        placeholder="(default)"
+        isCode
+      />
+    </div>
+  );
+}
+
+interface FieldsProps {
+  readonly draft: Draft;
+  readonly onChange: (fields: Partial<Draft>) => void;
+}
+
+function ValueField({ draft: { codec, text }, onChange }: FieldsProps) {
+  const id = useId();
+  return (
+    <div class="field editor">
+      <label for={id}>{VALUE_LABELS[codec]}</label>
+      <textarea
+        id={id}
+        class="code"
+        rows={10}
+        value={text}
+        spellcheck={false}
+        autocapitalize="off"
+        onInput={(event) => onChange({ text: event.currentTarget.value })}
+      />
+      {(codec === 'json' || codec === 'msgpack') && (
+        <Button
+          kind="quiet"
+          isDisabled={jsonError(text) !== null}
+          onClick={() => onChange({ text: formatJson(text) })}
+        >
+          Format
+        </Button>
+      )}
+    </div>
+  );
+}
+
 function DraftFields({
   draft,
   isNew,
@@ -43,40 +97,24 @@ function DraftFields({
   isNew: boolean;
   onChange: (draft: Draft) => void;
 }) {
-  const id = useId();
-  const { codec, text, expiry, amount } = draft;
-  const change = (fields: Partial<Draft>) => onChange({ ...draft, ...fields });
-  const isJson = codec === 'json' || codec === 'msgpack';
+  const { codec, expiry, amount } = draft;
+  const [refusal, setRefusal] = useState<Error | null>(null);
+  const change = (fields: Partial<Draft>): void => {
+    setRefusal(null);
+    onChange({ ...draft, ...fields });
+  };
+  const convert = (codec: Codec): void => {
+    try {
+      change(convertDraft(draft, codec));
+    } catch (error) {
+      setRefusal(error as Error);
+    }
+  };
   return (
     <>
-      <div class="field editor">
-        <label for={id}>{VALUE_LABELS[codec]}</label>
-        <textarea
-          id={id}
-          class="code"
-          rows={10}
-          value={text}
-          spellcheck={false}
-          autocapitalize="off"
-          onInput={(event) => change({ text: event.currentTarget.value })}
-        />
-        {isJson && (
-          <Button
-            kind="quiet"
-            isDisabled={jsonError(text) !== null}
-            onClick={() => change({ text: formatJson(text) })}
-          >
-            Format
-          </Button>
-        )}
-      </div>
+      <ValueField draft={draft} onChange={change} />
       <div class="fields">
-        <Select
-          label="Store as"
-          options={CODEC_NAMES}
-          value={codec}
-          onChange={(codec) => change({ codec })}
-        />
+        <Select label="Store as" options={CODEC_NAMES} value={codec} onChange={convert} />
         <Select<Draft['expiry']>
           label="Expires"
           options={isNew ? EXPIRIES : { keep: 'As before', ...EXPIRIES }}
@@ -91,23 +129,37 @@ function DraftFields({
           />
         )}
       </div>
+      <ErrorNotice error={refusal} />
     </>
   );
 }
 
-function Conflict({ current, onTake }: { current: StoredValue | null; onTake: () => void }) {
+/** What the key holds after a failed condition. */
+interface Found {
+  readonly current: StoredValue | null;
+  /** Whether an earlier save of another draft got no answer. */
+  readonly mayBeOwn: boolean;
+}
+
+function Conflict({ current, mayBeOwn, draft, onTake }: Found & { draft: Draft; onTake: () => void }) {
   if (current === null)
     return (
       <Notice tone="warning" isAlert>
         <strong>Not saved: the key has expired or was deleted.</strong> You can create it again with your
         value.
+        {draft.expiry === 'never' &&
+          ' It will then have no time to live, unless you set one under “Expires”.'}
       </Notice>
     );
   const { text } = draftOf(current);
   return (
     <div class="conflict stack">
       <Notice tone="warning" isAlert>
-        <strong>Not saved: somebody else has written version {current.version}.</strong> Their value is below.
+        <strong>
+          Not saved: {mayBeOwn ? 'your earlier attempt or somebody else' : 'somebody else'} has written
+          version {current.version}.
+        </strong>{' '}
+        That value is below.
       </Notice>
       <Scroller label="Their value" class="value">
         <pre>{text.length > CONFLICT_CHARACTERS ? `${text.slice(0, CONFLICT_CHARACTERS)}…` : text}</pre>
@@ -130,32 +182,29 @@ interface Props {
 
 /** Saves on the condition that the key still has the version that was shown, or that a new key does not exist. */
 export function Editor({ place, stored, onSaved, onClose }: Props) {
-  const [keyspace, setKeyspace] = useState(place.keyspace);
-  const [key, setKey] = useState(place.key);
+  const [name, setName] = useState(place);
   // The value from which the draft was made, and after a conflict the one that the key has now.
   const [base, setBase] = useState(stored);
-  const [conflict, setConflict] = useState<{ current: StoredValue | null } | null>(null);
+  const [conflict, setConflict] = useState<Found | null>(null);
+  const [writer] = useState(() => new KeyWriter());
   const [draft, setDraft] = useState(() => draftOf(stored));
   const { run, isBusy, error } = useAction();
   const save = async (): Promise<void> => {
-    const name = { keyspace, key: parseKey(key) };
+    const target = { keyspace: name.keyspace, key: parseKey(name.key) };
     try {
-      const version = await writeValue(
-        name,
-        valueOfDraft(draft),
-        (conflict ? conflict.current : base)?.version ?? null,
-      );
+      const expected = (conflict ? conflict.current : base)?.version ?? null;
+      const version = await writer.put(target, valueOfDraft(draft), expected);
       showToast(`Saved as version ${version}.`);
-      onSaved(name);
+      onSaved(target);
       onClose();
     } catch (thrown) {
       if (!hasCode(thrown, 'CONDITION_FAILED')) throw thrown;
       if (stored === null)
         throw new Error('this key exists already; open it to edit it, or choose another name');
-      const current = await readValue(name);
+      const current = await readValue(target);
       // The time to live of a key that is gone cannot be kept.
       if (current === null && draft.expiry === 'keep') setDraft({ ...draft, expiry: 'never' });
-      setConflict({ current });
+      setConflict({ current, mayBeOwn: writer.isInDoubt });
       // Otherwise a second Enter would overwrite the other value unseen.
       focusText();
     }
@@ -166,12 +215,13 @@ export function Editor({ place, stored, onSaved, onClose }: Props) {
     setConflict(null);
     focusText();
   };
-  const warning = base && warningOf(base);
+  const warning = [base && warningOf(base), roundingOf(draft)].filter(Boolean).join(' ');
   const retry = conflict?.current ? `Overwrite version ${conflict.current.version}` : 'Create it again';
   return (
     <Dialog
       title={stored === null ? 'New key' : `Edit ${place.key}`}
       isWide
+      isBusy={isBusy}
       onClose={onClose}
       onSubmit={() => run(save)}
       actions={
@@ -180,26 +230,14 @@ export function Editor({ place, stored, onSaved, onClose }: Props) {
         </Button>
       }
     >
-      {stored === null && (
-        <div class="fields">
-          <TextField
-            label="Key"
-            value={key}
-            onInput={setKey}
-            hint="Write other bytes as \xff."
-            isCode
-            isRequired
-          />
-          <TextField label="Keyspace" value={keyspace} onInput={setKeyspace} placeholder="(default)" isCode />
-        </div>
-      )}
+      {stored === null && <NameFields name={name} onChange={setName} />}
       {warning && (
         <Notice tone="warning" isAlert>
           {warning}
         </Notice>
       )}
-      <DraftFields draft={draft} isNew={stored === null} onChange={setDraft} />
-      {conflict && <Conflict current={conflict.current} onTake={takeTheirs} />}
+      <DraftFields draft={draft} isNew={stored === null || conflict?.current === null} onChange={setDraft} />
+      {conflict && <Conflict {...conflict} draft={draft} onTake={takeTheirs} />}
       <ErrorNotice error={error} isWrite />
     </Dialog>
   );

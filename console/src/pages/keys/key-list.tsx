@@ -1,16 +1,16 @@
 /** Lists the keys and folders below a prefix. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { serverNow } from '../../api/http.ts';
-import { countKeys, type KeyRange, scanKeys } from '../../api/ranges.ts';
+import { countKeys, type KeyRange, type ScanStart, scanKeys } from '../../api/ranges.ts';
 import { useLoad } from '../../state/loading.ts';
 import { allows, type Grant, prefixesWith } from '../../state/rights.ts';
 import { Store, useStore } from '../../state/store.ts';
-import { type Bytes, formatKey, parseKey, utf8 } from '../../text/bytes.ts';
+import { formatKey, parseKey, utf8 } from '../../text/bytes.ts';
 import { asSentence, formatCount, formatDuration } from '../../text/format.ts';
 import { Button, Pager, Segmented } from '../../ui/controls.tsx';
 import { Icon } from '../../ui/icon.tsx';
 import { Empty, Pending } from '../../ui/panels.tsx';
-import { listPage, parentOf, ROWS_PER_PAGE, type Row } from './listing.ts';
+import { FIRST_PAGE, listPage, parentOf, ROWS_PER_PAGE, type Row } from './listing.ts';
 import { linkToKeys, type Place } from './place.ts';
 
 /** After this time, a page of folders starts no further scan, even if it is not full. */
@@ -82,11 +82,11 @@ function Count({ range }: { range: KeyRange }) {
 
 function Pages({ place, writes, isFlat }: Props & { isFlat: boolean }) {
   const range = { keyspace: place.keyspace, prefix: parseKey(place.prefix) };
-  const [starts, setStarts] = useState<readonly Bytes[]>([new Uint8Array()]);
+  const [starts, setStarts] = useState<readonly ScanStart[]>([FIRST_PAGE]);
   const [firstRows, setFirstRows] = useState<readonly Row[]>([]);
   const { data, error, isLoading, reload } = useLoad(
     (signal) => {
-      const scan = (from: Bytes) => scanKeys(range, from, ROWS_PER_PAGE, signal);
+      const scan = (from: ScanStart) => scanKeys(range, from, ROWS_PER_PAGE, signal);
       const deadline = performance.now() + PAGE_MS;
       return listPage(scan, starts.at(-1)!, isFlat ? null : range.prefix.length, (rows) => {
         setFirstRows(rows);

@@ -1,22 +1,25 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { type Bytes, textOf, utf8 } from '../../text/bytes.ts';
-import { listPage, parentOf } from './listing.ts';
+import type { ScanStart } from '../../api/ranges.ts';
+import { textOf, utf8 } from '../../text/bytes.ts';
+import { FIRST_PAGE, listPage, parentOf } from './listing.ts';
 
 /** Lists all pages of ASCII keys. A folder is marked with a star. */
 async function listAll(all: readonly string[], prefixLength: number | null, scanLimit: number) {
   const sorted = all.toSorted();
   let scans = 0;
-  const scan = async (from: Bytes) => {
+  const scan = async (from: ScanStart) => {
     scans++;
-    const rest = sorted.filter((key) => key >= textOf(from)!);
+    expect(from.key.length).toBeLessThanOrEqual(Math.max(0, ...all.map((key) => key.length)));
+    const bound = textOf(from.key)!;
+    const rest = sorted.filter((key) => (from.bound === 'gt' ? key > bound : key >= bound));
     return {
       keys: rest.slice(0, scanLimit).map((key) => ({ key: utf8(key), expiresAt: null })),
       hasMore: rest.length > scanLimit,
     };
   };
   const names: string[] = [];
-  for (let start: Bytes | null = utf8(''); start !== null; ) {
+  for (let start: ScanStart | null = FIRST_PAGE; start !== null; ) {
     const { rows, next } = await listPage(scan, start, prefixLength);
     names.push(...rows.map(({ key, isFolder }) => `${textOf(key)}${isFolder ? '*' : ''}`));
     start = next;

@@ -1,10 +1,10 @@
 /** Shows one key with its value, version and time to live, and leads to editing and deleting it. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { hasCode, serverNow } from '../../api/http.ts';
-import { CODEC_NAMES, deleteValue, type KeyName, readValue, type StoredValue } from '../../api/keys.ts';
+import { CODEC_NAMES, type KeyName, KeyWriter, readValue, type StoredValue } from '../../api/keys.ts';
 import { useAction, useLoad } from '../../state/loading.ts';
 import { allows, type Grant } from '../../state/rights.ts';
-import { parseKey } from '../../text/bytes.ts';
+import { formatKeyStrictly, parseKey, utf8 } from '../../text/bytes.ts';
 import { formatBytes, formatDateTime, formatDuration } from '../../text/format.ts';
 import { Button } from '../../ui/controls.tsx';
 import { Dialog } from '../../ui/dialog.tsx';
@@ -32,23 +32,24 @@ function download(name: string, { bytes }: StoredValue): void {
 
 interface DeleteProps {
   readonly name: KeyName;
-  readonly label: string;
   readonly version: number;
   readonly onClose: () => void;
   readonly onDeleted: () => void;
 }
 
-function DeleteDialog({ name, label, version, onClose, onDeleted }: DeleteProps) {
+function DeleteDialog({ name, version, onClose, onDeleted }: DeleteProps) {
   const { run, isBusy, error } = useAction();
+  const [writer] = useState(() => new KeyWriter());
   const hasChanged = hasCode(error, 'CONDITION_FAILED');
   const remove = async (): Promise<void> => {
-    await deleteValue(name, version);
+    await writer.delete(name, version);
     showToast('The key is deleted.');
     onDeleted();
   };
   return (
     <Dialog
       title="Delete this key?"
+      isBusy={isBusy}
       onClose={onClose}
       onSubmit={hasChanged ? onClose : () => run(remove)}
       actions={
@@ -58,7 +59,15 @@ function DeleteDialog({ name, label, version, onClose, onDeleted }: DeleteProps)
       }
     >
       <p>
-        <code>{label}</code> is deleted only if it still has version {version}. This cannot be undone.
+        <code>{formatKeyStrictly(name.key)}</code> in{' '}
+        {name.keyspace === '' ? (
+          'the default keyspace'
+        ) : (
+          <>
+            the keyspace <code>{formatKeyStrictly(utf8(name.keyspace))}</code>
+          </>
+        )}{' '}
+        is deleted only if it still has version {version}. This cannot be undone.
       </p>
       {hasChanged ? (
         <Notice tone="warning" isAlert>
@@ -153,12 +162,7 @@ export function ValuePanel({ place, grants, writes, onWritten }: Props) {
         <Editor place={place} stored={dialog.value} onClose={closeDialog} onSaved={onWritten} />
       )}
       {dialog?.kind === 'delete' && (
-        <DeleteDialog
-          {...{ name, onDeleted }}
-          label={place.key}
-          version={dialog.value.version}
-          onClose={closeDialog}
-        />
+        <DeleteDialog {...{ name, onDeleted }} version={dialog.value.version} onClose={closeDialog} />
       )}
     </section>
   );

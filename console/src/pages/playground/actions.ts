@@ -5,6 +5,7 @@ import { definePoll } from '../../state/loading.ts';
 import { upTokenHeader } from '../../state/session.ts';
 import { createUserStore } from '../../state/store.ts';
 import type { Moment } from '../../ui/health.tsx';
+import { type WatchedLoad, watchLoad } from './verdict.ts';
 
 const IDLE_MS = 3_000;
 /** While a load runs or a node is out. `up` answers from its memory, so no node or router notices these polls. */
@@ -25,15 +26,20 @@ function send(path: string, options: RequestOptions): Promise<PlaygroundState> {
   return requestJson(`/playground${path}`, { ...options, headers: upTokenHeader() });
 }
 
+/** The state of the playground, with what this tab has seen of its load. */
+export type WatchedState = PlaygroundState & { readonly load: WatchedLoad | null };
+
 let isActive = false;
+let load: WatchedLoad | null = null;
 
 export const playgroundPoll = definePoll(
   () => (isActive ? ACTIVE_MS : IDLE_MS),
-  async (signal) => {
+  async (signal): Promise<WatchedState> => {
     const state = await send('', { signal });
     isActive =
       (state.load?.phase ?? 'stopped') !== 'stopped' || state.nodes.some((node) => node.state !== 'running');
-    return state;
+    load = state.load && watchLoad(load, state.load, serverNow());
+    return { ...state, load };
   },
 );
 

@@ -3,27 +3,17 @@ import type { LoadState } from '../../api/types.ts';
 import { formatCount, formatDuration, formatNumber } from '../../text/format.ts';
 import { Stat } from '../../ui/figures.tsx';
 import { Icon } from '../../ui/icon.tsx';
-import { Notice, type Tone } from '../../ui/panels.tsx';
-
-/** The verdict claims no more than the check has read. `word` changes rarely, so it can be announced. */
-function verdictOf(load: LoadState | null): { tone: Tone; word: string } {
-  if (load === null) return { tone: 'neutral', word: 'Start a load to begin the check' };
-  if (load.missing > 0) return { tone: 'bad', word: 'Acknowledged writes are lost' };
-  if (load.phase === 'running') return { tone: 'good', word: 'Each write is being read back' };
-  if (load.phase === 'checking') return { tone: 'good', word: 'Reading all keys once more' };
-  return load.verified < load.acknowledged || load.recheckRemaining > 0
-    ? { tone: 'warning', word: 'Not all writes could be read back' }
-    : { tone: 'good', word: 'Every acknowledged write was found' };
-}
+import { Notice } from '../../ui/panels.tsx';
+import { verdictOf, type WatchedLoad } from './verdict.ts';
 
 function recheckNote({ recheckRemaining, rechecks }: LoadState): string {
   if (recheckRemaining > 0) return `rechecking ${formatCount(recheckRemaining, 'key')}`;
   return rechecks > 0 ? `and ${formatCount(rechecks, 'full recheck')}` : 'and again after each fault';
 }
 
-/** The figures of a load, or their places before the first load. */
-export function Check({ load }: { load: LoadState | null }) {
-  const { tone, word } = verdictOf(load);
+/** The figures of a load, or their places before the first load. `faultAt` is the time of the latest fault. */
+export function Check({ load, faultAt }: { load: WatchedLoad | null; faultAt: number }) {
+  const { tone, word } = verdictOf(load, faultAt);
   return (
     <section class="stack" aria-label="Check for lost writes">
       <dl class="card stats check">

@@ -1,7 +1,7 @@
 /** The page Playground: start a load, break a node, and watch the failover beside the check for lost writes. */
 import { useState } from 'preact/hooks';
 import { ApiError } from '../../api/http.ts';
-import type { LoadState, PlaygroundState } from '../../api/types.ts';
+import type { LoadState } from '../../api/types.ts';
 import { WRITES } from '../../charts/kinds.ts';
 import { TimeChart } from '../../charts/time-chart.tsx';
 import { live } from '../../state/live.ts';
@@ -12,12 +12,13 @@ import { formatDuration, formatNumber } from '../../text/format.ts';
 import { Button, Form, Segmented, TextField } from '../../ui/controls.tsx';
 import { momentOf, Timeline } from '../../ui/health.tsx';
 import { Card, Empty, ErrorNotice, Notice, PageHeader, Pending } from '../../ui/panels.tsx';
-import { deeds, playgroundPoll, startLoad, stopLoad } from './actions.ts';
+import { deeds, playgroundPoll, startLoad, stopLoad, type WatchedState } from './actions.ts';
 import { Check } from './check.tsx';
 import { NodesCard } from './nodes.tsx';
 
 const HEADER = { title: 'Playground', summary: 'Start a load, kill a node, and see that no write is lost.' };
 const RATES = { 50: '50/s', 200: '200/s', 1000: '1,000/s' };
+const FAULT_EVENTS = ['node_down', 'node_stopped', 'leaders_lost'];
 const SPAN_MS = 30_000;
 
 function LoadControls({ load, action }: { load: LoadState | null; action: Action }) {
@@ -53,7 +54,7 @@ function LoadControls({ load, action }: { load: LoadState | null; action: Action
   );
 }
 
-function Stage({ state: { load, nodes } }: { state: PlaygroundState }) {
+function Stage({ state: { load, nodes } }: { state: WatchedState }) {
   const { points, events } = useStore(live);
   const own = useStore(deeds);
   // The formation of the cluster, before the page was opened, is not part of the experiment.
@@ -61,9 +62,13 @@ function Stage({ state: { load, nodes } }: { state: PlaygroundState }) {
   const moments = [...own, ...events.filter(({ time }) => time >= since).map(momentOf)].sort(
     (a, b) => a.time - b.time,
   );
+  const faults = [
+    ...own.filter(({ tone }) => tone !== 'neutral'),
+    ...events.filter(({ kind }) => FAULT_EVENTS.includes(kind)),
+  ];
   return (
     <>
-      <Check load={load} />
+      <Check load={load} faultAt={Math.max(0, ...faults.map(({ time }) => time))} />
       <div class="playground">
         <NodesCard nodes={nodes} isLoaded={load?.phase === 'running'} />
         <Card title="Writes per second">
