@@ -97,7 +97,8 @@ describe('ringkeep scale', () => {
     await expectFilled(up);
     await eventually('the end of n4 and n5', (missing) => {
       const left = up.pids.filter(isRunning).length;
-      return left === 4 ? true : missing(`${left} processes`);
+      // Three nodes, the router and the gateway.
+      return left === 5 ? true : missing(`${left} processes`);
     });
     // Whoever comes back under a name that was forgotten is a member.
     expect(await ok(runCommand(['scale', '--nodes', '4', '--data', data]))).toBe(
