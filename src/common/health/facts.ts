@@ -37,8 +37,6 @@ export interface NodeFacts {
   readonly isLeaving: boolean;
   /** True if the node has too little disk space to accept replica transfers. */
   readonly isDiskLow: boolean;
-  /** The address that the node advertises and why the controller cannot reach it, or null if it can. */
-  readonly addressProblem: { readonly address: string; readonly trouble: string } | null;
   /** When the node's certificate or its CA expires, in ms since the Unix epoch. Null if none is known. */
   readonly certificateExpiresAt: number | null;
   /** Null if the node is down, has not reported yet, or is too old to report. */
@@ -78,6 +76,15 @@ export interface ClusterFacts {
   /** The partitions that are in the short pause of a planned change of leader, which clients wait out. */
   readonly handovers: ReadonlySet<number>;
   readonly nodes: readonly NodeFacts[];
+  /**
+   * The attached nodes that the controller cannot reach at the address that they advertise, and why. They need
+   * not be among `nodes`, which is empty until the cluster has formed.
+   */
+  readonly nodeAddressTroubles: readonly {
+    readonly node: string;
+    readonly address: string;
+    readonly trouble: string;
+  }[];
   readonly routers: readonly RouterFacts[];
   /** The routers that have been part of the cluster, are not running, and were not forgotten. */
   readonly missingRouters: readonly { readonly id: string; readonly address: string }[];

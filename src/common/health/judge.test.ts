@@ -40,12 +40,12 @@ type NodeChanges = Record<string, Partial<NodeFacts>>;
 function judge(changes: Partial<ClusterFacts> = {}, nodeChanges: NodeChanges = {}) {
   const nodes = [...new Set([...IDS, ...Object.keys(nodeChanges)])].map((id) => ({
     ...{ id, zone: '', boot: 1, isUp: true, downReason: '', isLeaving: false, isDiskLow: false },
-    ...{ addressProblem: null, certificateExpiresAt: null, vitals: VITALS, ...nodeChanges[id] },
+    ...{ certificateExpiresAt: null, vitals: VITALS, ...nodeChanges[id] },
   }));
   return judgeHealth({
     ...{ now: NOW, isFormed: true, waitingFor: '', noControllerReason: null, nodes, records: RECORDS },
     ...{ partitionCount: 3, replicationFactor: 3, unavailable: new Map(), handovers: new Set<number>() },
-    ...{ routerAddressTroubles: [], silentRouters: [] },
+    ...{ nodeAddressTroubles: [], routerAddressTroubles: [], silentRouters: [] },
     ...{ routers: [], missingRouters: [], etcdMembers: [], expiringTokens: [], ...changes },
   });
 }
@@ -249,6 +249,17 @@ describe('the control plane', () => {
       health: 'unavailable',
       problems: [{ kind: 'cluster_not_formed', message: expect.stringContaining('2 more of 3 nodes') }],
     });
+  });
+
+  it('names a node with a wrong address before the cluster has formed, but not while the node is down', () => {
+    const nodeAddressTroubles = [{ node: 'n3', address: 'a:1', trouble: 'refused' }];
+    expect(outline({ isFormed: false, nodes: [], nodeAddressTroubles })).toEqual([
+      'unavailable',
+      'cluster_not_formed',
+      'node_address_unreachable n3',
+    ]);
+    expect(outline({ nodeAddressTroubles })).toEqual(['degraded', 'node_address_unreachable n3']);
+    expect(outline({ nodeAddressTroubles }, { n3: DOWN })).toEqual(outline({}, { n3: DOWN }));
   });
 
   it('is unavailable if it does not answer, and unknown if it refuses the caller', () => {

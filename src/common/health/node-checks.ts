@@ -30,12 +30,15 @@ function downProblem(facts: ClusterFacts, { id, zone, downReason, isLeaving }: N
   };
 }
 
-function addressProblems({ id, addressProblem }: NodeFacts): HealthProblem[] {
-  if (addressProblem === null) return [];
-  const { address, trouble } = addressProblem;
-  const message = `Node ${id} cannot be reached at the address that it advertises, ${address}: ${trouble}.`;
-  const action = 'Correct its --advertise option, or open the firewall for that address.';
-  return [{ kind: 'node_address_unreachable', severity: 'warning', subject: id, message, action }];
+/** Returns the problems of wrong advertised addresses, also those of nodes that are not members yet. */
+function addressProblems({ nodes, nodeAddressTroubles }: ClusterFacts): HealthProblem[] {
+  return nodeAddressTroubles
+    .filter(({ node }) => !nodes.some(({ id, isUp }) => id === node && !isUp))
+    .map(({ node, address, trouble }) => ({
+      ...{ kind: 'node_address_unreachable', severity: 'warning', subject: node },
+      message: `Node ${node} cannot be reached at the address that it advertises, ${address}: ${trouble}.`,
+      action: 'Correct its --advertise option, or open the firewall for that address.',
+    }));
 }
 
 /** Returns the problems of a running node as a follower, from what the running leaders report about it. */
@@ -126,10 +129,9 @@ function damageProblems({ now }: ClusterFacts, { id, vitals }: NodeFacts): Healt
 
 /** Returns the problems of all nodes. A node that is down has only that problem. */
 export function nodeProblems(facts: ClusterFacts): HealthProblem[] {
-  return facts.nodes.flatMap((node) =>
+  const memberProblems = facts.nodes.flatMap((node) =>
     node.isUp
       ? [
-          ...addressProblems(node),
           // A stalled disk explains why a follower is silent or behind, so the network is not blamed.
           ...(isDiskStalled(node) ? [stallProblem(node)] : followerProblems(facts, node)),
           ...diskProblems(facts, node),
@@ -137,4 +139,5 @@ export function nodeProblems(facts: ClusterFacts): HealthProblem[] {
         ]
       : [downProblem(facts, node)],
   );
+  return [...addressProblems(facts), ...memberProblems];
 }

@@ -32,11 +32,7 @@ interface StatusJson extends RouterHealthStats {
   readonly security: Security;
   readonly routers: readonly RouterRecord[];
   readonly unavailable: readonly { readonly partition: number; readonly reason: string }[];
-  readonly addressTroubles: readonly {
-    readonly node: string;
-    readonly address: string;
-    readonly trouble: string;
-  }[];
+  readonly addressTroubles: ClusterFacts['nodeAddressTroubles'];
   readonly proxy: { readonly nodes: readonly { readonly node: string; readonly connected: boolean }[] };
   /** The remaining fields are present only in the reply of a node. */
   readonly controllerAttached: boolean;
@@ -156,7 +152,6 @@ function nodeFactsOf(status: StatusReply, json: Partial<StatusJson>, direct: Dir
       downReason: isUp ? '' : reason || (hasView ? '' : 'it does not answer'),
       isLeaving: membership === 'NODE_LEAVING',
       isDiskLow: (relayed ?? own)?.diskFull ?? false,
-      addressProblem: json.addressTroubles?.find(({ node }) => node === id) ?? null,
       certificateExpiresAt: (own ?? relayed)?.security?.expiresAt || null,
       vitals: isUp ? (own?.vitals ?? relayed?.vitals ?? (reply ? vitalsOfOlderNode(reply) : null)) : null,
     };
@@ -212,6 +207,7 @@ export function healthFactsOf(status: StatusReply, direct: DirectStatuses, now: 
     unavailable: unavailableOf(status, json, direct),
     handovers: new Set(json.handovers),
     nodes: nodeFactsOf(status, json, direct),
+    nodeAddressTroubles: json.addressTroubles ?? [],
     routers: [...new Map(routers.map((router) => [router.id, router])).values()],
     missingRouters: json.missingRouters ?? [],
     routerAddressTroubles: json.routerAddressTroubles ?? [],
