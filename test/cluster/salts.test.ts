@@ -2,10 +2,11 @@
  * A hot key with copies on other nodes, as people have it: `salt` and `unsalt`, what the SDK reads meanwhile in both modes while the key is
  * written and a node dies, and how it is shown. How much faster anything is is not looked at.
  */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import type { SaltSummary } from '../../src/cli/admin/format-salts.ts';
 import type { SaltedKey } from '../../src/client/index.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
+import { SALTS_MAX } from '../../src/common/limits.ts';
 import { eventually, type OperatedCluster, openCluster } from '../support/cluster.ts';
 import type { CommandResult } from '../support/command.ts';
 
@@ -159,6 +160,25 @@ it('is read linearizably at copies of a hot key too, in both modes, while it is 
     direct.destroy();
     routed.destroy();
   }
+});
+
+it('refuses one salted key too many without retrying, and accepts it after an unsalt', async () => {
+  const cluster = await openCluster({ partitions: 4 });
+  const db = await connect(cluster.url);
+  onTestFinished(() => db.close());
+  const options = { copies: 1 };
+  for (let n = 0; n < SALTS_MAX; n += 1) await db.admin.salt(`{tag}${n}`, options);
+  // After retries, the message would begin with the timeout.
+  const refusal = {
+    code: 'UNAVAILABLE',
+    outcome: 'not_applied',
+    message: `UNAVAILABLE: a partition has at most ${SALTS_MAX} salted keys: unsalt one first`,
+  };
+  await expect(db.admin.salt('{tag}more', options)).rejects.toMatchObject(refusal);
+  await expect(db.admin.saltCounter('{tag}more', options)).rejects.toMatchObject(refusal);
+  expect((await db.admin.salt('{tag}0', options)).copies).toHaveLength(1);
+  await db.admin.unsalt('{tag}0');
+  expect((await db.admin.salt('{tag}more', options)).copies).toHaveLength(1);
 });
 
 it('says what is wrong with a command', async () => {

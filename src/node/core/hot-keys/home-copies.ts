@@ -31,7 +31,7 @@ import {
   touchedKeys,
 } from '../state/index.ts';
 import { CopyRequests } from './copy-requests.ts';
-import type { HomePartition } from './home.ts';
+import { type HomePartition, refuseTooManySalts } from './home.ts';
 import { chooseCopyPartitions } from './placement.ts';
 import {
   areAllCopiesDropped,
@@ -365,8 +365,10 @@ export class HomeCopies {
     if (copies === 0 && existing === undefined) return this.#replyUnchanged(handle, key);
     if ((existing?.change?.index ?? 0) > 0)
       return refuse('OVERLOADED', 'the copies of this key are being changed', 50);
-    const reason = copies === 0 ? '' : this.#blockingReason(key);
+    const reason = copies === 0 ? '' : this.#blockingReason();
     if (reason !== '') return refuse('UNAVAILABLE', reason, 250);
+    if (existing === undefined && this.#home.isAtSaltLimit())
+      return refuseTooManySalts(this.#replica, handle);
     const partitions = copies === 0 ? [] : chooseCopyPartitions(key, copies, this.#host);
     if (copies > 0 && partitions.length === 0)
       return refuse('UNAVAILABLE', 'no other node leads a partition that could hold a copy', 250);
@@ -403,7 +405,8 @@ export class HomeCopies {
     const existing = this.#find(key);
     const isChanging = (existing !== undefined && existing.change !== null) || this.#home.isCounter(key);
     const isBlocked = !this.#leader.mayAppend || isChanging;
-    if (isBlocked || (copies > 0 && this.#blockingReason(key) !== '')) return;
+    if (isBlocked || (copies > 0 && this.#blockingReason() !== '')) return;
+    if (copies > 0 && existing === undefined && this.#home.isAtSaltLimit()) return;
     if (existing === undefined && (this.#suppressedUntil.get(toLatin1(key)) ?? 0) > this.#host.now) return;
     const partitions = copies === 0 ? [] : chooseCopyPartitions(key, copies, this.#host);
     if (copies > 0 && partitions.length === 0) return;
@@ -413,11 +416,9 @@ export class HomeCopies {
     this.#changeSet(key, { partitions, automatic: existing?.automatic ?? true, counter: null }, null);
   }
 
-  /** Returns the reason why a key cannot get copies, or an empty string if it can. */
-  #blockingReason(key: Uint8Array): string {
+  /** Returns the reason why keys cannot get copies at present, or an empty string if they can. */
+  #blockingReason(): string {
     if (!this.#leader.serving) return 'the new leader has not committed an entry yet';
-    if (this.#find(key) === undefined && this.#home.saltedKeyCount() >= SALTS_MAX)
-      return `a partition has at most ${SALTS_MAX} salted keys`;
     return this.#leader.checkProtocolSupport(SALT_PROTOCOL);
   }
 

@@ -13,7 +13,7 @@
 
 import { toLatin1 } from '../../../common/bytes.ts';
 import { assert, type ErrorCode } from '../../../common/errors.ts';
-import { SALT_PROTOCOL, SALTS_MAX } from '../../../common/limits.ts';
+import { SALT_PROTOCOL } from '../../../common/limits.ts';
 import { isInt64, narrowBigInt } from '../../../common/text.ts';
 import type { SaltOperation, Salts } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
@@ -32,7 +32,7 @@ import {
 } from '../state/index.ts';
 import { CounterRequests } from './counter-requests.ts';
 import { CounterSums } from './counter-sums.ts';
-import type { HomePartition } from './home.ts';
+import { type HomePartition, refuseTooManySalts } from './home.ts';
 import { chooseCopyPartitions } from './placement.ts';
 import {
   buildCounterReport,
@@ -231,7 +231,6 @@ export class HomeCounters {
   /** Returns the reason why a counter cannot be salted, or an empty string if it can. */
   #blockingReason(partitions: readonly number[]): string {
     if (!this.#leader.serving) return 'the new leader has not committed an entry yet';
-    if (this.#home.saltedKeyCount() >= SALTS_MAX) return `a partition has at most ${SALTS_MAX} salted keys`;
     if (partitions.length === 0) return 'no other node leads a partition that could have a sub-counter';
     return this.#leader.checkProtocolSupport(SALT_PROTOCOL);
   }
@@ -242,6 +241,7 @@ export class HomeCounters {
     const partitions = chooseCopyPartitions(key, copies, this.#host);
     const reason = this.#blockingReason(partitions);
     if (reason !== '') return this.#replica.refuse(handle, 'UNAVAILABLE', reason, 250);
+    if (this.#home.isAtSaltLimit()) return refuseTooManySalts(this.#replica, handle);
     const counter = { id: makeSetId(this.#host.uniqueId(), delta), delta };
     const set: SubCounterSet = { partitions, automatic: false, counter };
     const overrides = { openDeadline: this.#host.now + OPEN_TIMEOUT_MS, handles: [handle] };

@@ -7,6 +7,7 @@
  * is salted or about to be salted. Otherwise writes bypass it.
  */
 
+import { SALTS_MAX } from '../../../common/limits.ts';
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type { PeerMessage, SaltOperation, Salts } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
@@ -51,7 +52,7 @@ export class Salting implements WriteGate {
         leader.writeGate = this;
       },
       resume: (proposal) => writes.submit(proposal),
-      saltedKeyCount: () => this.size,
+      isAtSaltLimit: () => this.size >= SALTS_MAX,
       isCounter: (key) => this.counters.has(key),
       hasCopies: (key) => this.keyCopies.setOf(key) !== null,
       reply: (handle, salts) => this.#reply(handle, salts),
