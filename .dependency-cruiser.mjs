@@ -123,6 +123,7 @@ export const PURE = [
   '^src/wire/auth/(rates|request-rights|rules)\\.ts$',
   '^(lab/report|bench/workload|bench/report)/',
   '^lab/check/(model|interpret|plan|search|brute-force|minimize|key-check|describe|timeline|watch-check)\\.ts$',
+  '^lab/check/transactions/',
   '^lab/chaos/(plan|stats|bounds|violations|verdict|summary|text-report|cluster/health)\\.ts$',
   '^bench/(load/(arrivals|gaps|histogram|recorder|tail)|profile/cpu-shares|servers/sample)\\.ts$',
   '^bench/compare/(document|etcd-requests|h2load-log|measurements|redis-benchmark|resp)\\.ts$',

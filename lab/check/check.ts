@@ -1,21 +1,25 @@
 /**
- * The entry point of the linearizability checker. It splits a history by key, checks the keys in a small pool
- * of worker threads, and builds the report. The order of the report does not depend on thread scheduling.
- * INVARIANT: the result is `ok` only if every key is `ok`. It is `illegal` if any key is illegal, and
- * otherwise `unknown`.
+ * The entry point of the history checker. It splits the operations of a history by key, checks the keys for
+ * linearizability in a small pool of worker threads, passes the transactions to transactions/check.ts, and builds
+ * the report. The order of the report does not depend on thread scheduling.
+ * INVARIANT: the result is `ok` only if every key and the transactions are `ok`. It is `illegal` if any of them
+ * is illegal, and otherwise `unknown`.
  */
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
-import type { HistoryEvent } from '#src/common/history.ts';
+import { RingkeepError } from '#src/common/errors.ts';
+import type { AnyHistoryEvent, HistoryEvent, TransactionEvent } from '#src/common/history.ts';
+import { describeKey } from './describe.ts';
 import { clockMs, type Job, type JobResult, runJob } from './job.ts';
 import type { CheckResult, KeyReport } from './key-check.ts';
 import { SEARCH_LIMITS } from './search.ts';
+import { checkTransactions, type TransactionReport } from './transactions/check.ts';
 
 /** Options of a check. */
 export interface CheckOptions {
   /**
-   * The timeout of the entire check, in ms. Keys whose check has not finished by then get the result
-   * `unknown`. The default is 60,000.
+   * The timeout for checking all keys, in ms. Keys whose check has not finished by then get the result
+   * `unknown`. The default is 60,000. The check of transactions needs no search, and has no timeout.
    */
   readonly timeoutMs?: number;
   /**
@@ -38,6 +42,7 @@ export interface CheckOptions {
 /** The result of checking a history. */
 export interface CheckReport {
   readonly result: CheckResult;
+  /** The number of operations on single keys. */
   readonly operations: number;
   readonly elapsedMs: number;
   /**
@@ -45,6 +50,8 @@ export interface CheckReport {
    * keyspace and key.
    */
   readonly keys: readonly KeyReport[];
+  /** The report on the history's transactions. Absent if it has none. */
+  readonly transactions?: TransactionReport;
 }
 
 /** The default timeout for checking an entire history, in ms. */
@@ -159,17 +166,36 @@ function compareReports(a: KeyReport, b: KeyReport): number {
   return RANK[a.result] - RANK[b.result] || (left < right ? -1 : 1);
 }
 
+/** Refuses a key that both checks would cover. Each would miss the other's writes, and its verdict would be wrong. */
+function refuseSharedKeys(
+  operations: readonly HistoryEvent[],
+  transactions: readonly TransactionEvent[],
+): void {
+  if (transactions.length === 0) return;
+  const plain = new Set(operations.map(({ keyspace, key }) => JSON.stringify([keyspace, key])));
+  for (const step of transactions.flatMap(({ steps }) => steps)) {
+    const { keyspace = '' } = step;
+    for (const { key } of step.op === 'scan' ? step.rows : [step]) {
+      if (!plain.has(JSON.stringify([keyspace, key]))) continue;
+      const cause = `the key ${describeKey(keyspace, key)} appears both in transactions and in other operations`;
+      throw new RingkeepError('INVALID_ARGUMENT', `${cause}; record every call on that key as a transaction`);
+    }
+  }
+}
+
 /**
- * Checks that a history is linearizable, key by key. Events may be in any order; docs/HISTORIES.md defines
- * their meaning. Short histories are checked in the calling thread, and block it.
+ * Checks that a history's operations are linearizable, key by key, and that its transactions are strictly
+ * serializable. The two checks are independent. Events may be in any order; docs/HISTORIES.md defines their
+ * meaning. Transactions and short histories are checked in the calling thread, and block it.
  *
- * Resolves with the report. Never rejects because of the history's content.
+ * Resolves with the report. Rejects with INVALID_ARGUMENT if transactions append an element to the same key
+ * twice, or share a key with other operations, and otherwise never because of the history's content.
  *
  * @example
  * const { result, keys } = await checkHistory(events, { timeoutMs: 10_000 });
  */
 export async function checkHistory(
-  events: Iterable<HistoryEvent>,
+  events: Iterable<AnyHistoryEvent>,
   options: CheckOptions = {},
 ): Promise<CheckReport> {
   const {
@@ -181,13 +207,19 @@ export async function checkHistory(
   const start = clockMs();
   const { configurationsMax } = SEARCH_LIMITS;
   const limits = { stepsMax, configurationsMax, deadline: start + timeoutMs, minimizeMs };
-  const work: Work = { jobs: makeJobs(splitByKey(events)), reports: [], limits, illegal: 0 };
+  const all = [...events];
+  const operations = all.filter((event) => event.op !== 'transaction');
+  const transactionEvents = all.filter((event) => event.op === 'transaction');
+  refuseSharedKeys(operations, transactionEvents);
+  const work: Work = { jobs: makeJobs(splitByKey(operations)), reports: [], limits, illegal: 0 };
   await runJobs(work, workers);
   const keys = work.reports.sort(compareReports);
+  const transactions = checkTransactions(transactionEvents);
   return {
-    result: keys[0]?.result ?? 'ok',
-    operations: keys.reduce((sum, { operations }) => sum + operations, 0),
+    result: transactions.result === 'illegal' ? 'illegal' : (keys[0]?.result ?? 'ok'),
+    operations: operations.length,
     elapsedMs: clockMs() - start,
     keys,
+    ...(transactions.total === 0 ? {} : { transactions }),
   };
 }

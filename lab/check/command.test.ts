@@ -3,9 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
-import type { HistoryEvent } from '#src/common/history.ts';
+import type { AnyHistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 import { get, open, put } from '../../test/support/generators/histories.ts';
+import { append, read, transaction } from '../../test/support/generators/transaction-histories.ts';
 import type { CheckReport } from './check.ts';
 import { addCheckHistoryCommand } from './command.ts';
 
@@ -15,7 +16,7 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-function fileOf(events: readonly HistoryEvent[]): string {
+function fileOf(events: readonly AnyHistoryEvent[]): string {
   const path = join(directory, 'history.jsonl');
   writeFileSync(path, events.map((event) => `${toJson(event)}\n`).join(''));
   return path;
@@ -77,6 +78,36 @@ describe('check-history', () => {
     const page = join(directory, 'page.html');
     expect((await run(fileOf(stale), '--html', page)).status).toBe(1);
     expect(readFileSync(page, 'utf8')).toMatch(/^<!doctype html>[\s\S]*✗ get[\s\S]*<\/html>\n$/);
+  });
+
+  it('checks transactions beside operations on other keys', async () => {
+    const { status, stdout } = await run(
+      fileOf([...legal, transaction('a', [append('x', 1), read('x', 1)])]),
+    );
+    expect(status).toBe(0);
+    expect(stdout).toContain('ok: 2 operations on 1 key and 1 transaction checked');
+  });
+
+  it('shows a cycle of transactions as text, as JSON and on the page, with its keys escaped', async () => {
+    const key = '<b>\u001b';
+    const skew = [
+      transaction('a', [read(key), append('y', 1)]),
+      transaction('b', [read('y'), append(key, 2)]),
+    ];
+    const page = join(directory, 'page.html');
+    const { status, stdout } = await run(fileOf([...legal, ...skew]), '--html', page);
+    expect(status).toBe(1);
+    expect(stdout).toContain('read <b>\\u{1b} without 2');
+    expect(readFileSync(page, 'utf8')).toMatch(/not strictly serializable[\s\S]*<h3>G2: /);
+    expect(readFileSync(page, 'utf8')).not.toContain(key);
+    const { transactions } = JSON.parse((await run(fileOf(skew), '--json')).stdout) as CheckReport;
+    expect(transactions!.anomalies).toMatchObject([{ kind: 'G2', cycle: ['read-write', 'read-write'] }]);
+  });
+
+  it('ends with 2 if transactions and other operations share a key', async () => {
+    const { status, stderr } = await run(fileOf([...legal, transaction('a', [append('k', 1)])]));
+    expect(status).toBe(2);
+    expect(stderr).toContain('the key k appears both in transactions and in other operations');
   });
 
   it('ends with 3 if it runs out of time', async () => {

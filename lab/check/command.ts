@@ -1,20 +1,38 @@
 /**
  * The `check-history` command. It reads a history, checks it with check.ts, and prints the result as text or
  * JSON, and optionally writes an HTML page. docs/HISTORIES.md describes the history format.
- * INVARIANT: the exit status is 0 only if the check of every key finished and found the key linearizable.
+ * INVARIANT: the exit status is 0 only if the check of every key finished and found the key linearizable, and
+ * the transactions are strictly serializable.
  */
 import { createReadStream } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { type Command, InvalidArgumentError } from 'commander';
-import { EXIT, print, printError, requireFile, requireWritable, withJson } from '#src/cli/shared/index.ts';
-import type { HistoryEvent } from '#src/common/history.ts';
+import {
+  EXIT,
+  escapeJsonControls,
+  escapeText,
+  print,
+  printError,
+  requireFile,
+  requireWritable,
+  withJson,
+} from '#src/cli/shared/index.ts';
+import type { AnyHistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 import { alignColumns } from '../report/index.ts';
 import { CHECK_TIMEOUT_MS, type CheckReport, checkHistory } from './check.ts';
-import { describeAnswer, describeCall, describeCount, describeKey, describeTimes } from './describe.ts';
+import {
+  describeAnswer,
+  describeCall,
+  describeCount,
+  describeExtent,
+  describeKey,
+  describeTimes,
+} from './describe.ts';
 import { readHistory } from './history-file.ts';
 import type { Counterexample, KeyReport } from './key-check.ts';
 import { renderTimeline } from './timeline.ts';
+import { formatTransactionReport } from './transactions/check.ts';
 
 interface CheckFlags {
   readonly html?: string;
@@ -35,9 +53,9 @@ function parseSeconds(text: string): number {
   throw new InvalidArgumentError(`It must be a number of seconds, above 0 and at most ${SECONDS_MAX}.`);
 }
 
-async function readEvents(file: string): Promise<HistoryEvent[]> {
+async function readEvents(file: string): Promise<AnyHistoryEvent[]> {
   const chunks: AsyncIterable<Uint8Array> = file === '-' ? process.stdin : createReadStream(file);
-  const events: HistoryEvent[] = [];
+  const events: AnyHistoryEvent[] = [];
   for await (const event of readHistory(chunks)) events.push(event);
   return events;
 }
@@ -61,7 +79,7 @@ function formatKeyReport({ keyspace, key, result, operations, elapsedMs, unknown
 }
 
 /** Formats a check report as human-readable lines. */
-export function formatReport({ result, keys, operations, elapsedMs }: CheckReport): string[] {
+export function formatReport({ result, keys, operations, transactions, elapsedMs }: CheckReport): string[] {
   const lines: string[] = [];
   for (const kind of ['illegal', 'unknown', 'ok'] as const) {
     const matching = keys.filter((key) => key.result === kind);
@@ -72,8 +90,11 @@ export function formatReport({ result, keys, operations, elapsedMs }: CheckRepor
     if (more > 0) lines.push(`… and ${describeCount(more, 'more key')}: ${kind}`);
   }
   const time = `${(elapsedMs / 1_000).toFixed(1)} s`;
-  const count = `${describeCount(operations, 'operation')} on ${describeCount(keys.length, 'key')}`;
-  return [...lines, `${result}: ${count} checked in ${time}`];
+  return [
+    ...lines,
+    ...(transactions === undefined ? [] : formatTransactionReport(transactions)),
+    `${result}: ${describeExtent(operations, keys.length, transactions?.total)} checked in ${time}`,
+  ];
 }
 
 async function check(file: string, flags: CheckFlags): Promise<number> {
@@ -84,8 +105,8 @@ async function check(file: string, flags: CheckFlags): Promise<number> {
   if (flags.html !== undefined) {
     await writeFile(flags.html, renderTimeline(report, `History ${file === '-' ? 'from stdin' : file}`));
   }
-  if (flags.json) await print(toJson(report));
-  else await print(formatReport(report).join('\n'));
+  if (flags.json) await print(escapeJsonControls(toJson(report)));
+  else await print(formatReport(report).map(escapeText).join('\n'));
   return { ok: EXIT.OK, illegal: EXIT.FAILED, unknown: EXIT.UNDECIDED }[report.result];
 }
 
@@ -93,15 +114,16 @@ async function check(file: string, flags: CheckFlags): Promise<number> {
 export function addCheckHistoryCommand(program: Command, done: (status: number) => void): void {
   const command = program
     .command('check-history')
-    .description('check that a recorded history is linearizable, key by key');
+    .description('check a recorded history of operations and transactions');
   withJson(command)
     .argument('<file>', 'the history as JSON Lines; - is stdin')
-    .option('--html <file>', 'write an HTML timeline of the operations that are not linearizable')
-    .option('--timeout <seconds>', 'timeout of the check', parseSeconds, CHECK_TIMEOUT_MS / 1_000)
+    .option('--html <file>', 'write the violations as an HTML page, with timelines')
+    .option('--timeout <seconds>', 'timeout of the check of keys', parseSeconds, CHECK_TIMEOUT_MS / 1_000)
     .addHelpText(
       'after',
-      '\nThe exit status is 0 if the history is linearizable, 1 if it is not, 3 if the check did not\n' +
-        'finish, and 2 if the history cannot be read. The format is described in docs/HISTORIES.md.\n' +
+      '\nOperations on single keys must be linearizable, and transactions strictly serializable.\n' +
+        'The exit status is 0 if they are, 1 if they are not, 3 if the check did not finish,\n' +
+        'and 2 if the history cannot be read. The format is described in docs/HISTORIES.md.\n' +
         '\nExample:\n  ringkeep check-history history.jsonl --html timeline.html\n',
     )
     .action(async (file: string, flags: CheckFlags) => {

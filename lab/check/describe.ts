@@ -1,5 +1,5 @@
 /** Formats history operations as one-line descriptions, shared by the text report and the HTML timeline. */
-import type { HistoryEvent } from '#src/common/history.ts';
+import type { AnyHistoryEvent, HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 
 const VALUE_LENGTH_MAX = 60;
@@ -19,12 +19,16 @@ export function describeCall(event: HistoryEvent): string {
   return `${op}${value} if ${condition.ifAbsent ? 'absent' : 'present'}`;
 }
 
+/** Describes how an operation or transaction ended, such as `open`, `ok` or `unknown (DEADLINE_EXCEEDED)`. */
+export function describeOutcome(output: AnyHistoryEvent['output']): string {
+  if (output === null) return 'open';
+  return output.code === undefined ? output.result : `${output.result} (${output.code})`;
+}
+
 /** Describes an operation's result, such as `ok, version 3`. */
 export function describeAnswer(event: HistoryEvent): string {
   const { output, op } = event;
-  if (output === null) return 'open';
-  if (output.result !== 'ok')
-    return output.code === undefined ? output.result : `${output.result} (${output.code})`;
+  if (output?.result !== 'ok') return describeOutcome(output);
   const version = output.version ? `, version ${output.version}` : '';
   if (op === 'watch' && output.value === undefined) return `${output.found ? 'touched' : 'gone'}${version}`;
   if (op === 'get' || op === 'watch')
@@ -35,7 +39,7 @@ export function describeAnswer(event: HistoryEvent): string {
 }
 
 /** Describes an operation's call and return times, in milliseconds after `start`. */
-export function describeTimes({ call, return: end }: HistoryEvent, start: number): string {
+export function describeTimes({ call, return: end }: AnyHistoryEvent, start: number): string {
   const since = (time: number) => ((time - start) / 1_000).toFixed(3);
   return `${since(call)} to ${end === null ? 'the end' : `${since(end)} ms`}`;
 }
@@ -43,6 +47,13 @@ export function describeTimes({ call, return: end }: HistoryEvent, start: number
 /** Formats a key for display, prefixed with its keyspace unless that is the default one. */
 export function describeKey(keyspace: string, key: string): string {
   return keyspace === '' ? key : `${keyspace}/${key}`;
+}
+
+/** Says how much a report covers, such as `9 operations on 2 keys and 30 transactions`. */
+export function describeExtent(operations: number, keys: number, transactions = 0): string {
+  const perKey = `${describeCount(operations, 'operation')} on ${describeCount(keys, 'key')}`;
+  if (transactions === 0) return perKey;
+  return `${operations === 0 ? '' : `${perKey} and `}${describeCount(transactions, 'transaction')}`;
 }
 
 /** Formats a count with its noun, such as `1 key` or `2,000 keys`. */

@@ -1,9 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { HistoryEvent } from '#src/common/history.ts';
+import type { AnyHistoryEvent } from '#src/common/history.ts';
 import { createRandom } from '#src/common/random.ts';
 import { toJson } from '#src/common/text.ts';
 import { makeHistory } from '../../test/support/generators/histories.ts';
+import { append, scan, transaction } from '../../test/support/generators/transaction-histories.ts';
 import { parseEvent, readHistory } from './history-file.ts';
 
 const GOOD = {
@@ -22,8 +23,8 @@ async function* chunksOf(bytes: Uint8Array, size: number) {
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
 }
 
-async function read(bytes: Uint8Array, size = 7): Promise<HistoryEvent[]> {
-  const events: HistoryEvent[] = [];
+async function read(bytes: Uint8Array, size = 7): Promise<AnyHistoryEvent[]> {
+  const events: AnyHistoryEvent[] = [];
   for await (const event of readHistory(chunksOf(bytes, size))) events.push(event);
   return events;
 }
@@ -103,6 +104,20 @@ describe('readHistory', () => {
   });
 });
 
+describe('readHistory with transactions', () => {
+  const line = `${toJson(transaction('a', [append('x', 1), scan({ prefix: 'x', limit: 2 }, { x: [1] })]))}\n`;
+
+  it('reads transactions beside operations', async () => {
+    expect(await read(Buffer.from(line + toJson(GOOD)))).toMatchObject([JSON.parse(line), GOOD]);
+  });
+
+  it('names both lines that append the same element to a key', async () => {
+    await expect(read(Buffer.from(line + line))).rejects.toThrow(
+      'line 2: steps[0] appends an element that line 1',
+    );
+  });
+});
+
 describe('parseEvent', () => {
   const condition = { ifAbsent: true };
   it.each<[string, object]>([
@@ -136,6 +151,17 @@ describe('parseEvent', () => {
     ['version', { ...READ, op: 'watch' }],
     ['watch', { ...READ, op: 'watch', output: { result: 'unknown' } }],
     ['watch', { ...READ, op: 'watch', return: null, output: null }],
+    ['steps', { ...transaction('a', []), steps: {} }],
+    ['label', { ...transaction('a', []), label: 1 }],
+    ['keyspace', { ...transaction('a', []), keyspace: 'other' }],
+    ['return', transaction('a', [], [2, 1])],
+    ['result', { ...transaction('a', []), output: { result: 'failed' } }],
+    ['steps[0].op', { ...transaction('a', []), steps: [{ op: 'put' }] }],
+    ['steps[0].list', { ...transaction('a', []), steps: [{ op: 'read', key: 'x', list: null }] }],
+    ['steps[0].element', transaction('a', [append('x', 1.5)])],
+    ['steps[0].key', transaction('a', [append('0x61', 1)])],
+    ['steps[0].limit', transaction('a', [scan({ limit: 0 })])],
+    ['steps[0].rows[0].list', transaction('a', [scan({}, { x: [0.5] })])],
   ])('refuses a line whose %s is wrong', (what, fields) => {
     expect(() => parseEvent(toJson(fields), 12)).toThrow(`line 12: `);
     expect(() => parseEvent(toJson(fields), 12)).toThrow(what);

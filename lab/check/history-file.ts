@@ -6,9 +6,18 @@
  * make the check unsound.
  */
 import { ERROR_CODES, RingkeepError } from '#src/common/errors.ts';
-import type { HistoryCondition, HistoryEvent, HistoryOutput } from '#src/common/history.ts';
-import { type Fields, isFields, isTooDeep, JSON_DEPTH_MAX } from '#src/common/json-shape.ts';
+import type {
+  AnyHistoryEvent,
+  HistoryCondition,
+  HistoryEvent,
+  HistoryOutput,
+  ListElement,
+  TransactionEvent,
+} from '#src/common/history.ts';
+import { type Fields, isFields, isListOf, isTooDeep, JSON_DEPTH_MAX } from '#src/common/json-shape.ts';
+import { keyText } from '#src/common/text.ts';
 import { detectEncoding } from '#src/common/text-encoding.ts';
+import { keyBytes } from './transactions/key-ranges.ts';
 
 /**
  * The maximum line length, which exceeds the JSON of the largest value. It rejects a file without line breaks
@@ -16,7 +25,17 @@ import { detectEncoding } from '#src/common/text-encoding.ts';
  */
 const LINE_LENGTH_MAX = 64 * 1024 * 1024;
 
-const OPERATIONS: readonly unknown[] = ['get', 'put', 'delete', 'increment', 'touch', 'expire', 'watch'];
+const OPERATIONS: readonly unknown[] = [
+  'get',
+  'put',
+  'delete',
+  'increment',
+  'touch',
+  'expire',
+  'watch',
+  'transaction',
+];
+const STEPS: readonly unknown[] = ['append', 'read', 'scan'];
 /** The operations that may have a condition. */
 const CONDITIONAL: readonly unknown[] = ['put', 'delete', 'touch'];
 const RESULTS: readonly unknown[] = ['ok', 'applied', 'not_applied', 'unknown'];
@@ -66,13 +85,17 @@ function checkWriteAnswer(event: Fields, output: Fields): void {
   ensure(Number.isSafeInteger(output.value), 'the value of a counter must be a safe integer');
 }
 
-function checkOutput(event: Fields, output: unknown): asserts output is HistoryOutput {
+function checkOutcome(output: unknown): asserts output is Fields {
   ensure(isFields(output), 'output must be an object');
   ensure(RESULTS.includes(output.result), `output.result must be one of ${RESULTS.join(', ')}`);
   ensure(
     output.code === undefined || (typeof output.code === 'string' && Object.hasOwn(ERROR_CODES, output.code)),
     'code must be an error code',
   );
+}
+
+function checkOutput(event: Fields, output: unknown): asserts output is HistoryOutput {
+  checkOutcome(output);
   if (output.result !== 'ok') return;
   if (event.op !== 'get' && event.op !== 'watch') return checkWriteAnswer(event, output);
   ensure(typeof output.found === 'boolean', 'a successful read must have output.found');
@@ -103,12 +126,74 @@ function isOk(output: unknown): boolean {
   return isFields(output) && output.result === 'ok';
 }
 
+function isElement(value: unknown): boolean {
+  return typeof value === 'string' || Number.isSafeInteger(value);
+}
+
+/** Scans order keys by their bytes, so each key must have exactly one spelling. `name` is the field's path. */
+function checkStepKey(key: unknown, name: string): void {
+  ensure(typeof key === 'string' && key !== '', `${name} must be a non-empty string`);
+  ensure(
+    keyText(keyBytes(key)) === key,
+    `${name} must be text, or 0x and lowercase hexadecimal bytes if the key is not UTF-8 or begins with 0x`,
+  );
+}
+
+function checkKeyAndList({ key, list }: Fields, name: string): void {
+  checkStepKey(key, `${name}.key`);
+  ensure(isListOf(list, isElement), `${name}.list must be an array of safe integers or strings`);
+}
+
+function checkScan(scan: Fields, name: string): void {
+  for (const bound of ['prefix', 'gt', 'gte', 'lt', 'lte']) {
+    if (scan[bound] !== undefined && scan[bound] !== '') checkStepKey(scan[bound], `${name}.${bound}`);
+  }
+  ensure(
+    scan.reverse === undefined || typeof scan.reverse === 'boolean',
+    `${name}.reverse must be a boolean`,
+  );
+  ensure(scan.limit === undefined || isVersion(scan.limit, 1), `${name}.limit must be a positive integer`);
+  ensure(Array.isArray(scan.rows), `${name}.rows must be an array`);
+  for (const [at, row] of scan.rows.entries()) {
+    ensure(isFields(row), `${name}.rows[${at}] must be an object`);
+    checkKeyAndList(row, `${name}.rows[${at}]`);
+  }
+}
+
+function checkStep(step: unknown, name: string): void {
+  ensure(isFields(step), `${name} must be an object`);
+  ensure(STEPS.includes(step.op), `${name}.op must be one of ${STEPS.join(', ')}`);
+  ensure(
+    step.keyspace === undefined || typeof step.keyspace === 'string',
+    `${name}.keyspace must be a string`,
+  );
+  if (step.op === 'scan') return checkScan(step, name);
+  if (step.op === 'read') return checkKeyAndList(step, name);
+  checkStepKey(step.key, `${name}.key`);
+  ensure(isElement(step.element), `${name}.element must be a safe integer or a string`);
+}
+
+function checkTransaction(event: Fields): TransactionEvent {
+  ensure(event.label === undefined || typeof event.label === 'string', 'label must be a string');
+  ensure(event.keyspace === undefined, 'a transaction cannot have a keyspace; give each step its keyspace');
+  ensure(Array.isArray(event.steps), 'steps must be an array');
+  for (const [at, step] of event.steps.entries()) checkStep(step, `steps[${at}]`);
+  checkTimes(event);
+  const { return: end = null, output = null } = event;
+  if (output !== null) checkOutcome(output);
+  return { ...event, return: end, output } as unknown as TransactionEvent;
+}
+
 /** Validates a parsed JSON value as a history event. Throws Malformed. */
-function checkEvent(event: unknown): HistoryEvent {
+function checkEvent(event: unknown): AnyHistoryEvent {
   ensure(isFields(event), 'the event must be an object');
   ensure(!isTooDeep(event), `it is nested deeper than ${JSON_DEPTH_MAX} levels`);
   ensure(OPERATIONS.includes(event.op), `op must be one of ${OPERATIONS.join(', ')}`);
   ensure(typeof event.client === 'string' && event.client !== '', 'client must be a non-empty string');
+  return event.op === 'transaction' ? checkTransaction(event) : checkOperation(event);
+}
+
+function checkOperation(event: Fields): HistoryEvent {
   ensure(typeof event.key === 'string' && event.key !== '', 'key must be a non-empty string');
   ensure(event.keyspace === undefined || typeof event.keyspace === 'string', 'keyspace must be a string');
   ensure(event.op !== 'put' || event.input !== undefined, 'a put must have an input');
@@ -155,7 +240,7 @@ function explainInvalidJson(text: string): string {
  * field `event` instead of `op`. `line` is the 1-based line number.
  * @throws RingkeepError INVALID_ARGUMENT that names the line
  */
-export function parseEvent(text: string, line: number): HistoryEvent | null {
+export function parseEvent(text: string, line: number): AnyHistoryEvent | null {
   // `trim` also removes byte-order marks, which appear in the middle of concatenated files.
   const json = text.trim();
   if (json === '') return null;
@@ -171,6 +256,24 @@ export function parseEvent(text: string, line: number): HistoryEvent | null {
   } catch (error) {
     if (error instanceof Malformed) throw lineError(line, error.message);
     throw error;
+  }
+}
+
+/** For each key, the line on which each element was appended. */
+type AppendLines = Map<string, Map<ListElement, number>>;
+
+/** Refuses an element that was appended before. The checker would refuse it too, but knows no line numbers. */
+function noteAppends({ steps }: TransactionEvent, line: number, appendLines: AppendLines): void {
+  for (const [at, step] of steps.entries()) {
+    if (step.op !== 'append') continue;
+    const name = JSON.stringify([step.keyspace ?? '', step.key]);
+    const lines = appendLines.get(name) ?? new Map<ListElement, number>();
+    const earlier = lines.get(step.element);
+    if (earlier !== undefined) {
+      const cause = `steps[${at}] appends an element that line ${earlier} already appends to the same key`;
+      throw lineError(line, `${cause}; give every attempt new elements`);
+    }
+    appendLines.set(name, lines.set(step.element, line));
   }
 }
 
@@ -203,12 +306,14 @@ async function* decodeChunks(chunks: AsyncIterable<Uint8Array>, line: () => numb
  * Yields the events of a stream of bytes in UTF-8 or UTF-16.
  * @throws RingkeepError INVALID_ARGUMENT that names the line
  */
-export async function* readHistory(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<HistoryEvent> {
+export async function* readHistory(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<AnyHistoryEvent> {
+  const appendLines: AppendLines = new Map();
   let rest = '';
   let line = 0;
   const parseLines = function* (lines: readonly string[]) {
     for (const text of lines) {
       const event = parseEvent(text, ++line);
+      if (event?.op === 'transaction') noteAppends(event, line, appendLines);
       if (event !== null) yield event;
     }
   };

@@ -1,7 +1,10 @@
 /**
- * The linearizability checker. check.ts checks a history, timeline.ts draws illegal histories, and command.ts
- * implements `ringkeep check-history`.
+ * The history checker. check.ts checks a history, transactions/check.ts checks its transactions, timeline.ts draws
+ * illegal histories, and command.ts implements `ringkeep check-history`.
  */
 export { type CheckReport, checkHistory } from './check.ts';
 export type { Counterexample } from './key-check.ts';
-export { type KeyOperations, renderIllegal, renderOperations } from './timeline.ts';
+export { type KeyOperations, renderIllegal, renderOperations, renderTransactions } from './timeline.ts';
+export type { AnomalyKind, DependencyKind, TransactionAnomaly } from './transactions/anomalies.ts';
+export { checkTransactions, formatTransactionReport, type TransactionReport } from './transactions/check.ts';
+export { formatAnomaly } from './transactions/describe.ts';

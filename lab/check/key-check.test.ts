@@ -333,7 +333,7 @@ describe('histories of the simulation that took millions of steps', () => {
   ])('decides %s in a few steps per operation (seed %d)', (_, _seed, name) => {
     const path = new URL(`../../test/support/recorded/${name}.jsonl`, import.meta.url);
     const lines = readFileSync(path, 'utf8').trim().split('\n');
-    const events = lines.map((line, at) => parseEvent(line, at + 1)!);
+    const events = lines.map((line, at) => parseEvent(line, at + 1) as HistoryEvent);
     const { result, steps } = check(events);
     expect(result).toBe('ok');
     expect(steps).toBeLessThan(4 * events.length);

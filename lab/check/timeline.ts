@@ -2,7 +2,7 @@
  * Renders a check report as HTML. Each key whose history is not linearizable gets a drawing with one lane per
  * client and one bar per operation, from call to return, and a table of the same operations. Timestamps are
  * spaced evenly in their order, not to scale, because only the overlaps matter and real intervals differ by
- * orders of magnitude. The tooltips and the table have the details.
+ * orders of magnitude. The tooltips and the table have the details. Anomalies of transactions appear as text.
  */
 import type { HistoryEvent } from '#src/common/history.ts';
 import { escapeHtml, renderPage } from '../report/index.ts';
@@ -11,12 +11,15 @@ import {
   describeAnswer,
   describeCall,
   describeCount,
+  describeExtent,
   describeKey,
   describeTimes,
   shorten,
 } from './describe.ts';
 import { interpret } from './interpret.ts';
 import type { Counterexample, KeyReport } from './key-check.ts';
+import { summarizeTransactions, type TransactionReport } from './transactions/check.ts';
+import { formatAnomaly } from './transactions/describe.ts';
 
 /** The maximum number of operations in a drawing. A larger drawing would be unreadable. */
 const DRAWN_MAX = 400;
@@ -249,9 +252,18 @@ export function renderOperations({ keyspace, key, reason, events, earlier }: Key
   ].join('\n');
 }
 
-/** Returns the report as an HTML page. */
-export function renderTimeline(report: CheckReport, title: string): string {
-  const { result, keys, operations, elapsedMs } = report;
+/** Renders the summary and the anomalies of a transaction report as HTML. */
+export function renderTransactions(report: TransactionReport): string {
+  const anomalies = report.anomalies.map((anomaly) => {
+    const [heading, ...lines] = formatAnomaly(anomaly).map((line) => escapeHtml(line.trim()));
+    return [`<h3>${heading}</h3>`, ...lines.map((line) => `<p class="mono">${line}</p>`)].join('\n');
+  });
+  return [`<p class="${report.result}">${escapeHtml(summarizeTransactions(report))}</p>`, ...anomalies].join(
+    '\n',
+  );
+}
+
+function renderKeyTable(keys: readonly KeyReport[]): string {
   const rows = keys.slice(0, KEY_ROWS_MAX).map((key) => {
     const why = key.unknown === undefined ? '' : escapeHtml(key.unknown);
     const cells = [
@@ -266,13 +278,25 @@ export function renderTimeline(report: CheckReport, title: string): string {
       ? `<p class="faint">… and ${describeCount(keys.length - KEY_ROWS_MAX, 'more key')}</p>`
       : '';
   const head = '<th>key</th><th>result</th><th>operations</th><th>time</th><th></th>';
-  const count = `${describeCount(operations, 'operation')} on ${describeCount(keys.length, 'key')}`;
+  return `<h2>Keys</h2>\n<table><thead><tr>${head}</tr></thead><tbody>\n${rows.join('\n')}\n</tbody></table>\n${more}`;
+}
+
+function verdictOf({ result, keys, transactions }: CheckReport): string {
+  if (transactions === undefined) return VERDICTS[result];
+  const verdict = `The transactions are ${transactions.result === 'ok' ? '' : 'not '}strictly serializable.`;
+  return keys[0] === undefined ? verdict : `${verdict} ${VERDICTS[keys[0].result]}`;
+}
+
+/** Returns the report as an HTML page. */
+export function renderTimeline(report: CheckReport, title: string): string {
+  const { result, keys, operations, transactions, elapsedMs } = report;
+  const count = describeExtent(operations, keys.length, transactions?.total);
   const body = [
     `<h1>${escapeHtml(title)}: <span class="${result}">${result}</span></h1>`,
-    `<p>${VERDICTS[result]} <span class="faint">${count}, checked in ${(elapsedMs / 1_000).toFixed(1)} s.</span></p>`,
+    `<p>${verdictOf(report)} <span class="faint">${count}, checked in ${(elapsedMs / 1_000).toFixed(1)} s.</span></p>`,
     renderIllegal(report),
-    `<h2>Keys</h2>\n<table><thead><tr>${head}</tr></thead><tbody>\n${rows.join('\n')}\n</tbody></table>`,
-    more,
+    transactions === undefined ? '' : `<h2>Transactions</h2>\n${renderTransactions(transactions)}`,
+    keys.length === 0 ? '' : renderKeyTable(keys),
   ];
   return renderPage(`${title}: ${result}`, body.join('\n'));
 }

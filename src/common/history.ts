@@ -1,7 +1,8 @@
 /**
  * Defines the events of an operation history: one per operation, with the caller's request and the result it
  * received. The client records the events, the consistency checker verifies them, and a history file has one
- * per line (docs/HISTORIES.md). This file has only types; `toJson` (text.ts) serializes an event.
+ * per line (docs/HISTORIES.md). An event is an operation on one key, or a whole transaction. This file has only
+ * types; `toJson` (text.ts) serializes an event.
  * INVARIANT: the history contains every write that may ever have been sent. Reads may be missing.
  */
 import type { ErrorCode, Outcome } from './errors.ts';
@@ -87,3 +88,80 @@ export interface HistoryEvent {
   /** The operation's result. Null if and only if `return` is null. */
   readonly output: HistoryOutput | null;
 }
+
+/**
+ * An element of a key's list: a safe integer or a string. No element is appended to the same key twice in one
+ * history, not even by an attempt that failed, so each element identifies the transaction that wrote it.
+ */
+export type ListElement = number | string;
+
+/** The key of a transaction's step. */
+export interface StepKey {
+  /** The key's keyspace. Absent or empty for the default keyspace. */
+  readonly keyspace?: string;
+  /** The key, written as in `HistoryEvent.key`. */
+  readonly key: string;
+}
+
+/** A step that adds an element to the end of a key's list. */
+export interface AppendStep extends StepKey {
+  readonly op: 'append';
+  readonly element: ListElement;
+}
+
+/** A step that reads a key's list. */
+export interface ReadStep extends StepKey {
+  readonly op: 'read';
+  /** The list that was read, with the transaction's own earlier appends. Empty if the key was absent. */
+  readonly list: readonly ListElement[];
+}
+
+/**
+ * A step that reads the keys of a range, which is the intersection of `prefix` and the four bounds. These are
+ * written like keys, and compared as bytes. A key of the range that is not in `rows` was read as empty.
+ */
+export interface ScanStep {
+  readonly op: 'scan';
+  /** The scanned keyspace. Absent or empty for the default keyspace. */
+  readonly keyspace?: string;
+  readonly prefix?: string;
+  readonly gt?: string;
+  readonly gte?: string;
+  readonly lt?: string;
+  readonly lte?: string;
+  /** True if the scan ran in descending key order. */
+  readonly reverse?: boolean;
+  /**
+   * The maximum number of rows, at least 1. A scan that returned this many rows read nothing beyond its last
+   * row. If the caller stopped iterating early, this is the number of rows that it had received.
+   */
+  readonly limit?: number;
+  /** The keys that the scan returned, with their lists, in the order in which it returned them. */
+  readonly rows: readonly { readonly key: string; readonly list: readonly ListElement[] }[];
+}
+
+/** One step of a transaction. */
+export type TransactionStep = AppendStep | ReadStep | ScanStep;
+
+/**
+ * One attempt of a transaction on keys whose values are lists. A linearizable get, an append by compare-and-swap
+ * and the reads of a snapshot are recorded as transactions too. Times are as in `HistoryEvent`.
+ */
+export interface TransactionEvent {
+  readonly op: 'transaction';
+  /** Identifies the client that ran the transaction. */
+  readonly client: string;
+  /** Says in reports what kind of call this was, such as `get`, `compare-and-swap` or `snapshot`. */
+  readonly label?: string;
+  /** The appends, and the reads that returned a result, in the order in which the client made them. */
+  readonly steps: readonly TransactionStep[];
+  /** Time at which the attempt began, recorded before anything was sent. */
+  readonly call: number;
+  /** Time at which the attempt returned. Null if it was still running when the recording ended. */
+  readonly return: number | null;
+  /** The outcome. `ok` and `applied` both mean committed. Null if and only if `return` is null. */
+  readonly output: Pick<HistoryOutput, 'result' | 'code'> | null;
+}
+
+/** Any event of a history. The field `op` distinguishes the two types. */
+export type AnyHistoryEvent = HistoryEvent | TransactionEvent;
